@@ -37,8 +37,13 @@ export const range: ReadOperation<'range'> = {
   needs: (request) => [{ to: 'read', keys: keyRangeOf(request) }],
   check: (request, limits) => {
     const { page, node } = request;
-    if (page.byteLength > 0 && tokenOf(page) === undefined) {
+    const token = tokenOf(page);
+    if (page.byteLength > 0 && token === undefined) {
       return wrong('page', 'the page is none that an answer has named: begin again without it');
+    }
+    // Rights are checked for the range, and a client can write any key into a page token.
+    if (token !== undefined && !isWithin(keyRangeOf(request), token.next)) {
+      return wrong('page', 'the page is of another range: begin again without it');
     }
     if (request.limit > uint32Max) return wrong('limit', `a limit is at most ${uint32Max}`);
     return validateKeys(request, limits) ?? validateMember(node);
@@ -110,6 +115,10 @@ function rangeOf(request: RangeRequest, next: Uint8Array | undefined): KeyRange 
   if (!request.descending) return { ...whole, from: next };
   // The end of a range is not in it: the smallest key after the next one ends the page before that key.
   return { ...whole, to: Buffer.concat([next, Uint8Array.of(0)]) };
+}
+
+function isWithin({ from, to }: KeyRange, key: Uint8Array): boolean {
+  return Buffer.compare(from, key) <= 0 && (to === undefined || Buffer.compare(key, to) < 0);
 }
 
 function tokenOf(page: Uint8Array): PageToken | undefined {

@@ -3,7 +3,7 @@ import { noUsers } from '../../src/auth/users.js';
 import { noBytes } from '../../src/base/bytes.js';
 import { range } from '../../src/data/range.js';
 import type { StateView } from '../../src/data/state-read.js';
-import type { RangeRequest, RangeResponse } from '../../src/gen/keychaindb/v1/kv.js';
+import { RangeRequest, type RangeResponse } from '../../src/gen/keychaindb/v1/kv.js';
 
 const served = { node: 'node-1', epoch: 1, watermark: 9, askedTail: false, chainId: 1 };
 const all = Array.from({ length: 25 }, (_, i) => Buffer.from(`k${String(i).padStart(2, '0')}`));
@@ -78,4 +78,17 @@ t.test('a list can be counted from any page on', async (t) => {
   const first = await asked(state, { count: false });
   t.equal(state.counted, 0);
   t.equal((await asked(state, { page: first.page })).count, 15);
+});
+
+t.test('a page token does not lead out of the range, whose rights were checked', async (t) => {
+  // The next key is k10.
+  const { page } = await asked(new State(), {});
+  const faultIn = (more: Partial<RangeRequest>): string | undefined => {
+    const request = { ...RangeRequest.decode(noBytes), page, ...more };
+    return range.check(request, { keyBytesMax: 16, valueBytesMax: 16 })?.message;
+  };
+  t.match(faultIn({ prefix: Buffer.from('k2') }), /of another range/);
+  t.match(faultIn({ to: Buffer.from('k10'), descending: true }), /of another range/);
+  t.equal(faultIn({ from: Buffer.from('k10') }), undefined);
+  t.equal(faultIn({ prefix: Buffer.from('k1'), descending: true }), undefined);
 });
