@@ -293,6 +293,20 @@ t.test(
   },
 );
 
+t.test('a process can not hide behind an empty name', async (t) => {
+  const certified = await Certified.make(t);
+  const files = await certified.holder('s0', 'server/s0');
+  const at = await address(t, files, { isForProcesses: true, needsCertificate: true });
+  const by = connections(t, await certified.holder('a', 'server/a'));
+  for (const [method, message] of [
+    [ChainService.follow, { ...FollowUp.decode(noBytes), header: header('') }],
+    [ChainService.peer, { message: { $case: 'viewRequest', value: {} } }],
+    [RaftService.messages, { ...RaftMessage.decode(noBytes), term: 9 }],
+  ] as [Method, unknown][]) {
+    t.match(await make({ method, at, by, message }), /a message of no sender came/, method.path);
+  }
+});
+
 t.test('a node can take itself out of the chain, and no other node', async (t) => {
   const certified = await Certified.make(t);
   const files = await certified.holder('s0', 'server/s0');

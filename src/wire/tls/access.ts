@@ -167,12 +167,12 @@ function bound<Message>(
     const message = decode(body);
     const id = idIn(message);
     // Messages that only keep a stream alive name no sender.
-    if (id === known || id === undefined || id === '') return message;
+    if (id === known || id === undefined) return message;
     if (identity === undefined || !roles.some((role) => mayActAs(identity, role, id))) {
       const owner = identity === undefined ? 'nobody' : nameOf(identity);
       throw new KeychainError(
         'ROLE_NEEDED',
-        `a message of ${id} came with the certificate of ${owner}`,
+        `a message of ${id || 'no sender'} came with the certificate of ${owner}`,
       );
     }
     known = id;

@@ -2,7 +2,7 @@ import type { MethodDefinition } from '@grpc/grpc-js';
 import { ChainService } from '../../gen/keychaindb/v1/chain.js';
 import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../../gen/keychaindb/v1/kv.js';
-import { RaftService } from '../../gen/keychaindb/v1/raft.js';
+import { type RaftMessage, RaftService } from '../../gen/keychaindb/v1/raft.js';
 import { TelemetryService } from '../../gen/keychaindb/v1/telemetry.js';
 import type { CertifiedRole } from './certified-name.js';
 
@@ -18,7 +18,7 @@ export interface Rule {
   readonly answerers: readonly CertifiedRole[];
   /** A node may make this call only for itself: the request names it. */
   readonly ofNode?: (request: unknown) => string;
-  /** The id in a message of the caller, and of the process that answers: it must be the id in the certificate. */
+  /** The id in a message of the caller, and of the process that answers: it must be the id in the certificate. Undefined: the message is empty. */
   readonly callerIn?: (message: unknown) => string | undefined;
   readonly answererIn?: (message: unknown) => string | undefined;
 }
@@ -40,9 +40,16 @@ function rule<Up, Down>(
 
 interface OfNode {
   readonly header: { readonly from: { readonly id: string } | undefined } | undefined;
+  readonly message?: unknown;
 }
 
-const senderOf = ({ header }: OfNode): string | undefined => header?.from?.id;
+function senderOf({ header, message }: OfNode): string | undefined {
+  return header === undefined && message === undefined ? undefined : (header?.from?.id ?? '');
+}
+
+function voterOf({ from, term, message }: RaftMessage): string | undefined {
+  return from === '' && term === 0 && message === undefined ? undefined : from;
+}
 
 const forData = {
   callers: ['proxy', 'operator'],
@@ -75,15 +82,16 @@ const rules: ReadonlyMap<string, Rule> = new Map([
   rule(RaftService.messages, {
     callers: ['coordinator'],
     answerers: ['coordinator'],
-    callerIn: ({ from }) => from,
-    answererIn: ({ from }) => from,
+    callerIn: voterOf,
+    answererIn: voterOf,
   }),
   rule(RaftService.prepareRecords, { callers: ['coordinator'], answerers: ['coordinator'] }),
 
   rule(CoordinatorService.heartbeat, {
     callers: ['node'],
     answerers: ['coordinator'],
-    callerIn: ({ id }) => id,
+    // A heartbeat without an id belongs to no member.
+    callerIn: ({ id }) => id || undefined,
   }),
   rule(CoordinatorService.watchViews, forStatus),
   rule(CoordinatorService.getMembers, forStatus),
