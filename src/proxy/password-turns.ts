@@ -9,8 +9,11 @@ const waitingMaxOfOne = 8;
 /** Milliseconds before the next try after a wrong password; doubles up to the longest. */
 const pauseMsFirst = 250;
 const pauseMsLongest = 2_000;
-/** Wrong passwords are remembered for so many users. */
-const failedMax = 10_000;
+/** Right and wrong passwords are remembered for so many users. */
+const usersMax = 10_000;
+
+/** Stands for the user while an operator sets a password. No user has this name. */
+export const newPasswords = '';
 
 /**
  * Makes the guessing of passwords slow, without harm to other users: each user has one try at a time, with a pause after a wrong
@@ -21,6 +24,10 @@ export class PasswordTurns {
   #running = 0;
   /** Tries that wait for a thread, oldest first. */
   readonly #waiting: (() => void)[] = [];
+  /** Tries of known users: they go first, so that guesses at invented names do not hold them up. Each user has at most one. */
+  readonly #waitingKnown: (() => void)[] = [];
+  /** Users with a successful login at this proxy, the latest last. */
+  readonly #known = new Set<string>();
   /** By user: the tries that wait for an earlier one. A user without a try is not in the map. */
   readonly #ofUsers = new Map<string, (() => void)[]>();
   /** Wrong passwords since the last right one, the latest user last. */
@@ -34,12 +41,12 @@ export class PasswordTurns {
   async run<Result>(user: string, work: () => Promise<Result>): Promise<Result> {
     await this.#turnOf(user);
     try {
-      await this.#thread();
+      await this.#thread(user === newPasswords || this.#known.has(user));
       try {
         return await work();
       } finally {
         this.#running -= 1;
-        this.#waiting.shift()?.();
+        (this.#waitingKnown.shift() ?? this.#waiting.shift())?.();
       }
     } finally {
       this.#next(user);
@@ -51,10 +58,13 @@ export class PasswordTurns {
     const failures = (this.#failures.get(user) ?? 0) + 1;
     this.#failures.delete(user);
     if (!isRight) this.#failures.set(user, failures);
-    if (this.#failures.size <= failedMax) return;
-    for (const oldest of this.#failures.keys()) {
-      this.#failures.delete(oldest);
-      return;
+    else {
+      this.#known.delete(user);
+      this.#known.add(user);
+    }
+    for (const users of [this.#failures, this.#known]) {
+      const [oldest = ''] = users.keys();
+      if (users.size > usersMax) users.delete(oldest);
     }
   }
 
@@ -80,14 +90,14 @@ export class PasswordTurns {
     else this.#clock.after(pauseMs, end);
   }
 
-  #thread(): Promise<void> | undefined {
+  #thread(isKnown: boolean): Promise<void> | undefined {
     if (this.#running < runningMax) {
       this.#running += 1;
       return undefined;
     }
-    if (this.#waiting.length >= waitingMax) throw tooMany('logins', waitingMax);
+    if (!isKnown && this.#waiting.length >= waitingMax) throw tooMany('logins', waitingMax);
     return new Promise((resolve) =>
-      this.#waiting.push(() => {
+      (isKnown ? this.#waitingKnown : this.#waiting).push(() => {
         this.#running += 1;
         resolve();
       }),

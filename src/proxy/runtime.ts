@@ -119,7 +119,8 @@ class RunningProxy implements ProxyHandle {
     this.#clock = options.clock;
     const { clock, timing, nodes } = options;
     const { heartbeatMs: everyMs, detectionMs: silenceMs } = timing;
-    const ask = (operation: Operation): Promise<OperationResult> => this.execute(operation);
+    const ask = (operation: Operation): Promise<OperationResult> =>
+      this.#runAsCaller(operation, 'grpc');
     this.#secrets = new Secrets({ clock, random: options.random, ask });
     this.users = new CertifiedUsers({ clock, ask: (operation) => this.#run(operation, 'grpc') });
     this.#linkWatch = new LinkWatch({ clock, everyMs, silenceMs });
@@ -178,6 +179,10 @@ class RunningProxy implements ProxyHandle {
     if (hasSecret(asked.operation)) return this.#secrets.run(asked, callerWaits(asked));
     const claimed = whyNotCertified(asked);
     if (claimed !== undefined) return Promise.resolve(errorResult(asked.id, claimed));
+    return this.#runAsCaller(asked, edge);
+  }
+
+  #runAsCaller(asked: Operation, edge: Edge): Promise<OperationResult> {
     const user = certifiedUser(asked.token);
     if (user === undefined) return this.#run(asked, edge);
     return this.#run({ ...asked, token: this.users.tokenOf(user) }, edge, user);

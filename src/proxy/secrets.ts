@@ -3,6 +3,7 @@ import { hashOf, keyOf, saltBytes } from '../auth/password.js';
 import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
+import { nameFault } from '../data/change-auth.js';
 import { askedOf, responseTo } from '../data/lookup.js';
 import type { Asked, RequestOf, ResponseOf, Verb } from '../data/operation.js';
 import type { AuthChange, NewPassword } from '../gen/keychaindb/v1/auth.js';
@@ -14,7 +15,7 @@ import type {
 } from '../gen/keychaindb/v1/kv.js';
 import { failureOf } from '../wire/kv-service.js';
 import { errorResult } from '../wire/operation-error.js';
-import { PasswordTurns } from './password-turns.js';
+import { newPasswords, PasswordTurns } from './password-turns.js';
 
 const tokenKeyBytes = 32;
 
@@ -27,9 +28,9 @@ export interface SecretsOptions {
 
 type Change = NonNullable<AuthChange['change']>;
 
-/** Do the secrets in this request stay at the proxy? */
+/** Does the request carry a secret? A login with a key counts, too: a client can make the key of a guessed password. */
 export function hasSecret(asked: Asked | undefined): boolean {
-  if (asked?.$case === 'login') return asked.value.password !== '';
+  if (asked?.$case === 'login') return asked.value.certified !== true;
   if (asked?.$case !== 'changeAuth') return false;
   const change = asked.value.change?.change;
   if (change?.$case === 'enable') return change.value.tokenKey.byteLength === 0;
@@ -81,6 +82,8 @@ export class Secrets {
    * each node compares it with its newest users.
    */
   async #login(given: Given, request: LoginRequest): Promise<OperationResult> {
+    const fault = nameFault(request.user, 'user');
+    if (fault !== undefined) throw fault;
     const { clock } = this.#options;
     const now = clock.monotonic();
     const until = now + (given.until - now) / 2;
@@ -96,13 +99,13 @@ export class Secrets {
 
   #loginWith(
     given: Given,
-    { user, password }: LoginRequest,
+    { user, password, key: sent }: LoginRequest,
     local: boolean,
   ): Promise<OperationResult> {
     return this.#turns.run(user, async () => {
       const { salt } = await this.#ask(given, 'getSalt', { user, local });
       if (salt === undefined) throw new KeychainError('INTERNAL', 'the node names no salt');
-      const key = await keyOf(password, salt);
+      const key = password === '' ? sent : await keyOf(password, salt);
       const result = await this.#send(given, askedOf('login', { user, password: '', key, local }));
       const { result: answer } = result;
       if (answer?.$case === 'login') this.#turns.tried(user, true);
@@ -132,7 +135,7 @@ export class Secrets {
     }
     if (change.$case !== 'addUser' && change.$case !== 'setPassword') return change;
     const { name, password: { text } = { text: '' } } = change.value;
-    const hash = await this.#turns.run('', () => hashOf(text, random.bytes(saltBytes)));
+    const hash = await this.#turns.run(newPasswords, () => hashOf(text, random.bytes(saltBytes)));
     return { $case: change.$case, value: { name, password: { text: '', hash } } };
   }
 

@@ -344,3 +344,12 @@ t.test('closing waits for a bounded time', async (t) => {
   await closing;
   t.equal(wordOf(await stuck), 'OUTCOME_UNKNOWN');
 });
+
+t.test('a login with a key waits for its turn, as a login with a password does', async (t) => {
+  const fake = await startUp('a');
+  const value = { user: 'root', password: '', key: new Uint8Array(32), local: false };
+  const guess: Operation = { ...getOf('k'), operation: { $case: 'login', value } };
+  for (let i = 0; i < 5; i += 1) void fake.proxy.execute(guess);
+  await settled();
+  t.equal(fake.nodes.to('a:1').sent.flatMap(({ operations }) => operations).length, 1);
+});

@@ -1,0 +1,31 @@
+import t from 'tap';
+import { PasswordTurns } from '../../src/proxy/password-turns.js';
+import { ManualClock, settled } from '../support/manual-clock.js';
+import { refusal } from '../support/refusal.js';
+
+t.test('the pause after a wrong password doubles, and other users do not wait', async (t) => {
+  const clock = new ManualClock();
+  const turns = new PasswordTurns(clock);
+  const guess = (user: string): Promise<number> =>
+    turns.run(user, async () => {
+      turns.tried(user, false);
+      return clock.monotonic();
+    });
+  const times = Promise.all([...Array.from({ length: 6 }, () => guess('root')), guess('ann')]);
+  await clock.pass(10_000);
+  t.same(await times, [0, 250, 750, 1_750, 3_750, 5_750, 0]);
+});
+
+t.test('guesses at many names do not hold up a user who has logged in before', async (t) => {
+  const turns = new PasswordTurns(new ManualClock());
+  await turns.run('ann', async () => turns.tried('ann', true));
+  const running: (() => void)[] = [];
+  const guess = (user: string): Promise<void> =>
+    turns.run(user, () => new Promise((end) => running.push(end)));
+  for (let i = 0; i < 258; i += 1) void guess(`invented-${i}`);
+  await t.rejects(guess('one-more'), refusal('OVERLOADED'));
+  const ann = turns.run('ann', async () => running.length);
+  await settled();
+  running[0]?.();
+  t.equal(await ann, 2, 'she gets the first free thread');
+});
