@@ -42,8 +42,7 @@ export class Audit {
 
   /** @param now monotonic milliseconds */
   answered({ operation: asked, token }: Operation, reason: string, now: number): void {
-    const status = reasonStatus(reason);
-    const isRefused = status === 'UNAUTHENTICATED' || status === 'PERMISSION_DENIED';
+    const isRefused = isRefusal(reason);
     if (asked === undefined) return;
     const isWork = asked.$case === 'login' || asked.$case === 'changeAuth';
     const isByOperator = asked.$case === 'compact' && token !== undefined;
@@ -71,6 +70,12 @@ export class Audit {
     this.#unsaid += 1;
     return false;
   }
+}
+
+/** Does the caller lack a login or a right? */
+export function isRefusal(reason: string): boolean {
+  const status = reasonStatus(reason);
+  return status === 'UNAUTHENTICATED' || status === 'PERMISSION_DENIED';
 }
 
 /** For clients of etcd the proxy itself reads this key, to learn the newest revision (`src/etcd/revision.ts`). */

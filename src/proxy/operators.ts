@@ -25,9 +25,7 @@ const localMs = 500;
 
 /** Keeps the verbs of operators for operators. Coordinators know no users, so the proxy asks a node. */
 export class Operators {
-  readonly #proxy: Pick<ProxyHandle, 'execute' | 'state'>;
-  /** The cluster needed users when a node answered last. */
-  #needsUsers = false;
+  readonly #proxy: Pick<ProxyHandle, 'execute' | 'state' | 'needsUsers'>;
   readonly #access: Pick<Access, 'notOperator'> | undefined;
   readonly #report: (entry: AuditEntry) => void;
 
@@ -36,7 +34,7 @@ export class Operators {
    * @param report writes the audit log
    */
   constructor(
-    proxy: Pick<ProxyHandle, 'execute' | 'state'>,
+    proxy: Pick<ProxyHandle, 'execute' | 'state' | 'needsUsers'>,
     access?: Pick<Access, 'notOperator'>,
     report: (entry: AuditEntry) => void = () => undefined,
   ) {
@@ -69,13 +67,12 @@ export class Operators {
 
   async #permitCertified(path: string, token: string | undefined): Promise<void> {
     const status = await this.#ask(token);
-    if (status === undefined && !this.#needsUsers) return;
+    if (status === undefined && !this.#proxy.needsUsers) return;
     if (status === undefined) throw nobodyKnows();
     this.#decide(path, status);
   }
 
   #decide(path: string, status: GetAuthResponse): void {
-    this.#needsUsers = status.enabled;
     const refusal = whyNoOperator(status);
     const { caller: user, enabled } = status;
     if (enabled) this.#report({ verb: path, user, reason: refusal?.reason ?? '' });

@@ -30,6 +30,7 @@ import { LinkWatch } from '../wire/link-watch.js';
 import { errorResult } from '../wire/operation-error.js';
 import { certifiedUser } from '../wire/tls/certified-user.js';
 import { contextBytes } from '../wire/trace-context.js';
+import { isRefusal } from './audit.js';
 import { callerWaits } from './caller-waits.js';
 import { CertifiedUsers, isOfNobody } from './certified-users.js';
 import { allViews$, type ViewSources } from './coordinator-views.js';
@@ -76,6 +77,8 @@ export interface ProxyHandle {
   readonly view: View | undefined;
   /** The users that certificates name. */
   readonly users: Pick<CertifiedUsers, 'tokenOf' | 'newToken'>;
+  /** The latest answer of a node that tells anything about users showed that the cluster needs them. */
+  readonly needsUsers: boolean;
   /** Why clients should go to another proxy, judged by the last answers; '' if there is no reason. */
   readonly trouble: string;
   /** Starts with the present view, if there is one; epochs only grow. */
@@ -108,6 +111,7 @@ class RunningProxy implements ProxyHandle {
   readonly #secrets: Secrets;
   readonly users: CertifiedUsers;
   readonly #loop: Loop<ProxyInput, ProxyEvent, ProxyEffect>;
+  needsUsers = false;
   #nextToken = 1;
   #ticking = false;
   #cancelTick: Cancel = () => undefined;
@@ -281,6 +285,7 @@ class RunningProxy implements ProxyHandle {
     const caller = this.#callers.get(token);
     if (caller === undefined) return;
     this.#callers.delete(token);
+    this.needsUsers = needsUsersBy(result) ?? this.needsUsers;
     if (caller.user !== undefined && isOfNobody(result)) {
       void this.users.named(caller.user, caller, result).then((again) => {
         if ('operation' in again) void this.#run(again, caller.edge).then(caller.answer);
@@ -339,6 +344,21 @@ class RunningProxy implements ProxyHandle {
       this.#loop.give({ type: 'Ticked', now: this.#clock.monotonic() });
       this.#tickSoon();
     });
+  }
+}
+
+/** Does the cluster need users? Undefined: this answer does not tell. */
+function needsUsersBy({ result }: OperationResult): boolean | undefined {
+  switch (result?.$case) {
+    case 'getAuth':
+      return result.value.enabled;
+    case 'getSalt':
+    case 'login':
+      return true;
+    case 'error':
+      return isRefusal(result.value.reason) || undefined;
+    default:
+      return undefined;
   }
 }
 

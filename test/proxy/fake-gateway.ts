@@ -161,6 +161,7 @@ function proxyOf(fake: Backend): ProxyHandle {
       return fake.view;
     },
     view$: NEVER,
+    needsUsers: false,
     get trouble() {
       return fake.trouble;
     },

@@ -3,6 +3,7 @@ import t from 'tap';
 import { timingDefault } from '../../src/base/timing.js';
 import type { View, WatchViewsRequest } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type { Operation, SessionRequest, SessionResponse } from '../../src/gen/keychaindb/v1/kv.js';
+import { Operators } from '../../src/proxy/operators.js';
 import { messageLimits } from '../../src/proxy/routing/limits.js';
 import { startProxy } from '../../src/proxy/runtime.js';
 import { FakeDialer } from '../support/fake-channel.js';
@@ -353,3 +354,21 @@ t.test('a login with a key waits for its turn, as a login with a password does',
   await settled();
   t.equal(fake.nodes.to('a:1').sent.flatMap(({ operations }) => operations).length, 1);
 });
+
+t.test(
+  'a proxy that has heard of users takes no stranger for an operator without nodes',
+  async (t) => {
+    const fake = await startUp('a');
+    const refused = fake.proxy.execute(getOf('k'));
+    await settled();
+    const value = { reason: 'LOGIN_NEEDED', message: '', metadata: {} };
+    const result = { $case: 'error', value } as const;
+    const results = newest(fake, 'a').map(({ id }) => ({ id, result }));
+    fake.nodes.to('a:1').handler.message({ results, view: undefined });
+    await refused;
+    fake.nodes.to('a:1').close('gone');
+    await settled();
+    const path = '/keychaindb.v1.Coordinator/RecoverChain';
+    await t.rejects(new Operators(fake.proxy).permit(path, undefined, undefined), /nobody can say/);
+  },
+);
