@@ -40,7 +40,7 @@ export async function startHealthServer(
       send(answer(url, checks));
       return;
     }
-    const refusal = security?.access.stranger(request.socket);
+    const refusal = security?.access.stranger(request.socket, '/metrics');
     if (refusal !== undefined) {
       send(refused(refusal));
       return;

@@ -22,7 +22,7 @@ export interface ProcessTls {
 /** Reads the certificates, and follows their files while the process runs. Throws BAD_REQUEST. */
 export function startTls(
   flags: TlsFlags,
-  { log, metrics }: Pick<ProcessTelemetry, 'log' | 'metrics'>,
+  { log, audit, metrics }: Pick<ProcessTelemetry, 'log' | 'audit' | 'metrics'>,
 ): ProcessTls {
   const files = tlsFilesOf(flags);
   const { acceptPlain: acceptsPlain = false, clientCertAuth: needsCertificate = false } = flags;
@@ -48,11 +48,11 @@ export function startTls(
   return {
     clients: forClients && {
       ...{ certificates: forClients, acceptsPlain },
-      access: new Access({ isForProcesses: false, needsCertificate, hasGuard: true }),
+      access: new Access({ isForProcesses: false, needsCertificate, hasGuard: true, audit }),
     },
     processes: forProcesses && {
       ...{ certificates: forProcesses, acceptsPlain },
-      access: new Access({ isForProcesses: true, needsCertificate: true }),
+      access: new Access({ isForProcesses: true, needsCertificate: true, audit }),
     },
     connector:
       forProcesses &&

@@ -11,7 +11,7 @@ import {
 } from '../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
 import { TelemetryService } from '../gen/keychaindb/v1/telemetry.js';
-import { Audit, type AuditEntry } from '../proxy/audit.js';
+import { Audit } from '../proxy/audit.js';
 import { type GatewayHandle, startGateway } from '../proxy/http/gateway.js';
 import type { TraceReader } from '../proxy/http/trace-reader.js';
 import { proxyMetrics } from '../proxy/metrics.js';
@@ -197,14 +197,14 @@ function calmer(timing: Timing): Timing {
 
 /** Traces and logs the operations of clients. */
 function operationTelemetry(
-  { own, log, traces, ratio, slowMs, contentBytes, wall }: ProcessTelemetry,
+  { own, log, audit, traces, ratio, slowMs, contentBytes, wall }: ProcessTelemetry,
   meter: RequestMeter,
   peers: TelemetryPeers,
 ): ProxyTelemetry {
   return {
     ...{ meter, own, sink: traces, ratio, slowMs, contentBytes },
     micros: (ms) => wall.micros(ms),
-    audit: new Audit(audited({ log }), contentBytes),
+    audit: new Audit(audit, contentBytes),
     keep: async (request, traceId) => {
       const asked = Buffer.from(traceId, 'hex');
       const wanted = { traceId: asked, entry: undefined, request, keep: true };
@@ -219,12 +219,6 @@ function operationTelemetry(
       log.warn(fields, reason === '' ? 'a write was slow' : 'a write failed');
     },
   };
-}
-
-/** Writes the audit log: lines with the field `audit`. */
-function audited({ log }: Pick<ProcessTelemetry, 'log'>): (entry: AuditEntry) => void {
-  return ({ verb: audit, reason, ...entry }) =>
-    log.info({ audit, reason, ...entry }, reason === '' ? 'done for a user' : 'refused a user');
 }
 
 /** What a proxy shares with the other roles of its process. */
@@ -250,7 +244,7 @@ export async function listenAsProxy(
   proxyMetrics(metrics, meter, proxy, watches.watches);
   const { memory = requestMemory(metrics), names = [], find } = shared;
   worker?.answersFor(telemetry);
-  const operators = new Operators(proxy, security?.access, audited(telemetry));
+  const operators = new Operators(proxy, security?.access, telemetry.audit);
   const permit: Operators['permit'] = (...caller) => operators.permit(...caller);
   const etcd = etcdApi({
     ...{ name: flags.id, handler: kvHandler(proxy), view: () => proxy.view },
@@ -270,6 +264,7 @@ export async function listenAsProxy(
     watches,
     cluster,
     operators,
+    audit: telemetry.audit,
     random: systemRandom,
     limits,
     ...memory,

@@ -1,5 +1,6 @@
 import { type Cancel, systemClock } from '../base/clock.js';
 import { version } from '../base/version.js';
+import { type AuditLog, startAuditLog } from '../telemetry/audit-log.js';
 import { CollectorExporter } from '../telemetry/exporter.js';
 import { type Logger, startLog } from '../telemetry/log.js';
 import { Metrics } from '../telemetry/metrics.js';
@@ -13,6 +14,7 @@ import type { TelemetryFlags } from './telemetry-flags.js';
 export interface ProcessTelemetry {
   readonly own: Instance;
   readonly log: Logger;
+  readonly audit: AuditLog;
   readonly traces: Traces;
   readonly metrics: Metrics;
   readonly wall: WallTime;
@@ -83,6 +85,7 @@ export function startTelemetry(
   return {
     own,
     log,
+    audit: startAuditLog(log, systemClock),
     traces,
     metrics,
     wall: new WallTime(systemClock, performance.timeOrigin),

@@ -4,72 +4,47 @@ import { keysOf } from '../data/lookup.js';
 import type { Asked } from '../data/operation.js';
 import type { AuthChange } from '../gen/keychaindb/v1/auth.js';
 import type { Operation } from '../gen/keychaindb/v1/kv.js';
+import type { AuditLog } from '../telemetry/audit-log.js';
 import { keysText } from '../telemetry/write-spans.js';
-
-/** One line of the audit log. It has no secret, and keys only where spans show them, too. */
-export interface AuditEntry {
-  /** The operation, or the gRPC path of an operator's verb. */
-  readonly verb: string;
-  /** As the caller says; `reason` tells whether it is true. '': nobody. */
-  readonly user: string;
-  /** '': it was done. */
-  readonly reason: string;
-  /** What an operator changed. */
-  readonly change?: string;
-  readonly keys?: string;
-  /** Refused calls since the last reported one that were not reported. */
-  readonly unsaid?: number;
-}
-
-/** Refused calls that are reported each second: a flood must not fill the disk. */
-const refusedMax = 100;
+import { certifiedUser } from '../wire/tls/certified-user.js';
 
 type Change = NonNullable<AuthChange['change']>;
 
-/** Picks the answers that belong into the audit log: logins, refused calls, and what operators did. */
+/** Picks the answers that belong into the audit log: logins, refused calls, and the work of operators. */
 export class Audit {
-  readonly #report: (entry: AuditEntry) => void;
+  readonly #report: AuditLog;
   readonly #contentBytes: number;
-  #since = 0;
-  #refused = 0;
-  #unsaid = 0;
 
   /** @param contentBytes bytes of keys that an entry shows */
-  constructor(report: (entry: AuditEntry) => void, contentBytes: number) {
+  constructor(report: AuditLog, contentBytes: number) {
     this.#report = report;
     this.#contentBytes = contentBytes;
   }
 
-  /** @param now monotonic milliseconds */
-  answered({ operation: asked, token }: Operation, reason: string, now: number): void {
-    const isRefused = isRefusal(reason);
+  answered({ operation: asked, token }: Operation, reason: string): void {
     if (asked === undefined) return;
-    const isWork = asked.$case === 'login' || asked.$case === 'changeAuth';
-    const isByOperator = asked.$case === 'compact' && token !== undefined;
-    if (!isRefused && !isWork && !isByOperator) return;
-    if (isRefused && (isForRevision(asked) || !this.#mayReport(now))) return;
-    const user = asked.$case === 'login' ? asked.value.user : userIn(token);
+    const { $case: verb } = asked;
+    const isWork = verb === 'login' || verb === 'changeAuth' || verb === 'compact';
+    const isBackup = asked.$case === 'getAuth' && asked.value.save === true;
+    if (!isWork && !isBackup && (!isRefusal(reason) || isForRevision(asked))) return;
+    const user = asked.$case === 'login' ? asked.value.user : claimedUser(token);
     const change = asked.$case === 'changeAuth' ? textOf(asked.value.change?.change) : undefined;
     const keys = this.#contentBytes > 0 ? keysText(keysOf(asked), this.#contentBytes) : '';
     this.#report({
-      ...{ verb: asked.$case, user, reason },
+      ...{ verb: isBackup ? 'backup' : verb, user, reason },
       ...(change !== undefined && { change }),
       ...(keys !== '' && { keys }),
-      ...(isRefused && this.#unsaid > 0 && { unsaid: this.#unsaid }),
     });
-    if (isRefused) this.#unsaid = 0;
   }
 
-  #mayReport(now: number): boolean {
-    if (now - this.#since >= 1_000) {
-      this.#since = now;
-      this.#refused = 0;
-    }
-    this.#refused += 1;
-    if (this.#refused <= refusedMax) return true;
-    this.#unsaid += 1;
-    return false;
+  watchEnded(token: string | undefined, reason: string): void {
+    if (isRefusal(reason)) this.#report({ verb: 'watch', user: claimedUser(token), reason });
   }
+}
+
+/** The user that the certificate or the token of a caller names. The token is not checked. */
+export function claimedUser(token: string | undefined): string {
+  return certifiedUser(token) ?? userIn(token);
 }
 
 /** Does the caller lack a login or a right? */

@@ -5,9 +5,11 @@ import { KeychainError } from '../base/errors.js';
 import { askedOf, responseTo } from '../data/lookup.js';
 import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
 import type { GetAuthResponse } from '../gen/keychaindb/v1/kv.js';
+import { TelemetryService } from '../gen/keychaindb/v1/telemetry.js';
+import type { AuditLog } from '../telemetry/audit-log.js';
 import { failureOf } from '../wire/kv-service.js';
 import type { Access } from '../wire/tls/access.js';
-import type { AuditEntry } from './audit.js';
+import { claimedUser } from './audit.js';
 import type { ProxyHandle } from './runtime.js';
 
 /** Calls about the cluster that anybody may make: they show its processes, no key, and change nothing. All others are for operators. */
@@ -27,7 +29,7 @@ const localMs = 500;
 export class Operators {
   readonly #proxy: Pick<ProxyHandle, 'execute' | 'state' | 'needsUsers'>;
   readonly #access: Pick<Access, 'notOperator'> | undefined;
-  readonly #report: (entry: AuditEntry) => void;
+  readonly #report: AuditLog;
 
   /**
    * @param access of the address for clients; undefined: it has no TLS
@@ -36,7 +38,7 @@ export class Operators {
   constructor(
     proxy: Pick<ProxyHandle, 'execute' | 'state' | 'needsUsers'>,
     access?: Pick<Access, 'notOperator'>,
-    report: (entry: AuditEntry) => void = () => undefined,
+    report: AuditLog = () => undefined,
   ) {
     this.#proxy = proxy;
     this.#access = access;
@@ -47,35 +49,38 @@ export class Operators {
   async permit(path: string, token: string | undefined, socket: Socket | undefined): Promise<void> {
     if (openCalls.has(path)) return;
     const uncertified = this.#access?.notOperator(socket, path);
-    if (uncertified === undefined) await this.#permitCertified(path, token);
-    else await this.#permitRoot(path, token, uncertified);
+    const caller = { verb: path, user: claimedUser(token) };
+    try {
+      if (uncertified === undefined) await this.#permitCertified(token);
+      else await this.#permitRoot(token, uncertified);
+    } catch (thrown) {
+      this.#report({ ...caller, reason: KeychainError.from(thrown).reason });
+      throw thrown;
+    }
+    // The console asks for traces again and again: without a name these lines would tell nothing.
+    if (caller.user === '' && path === TelemetryService.getTrace.path) return;
+    this.#report({ ...caller, reason: '' });
   }
 
   /**
    * The login of an operator stands for the certificate of one, if the cluster needs users. The chain has to say so now: the users of a
    * node that was left behind may be old.
    */
-  async #permitRoot(
-    path: string,
-    token: string | undefined,
-    uncertified: KeychainError,
-  ): Promise<void> {
+  async #permitRoot(token: string | undefined, uncertified: KeychainError): Promise<void> {
     const status = await this.#statusOf(token, false);
     if (status?.enabled !== true) throw uncertified;
-    this.#decide(path, status);
+    this.#decide(status);
   }
 
-  async #permitCertified(path: string, token: string | undefined): Promise<void> {
+  async #permitCertified(token: string | undefined): Promise<void> {
     const status = await this.#ask(token);
     if (status === undefined && !this.#proxy.needsUsers) return;
     if (status === undefined) throw nobodyKnows();
-    this.#decide(path, status);
+    this.#decide(status);
   }
 
-  #decide(path: string, status: GetAuthResponse): void {
+  #decide(status: GetAuthResponse): void {
     const refusal = whyNoOperator(status);
-    const { caller: user, enabled } = status;
-    if (enabled) this.#report({ verb: path, user, reason: refusal?.reason ?? '' });
     if (refusal !== undefined) throw refusal;
   }
 

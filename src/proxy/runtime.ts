@@ -125,7 +125,12 @@ class RunningProxy implements ProxyHandle {
     const { heartbeatMs: everyMs, detectionMs: silenceMs } = timing;
     const ask = (operation: Operation): Promise<OperationResult> =>
       this.#runAsCaller(operation, 'grpc');
-    this.#secrets = new Secrets({ clock, random: options.random, ask });
+    this.#secrets = new Secrets({
+      clock,
+      random: options.random,
+      ask,
+      audit: options.telemetry?.audit,
+    });
     this.users = new CertifiedUsers({ clock, ask: (operation) => this.#run(operation, 'grpc') });
     this.#linkWatch = new LinkWatch({ clock, everyMs, silenceMs });
     this.#dialer = this.#linkWatch.dialer(nodes, emptyMessages.session);
@@ -182,7 +187,10 @@ class RunningProxy implements ProxyHandle {
     const asked = withoutBadTrace(given);
     if (hasSecret(asked.operation)) return this.#secrets.run(asked, callerWaits(asked));
     const claimed = whyNotCertified(asked);
-    if (claimed !== undefined) return Promise.resolve(errorResult(asked.id, claimed));
+    if (claimed !== undefined) {
+      this.#options.telemetry?.audit?.answered(asked, claimed.reason);
+      return Promise.resolve(errorResult(asked.id, claimed));
+    }
     return this.#runAsCaller(asked, edge);
   }
 

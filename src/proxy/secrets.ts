@@ -15,6 +15,7 @@ import type {
 } from '../gen/keychaindb/v1/kv.js';
 import { failureOf } from '../wire/kv-service.js';
 import { errorResult } from '../wire/operation-error.js';
+import type { Audit } from './audit.js';
 import { newPasswords, PasswordTurns } from './password-turns.js';
 
 const tokenKeyBytes = 32;
@@ -22,6 +23,7 @@ const tokenKeyBytes = 32;
 export interface SecretsOptions {
   readonly clock: Clock;
   readonly random: Random;
+  readonly audit: Audit | undefined;
   /** Sends an operation to the chain. */
   ask(operation: Operation): Promise<OperationResult>;
 }
@@ -120,6 +122,7 @@ export class Secrets {
     // A stranger must not keep the threads busy.
     const status = await this.#ask(given, 'getAuth', { local: false, summary: true });
     const refusal = whyNoOperator(status);
+    if (refusal !== undefined) this.#options.audit?.answered(given.operation, refusal.reason);
     const change = request.change?.change;
     if (refusal !== undefined || change === undefined) {
       throw refusal ?? new KeychainError('BAD_REQUEST', 'change: it is missing');

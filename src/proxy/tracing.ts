@@ -137,7 +137,7 @@ export class ProxyTracing {
     const milliseconds = now - beganAt;
     meter.observe(verb, reasonStatus(reason), reason, milliseconds);
     this.#telemetry.answered(verb, reason, milliseconds, operation.trace);
-    this.#telemetry.audit?.answered(operation, reason, now);
+    this.#telemetry.audit?.answered(operation, reason);
     const isFailed = reason !== '' && reasonStatus(reason) !== 'INVALID_ARGUMENT';
     const isNoted =
       !isRead(operation.operation) && (isFailed || milliseconds >= slowMs) && this.#mayNote(now);
@@ -194,6 +194,8 @@ export class ProxyTracing {
     const code = reasonStatus(failure?.reason ?? '');
     const answer = result?.$case === 'error' ? undefined : result?.value;
     const isFault = failure !== undefined && failure.reason !== 'KEY_NOT_FOUND';
+    // The message names the keys that the user has no right to.
+    const isHidden = failure?.reason === 'NOT_PERMITTED' && contentBytes === 0;
     return spanOf(own, {
       traceId: traceIdOf(context),
       spanId: parentIdOf(context),
@@ -218,7 +220,9 @@ export class ProxyTracing {
           ? { 'keychaindb.key': keysText(keysOf(asked), contentBytes) }
           : {}),
       },
-      error: isFault ? `${failure.reason}: ${failure.message}` : '',
+      error: isFault
+        ? `${failure.reason}: ${isHidden ? 'the user lacks a right' : failure.message}`
+        : '',
     });
   }
 

@@ -15,6 +15,7 @@ import type { Acceptor, ChannelHandler, Dialer } from '../wire/channel.js';
 import { emptyMessages } from '../wire/empty-messages.js';
 import { LinkWatch } from '../wire/link-watch.js';
 import { certifiedUser } from '../wire/tls/certified-user.js';
+import type { Audit } from './audit.js';
 import { CertifiedWatch, type CertifiedWatchOptions } from './certified-watch.js';
 import { servingOf } from './routing/route.js';
 import { acceptWatches } from './watch-stream.js';
@@ -31,7 +32,7 @@ export interface WatchesOptions {
   readonly random: Random;
   readonly timing: Pick<Timing, 'heartbeatMs' | 'detectionMs'>;
   /** Absent: no spans are recorded. */
-  readonly telemetry?: WatchTelemetry;
+  readonly telemetry?: WatchTelemetry & { readonly audit?: Audit };
 }
 
 /** Watches of one proxy. */
@@ -89,10 +90,18 @@ export class ProxyWatches implements Watching {
       const nothing = (): void => undefined;
       return { resume: nothing, askProgress: nothing, close: nothing };
     }
-    const { users, clock } = this.#options;
+    const { users, clock, telemetry } = this.#options;
+    const audited: WatchReader = {
+      isFull: () => reader.isFull(),
+      tell: (changes, revision) => reader.tell(changes, revision),
+      refuse: (error) => {
+        telemetry?.audit?.watchEnded(start.token, error.reason);
+        reader.refuse(error);
+      },
+    };
     const user = certifiedUser(start.token);
-    if (user === undefined) return this.#watches.open(start, reader);
-    return new CertifiedWatch(start, reader, { watches: this.#watches, users, clock, user });
+    if (user === undefined) return this.#watches.open(start, audited);
+    return new CertifiedWatch(start, audited, { watches: this.#watches, users, clock, user });
   }
 
   /** Ends all watches. */

@@ -151,7 +151,12 @@ class Accepted implements FrameHandler, Arrival {
     this.connection.send(frameKind.opened, StreamOpened.encode({ process }).finish());
     const stream = new FramedStream<unknown, unknown>(this.connection, {
       encode: method.responseSerialize,
-      decode: fromCaller(this.#socket, method.path, method.requestDeserialize),
+      decode: fromCaller(
+        this.#socket,
+        method.path,
+        method.requestDeserialize,
+        this.#options.access,
+      ),
     });
     this.#channel.isOfProxy = isProxy(this.#socket);
     try {

@@ -149,6 +149,23 @@ t.test('a watch ends with the rights of the user, and not with its token', async
   await root.auth.grantRole('ann', 'app');
 });
 
+t.test('spans do not show the key of a refused write, and the user is audited', async (t) => {
+  await t.rejects(ann.put('hidden-key', '1'), /hidden-key/);
+  await t.rejects(ann.auth.addUser('eve', 'a password'), refusal('NOT_PERMITTED'));
+  let spans = '';
+  while (!spans.includes('NOT_PERMITTED')) spans = await http('root', '/v1/traces');
+  t.notMatch(spans, /hidden-key/);
+  t.match(auditOf('proxy-1'), /^put ann NOT_PERMITTED$/m);
+  t.match(auditOf('proxy-1'), /^changeAuth ann NOT_PERMITTED$/m);
+});
+
+/** The audit log of a process, as lines `VERB USER REASON`. */
+function auditOf(id: string): string {
+  const log = readFileSync(join(lab.dir, `${id}.log`), 'utf8');
+  const lines = (log.match(/^.*"audit".*}$/gm) ?? []).map((line) => JSON.parse(line));
+  return lines.map(({ audit, user, reason }) => `${audit} ${user} ${reason}`.trim()).join('\n');
+}
+
 t.test('a removed user has no rights by its certificate', async (t) => {
   await ann.get('app/1');
   await root.auth.removeUser('ann');
@@ -195,4 +212,28 @@ t.test('forged messages are refused, also with the certificate of another node',
     }
   }
   t.equal((await admin.members()).epoch, before.epoch);
+});
+
+t.test('the audit log has the refusals of every port, and the work of operators', async (t) => {
+  await root.auth.save();
+  await why(as('admin', lab.named('coordinator-1').grpc).drainMember('no-node'));
+  const { ca } = contentsOf('root');
+  for (const headers of [{}, { origin: 'https://example.com' }]) {
+    await new Promise((resolve) => {
+      request(`https://${address}/v1/keys`, { ca, headers }, (got) => resolve(text(got))).end();
+    });
+  }
+  for (const [id, line] of [
+    ['proxy-1', /DrainMember root ROLE_NEEDED$/m],
+    ['proxy-1', /DrainMember root$/m],
+    ['proxy-1', /^backup root$/m],
+    ['proxy-1', /^watch ann NOT_PERMITTED$/m],
+    ['proxy-1', /keys +CERTIFICATE_NEEDED$/m],
+    ['proxy-1', /keys +FOREIGN_PAGE$/m],
+    ['node-1', /Peer ann ROLE_NEEDED$/m],
+    ['node-1', /Peer thief ROLE_NEEDED$/m],
+    ['coordinator-1', /DrainMember admin$/m],
+  ] as const) {
+    t.match(auditOf(id), line, `${id}: ${line.source}`);
+  }
 });

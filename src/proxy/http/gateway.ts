@@ -2,6 +2,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { Socket } from 'node:net';
 import { afterArrivals, type Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
+import type { AuditLog } from '../../telemetry/audit-log.js';
 import { errorJson } from '../../wire/error-json.js';
 import { Http1Server } from '../../wire/http1-server.js';
 import { httpStatusOf } from './json.js';
@@ -17,6 +18,7 @@ export interface GatewayOptions extends RouteContext {
   readonly address: string | undefined;
   /** Web pages that may use the API; by default only those that come from this address. */
   readonly pages?: PageRules;
+  readonly audit?: AuditLog;
   /** Routes of other APIs. */
   readonly others?: readonly Route[];
 }
@@ -142,14 +144,17 @@ function answer(context: GatewayOptions, message: IncomingMessage): ReturnType<R
 
 /** The same callers may use a route and the call that it stands for. */
 function forbidden(
-  { security, pages = noPages }: GatewayOptions,
+  { security, audit, pages = noPages }: GatewayOptions,
   message: IncomingMessage,
-  { call }: Route,
+  { call, path }: Route,
 ): KeychainError | undefined {
   const foreign = foreignPage(message, pages);
-  if (foreign !== undefined) return foreign;
+  if (foreign !== undefined) {
+    audit?.({ verb: path, user: '', reason: foreign.reason });
+    return foreign;
+  }
   const { socket } = message;
-  if (call === undefined) return security?.access.stranger(socket);
+  if (call === undefined) return security?.access.stranger(socket, path);
   return security?.access.refusal(socket, call.path);
 }
 

@@ -18,6 +18,8 @@ export interface AccessOptions {
   readonly needsCertificate: boolean;
   /** Behind the address a guard asks `notOperator` about the verbs of operators: the login of root may stand for a certificate there. */
   readonly hasGuard?: boolean;
+  /** Writes a line of the audit log. */
+  audit?(entry: { readonly verb: string; readonly user: string; readonly reason: string }): void;
 }
 
 /**
@@ -34,15 +36,25 @@ export class Access {
   /** Why the caller may not make this call. @param path of the gRPC method */
   refusal(connection: ClientConnection, path: string): KeychainError | undefined {
     if (!(connection instanceof TLSSocket) || health.test(path)) return undefined;
-    if (reflection.test(path)) return this.stranger(connection);
+    if (reflection.test(path)) return this.stranger(connection, path);
     const rule = ruleFor(path);
     if (rule?.isForClients === true && !this.#options.isForProcesses)
-      return this.stranger(connection);
+      return this.stranger(connection, path);
     if (rule?.isGuarded === true && this.#options.hasGuard === true)
-      return this.stranger(connection);
+      return this.stranger(connection, path);
     const callers = rule?.callers ?? [];
     // `notItself` looks at the request of a node.
-    return whyNot(connection, rule?.ofNode ? [...callers, 'node'] : callers, path);
+    const refusal = whyNot(connection, rule?.ofNode ? [...callers, 'node'] : callers, path);
+    // No proxy sees the verbs that an operator sends to a process directly.
+    const isDirect = rule?.isGuarded === true && isOperator(connection);
+    if (refusal !== undefined || isDirect) this.audit(connection, path, refusal);
+    return refusal;
+  }
+
+  /** Writes a call into the audit log, with the common name of the caller. */
+  audit(connection: ClientConnection, path: string, refusal: KeychainError | undefined): void {
+    const user = identityOf(connection)?.commonName ?? '';
+    this.#options.audit?.({ verb: path, user, reason: refusal?.reason ?? '' });
   }
 
   /** Why the certificate of the caller does not make it an operator. */
@@ -63,12 +75,18 @@ export class Access {
   }
 
   /** Why the caller may not even do what every client may. */
-  stranger(connection: ClientConnection): KeychainError | undefined {
+  stranger(connection: ClientConnection, path: string): KeychainError | undefined {
     if (!(connection instanceof TLSSocket) || !this.#options.needsCertificate) return undefined;
-    return identityOf(connection) === undefined
-      ? withoutCertificate(connection, 'this address')
-      : undefined;
+    if (identityOf(connection) !== undefined) return undefined;
+    const refusal = withoutCertificate(connection, 'this address');
+    this.audit(connection, path, refusal);
+    return refusal;
   }
+}
+
+function isOperator(connection: TLSSocket): boolean {
+  const identity = identityOf(connection);
+  return identity !== undefined && mayActAs(identity, 'operator');
 }
 
 function whyNot(
@@ -129,9 +147,12 @@ export function fromCaller<Message>(
   connection: ClientConnection,
   path: string,
   decode: Decode<Message>,
+  access: Access | undefined,
 ): Decode<Message> {
   const { callers = [], callerIn } = ruleFor(path) ?? {};
-  return bound(connection, callers, callerIn, decode);
+  return bound(connection, callers, callerIn, decode, (refusal) =>
+    access?.audit(connection, path, refusal),
+  );
 }
 
 /** The same for the messages of the process that answers. */
@@ -159,6 +180,7 @@ function bound<Message>(
   roles: readonly CertifiedRole[],
   idIn: Rule['callerIn'],
   decode: Decode<Message>,
+  refused?: (refusal: KeychainError) => void,
 ): Decode<Message> {
   if (!(connection instanceof TLSSocket) || idIn === undefined) return decode;
   const identity = identityOf(connection);
@@ -170,10 +192,12 @@ function bound<Message>(
     if (id === known || id === undefined) return message;
     if (identity === undefined || !roles.some((role) => mayActAs(identity, role, id))) {
       const owner = identity === undefined ? 'nobody' : nameOf(identity);
-      throw new KeychainError(
+      const refusal = new KeychainError(
         'ROLE_NEEDED',
         `a message of ${id || 'no sender'} came with the certificate of ${owner}`,
       );
+      refused?.(refusal);
+      throw refusal;
     }
     known = id;
     return message;
