@@ -38,6 +38,8 @@ export interface DemoFlags
   readonly jaeger: boolean;
   /** With TLS, and certificates that the demo makes. */
   readonly secure: boolean;
+  /** A secure demo needs users. */
+  readonly users: boolean;
 }
 
 /** One process of the demo, as it stands in cluster.json. */

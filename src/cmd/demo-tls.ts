@@ -23,7 +23,7 @@ export function tlsArgs(id: string, dir: string): readonly string[] {
   ];
 }
 
-/** Makes a certificate for each process, and those of an operator and a client. Returns that of the operator. */
+/** Makes a certificate for each process, and those of an operator and two clients. Returns that of the operator. */
 export async function makeDemoCerts(
   processes: readonly { readonly role: string; readonly id: string }[],
   dir: string,
@@ -37,7 +37,10 @@ export async function makeDemoCerts(
     const number = id.replace('server-', '');
     return `server/${id},node/node-${number},coordinator/coordinator-${number}`;
   });
-  await makeCerts([...holders, 'operator/admin', 'client/app'], { dir: certs, days: 365 });
+  await makeCerts([...holders, 'operator/admin', 'client/app', 'client/reader'], {
+    dir: certs,
+    days: 365,
+  });
   return {
     ...{ ca: join(certs, 'ca.crt') },
     ...{ cert: join(certs, 'admin.crt'), key: join(certs, 'admin.key') },

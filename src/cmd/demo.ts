@@ -17,6 +17,7 @@ import { adoptFolders } from './demo-folders.js';
 import { endAll, refuseHeld, startedByHand } from './demo-leftovers.js';
 import { type DemoFlags, type DemoProcess, freePorts, hasServers, plan } from './demo-plan.js';
 import { ask, type DemoTls, isReady, makeDemoCerts } from './demo-tls.js';
+import { addDemoUsers, readerOf } from './demo-users.js';
 import { type Jaeger, startJaeger } from './jaeger.js';
 import { lastWords } from './last-words.js';
 import { ownName } from './own-name.js';
@@ -47,10 +48,12 @@ export async function runDemo(flags: DemoFlags): Promise<void> {
     const started = demo.start();
     const isReady = await Promise.race([started.then(() => true), stopped.then(() => false)]);
     if (isReady) {
+      const proxy = planned.find(isForClients);
+      if (tls && proxy && flags.users) await addDemoUsers(proxy.grpc, tls, flags.startTimeout);
       await writeClusterFile(dir, planned);
       const link = jaeger === undefined ? '' : await firstTrace(planned, jaeger, tls);
       if (flags.json) process.stdout.write(`${JSON.stringify(clusterJson(planned))}\n`);
-      else process.stdout.write(welcome(planned, tls));
+      else process.stdout.write(welcome(planned, tls, flags.users));
       if (link !== '') say(`The first write, hop by hop: ${link}`);
       await stopped;
     }
@@ -362,23 +365,58 @@ function quoted(word: string): string {
 }
 
 /** A table, and lines to copy. */
-function welcome(processes: readonly DemoProcess[], tls: DemoTls | undefined): string {
+function welcome(
+  processes: readonly DemoProcess[],
+  tls: DemoTls | undefined,
+  hasUsers: boolean,
+): string {
   const rows = processes.map((p) => [p.id, p.role, `${p.pid}`, p.grpc, p.peer ?? '']);
-  const proxy = processes.find(isForClients);
-  const elsewhere = proxy?.grpc === '127.0.0.1:7400' ? '' : ` --endpoints ${proxy?.grpc ?? ''}`;
-  const at = tls === undefined ? elsewhere : ` $tls${elsewhere}`;
-  const curl =
-    tls === undefined ? 'http' : `--cacert ${tls.ca} --cert ${tls.cert} --key ${tls.key} https`;
-  const flags = tls && `  tls="--cacert ${tls.ca} --cert ${tls.cert} --key ${tls.key}"\n`;
-  const name = ownName();
+  const { grpc = '', http = '' } = processes.find(isForClients) ?? {};
+  const at = grpc === '127.0.0.1:7400' ? '' : ` --endpoints ${grpc}`;
+  const place = { name: ownName(), at, http };
+  const lines = tls === undefined ? plainLines(place) : secureLines(place, tls, hasUsers);
   return `${table(['ID', 'ROLE', 'PID', 'ADDRESS', 'PEERS'], rows)}
 The cluster is ready. Try:
 
-${flags ?? ''}  ${name} put${at} greeting hello
-  ${name} get${at} greeting
-  ${name} status${at}
-  curl ${curl}://${proxy?.http ?? ''}/v1/keys/greeting
-${tls === undefined ? `\nThe console, in a browser: http://${proxy?.http ?? ''}\n` : ''}
+  ${lines.join('\n  ')}
+${tls === undefined ? `\nThe console, in a browser: http://${http}\n` : ''}
 Ctrl-C ends it; its data stays.
 `;
+}
+
+interface Place {
+  /** The command that runs this program. */
+  readonly name: string;
+  /** The flag `--endpoints` after a space; '' for the default address. */
+  readonly at: string;
+  readonly http: string;
+}
+
+function plainLines({ name, at, http }: Place): readonly string[] {
+  return [
+    `${name} put${at} greeting hello`,
+    `${name} get${at} greeting`,
+    `${name} status${at}`,
+    `curl http://${http}/v1/keys/greeting`,
+  ];
+}
+
+/** Functions carry the flags, because zsh does not split a variable into words. */
+export function secureLines(
+  { name, at, http }: Place,
+  admin: DemoTls,
+  hasUsers: boolean,
+): readonly string[] {
+  const flagsOf = ({ ca, cert, key }: DemoTls): string =>
+    ['--cacert', ca, '--cert', cert, '--key', key].map(quoted).join(' ');
+  const reader = flagsOf(readerOf(admin));
+  return [
+    `admin() { ${name} "$@"${at} ${flagsOf(admin)}; }`,
+    `reader() { ${name} "$@"${at} ${reader}; }`,
+    'admin put greeting hello',
+    'reader get greeting',
+    ...(hasUsers ? ['reader put greeting this-is-refused'] : []),
+    'admin status',
+    `curl ${reader} https://${http}/v1/keys/greeting`,
+  ];
 }

@@ -328,7 +328,8 @@ function demo(): Command {
         .argParser(durationTo(3_600_000, '60m'))
         .default(60_000, '60s'),
     )
-    .addOption(flag('--secure', 'with TLS, and certificates that it makes').default(false))
+    .addOption(flag('--secure', 'with TLS, an administrator and a reader').default(false))
+    .addOption(flag('--no-users', 'with --secure: TLS alone, without users'))
     .addOption(flag('--json', 'print cluster.json as one line when ready').default(false));
   const timed = addTimingFlags(addWorkersFlag(command), demoTiming);
   const withLimits = addCacheFlags(addLimitFlags(timed));

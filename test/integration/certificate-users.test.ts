@@ -20,7 +20,12 @@ import { refusal } from '../support/refusal.js';
 
 /* A certificate stands for a login: its common name is the name of the user. */
 
-const lab = await Lab.start({ nodes: 1, coordinators: 1, proxies: 1, args: ['--secure'] });
+const lab = await Lab.start({
+  nodes: 1,
+  coordinators: 1,
+  proxies: 1,
+  args: ['--secure', '--no-users'],
+});
 t.teardown(() => lab.stop());
 const dir = join(lab.dir, 'certs');
 await makeCerts(['client/ann', 'client/nobody', 'client/root', 'node/thief'], { dir, days: 1 });

@@ -80,7 +80,7 @@ const calm = [
   '2000',
 ];
 const plain = await Lab.start({ servers: 3, args: calm });
-const secure = await Lab.start({ servers: 3, args: [...calm, '--secure'] });
+const secure = await Lab.start({ servers: 3, args: [...calm, '--secure', '--no-users'] });
 try {
   const certs = `${secure.dir}/certs`;
   secure.tls = { ca: `${certs}/ca.crt`, cert: `${certs}/admin.crt`, key: `${certs}/admin.key` };

@@ -1,0 +1,36 @@
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import t from 'tap';
+import { secureLines } from '../../src/cmd/demo.js';
+import { addDemoUsers } from '../../src/cmd/demo-users.js';
+import { Lab, main } from '../../tools/lab/processes/cluster.js';
+
+/* `demo --secure`, used from a shell. */
+
+const lab = await Lab.start({ servers: 1, args: ['--secure'] });
+t.teardown(() => lab.stop());
+const { grpc, http } = lab.named('server-1');
+const cwd = join(lab.dir, 'certs');
+const tls = { ca: join(cwd, 'ca.crt'), cert: join(cwd, 'admin.crt'), key: join(cwd, 'admin.key') };
+lab.tls = tls;
+
+/** Resolves with both outputs. */
+function shell(script: string): Promise<string> {
+  return new Promise((resolve) => {
+    execFile('sh', ['-c', `exec 2>&1; ${script}`], { cwd }, (_error, out) => resolve(out));
+  });
+}
+
+t.test('in the lines to copy the administrator writes, and the reader only reads', async (t) => {
+  const place = { name: `${process.execPath} ${main}`, at: ` --endpoints ${grpc}`, http };
+  const said = await shell(secureLines(place, tls, true).join('\n'));
+  t.match(said, /^revision.*hello.*NOT_PERMITTED: user reader may not write.*healthy/s);
+});
+
+t.test('a later start finds the users, or finishes their setup', async (t) => {
+  const { auth } = lab.client();
+  await addDemoUsers(grpc, tls, 10_000);
+  await auth.disable();
+  await addDemoUsers(grpc, tls, 10_000);
+  t.match(await auth.status(), { enabled: true, caller: 'admin', isRoot: true });
+});
