@@ -26,5 +26,7 @@ export interface AskedServer {
   readonly name: string;
   /** host:port at which the client reaches it. */
   readonly address: string;
+  /** The client has connected with TLS. */
+  readonly hasTls?: boolean | undefined;
   readonly view: View | undefined;
 }

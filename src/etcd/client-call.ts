@@ -24,6 +24,7 @@ export interface CallPlace {
   readonly token: string | undefined;
   /** host:port at which the client reaches this process. */
   readonly address: string;
+  readonly hasTls?: boolean;
   /** As in Call. Absent: nobody waits for the call alone. */
   readonly whenGone?: Call['whenGone'];
 }
@@ -62,7 +63,8 @@ class ClientCall implements Call {
 
   get server(): AskedServer {
     const { name, view } = this.#options;
-    return { name, address: this.#place.address, view: view() };
+    const { address, hasTls } = this.#place;
+    return { name, address, hasTls, view: view() };
   }
 
   async run<V extends Verb>(

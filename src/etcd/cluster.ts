@@ -9,8 +9,8 @@ import { memberIdOf } from './header.js';
  */
 export async function listMembers(call: Call): Promise<MemberListResponse> {
   await needUser(call);
-  const { name, address } = call.server;
-  const urls = [`http://${address}`];
+  const { name, address, hasTls } = call.server;
+  const urls = [`${hasTls === true ? 'https' : 'http'}://${address}`];
   const member = { ID: memberIdOf(name), name, peerURLs: urls, clientURLs: urls, isLearner: false };
   return { header: call.header(0), members: [member] };
 }

@@ -1,3 +1,4 @@
+import { TLSSocket } from 'node:tls';
 import {
   type handleServerStreamingCall,
   type handleUnaryCall,
@@ -26,6 +27,7 @@ import { serveBidi, serveServerStream } from '../wire/grpc-channel.js';
 import type { GrpcService } from '../wire/grpc-service.js';
 import { traceOfCall } from '../wire/grpc-trace.js';
 import { leftMsOf } from '../wire/kv-service.js';
+import { socketOf } from '../wire/served-call.js';
 import type { Call } from './call.js';
 import type { Calls } from './client-call.js';
 import { EtcdError, toEtcdError } from './errors.js';
@@ -67,7 +69,8 @@ export function grpcServices(
   );
   const begin = (call: ServerCall): Call => {
     const leftMs = leftMsOf(call.getDeadline());
-    const place = { leftMs, token: tokenOfCall(call), address: call.getHost() };
+    const hasTls = socketOf(call) instanceof TLSSocket;
+    const place = { leftMs, hasTls, token: tokenOfCall(call), address: call.getHost() };
     const trace = traceOfCall(call, random);
     return calls.begin({ ...place, trace, whenGone: (listener) => whenCancelled(call, listener) });
   };

@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
 import { status } from '@grpc/grpc-js';
 import { noBytes } from '../../base/bytes.js';
 import type { Cancel } from '../../base/clock.js';
@@ -39,7 +40,8 @@ export function httpRoutes(calls: Calls, { unary, streams }: ServedCalls): reado
     const whenGone = (listener: () => void): Cancel => whenClosed(message.socket, listener);
     return answer(call, body, () => {
       const token = tokenOf(message);
-      return calls.begin({ leftMs: undefined, trace: noBytes, token, address, whenGone });
+      const hasTls = message.socket instanceof TLSSocket;
+      return calls.begin({ leftMs: undefined, trace: noBytes, token, address, hasTls, whenGone });
     });
   };
   return [
