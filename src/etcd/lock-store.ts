@@ -45,7 +45,16 @@ export class CallStore implements LockStore {
     const { revision, puts = true, signal } = options;
     const keys = key === undefined ? { from: noBytes, to: noBytes, prefix } : undefined;
     const filters = { noPuts: !puts, noDeletions: false };
-    const start = { id: 0, key: key ?? noBytes, keys, revision, previous: false, ...filters };
+    const { token } = this.#call;
+    const start = {
+      id: 0,
+      token,
+      key: key ?? noBytes,
+      keys,
+      revision,
+      previous: false,
+      ...filters,
+    };
     for await (const told of watchedChanges(this.#watches, start, { signal })) {
       this.newest = Math.max(this.newest, told.revision);
       yield told;

@@ -352,7 +352,7 @@ export function serveServerStream<Out, In>(
   acceptor: Acceptor<Out, In>,
 ): (call: ServerWritableStream<In, Out>) => void {
   return served((call: ServerWritableStream<In, Out>) => {
-    const channel = new StreamChannel<Out, In>();
+    const channel = new StreamChannel<Out, In>(tokenOfCall(call));
     const handler = acceptor(channel);
     call.on('cancelled', () => channel.ended('cancelled'));
     call.on('error', (error: Error) => channel.ended(error.message));

@@ -1,14 +1,29 @@
-import { Client, credentials, Metadata, type MethodDefinition, status } from '@grpc/grpc-js';
+import { randomBytes } from 'node:crypto';
+import { readdirSync } from 'node:fs';
+import {
+  Client,
+  credentials,
+  Metadata,
+  type MethodDefinition,
+  type ServiceError,
+  status,
+} from '@grpc/grpc-js';
 import t from 'tap';
+import { systemClock } from '../../src/base/clock.js';
 import { connect, type KeychainClient } from '../../src/client/client.js';
+import { etcdApi } from '../../src/cmd/etcd.js';
+import { consoleRoutes } from '../../src/console/routes.js';
 import { AuthService } from '../../src/gen/etcdserverpb/auth.js';
 import { ClusterService } from '../../src/gen/etcdserverpb/cluster.js';
 import { KVService as EtcdService } from '../../src/gen/etcdserverpb/kv.js';
 import { LeaseService } from '../../src/gen/etcdserverpb/lease.js';
 import { MaintenanceService } from '../../src/gen/etcdserverpb/maintenance.js';
+import { WatchCreateRequest, WatchService } from '../../src/gen/etcdserverpb/watch.js';
 import { CoordinatorService } from '../../src/gen/keychaindb/v1/coordinator.js';
-import { KVService } from '../../src/gen/keychaindb/v1/kv.js';
+import { KVService, Operation, WatchStart } from '../../src/gen/keychaindb/v1/kv.js';
 import { TelemetryService } from '../../src/gen/keychaindb/v1/telemetry.js';
+import { ElectionClient, ElectionService } from '../../src/gen/v3electionpb/election.js';
+import { LockService } from '../../src/gen/v3lockpb/lock.js';
 import { routes } from '../../src/proxy/http/routes.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { refusal } from '../support/refusal.js';
@@ -74,9 +89,9 @@ type Fields = Readonly<Record<string, unknown>>;
 
 /** The right that a call needs, and the fields of its request. */
 type Rule =
-  | readonly [right: 'read' | 'write', request: (place: Place) => Fields]
+  | readonly [right: 'read' | 'write', request: (place: Place, token: string | undefined) => Fields]
   | readonly [right: 'none' | 'login' | 'root', request: Fields]
-  /** It is a stream, which has tests of its own, or it would end this test. */
+  /** The call is always refused, or it would end this test. */
   | 'elsewhere';
 
 const key = (place: Place): Uint8Array => text(place === 'inside' ? 'k/1' : 'x/1');
@@ -84,6 +99,7 @@ const key = (place: Place): Uint8Array => text(place === 'inside' ? 'k/1' : 'x/1
 const end = (place: Place): Uint8Array => text(place === 'inside' ? 'l' : 'n');
 const range = (place: Place) => ({ from: text('k'), to: end(place) });
 const put = (place: Place) => ({ key: key(place), value: text('1') });
+const empty = text('');
 const addRole = { change: { change: { $case: 'addRole', value: { name: 'another' } } } };
 
 const ours: Readonly<Record<string, Rule>> = {
@@ -111,8 +127,24 @@ const ours: Readonly<Record<string, Rule>> = {
   getAuth: ['none', {}],
   getSalt: ['none', { user: 'reader' }],
   login: ['none', { user: 'reader', password }],
-  session: 'elsewhere',
-  watch: 'elsewhere',
+  session: [
+    'write',
+    (place, token) => {
+      const request = { clientId: randomBytes(16), seq: 1, answeredBelow: 1 };
+      const value = { ...put(place), request };
+      const operation = { $case: 'put', value };
+      return {
+        operations: [{ ...Operation.decode(empty), id: 1, timeoutMs: 5_000, token, operation }],
+      };
+    },
+  ],
+  watch: [
+    'read',
+    (place, token) => {
+      const keys = { ...range(place), prefix: empty };
+      return { start: [{ ...WatchStart.decode(empty), id: 1, keys, token }] };
+    },
+  ],
 };
 
 const ofCluster: Readonly<Record<string, Rule>> = {
@@ -129,7 +161,7 @@ const ofCluster: Readonly<Record<string, Rule>> = {
   removeFromCluster: ['root', { id: 'nobody' }],
   transferLeadership: ['root', { id: 'nobody' }],
   snapshotCluster: ['root', {}],
-  watchViews: 'elsewhere',
+  watchViews: ['none', {}],
   heartbeat: 'elsewhere',
   getTrace: ['root', { entry: { generation: 0, index: 1 } }],
   setLogLevel: ['root', { level: 'info' }],
@@ -138,7 +170,14 @@ const ofCluster: Readonly<Record<string, Rule>> = {
 const user = { name: 'reader' };
 const ofEtcd: Readonly<Record<string, Rule>> = {
   range: ['read', (place) => ({ key: text('k'), rangeEnd: end(place) })],
-  rangeStream: 'elsewhere',
+  rangeStream: ['read', (place) => ({ key: text('k'), rangeEnd: end(place) })],
+  watch: [
+    'read',
+    (place) => {
+      const value = { ...WatchCreateRequest.decode(empty), key: text('k'), rangeEnd: end(place) };
+      return { requestUnion: { $case: 'createRequest', value } };
+    },
+  ],
   put: ['write', put],
   deleteRange: ['write', (place) => ({ key: text('k/none'), rangeEnd: end(place) })],
   txn: [
@@ -154,7 +193,7 @@ const ofEtcd: Readonly<Record<string, Rule>> = {
   leaseRevoke: ['write', (place) => ({ ID: leases[place] })],
   leaseTimeToLive: ['read', (place) => ({ ID: leases[place], keys: true })],
   leaseLeases: ['root', {}],
-  leaseKeepAlive: 'elsewhere',
+  leaseKeepAlive: ['write', (place) => ({ ID: leases[place] })],
   memberList: ['login', {}],
   status: ['login', {}],
   alarm: ['none', {}],
@@ -186,39 +225,63 @@ const ofEtcd: Readonly<Record<string, Rule>> = {
   roleRevokePermission: ['root', { role: 'nobody', key: text('a') }],
 };
 
-const client = new Client(address, credentials.createInsecure());
-t.teardown(() => client.close());
+/** All callers of a lock use one lease, so nobody waits for the lock. */
+const office = (place: Place) => ({ name: key(place), lease: leases[place] });
+const leader = (place: Place) => ({ leader: { ...office(place), key: key(place), rev: 1 } });
+const ofLocks: Readonly<Record<string, Rule>> = {
+  lock: ['write', office],
+  unlock: ['write', (place) => ({ key: key(place) })],
+  campaign: ['write', office],
+  proclaim: ['write', leader],
+  leader: ['read', office],
+  observe: ['read', office],
+  resign: ['write', leader],
+};
+
+const proxy = new Client(address, credentials.createInsecure());
+const node = new Client(lab.of('node')[0]?.grpc ?? '', credentials.createInsecure());
+t.teardown(() => proxy.close());
+t.teardown(() => node.close());
 
 /** 'served', although the answer may be an error of another sort, or what the caller lacks. */
 function call(
-  {
-    path,
-    requestSerialize,
-    requestDeserialize,
-    responseDeserialize,
-  }: MethodDefinition<unknown, unknown>,
+  client: Client,
+  method: MethodDefinition<unknown, unknown>,
   fields: Fields,
   caller: Caller,
 ): Promise<string> {
+  const { path, requestSerialize, requestDeserialize, responseDeserialize } = method;
   const metadata = new Metadata();
   if (tokens[caller] !== '') metadata.set('authorization', `Bearer ${tokens[caller]}`);
+  // On the wire every call is a stream.
+  const stream = client.makeBidiStreamRequest(
+    path,
+    requestSerialize,
+    responseDeserialize,
+    metadata,
+  );
   // An empty message has the default of each field.
-  const request = { ...(requestDeserialize(Buffer.alloc(0)) as Fields), ...fields };
-  return new Promise((resolve) => {
-    client.makeUnaryRequest(
-      path,
-      requestSerialize,
-      responseDeserialize,
-      request,
-      metadata,
-      (error) => {
-        const isNobody = /needs a user|user name is empty/.test(error?.details ?? '');
-        if (error?.code === status.PERMISSION_DENIED) resolve('no right');
-        else if (isNobody) resolve('no login');
-        else resolve(error?.code === status.UNAUTHENTICATED ? 'bad token' : 'served');
-      },
+  stream.write({ ...(requestDeserialize(empty) as Fields), ...fields });
+  if (!method.requestStream) stream.end();
+  return new Promise<string>((resolve) => {
+    stream.on('error', ({ code, details }: ServiceError) =>
+      resolve(verdictIn(`${status[code]} ${details}`)),
     );
-  });
+    stream.on('data', (answer: { ids?: unknown[]; results?: unknown[]; canceled?: boolean }) => {
+      // A watch of etcd without a token is created first, and refused by the next message.
+      if (caller === 'nobody' && answer.canceled === false) return;
+      if (!method.requestStream) resolve('served');
+      // Empty messages only keep a stream alive.
+      else if ((answer.ids ?? answer.results)?.length !== 0)
+        resolve(verdictIn(JSON.stringify(answer)));
+    });
+  }).finally(() => stream.cancel());
+}
+
+function verdictIn(said: string): string {
+  if (/PERMISSION_DENIED|permission denied|NOT_PERMITTED/.test(said)) return 'no right';
+  if (/needs a user|user name is empty/.test(said)) return 'no login';
+  return /UNAUTHENTICATED|invalid auth token|TOKEN_INVALID/.test(said) ? 'bad token' : 'served';
 }
 
 function expected(right: string, caller: Caller, place: Place): string {
@@ -230,15 +293,33 @@ function expected(right: string, caller: Caller, place: Place): string {
   return isEnough && place === 'inside' ? 'served' : 'no right';
 }
 
-for (const [name, services, rules] of [
-  ['our calls', [KVService], ours],
-  ['calls of operators', [CoordinatorService, TelemetryService], ofCluster],
+const tables = [
+  ['our calls', proxy, [KVService], ours],
+  ['our calls at a node', node, [KVService], ours],
+  ['calls of operators', proxy, [CoordinatorService, TelemetryService], ofCluster],
   [
     'calls of etcd',
-    [EtcdService, LeaseService, ClusterService, MaintenanceService, AuthService],
+    proxy,
+    [EtcdService, WatchService, LeaseService, ClusterService, MaintenanceService, AuthService],
     ofEtcd,
   ],
-] as const) {
+  ['locks and elections of etcd', proxy, [LockService, ElectionService], ofLocks],
+] as const;
+
+t.test('every service has a table, unless certificates alone decide on its calls', async (t) => {
+  const folder = new URL('../../src/gen/', import.meta.url);
+  const listed = new Set(tables.flatMap(([, , services]): readonly unknown[] => services));
+  const others: string[] = [];
+  for (const file of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
+    if (!file.endsWith('.js')) continue;
+    for (const [name, value] of Object.entries(await import(new URL(file, folder).href))) {
+      if (name.endsWith('Service') && !listed.has(value)) others.push(name);
+    }
+  }
+  t.same(others.sort(), ['ChainService', 'RaftService', 'ServerReflectionService']);
+});
+
+for (const [name, client, services, rules] of tables) {
   t.test(`${name} are served by the rights of the caller`, async (t) => {
     const methods = services.flatMap((service) =>
       Object.entries(service as unknown as Record<string, MethodDefinition<unknown, unknown>>),
@@ -252,11 +333,12 @@ for (const [name, services, rules] of [
         typeof request === 'function' ? (['beyond', 'inside'] as const) : (['inside'] as const);
       for (const place of places) {
         for (const caller of callers) {
-          const fields = typeof request === 'function' ? request(place) : request;
+          const token = tokens[caller] || undefined;
+          const fields = typeof request === 'function' ? request(place, token) : request;
           // These calls serve callers without a token, and refuse a bad one.
           const isAsked = method === 'getAuth' || method === 'alarm' || method === 'moveLeader';
           if (caller === 'stranger' && isAsked) continue;
-          const seen = await call(definition, fields, caller);
+          const seen = await call(client, definition, fields, caller);
           t.equal(seen, expected(right, caller, place), `${method} ${place} by ${caller}`);
           if (/revoke/i.test(method) && seen === 'served') await grantLeases(operator);
         }
@@ -311,6 +393,15 @@ const ofRoutes: Readonly<
   'GET /v1/traces': ['root', () => ['']],
   'GET /v1/traces/': ['root', () => ['1']],
   'GET /v1/openapi.json': ['none', () => ['']],
+  'GET /': ['none', () => ['']],
+  'GET /console/': ['none', () => ['absent.js']],
+  'POST /v3/': [
+    'write',
+    (place) => ['kv/put', json({ key: Buffer.from(key(place)).toString('base64') })],
+  ],
+  'GET /v3/': ['none', () => ['kv/put']],
+  'GET /version': ['none', () => ['']],
+  'GET /health': ['none', () => ['']],
   'GET /livez': ['none', () => ['']],
   'GET /readyz': ['none', () => ['']],
   'GET /healthz': ['none', () => ['']],
@@ -328,12 +419,14 @@ async function fetched(method: string, path: string, body: string | undefined, c
   const isMetrics = path === '/metrics';
   const said = isMetrics ? '' : Buffer.from(part?.value ?? []).toString();
   if (answer.status === 403 || said.includes('"NOT_PERMITTED"')) return 'no right';
-  if (said.includes('"LOGIN_NEEDED"')) return 'no login';
+  if (/"LOGIN_NEEDED"|user name is empty/.test(said)) return 'no login';
   return answer.status === 401 || said.includes('"TOKEN_INVALID"') ? 'bad token' : 'served';
 }
 
 t.test('routes are served by the rights of the caller', async (t) => {
-  for (const { method, path } of routes) {
+  // Only the paths of these routes are used here.
+  const etcd = etcdApi({ name: '', clock: systemClock } as Parameters<typeof etcdApi>[0]);
+  for (const { method, path } of [...routes, ...etcd.routes, ...consoleRoutes]) {
     const rule = ofRoutes[`${method} ${path}`];
     if (rule === undefined) {
       t.fail(`nobody has said which right ${method} ${path} needs`);
@@ -361,4 +454,20 @@ t.test('a stream has the rights of its user', async (t) => {
   const watch = own.watch({ from: 'k', to: 'l', progress: true })[Symbol.asyncIterator]();
   t.equal((await watch.next()).done, false);
   await t.rejects(own.put('k/1', '2'), refusal('NOT_PERMITTED'));
+});
+
+t.test('locks and elections of etcd wait for changes with the rights of the caller', async (t) => {
+  const elections = new ElectionClient(address, credentials.createInsecure());
+  t.teardown(() => elections.close());
+  const metadata = new Metadata();
+  metadata.set('token', tokens.reader);
+  // The key of a candidate ends with its lease, in hexadecimal digits.
+  const proclaim = (value: string) => operator.put('k/office/47', value, { lease: leases.inside });
+  await proclaim('first');
+  const stream = elections.observe({ name: text('k/office') }, metadata);
+  t.teardown(() => stream.cancel());
+  const leaders = stream[Symbol.asyncIterator]();
+  t.equal(`${Buffer.from((await leaders.next()).value.kv.value)}`, 'first');
+  await proclaim('second');
+  t.equal(`${Buffer.from((await leaders.next()).value.kv.value)}`, 'second');
 });
