@@ -242,3 +242,12 @@ t.test('the audit log has the refusals of every port, and the work of operators'
     t.match(auditOf(id), line, `${id}: ${line.source}`);
   }
 });
+
+t.test('rights are given and taken while no coordinator runs', async (t) => {
+  await lab.kill('coordinator-1');
+  await root.auth.addUser('ann');
+  await root.auth.grantRole('ann', 'app');
+  t.match(await ann.get('app/1'), { revision: 2 });
+  await root.auth.revokeRole('ann', 'app');
+  await t.rejects(ann.get('app/1'), refusal('NOT_PERMITTED'));
+});

@@ -130,7 +130,8 @@ export class Attacker {
       method;
     const asked = { ...(requestDeserialize(Buffer.from(noBytes)) as Fields), ...message };
     return new Promise((resolve) => {
-      const timer = setTimeout(() => resolve('taken'), takenMs);
+      // A call with one request is always answered, on a busy machine late.
+      const timer = requestStream ? setTimeout(() => resolve('taken'), takenMs) : undefined;
       const refused = (why: string): void => {
         clearTimeout(timer);
         resolve(why);
