@@ -81,7 +81,8 @@ t.test('no log and no store has a password or a token', async (t) => {
   let logins = 0;
   for (const file of files.filter((each) => each.isFile())) {
     const path = join(file.parentPath, file.name);
-    const text = await readFile(path, 'latin1');
+    // A running store deletes old files.
+    const text = await readFile(path, 'latin1').catch(() => '');
     logins += text.match(/"audit":"login"/g)?.length ?? 0;
     t.notMatch(text, /the-secret-of|another-secret|YW5u\.\d+\.\d+\./, path);
   }
