@@ -1,10 +1,10 @@
 /*
- * Runs when the package is installed: on a machine without a binary of RocksDB npm ends with the reason, instead of the first server
+ * Runs when the package is installed: on a machine without RocksDB and LevelDB npm ends with the reason, instead of the first server
  * that is started. A checkout that is not built yet is not checked. Without this check: npm install --ignore-scripts
  */
 try {
-  const { rocksdb } = await import('../dist/src/log/rocks-binding.js');
-  rocksdb();
+  const { bindingOfNewStores } = await import('../dist/src/log/rocks-binding.js');
+  bindingOfNewStores();
 } catch (error) {
   if (error.code !== 'ERR_MODULE_NOT_FOUND') {
     process.stderr.write(

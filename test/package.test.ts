@@ -59,16 +59,19 @@ t.test('the script of a checkout runs from anywhere, and says when nothing is bu
   t.match(unbuilt, { status: 1, stderr: /is not built: run .*npm run build/ });
 });
 
-t.test('a machine without RocksDB is named at installation and at the first start', async (t) => {
-  // With this variable the loader looks for the binary of Alpine.
-  const env = { ...process.env, LIBC: 'musl' };
-  const run = (...args: string[]): unknown =>
-    spawnSync('node', args, { cwd: root, env, encoding: 'utf8' });
-  const stderr = /no RocksDB for linux, x64, musl[\s\S]*npm install keychaindb rocksdb-musl/;
-  t.match(run('packaging/check-machine.mjs'), { status: 1, stderr });
-  const peer = '127.0.0.1:47912';
-  const server = ['server', '--id', 's1', '--data-dir', t.testdir(), '--listen', '127.0.0.1:0'];
-  server.push('--peer-listen', peer, '--initial-cluster', `s1=${peer}`);
-  t.match(run('dist/src/cmd/main.js', ...server), { status: 2, stderr });
-  t.match(run('dist/src/cmd/main.js', 'version'), { status: 0 });
-});
+t.test(
+  'a machine without any engine is named at installation and at the first start',
+  async (t) => {
+    // With this variable the loader looks for the binaries of another processor.
+    const env = { ...process.env, npm_config_arch: 's390x' };
+    const run = (...args: string[]): unknown =>
+      spawnSync('node', args, { cwd: root, env, encoding: 'utf8' });
+    const stderr = /classic-level can't be loaded: .*s390x[\s\S]*Linux on x64 or arm64/;
+    t.match(run('packaging/check-machine.mjs'), { status: 1, stderr });
+    const peer = '127.0.0.1:47912';
+    const server = ['server', '--id', 's1', '--data-dir', t.testdir(), '--listen', '127.0.0.1:0'];
+    server.push('--peer-listen', peer, '--initial-cluster', `s1=${peer}`);
+    t.match(run('dist/src/cmd/main.js', ...server), { status: 2, stderr });
+    t.match(run('dist/src/cmd/main.js', 'version'), { status: 0 });
+  },
+);

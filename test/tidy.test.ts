@@ -102,9 +102,13 @@ t.test('every room has a README', async (t) => {
 });
 
 t.test('only packages of package.json are imported', async (t) => {
-  const { dependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
+  const { dependencies, optionalDependencies } = JSON.parse(
+    readFileSync(join(root, 'package.json'), 'utf8'),
+  ) as {
     dependencies: Record<string, string>;
+    optionalDependencies: Record<string, string>;
   };
+  const packages = { ...dependencies, ...optionalDependencies };
   for (const { file, text } of sources) {
     // The bundle of the console contains its packages.
     if (file.startsWith('console/page/')) continue;
@@ -113,7 +117,7 @@ t.test('only packages of package.json are imported', async (t) => {
       const bare = name.startsWith('@')
         ? name.split('/').slice(0, 2).join('/')
         : name.split('/')[0];
-      t.ok(bare !== undefined && bare in dependencies, `${file}: ${name}`);
+      t.ok(bare !== undefined && bare in packages, `${file}: ${name}`);
     }
   }
 });

@@ -5,10 +5,10 @@ COPY package.json package-lock.json .npmrc ./
 COPY packaging/check-machine.mjs packaging/
 RUN npm ci
 COPY . .
-# The package of RocksDB has its sources, and binaries for other systems. Source maps need the sources.
+# The packages of RocksDB and LevelDB have their sources, and binaries for other systems. Source maps need the sources.
 RUN npm run build \
   && npm prune --omit=dev \
-  && rm -rf node_modules/rocksdb/deps node_modules/rocksdb/prebuilds/darwin-* node_modules/rocksdb/prebuilds/win32-* \
+  && rm -rf node_modules/rocksdb/deps node_modules/classic-level/deps node_modules/*/prebuilds/darwin-* node_modules/*/prebuilds/win32-* \
   && find dist node_modules -name '*.map' -delete
 
 FROM node:24-bookworm-slim

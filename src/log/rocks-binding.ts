@@ -1,50 +1,59 @@
+import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { dirname } from 'node:path';
-import type binding from 'rocksdb';
+import { dirname, join } from 'node:path';
+import type { RocksDatabase } from 'rocksdb';
 import { KeychainError } from '../base/errors.js';
+import { LevelDatabase, type LevelPackage } from './level-database.js';
+import { isLevelStore } from './level-files.js';
 
-type Binding = typeof binding;
+/* Chooses the native code for a store (decision 61). Commands that need no store load none. */
 
-/** A package with RocksDB for Alpine, which an operator may install beside this one (docs/operations.md). */
-const muslPackage = 'rocksdb-musl';
-/** The loader of the binding looks for binaries in the folder that this variable names. */
-const folderVariable = '@SALTO_IO/ROCKSDB_PREBUILD';
+type Binding = (location: string) => RocksDatabase;
 
 const require = createRequire(import.meta.url);
+const machine = `${process.platform}, ${process.arch}`;
 
-let loaded: Binding | undefined;
-
-/** RocksDB. Throws BAD_REQUEST if there is no binary for this machine; commands that need no store run all the same. */
-export function rocksdb(): Binding {
-  loaded ??= load();
-  return loaded;
+/** A store keeps the engine that made it. Throws BAD_REQUEST if this machine lacks that engine. */
+export function databaseAt(location: string): RocksDatabase {
+  if (isLevelStore(location)) return leveldb()(location);
+  // Either file shows a store of RocksDB, also if the other one is lost.
+  const exists = ['CURRENT', 'IDENTITY'].some((name) => existsSync(join(location, name)));
+  const binding = exists ? rocksdb() : bindingOfNewStores();
+  if (binding !== undefined) return binding(location);
+  const dir = dirname(location);
+  throw new KeychainError(
+    'BAD_REQUEST',
+    `the store in ${dir} was made by RocksDB, which has no binary for this machine (${machine}); nothing was changed.
+Use this folder on Linux with x64 and glibc. On this machine join the cluster with an empty folder, or restore a backup.`,
+    { dir },
+  );
 }
 
-function load(): Binding {
+/** RocksDB, or LevelDB where RocksDB has no binary. Throws BAD_REQUEST if neither runs. */
+export function bindingOfNewStores(): Binding {
+  return rocksdb() ?? leveldb();
+}
+
+function rocksdb(): Binding | undefined {
   try {
     return require('rocksdb');
   } catch (error) {
-    const { message } = error as Error;
-    if (!message.startsWith('No native build')) throw error;
-    return loadFromMuslPackage() ?? refuse(message.includes('libc=musl') ? 'musl' : 'glibc');
+    if ((error as Error).message.startsWith('No native build')) return undefined;
+    throw error;
   }
 }
 
-function loadFromMuslPackage(): Binding | undefined {
+function leveldb(): Binding {
   try {
-    process.env[folderVariable] = dirname(require.resolve(`${muslPackage}/package.json`));
-    return require('rocksdb');
-  } catch {
-    return undefined;
-  }
-}
-
-function refuse(libc: string): never {
-  throw new KeychainError(
-    'BAD_REQUEST',
-    `servers, nodes and coordinators can't run here: there is no RocksDB for ${process.platform}, ${process.arch}, ${libc}.
-They need Linux on x64 with glibc: Debian, Ubuntu, Fedora, or the image node:24-bookworm-slim.
-On Alpine (x64) install a second package with it: npm install keychaindb ${muslPackage}@npm:rocksdb@5.2.1
+    const level: LevelPackage = require('classic-level');
+    return (location) => new LevelDatabase(level, location);
+  } catch (error) {
+    const [why] = (error as Error).message.split('\n');
+    throw new KeychainError(
+      'BAD_REQUEST',
+      `a store on this machine (${machine}) needs LevelDB, and the package classic-level can't be loaded: ${why}
+Servers need Linux on x64 or arm64, and the optional packages: npm install --include=optional
 Commands such as \`keychaindb get\` run everywhere, and so does the package keychaindb-client.`,
-  );
+    );
+  }
 }

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { RocksDatabase, RocksIterator } from 'rocksdb';
 import { asBuffer, fromHex, noBytes, toHex } from '../base/bytes.js';
 import type { Page, ScanRange, StorageEngine, StoredRecord, WriteOp } from './engine.js';
-import { rocksdb } from './rocks-binding.js';
+import { databaseAt } from './rocks-binding.js';
 import { isNotFound, openError, readError, writeError } from './rocks-status.js';
 
 /** Bytes: blocks cached, and the memtable. */
@@ -23,7 +23,7 @@ const countedBytes = 256 << 10;
  */
 const allFiles = 0xff_ff_ff_ff;
 
-/** StorageEngine on RocksDB, in `dir`; the high-water file stands beside the database. */
+/** StorageEngine on RocksDB or LevelDB (rocks-binding.ts), in `dir`; the high-water file stands beside the database. */
 export class RocksEngine implements StorageEngine {
   readonly #db: RocksDatabase;
   readonly #dir: string;
@@ -49,8 +49,8 @@ export class RocksEngine implements StorageEngine {
     { readOnly = false }: { readonly readOnly?: boolean } = {},
   ): Promise<RocksEngine> {
     const location = join(dir, 'store');
+    const db = databaseAt(location);
     const kept = readOnly ? undefined : await emptyIfMarked(dir);
-    const db = rocksdb()(location);
     const options = {
       createIfMissing: !readOnly,
       readOnly,

@@ -2,21 +2,29 @@ import { KeychainError } from '../base/errors.js';
 
 /*
  * The binding reports only the text of an error, e.g. `IO error: While pread offset 0 len 53: /d/000012.sst: Input/output error`:
- * RocksDB's status, the action that failed with its file, and the system's reason.
+ * RocksDB's status, the action that failed with its file, and the system's reason. LevelDB has the same statuses. glibc, musl and Node
+ * have different words for some reasons.
  */
 
 /** A file of the store is gone, or the disk can't read it. */
-const lost = /No such file or directory|Input\/output error|Structure needs cleaning|Bad message/;
-const inUse = /^IO error: (lock hold by current process|While lock file: .*temporarily)/i;
+const lost =
+  /No such file or directory|Input\/output error|I\/O error|Structure needs cleaning|Bad message/i;
+/** LevelDB reads beyond the end of a table with a damaged index. */
+const beyondTable = /\.ldb: Invalid argument/;
+const inUse =
+  /^IO error: (lock hold by current process|(While lock file:|lock) .*(temporarily|already held))/i;
 
 /** A file system, or its user's quota, is full. */
 const noRoom = /no space left|quota exceeded/i;
 
 /** Advice for the operator, by the system's reason. */
 const ways: readonly (readonly [why: RegExp, what: string])[] = [
-  [/Too many open files/, 'Raise the limit of open files (ulimit -n, LimitNOFILE)'],
-  [/Cannot allocate memory/, 'Give the process more memory'],
-  [/Permission denied|not permitted/, "Let the process's user read and write the data folder"],
+  [
+    /Too many open files|No file descriptors/i,
+    'Raise the limit of open files (ulimit -n, LimitNOFILE)',
+  ],
+  [/Cannot allocate memory|Out of memory/, 'Give the process more memory'],
+  [/Permission denied|not permitted/i, "Let the process's user read and write the data folder"],
   [noRoom, 'Make room on the disk'],
 ];
 
@@ -30,7 +38,7 @@ export function isNotFound(text: string): boolean {
  * handle.
  */
 export function isLoss(text: string): boolean {
-  if (text.startsWith('IO error:')) return lost.test(text);
+  if (text.startsWith('IO error:')) return lost.test(text) || beyondTable.test(text);
   if (!text.startsWith('Corruption:')) return false;
   // Opening a store reports `Corruption:` also for tables that it can't look at for any other reason, each on a line of its own.
   const lines = text.trim().split('\n');

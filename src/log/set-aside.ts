@@ -4,8 +4,8 @@ import { KeychainError } from '../base/errors.js';
 
 /** Tries to copy the store between two changes that RocksDB makes in the background. */
 const triesMax = 20;
-/** RocksDB never changes these files: a second name for them takes no room. */
-const table = /\.sst$/;
+/** The engine never changes these files: a second name for them takes no room. */
+const table = /\.(sst|ldb)$/;
 
 /**
  * Keeps what an open store holds, before the store is emptied; nobody may write to the store meanwhile. Takes the place of an earlier
@@ -49,6 +49,8 @@ async function filesOf(dir: string): Promise<ReadonlyMap<string, number>> {
     for (const entry of await readdir(join(dir, folder), { withFileTypes: true })) {
       // RocksDB's own messages say nothing about the data, and may grow at any time.
       if (!entry.isFile() || entry.name.startsWith('LOG')) continue;
+      // A process loses its lock when it closes any handle of the locked file.
+      if (entry.name === 'LOCK') continue;
       const file = join(folder, entry.name);
       const found = await stat(join(dir, file)).catch(() => undefined);
       if (found !== undefined) sizes.set(file, found.size);

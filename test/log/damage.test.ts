@@ -12,6 +12,7 @@ import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { behindOf, type Damage, openLog } from '../../src/log/open-log.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
 import { refusal } from '../support/refusal.js';
+import { engines } from './native-engines.js';
 import { all, block, blocks, ends, key, nameOf } from './support.js';
 
 async function open(engine: StorageEngine): Promise<EventLog> {
@@ -290,9 +291,10 @@ interface Folders {
 }
 
 /** 200 blocks and 21 votes, a synced batch each. */
-async function rocksFolders(t: Test): Promise<Folders> {
+async function writtenFolders(t: Test, prepare: (dir: string) => Promise<void>): Promise<Folders> {
   const dir = t.testdir({ closed: {} });
   const [killed, closed, copies] = [join(dir, 'killed'), join(dir, 'closed'), join(dir, 'copy')];
+  await prepare(closed);
   const engine = await RocksEngine.open(closed);
   const log = await open(engine);
   for (const b of blocks(origin, 200)) {
@@ -357,89 +359,91 @@ function readIn(dir: string): Promise<string> {
 
 const everything = `200 blocks, vote: ${lastVote}`;
 
-t.test('RocksDB: damage of the write-ahead log is noticed', async (t) => {
-  const { killed, copy } = await rocksFolders(t);
+for (const { name, prepare, table } of engines) {
+  t.test(`${name}: damage of the write-ahead log is noticed`, async (t) => {
+    const { killed, copy } = await writtenFolders(t, prepare);
 
-  await t.test('a store whose process was killed is whole', async (t) => {
-    t.equal(await damageIn(await copy(killed)), undefined);
-    t.equal(await readIn(await copy(killed)), everything);
-  });
+    await t.test('a store whose process was killed is whole', async (t) => {
+      t.equal(await damageIn(await copy(killed)), undefined);
+      t.equal(await readIn(await copy(killed)), everything);
+    });
 
-  await t.test('a changed byte anywhere in the write-ahead log', async (t) => {
-    for (const part of [0, 0.1, 0.3, 0.5, 0.7, 0.9, 0.999]) {
+    await t.test('a changed byte anywhere in the write-ahead log', async (t) => {
+      for (const part of [0, 0.1, 0.3, 0.5, 0.7, 0.9, 0.999]) {
+        const dir = await copy(killed);
+        await flip(await only(dir, '.log'), part);
+        t.match(await damageIn(dir), { kind: /gap|behind-high-water/ }, `at ${part} of it`);
+      }
+    });
+
+    await t.test('a write-ahead log that ends early, or is gone', async (t) => {
+      const short = await copy(killed);
+      const file = await only(short, '.log');
+      await truncate(file, (await stat(file)).size - 1);
+      t.match(await damageIn(short), {
+        kind: 'behind-high-water',
+        message: 'the newest batch without a block is 20; they were synced through 21',
+      });
+      const gone = await copy(killed);
+      await rm(await only(gone, '.log'));
+      t.match(await damageIn(gone), {
+        kind: 'behind-high-water',
+        message: 'ends at entry 0 of generation 0; it was synced through 200 of 1',
+      });
+    });
+
+    await t.test('a record that the engine has whole, with a damaged value', async (t) => {
       const dir = await copy(killed);
-      await flip(await only(dir, '.log'), part);
-      t.match(await damageIn(dir), { kind: /gap|behind-high-water/ }, `at ${part} of it`);
-    }
-  });
-
-  await t.test('a write-ahead log that ends early, or is gone', async (t) => {
-    const short = await copy(killed);
-    const file = await only(short, '.log');
-    await truncate(file, (await stat(file)).size - 1);
-    t.match(await damageIn(short), {
-      kind: 'behind-high-water',
-      message: 'the newest batch without a block is 20; they were synced through 21',
-    });
-    const gone = await copy(killed);
-    await rm(await only(gone, '.log'));
-    t.match(await damageIn(gone), {
-      kind: 'behind-high-water',
-      message: 'ends at entry 0 of generation 0; it was synced through 200 of 1',
+      const engine = await RocksEngine.open(dir);
+      for (const [damagedKey, record] of [
+        [metaKey('vote'), 'm/vote'],
+        [blockKey(100), 'l/100'],
+      ] as const) {
+        const whole = (await engine.get(damagedKey)) ?? key('');
+        const value = whole.slice();
+        value[5] = (value[5] ?? 0) ^ 1;
+        await engine.write([{ type: 'put', key: damagedKey, value }], { sync: true });
+        const { log, damage } = await openLog({ engine, fatal: fail });
+        if (record === 'l/100') t.match(damage, { kind: 'checksum', message: `record ${record}:` });
+        else await t.rejects(log.get(damagedKey), refusal('CORRUPT', { record }));
+      }
+      await engine.close();
     });
   });
 
-  await t.test('a record that RocksDB has whole, with a damaged value', async (t) => {
-    const dir = await copy(killed);
-    const engine = await RocksEngine.open(dir);
-    for (const [damagedKey, record] of [
-      [metaKey('vote'), 'm/vote'],
-      [blockKey(100), 'l/100'],
-    ] as const) {
-      const whole = (await engine.get(damagedKey)) ?? key('');
-      const value = whole.slice();
-      value[5] = (value[5] ?? 0) ^ 1;
-      await engine.write([{ type: 'put', key: damagedKey, value }], { sync: true });
-      const { log, damage } = await openLog({ engine, fatal: fail });
-      if (record === 'l/100') t.match(damage, { kind: 'checksum', message: `record ${record}:` });
-      else await t.rejects(log.get(damagedKey), refusal('CORRUPT', { record }));
-    }
-    await engine.close();
-  });
-});
+  t.test(`${name}: damage of files is noticed`, async (t) => {
+    const { killed, closed, copy } = await writtenFolders(t, prepare);
 
-t.test('RocksDB: damage of files is noticed', async (t) => {
-  const { killed, closed, copy } = await rocksFolders(t);
+    await t.test('a store that is gone, and its catalogue', async (t) => {
+      const gone = await copy(closed);
+      await rm(join(gone, 'store'), { recursive: true });
+      t.match(await damageIn(gone), { kind: 'behind-high-water' });
+      const current = await copy(killed);
+      await rm(join(current, 'store', 'CURRENT'));
+      await t.rejects(RocksEngine.open(current), refusal('CORRUPT', { dir: current }));
+    });
 
-  await t.test('a store that is gone, and its catalogue', async (t) => {
-    const gone = await copy(closed);
-    await rm(join(gone, 'store'), { recursive: true });
-    t.match(await damageIn(gone), { kind: 'behind-high-water' });
-    const current = await copy(killed);
-    await rm(join(current, 'store', 'CURRENT'));
-    await t.rejects(RocksEngine.open(current), refusal('CORRUPT', { dir: current }));
-  });
-
-  await t.test('a table that is gone', async (t) => {
-    const dir = await copy(closed);
-    for (const file of await filesOf(dir, '.sst')) await rm(file);
-    t.match(await readIn(dir), /^CORRUPT|behind-high-water|checksum/);
-  });
-
-  await t.test('a changed byte anywhere in a table is never returned as data', async (t) => {
-    const seen = new Set<string>();
-    for (const part of [0.02, 0.15, 0.4, 0.6, 0.8, 0.95]) {
+    await t.test('a table that is gone', async (t) => {
       const dir = await copy(closed);
-      for (const file of await filesOf(dir, '.sst')) await flip(file, part);
-      const found = await readIn(dir);
-      // Damage of some bytes has no effect: checksums of blocks, versions that newer ones hide.
-      t.match(
-        found,
-        new RegExp(`CORRUPT|checksum|gap|ended the process|^${everything}$`),
-        `${part}`,
-      );
-      seen.add(found.slice(0, 8));
-    }
-    t.ok(seen.has('CORRUPT ') || seen.has('checksum'), 'most are noticed');
+      for (const file of await filesOf(dir, table)) await rm(file);
+      t.match(await readIn(dir), /^CORRUPT|behind-high-water|checksum/);
+    });
+
+    await t.test('a changed byte anywhere in a table is never returned as data', async (t) => {
+      const seen = new Set<string>();
+      for (const part of [0.02, 0.15, 0.4, 0.6, 0.8, 0.95]) {
+        const dir = await copy(closed);
+        for (const file of await filesOf(dir, table)) await flip(file, part);
+        const found = await readIn(dir);
+        // Damage of some bytes has no effect: checksums of blocks, versions that newer ones hide.
+        t.match(
+          found,
+          new RegExp(`CORRUPT|checksum|gap|ended the process|^${everything}$`),
+          `${part}`,
+        );
+        seen.add(found.slice(0, 8));
+      }
+      t.ok(seen.has('CORRUPT ') || seen.has('checksum'), 'most are noticed');
+    });
   });
-});
+}

@@ -6,6 +6,7 @@ import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
 import { refusal } from '../support/refusal.js';
 import { contract } from './engine-contract.js';
+import { engines } from './native-engines.js';
 import { key } from './support.js';
 
 contract('memory', async () => {
@@ -13,23 +14,27 @@ contract('memory', async () => {
   return { engine, reopen: async () => engine.crash({ power: true }) };
 });
 
-contract('RocksDB', async (t) => {
-  const dir = t.testdir();
-  return { engine: await RocksEngine.open(dir), reopen: () => RocksEngine.open(dir) };
-});
+for (const { name, prepare } of engines) {
+  contract(name, async (t) => {
+    const dir = t.testdir();
+    await prepare(dir);
+    return { engine: await RocksEngine.open(dir), reopen: () => RocksEngine.open(dir) };
+  });
 
-t.test('RocksDB: a folder that is open is refused, by name', async (t) => {
-  const dir = t.testdir();
-  const engine = await RocksEngine.open(dir);
-  await t.rejects(RocksEngine.open(dir), refusal('BAD_REQUEST', { dir }));
-  await t.rejects(RocksEngine.open(dir), { message: new RegExp(`${dir} is in use`) });
-  await engine.write([{ type: 'put', key: key('a'), value: key('1') }], { sync: true });
-  t.same(await engine.get(key('a')), key('1'), 'who has it keeps it');
-  await engine.close();
-  const again = await RocksEngine.open(dir);
-  t.same(await again.get(key('a')), key('1'));
-  await again.close();
-});
+  t.test(`${name}: a folder that is open is refused, by name`, async (t) => {
+    const dir = t.testdir();
+    await prepare(dir);
+    const engine = await RocksEngine.open(dir);
+    await t.rejects(RocksEngine.open(dir), refusal('BAD_REQUEST', { dir }));
+    await t.rejects(RocksEngine.open(dir), { message: new RegExp(`${dir} is in use`) });
+    await engine.write([{ type: 'put', key: key('a'), value: key('1') }], { sync: true });
+    t.same(await engine.get(key('a')), key('1'), 'who has it keeps it');
+    await engine.close();
+    const again = await RocksEngine.open(dir);
+    t.same(await again.get(key('a')), key('1'));
+    await again.close();
+  });
+}
 
 t.test('RocksDB: what can not be read now can be read later, and is no damage', async (t) => {
   const dir = t.testdir();
@@ -91,21 +96,24 @@ t.test('memory: a disk that ignores syncs keeps nothing', async (t) => {
   t.equal(await engine.crash({ power: true }).get(key('a')), undefined);
 });
 
-t.test('RocksDB: reclaiming gives the disk back what deleted records had', async (t) => {
-  const dir = t.testdir();
-  const engine = await RocksEngine.open(dir);
-  const keys = Array.from({ length: 500 }, (_, i) => key(`a${i}`));
-  const puts = keys.map((of) => ({ type: 'put', key: of, value: randomBytes(1_000) }) as const);
-  await engine.write([...puts, { type: 'put', key: key('b'), value: key('1') }], { sync: true });
-  const range = { gte: key('a'), lt: key('b') };
-  await engine.reclaim(range);
-  const before = engine.property('rocksdb.total-sst-files-size');
-  await engine.write(
-    keys.map((of) => ({ type: 'del', key: of }) as const),
-    { sync: true },
-  );
-  await engine.reclaim(range);
-  t.ok(engine.property('rocksdb.total-sst-files-size') < before / 10);
-  t.same(await engine.get(key('b')), key('1'));
-  await engine.close();
-});
+for (const { name, prepare } of engines) {
+  t.test(`${name}: reclaiming gives the disk back what deleted records had`, async (t) => {
+    const dir = t.testdir();
+    await prepare(dir);
+    const engine = await RocksEngine.open(dir);
+    const keys = Array.from({ length: 500 }, (_, i) => key(`a${i}`));
+    const puts = keys.map((of) => ({ type: 'put', key: of, value: randomBytes(1_000) }) as const);
+    await engine.write([...puts, { type: 'put', key: key('b'), value: key('1') }], { sync: true });
+    const range = { gte: key('a'), lt: key('b') };
+    await engine.reclaim(range);
+    const before = engine.property('rocksdb.total-sst-files-size');
+    await engine.write(
+      keys.map((of) => ({ type: 'del', key: of }) as const),
+      { sync: true },
+    );
+    await engine.reclaim(range);
+    t.ok(engine.property('rocksdb.total-sst-files-size') < before / 10);
+    t.same(await engine.get(key('b')), key('1'));
+    await engine.close();
+  });
+}
