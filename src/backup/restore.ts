@@ -10,6 +10,7 @@ import { checkMember } from '../coordinator/registry/member-name.js';
 import { emptyRegistry } from '../coordinator/registry/registry-state.js';
 import type { SavedOthers, SnapshotEnd } from '../gen/keychaindb/v1/backup.js';
 import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
+import { type Continuation, continued } from './continuation.js';
 import { RestoredNode } from './restored-node.js';
 import { revisionAfterRestore } from './revisions.js';
 import { readSnapshot } from './snapshot-file.js';
@@ -21,7 +22,9 @@ export interface RestoreOptions {
   readonly id: string;
   /** host:port at which the other servers will reach this one. */
   readonly address: string;
-  /** Added to the saved revision. Absent: as many as are surely enough. */
+  /** Absent: the data is that of the file. */
+  readonly continuation?: Continuation | undefined;
+  /** Added to the newest revision of file and log. Absent: as many as are surely enough. */
   readonly bumpRevision?: number | undefined;
   readonly clock: Clock;
   readonly random: Random;
@@ -84,14 +87,15 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
 }
 
 async function restoreNode(
-  { file, bumpRevision, clock, progress }: RestoreOptions,
+  { file, continuation, bumpRevision, clock, progress }: RestoreOptions,
   place: Parameters<typeof RestoredNode.open>[0],
 ): Promise<{ readonly end: SnapshotEnd; readonly revision: number; readonly storeId: Uint8Array }> {
   let others: SavedOthers = { leases: [], users: undefined };
   let node: RestoredNode | undefined;
   let keys = 0;
+  const saved = readSnapshot(file);
   try {
-    for await (const part of readSnapshot(file)) {
+    for await (const part of continuation === undefined ? saved : continued(saved, continuation)) {
       // The beginning of the file was read: it is a snapshot.
       node ??= await RestoredNode.open(place);
       if (part.$case === 'keys') {
@@ -101,10 +105,11 @@ async function restoreNode(
       } else if (part.$case === 'others') others = part.value;
       else if (part.$case === 'end') {
         const end = part.value;
+        const used = continuation?.lastRevision ?? end.revision;
         const revision =
           bumpRevision === undefined
-            ? revisionAfterRestore(end.revision, clock.wall() - end.at)
-            : end.revision + bumpRevision;
+            ? revisionAfterRestore(used, clock.wall() - end.at)
+            : used + bumpRevision;
         await node.finish(others, end, revision);
         return { end, revision, storeId: node.storeId };
       }

@@ -1,5 +1,8 @@
+import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
+import { join } from 'node:path';
 import { Command } from 'commander';
+import { type Continuation, continuationOf } from '../backup/continuation.js';
 import { copyState, readShareDefault } from '../backup/copy.js';
 import { restoreSnapshot } from '../backup/restore.js';
 import { statusOf, writeSnapshot } from '../backup/snapshot-file.js';
@@ -95,6 +98,8 @@ interface RestoreFlags {
   readonly id: string;
   readonly peerListen: string;
   readonly bumpRevision?: number;
+  readonly continueFrom?: string;
+  readonly toRevision?: number;
 }
 
 function restore(): Command {
@@ -116,15 +121,56 @@ function restore(): Command {
         'added to the saved revision; without it more than the old cluster can have made since',
       ).argParser(wholeNumber(1, 2 ** 50)),
     )
+    .addOption(
+      flag(
+        '--continue-from <dir>',
+        'folder of an old server or node: apply its log after the backup',
+      ),
+    )
+    .addOption(
+      flag(
+        '--to-revision <revision>',
+        'with --continue-from: leave out all later changes',
+      ).argParser(wholeNumber(1, Number.MAX_SAFE_INTEGER)),
+    )
     .action(ending(runRestore));
 }
 
-function runRestore(file: string, flags: RestoreFlags): Promise<number> {
+async function runRestore(file: string, flags: RestoreFlags): Promise<number> {
+  const { continueFrom, toRevision } = flags;
+  if (continueFrom === undefined) {
+    if (toRevision === undefined) return makeServerFolder(file, flags);
+    const message = '--to-revision needs --continue-from: a backup has only one revision';
+    throw new KeychainError('BAD_REQUEST', message);
+  }
+  const { LogFolder } = await import('../../tools/log/folder.js');
+  const ofServer = join(continueFrom, 'node');
+  const log = await LogFolder.open(existsSync(ofServer) ? ofServer : continueFrom);
+  try {
+    const continuation = await continuationOf(log, toRevision);
+    const { uncertain } = continuation;
+    if (toRevision === undefined && uncertain > 0) {
+      say(`the last ${uncertain} entries are left out: ${log.name} has not stored their commit`);
+    }
+    return await makeServerFolder(file, flags, continuation);
+  } catch (error) {
+    // After an iterator has met damage the store never closes, and would keep the process alive.
+    return process.exit(failed(error));
+  } finally {
+    await log.close();
+  }
+}
+
+function makeServerFolder(
+  file: string,
+  flags: RestoreFlags,
+  continuation?: Continuation,
+): Promise<number> {
   const { dataDir, id, peerListen: address, bumpRevision } = flags;
   const steps = new Steps('keys restored');
   return steps.run(async () => {
     const { keys, revision, newRevision, clusterId } = await restoreSnapshot({
-      ...{ file, dataDir, id, address, bumpRevision },
+      ...{ file, dataDir, id, address, bumpRevision, continuation },
       ...{ clock: systemClock, random: systemRandom, progress: steps.progress },
       fatal: (error) => process.exit(failed(error)),
     });

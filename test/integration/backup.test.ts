@@ -1,13 +1,16 @@
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
+import { isDeepStrictEqual, promisify } from 'node:util';
 import { credentials, status } from '@grpc/grpc-js';
 import t from 'tap';
+import { continuationOf } from '../../src/backup/continuation.js';
 import { connect, type KeychainClient, type RangeEntry } from '../../src/client/client.js';
 import { MaintenanceClient } from '../../src/gen/etcdserverpb/maintenance.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
 import { restoredLab, runVerb } from '../../tools/lab/processes/restored.js';
+import { LogFolder } from '../../tools/log/folder.js';
+import { until } from '../support/asking.js';
 import { refusal } from '../support/refusal.js';
 
 /* All data of a cluster is saved while clients write, and restored on other addresses. */
@@ -116,4 +119,34 @@ t.test('a backup under load is restored elsewhere, and old watches are told', as
   for (const server of restored.processes) await restored.kill(server.id);
   const verified = await runVerb('log', 'verify', join(dir, 'elsewhere/restored-1/node'));
   t.match(verified.stdout, /./, 'the restored folder passes the checks of the log tools');
+});
+
+t.test('a backup and the log of a node undo the deletion of a prefix', async (t) => {
+  const client = rootOf(lab);
+  await client.auth.addUser('later', 'secret');
+  const { id } = await client.leases.grant(600);
+  await client.delete('leased');
+  const { revision } = await client.put('k/later', 'x', { lease: id });
+  const wanted = await all(client);
+  await client.txn({ success: [{ deleteRange: { prefix: 'k/10' } }] });
+  const { id: server = '', dataDir = '' } = lab.processes[0] ?? {};
+  await until('the node has stored its commits', async () => {
+    const log = await LogFolder.open(join(dataDir, 'node'));
+    return (await continuationOf(log).finally(() => log.close())).toRevision > revision;
+  });
+  await lab.kill(server);
+
+  const undone = join(dir, 'undone');
+  const foreign = ['--continue-from', join(dir, 'elsewhere/restored-1/node')];
+  await t.rejects(restoredLab(file, undone, 1, foreign), { code: 2, stderr: /belongs to cluster/ });
+  const flags = ['--continue-from', dataDir, '--to-revision', `${revision}`];
+  const restored = await restoredLab(file, undone, 1, [...flags, '--bump-revision', '1']);
+  t.teardown(() => restored.stop());
+  const there = rootOf(restored);
+  t.ok(isDeepStrictEqual(await all(there), wanted), 'with revisions, versions and leases');
+  t.match(await there.leases.get(id), { lease: { ttlSeconds: 600, keyCount: 1 } });
+  const users = (await there.auth.save()).saved?.users.map(({ name }) => name);
+  t.same(users, ['guest', 'later', 'root']);
+  const { revision: first } = await there.range({ limit: 1 });
+  t.equal(first, revision + 2, 'the revision of the deletion is not used again');
 });

@@ -18,7 +18,12 @@ export async function runVerb(
  * Restores a snapshot as an operator does: into the folder of one server, at an address that the old cluster never had. The
  * other servers join with empty folders. Resolves when all of them serve.
  */
-export async function restoredLab(file: string, dir: string, servers: number): Promise<Lab> {
+export async function restoredLab(
+  file: string,
+  dir: string,
+  servers: number,
+  restoreFlags: readonly string[] = [],
+): Promise<Lab> {
   const ports = await freePorts(2 * servers);
   const places = Array.from({ length: servers }, (_, i): LabProcess => {
     const [client, peer] = [ports[2 * i], ports[2 * i + 1]].map((port) => `127.0.0.1:${port}`);
@@ -31,6 +36,7 @@ export async function restoredLab(file: string, dir: string, servers: number): P
   const { id, peer, dataDir } = first;
   await runVerb(
     ...['snapshot', 'restore', file, '--data-dir', dataDir, '--id', id, '--peer-listen', peer],
+    ...restoreFlags,
   );
   for (const place of places) {
     const group = place === first ? ['--initial-cluster', `${id}=${peer}`] : ['--join', peer];

@@ -1,0 +1,147 @@
+import { toHex } from '../base/bytes.js';
+import { KeychainError } from '../base/errors.js';
+import { revisionOf } from '../chain/ledger/fold.js';
+import { firstEntryFrom, type SearchedLog } from '../chain/store/entry-of-revision.js';
+import { watermarkKey } from '../chain/store/node-store.js';
+import { revisionAfter } from '../data/records.js';
+import type { SavedOthers, SnapshotEnd, SnapshotPart } from '../gen/keychaindb/v1/backup.js';
+import { EntryId, type Envelope } from '../gen/keychaindb/v1/log.js';
+import type { Identity } from '../log/data-folder.js';
+import type { EventLog, LogBlock } from '../log/event-log.js';
+import { ContinuedState, recordIn } from './continued-state.js';
+import { restoredEntry } from './restored-node.js';
+
+type Part = NonNullable<SnapshotPart['part']>;
+
+/** The folder of a node of the old cluster, as the log tools open it. */
+export interface SurvivingLog extends SearchedLog, Pick<EventLog, 'get'> {
+  readonly dir: string;
+  readonly identity: Pick<Identity, 'kind'>;
+  /** Hex. */
+  readonly clusterId: string;
+  lastIndex(): Promise<number>;
+  /** Begins with the block that holds this entry. Throws CORRUPT. */
+  blocks(from: number): AsyncIterable<LogBlock>;
+}
+
+/** The committed entries of a log that follow a backup (decision 60). */
+export interface Continuation {
+  readonly log: SurvivingLog;
+  /** The restored data is that of this revision. */
+  readonly toRevision: number;
+  /** Log index of the newest entry that the folder knows to be committed. */
+  readonly committed: number;
+  /** Entries behind that one. They are left out. */
+  readonly uncertain: number;
+  /** Of the newest entry. Clients may know this revision. */
+  readonly lastRevision: number;
+}
+
+/** Bytes of entries that make one part, about. */
+const partBytes = 256 << 10;
+
+/** Without `wanted` all committed entries count. Throws BAD_REQUEST. */
+export async function continuationOf(log: SurvivingLog, wanted?: number): Promise<Continuation> {
+  if (log.identity.kind !== 'node') refuse(log, 'is the log of a coordinator, which has no keys');
+  const watermark = await log.get(watermarkKey);
+  const committed = watermark === undefined ? 0 : EntryId.decode(watermark).index;
+  const newest = await revisionAt(log, committed);
+  const toRevision = wanted ?? newest;
+  if (toRevision > newest) {
+    refuse(log, `is committed through revision ${newest}, not through ${toRevision}`);
+  }
+  const last = await log.lastIndex();
+  const lastRevision = await revisionAt(log, last);
+  return { log, toRevision, committed, uncertain: last - committed, lastRevision };
+}
+
+/** The parts of a backup, as if it had been saved at the later revision. Throws BAD_REQUEST if the log does not fit the backup. */
+export async function* continued(
+  parts: AsyncIterable<Part>,
+  by: Continuation,
+): AsyncIterable<Part> {
+  let others: SavedOthers = { leases: [], users: undefined };
+  for await (const part of parts) {
+    if (part.$case === 'begin') checkCluster(by.log, toHex(part.value.clusterId));
+    if (part.$case === 'others') others = part.value;
+    else if (part.$case === 'end') yield* laterParts(by, others, part.value);
+    else yield part;
+  }
+}
+
+async function* laterParts(
+  by: Continuation,
+  others: SavedOthers,
+  end: SnapshotEnd,
+): AsyncIterable<Part> {
+  const state = new ContinuedState(others, end);
+  const entries: Envelope[] = [];
+  let bytes = 0;
+  for await (const entry of entriesFrom(by, await firstIndex(by, end.revision))) {
+    entries.push(entry);
+    bytes += entry.payload.byteLength;
+    if (bytes < partBytes) continue;
+    bytes = 0;
+    yield { $case: 'keys', value: state.take(entries.splice(0)) };
+  }
+  yield { $case: 'keys', value: state.take(entries) };
+  yield { $case: 'others', value: state.others };
+  yield { $case: 'end', value: state.end };
+}
+
+async function* entriesFrom(
+  { log, committed, toRevision }: Continuation,
+  first: number,
+): AsyncIterable<Envelope> {
+  for await (const { entries } of log.blocks(first)) {
+    for (const entry of entries) {
+      if (entry.index > committed || revisionOf(entry) > toRevision) return;
+      if (entry.index >= first) yield entry;
+    }
+  }
+}
+
+/** The log must have every entry of the saved revision: changes of leases and users make no revision of their own. */
+async function firstIndex(
+  { log, committed, toRevision }: Continuation,
+  saved: number,
+): Promise<number> {
+  const backup = `revision ${saved} of the backup`;
+  const first = await firstEntryFrom(log, committed, saved);
+  if (first === undefined) refuse(log, `ends before ${backup}: restore the backup alone`);
+  if (toRevision < saved) refuse(log, `can't lead back from ${backup}: take an older backup`);
+  const revision = revisionOf(first);
+  const before = revision - revisionAfter(0, recordIn(first));
+  const followsDropped =
+    first.index === log.start.index + 1 && log.start.index > restoredEntry.index;
+  if (followsDropped && before >= saved) {
+    refuse(
+      log,
+      `begins at revision ${revision}, with a gap after ${backup}: take a newer backup, or another node`,
+    );
+  }
+  if (revision !== saved && before !== saved) {
+    refuse(
+      log,
+      `lacks ${backup}: the cluster gave that revision up in a recovery. Take another backup`,
+    );
+  }
+  return first.index;
+}
+
+async function revisionAt(log: SurvivingLog, index: number): Promise<number> {
+  const entry = (await log.blockOf(index))?.entries.find((each) => each.index === index);
+  if (entry !== undefined) return revisionOf(entry);
+  if (index > log.start.index)
+    refuse(log, `has lost the committed entry ${index}: take another node`);
+  return refuse(log, 'has no committed entries: take another node, or restore the backup alone');
+}
+
+function checkCluster(log: SurvivingLog, saved: string): void {
+  if (log.clusterId === saved) return;
+  refuse(log, `belongs to cluster ${log.clusterId}, and the backup to cluster ${saved}`);
+}
+
+function refuse({ dir }: SurvivingLog, why: string): never {
+  throw new KeychainError('BAD_REQUEST', `the log in ${dir} ${why}`, { dir });
+}
