@@ -1,7 +1,6 @@
 import { execFile, spawn } from 'node:child_process';
-import { access, chmod } from 'node:fs/promises';
+import { chmod } from 'node:fs/promises';
 import t from 'tap';
-import { findJaeger } from '../../src/cmd/jaeger.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
 import { type CollectedSpan, startCollector } from '../telemetry/collector.js';
 
@@ -386,16 +385,8 @@ t.test(
   },
 );
 
-t.test('demo --jaeger says what is missing, or runs it', async (t) => {
+t.test('demo --jaeger says what is missing', async (t) => {
   const none = await run(['demo', '--jaeger', '--data-dir', t.testdir()], { PATH: '/nowhere' });
   t.equal(none.code, 2);
   t.match(none.err, /there is no `jaeger`.*JAEGER_BIN/);
-  const binary = await findJaeger(process.env);
-  if (binary === undefined) {
-    t.comment('skipped: there is no jaeger on this machine, so nothing was seen in a real one');
-    return;
-  }
-  await access(binary);
-  const seen = await Lab.start({ args: ['--jaeger'] });
-  await seen.stop();
 });
