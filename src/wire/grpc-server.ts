@@ -64,7 +64,12 @@ const noHttp1: Http1Connections = {
 export async function listen(options: ListenOptions): Promise<GrpcListener> {
   const { address, flag, services, direct, handshake, cluster, security } = options;
   const { arriving = new Arriving(), http1 = noHttp1, hasLargeAnswers = false } = options;
-  const health = new HealthImplementation({ '': 'NOT_SERVING' });
+  const health = new HealthImplementation();
+  const serving = (isServing: boolean): void => {
+    const status = isServing ? 'SERVING' : 'NOT_SERVING';
+    for (const name of ['', ...services.map(nameOf)]) health.setStatus(name, status);
+  };
+  serving(false);
   const calls = new GrpcCalls({
     services: [
       ...services.map((service) => guarded(service, handshake, cluster)),
@@ -90,12 +95,17 @@ export async function listen(options: ListenOptions): Promise<GrpcListener> {
   );
   return {
     address: port.address,
-    serving: (isServing) => health.setStatus('', isServing ? 'SERVING' : 'NOT_SERVING'),
+    serving,
     close: async () => {
       await port.stop();
       await Promise.all([http2.close(drainMs), inTime(framed.close()), http1.close()]);
     },
   };
+}
+
+/** E.g. `keychaindb.v1.KV`. */
+function nameOf({ definition }: GrpcService): string {
+  return Object.values(definition)[0]?.path.split('/')[1] ?? '';
 }
 
 function inTime(done: Promise<void>): Promise<void> {

@@ -4,6 +4,7 @@ import { ChannelCredentials, Client } from '@grpc/grpc-js';
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { systemClock } from '../../src/base/clock.js';
+import { KVService } from '../../src/gen/keychaindb/v1/kv.js';
 import { listen } from '../../src/wire/grpc-server.js';
 import { Handshake } from '../../src/wire/handshake.js';
 import { encodedHeaders } from '../../src/wire/hpack/header-encoder.js';
@@ -139,22 +140,26 @@ t.test('a closed server lets its last call end, and cuts a call that does not', 
 });
 
 t.test('the health service tells whether the process serves', async (t) => {
+  const services = [{ definition: KVService, implementation: {} }];
   const listener = await listen({
-    ...{ address: '127.0.0.1:0', flag: '--listen', services: [] },
+    ...{ address: '127.0.0.1:0', flag: '--listen', services },
     handshake: new Handshake({ process: 'test', clock: systemClock, refused: () => undefined }),
   });
   t.teardown(() => listener.close());
   const client = new Client(listener.address, ChannelCredentials.createInsecure());
   t.teardown(() => client.close());
   const raw = (bytes: Buffer): Buffer => bytes;
-  const check = (): Promise<Buffer | undefined> =>
+  const check = (service = ''): Promise<Buffer | undefined> =>
     new Promise((resolve, reject) => {
       const path = '/grpc.health.v1.Health/Check';
-      client.makeUnaryRequest(path, raw, raw, Buffer.alloc(0), (error, answer) =>
+      const request = Buffer.concat([Buffer.of(10, service.length), Buffer.from(service)]);
+      client.makeUnaryRequest(path, raw, raw, request, (error, answer) =>
         error === null ? resolve(answer) : reject(error),
       );
     });
   t.same(await check(), Buffer.of(8, 2), 'NOT_SERVING');
   listener.serving(true);
   t.same(await check(), Buffer.of(8, 1), 'SERVING');
+  t.same(await check('keychaindb.v1.KV'), Buffer.of(8, 1), 'also by the name of a service');
+  await t.rejects(check('other'), /NOT_FOUND/);
 });
