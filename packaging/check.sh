@@ -10,7 +10,13 @@ export PYTHONPATH="$tools"
 "$tools/bin/hadolint" docker/Dockerfile
 "$tools/bin/kubernetes-validate" --strict kubernetes/keychaindb.yaml
 systemd-analyze verify systemd/keychaindb.service
-! docker compose version > /dev/null 2>&1 || docker compose -f docker/compose.yaml config --quiet
+if docker compose version > /dev/null 2>&1; then
+  docker compose -f docker/compose.yaml config --quiet
+elif command -v docker-compose > /dev/null; then
+  docker-compose -f docker/compose.yaml config --quiet
+else
+  echo "docker/compose.yaml is not checked: Docker Compose is not installed"
+fi
 if [ -f ../dist/built ]; then
   node -e "import('../dist/src/proxy/http/openapi.js').then(async ({ openapi }) =>
     console.log(JSON.stringify(openapi((await import('../dist/src/proxy/http/routes.js')).routes))))" > "$tools/openapi.json"
