@@ -50,3 +50,28 @@ describe(
   'keychaindb/v1',
   ['kv', 'coordinator', 'telemetry'].map((name) => `keychaindb/v1/${name}.proto`),
 );
+
+/** kv.proto with the definitions that it uses of other files: clients in other languages need this one file. */
+function standAlone() {
+  const folder = 'proto/keychaindb/v1/';
+  const definition = /^(?:\/\/.*\n)*(?:message|enum) (\w+) \{(?:\}|[\s\S]*?^\})/gm;
+  const others = readdirSync(folder)
+    .filter((name) => name !== 'kv.proto')
+    .sort();
+  const unused = new Set(
+    others.flatMap((name) => [...readFileSync(folder + name, 'utf8').matchAll(definition)]),
+  );
+  const parts = [
+    readFileSync(`${folder}kv.proto`, 'utf8')
+      .replace(/(^import .*\n)+\n/m, '')
+      .trim(),
+  ];
+  for (const part of parts) {
+    const words = new Set(part.replaceAll(/\/\/.*/g, '').match(/\w+/g));
+    for (const found of unused)
+      if (words.has(found[1]) && unused.delete(found)) parts.push(found[0]);
+  }
+  return `// Made by \`npm run generate\` from ${folder}. Do not edit.\n\n${parts.join('\n\n')}\n`;
+}
+
+writeFileSync('packaging/kv.proto', standAlone());

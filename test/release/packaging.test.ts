@@ -1,10 +1,12 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import protobuf from 'protobufjs';
 import t from 'tap';
 import { applyConfigFile } from '../../src/cmd/config-file.js';
 import { program } from '../../src/cmd/program.js';
 import type { ServerFlags } from '../../src/cmd/server-flags.js';
+import { KVService } from '../../src/gen/keychaindb/v1/kv.js';
 import { routes } from '../../src/proxy/http/routes.js';
 
 /* Files that start our program name flags, ports and paths that it has. `packaging/check.sh` looks at their own syntax. */
@@ -89,4 +91,11 @@ t.test('the image has what the program needs', async (t) => {
   t.match(text, `ln -s ../${bin.keychaindb} bin/keychaindb`);
   for (const code of files.filter((file) => file.startsWith('dist/')))
     t.match(text, `COPY --from=build /source/${code} ${code}`);
+});
+
+t.test('kv.proto compiles alone, and has every call of KV', async (t) => {
+  const { root: all, imports } = protobuf.parse(read('kv.proto'));
+  t.equal(imports, undefined);
+  all.resolveAll();
+  t.equal(all.lookupService('keychaindb.v1.KV').methodsArray.length, Object.keys(KVService).length);
 });
