@@ -85,6 +85,8 @@ try {
   const certs = `${secure.dir}/certs`;
   secure.tls = { ca: `${certs}/ca.crt`, cert: `${certs}/admin.crt`, key: `${certs}/admin.key` };
   await takeAll(secure);
+  // A read of an absent key costs more, and would hide the cost of TLS.
+  for (const lab of [plain, secure]) await lab.client().put(key, value);
   for (const lab of [plain, secure]) idle.set(lab, await idleCost(lab));
   print('| call | in flight on each connection | plain | TLS | ratio |');
   print('| ---- | ---------------------------: | ----: | --: | ----: |');

@@ -1,6 +1,7 @@
 import { type DriverPlan, drive } from '../generators/driver.js';
 import { h2load } from '../generators/h2load.js';
 import { keyOf } from '../generators/keys.js';
+import { preparedCalls } from '../generators/prepared-calls.js';
 import { wrk } from '../generators/wrk.js';
 import { Etcd, etcdVersion } from '../systems/etcd.js';
 import { Floor } from '../systems/floor.js';
@@ -117,6 +118,21 @@ export async function unaryWrites(door: Door, settings: Settings, isFloor = fals
   );
   if (!isFloor) await mustHold(door, keyOf(0), value);
   return done;
+}
+
+/** Unary calls, each for one of all keys. */
+export function unaryOfManyKeys(
+  door: Door,
+  settings: Settings,
+  kind: 'reads' | 'writes',
+): Promise<Trial> {
+  const protocol = protocolOf(door);
+  const value = freshValue(settings.valueBytes);
+  const messages = Array.from({ length: settings.keys }, (_, i) =>
+    kind === 'reads' ? protocol.get(keyOf(i)) : protocol.put(keyOf(i), value),
+  );
+  const path = kind === 'reads' ? protocol.getPath : protocol.putPath;
+  return trial(door, () => preparedCalls({ addresses: door.grpc, path, messages, ...settings }));
 }
 
 export async function httpRuns(

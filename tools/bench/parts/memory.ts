@@ -1,11 +1,11 @@
 import { pause, systemClock } from '../../../src/base/clock.js';
 import { usage } from '../../lab/processes/usage.js';
-import { drive } from '../generators/driver.js';
+
 import { Keychaindb } from '../systems/keychaindb.js';
 import { median } from '../trials/median.js';
 import type { Found } from '../trials/report.js';
 import type { Settings } from '../trials/settings.js';
-import { fill, kept, planOf, released } from './contenders.js';
+import { fill, kept, released, unaryOfManyKeys } from './contenders.js';
 
 const inFlight = 128;
 const sampleMs = 2_000;
@@ -16,7 +16,7 @@ export async function memory(settings: Settings): Promise<Found> {
   await fill(own.proxy, settings);
   const { soakMinutes: minutes } = settings;
   settings.say(`writes for ${minutes} minutes`);
-  const plan = { ...planOf(own.proxy, settings), readPart: 0, seconds: minutes * 60 };
+  const plan = { ...settings, connections: 8, streams: inFlight / 8, seconds: minutes * 60 };
   const samples: number[] = [];
   let isOver = false;
   const sampling = async (): Promise<void> => {
@@ -25,7 +25,7 @@ export async function memory(settings: Settings): Promise<Found> {
       await pause(systemClock, sampleMs);
     }
   };
-  const writing = drive({ ...plan, loop: { inFlight } }, settings.node).finally(() => {
+  const writing = unaryOfManyKeys(own.proxy, plan, 'writes').finally(() => {
     isOver = true;
   });
   const [written] = await Promise.all([writing, sampling()]);
@@ -37,7 +37,7 @@ export async function memory(settings: Settings): Promise<Found> {
     header: ['1st quarter', '2nd', '3rd', 'last', 'most'],
     rows: [[...quarters, Math.max(...samples)].map((mb) => `${Math.round(mb)}`)],
     notes: [
-      `${Math.round(written.answered / written.seconds)} writes/s, ${written.failed} failed.`,
+      `${Math.round(written.perSecond)} writes/s, ${Object.values(written.refused).reduce((a, b) => a + b, 0)} failed.`,
     ],
     data: { samples, written },
     figures: { 'memory under writes, MB': quarters[3] ?? Number.NaN },

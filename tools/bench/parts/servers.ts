@@ -8,17 +8,25 @@ import { alternate, type Row } from '../trials/comparison.js';
 import { type Figures, type Found, micros, ratio } from '../trials/report.js';
 import type { Settings } from '../trials/settings.js';
 import { type Trial, trial } from '../trials/trial.js';
-import { fill, httpRuns, kept, planOf, released, unaryReads, unaryWrites } from './contenders.js';
+import {
+  fill,
+  httpRuns,
+  kept,
+  planOf,
+  released,
+  unaryOfManyKeys,
+  unaryReads,
+  unaryWrites,
+} from './contenders.js';
 
-/** Connections, and calls in flight on each. */
-const calls = [
-  { connections: 1, streams: 1 },
-  { connections: 4, streams: 4 },
-  { connections: 8, streams: 16 },
-] as const;
+/** Connections, and calls in flight on each. The largest load comes first: it warms the systems up fastest. */
+const most = { connections: 8, streams: 16 };
+const calls = [most, { connections: 4, streams: 4 }, { connections: 1, streams: 1 }];
 const httpConnections = { connections: 32, streams: 1 };
 const inFlightOfClient = 256;
-const idleSeconds = 10;
+const idleSeconds = 20;
+/** Seconds of rest before each look at the idle systems: V8 still compiles in the first minute. */
+const idlePauses = [3, 60];
 
 type Run = (door: Door) => Promise<Trial>;
 
@@ -38,6 +46,7 @@ export async function* servers(settings: Settings): AsyncGenerator<Found> {
   const idle = await idleCosts([own, etcd], own.lab.readyMs, settings);
   await fill(own.proxy, settings);
   await fill(etcd.leader, settings);
+  const head = await own.head();
   const all: Compared[] = [];
   for (const { name, run, ofEtcd = run } of [
     ...loadsOf('writes', settings),
@@ -45,9 +54,10 @@ export async function* servers(settings: Settings): AsyncGenerator<Found> {
   ]) {
     settings.say(name);
     const cases = [
-      { name: 'ours', isPeer: false, run: () => run(own.proxy) },
-      { name: 'etcd, leader', isPeer: true, run: () => ofEtcd(etcd.leader) },
-      { name: 'etcd, all members', isPeer: true, run: () => ofEtcd(etcd.all) },
+      { name: 'all', isPeer: false, run: () => run(own.proxy) },
+      ...(name.includes('writes') ? [{ name: 'head', isPeer: false, run: () => run(head) }] : []),
+      { name: 'etcd: leader', isPeer: true, run: () => ofEtcd(etcd.leader) },
+      { name: 'etcd: all', isPeer: true, run: () => ofEtcd(etcd.all) },
     ];
     all.push({ name, rows: await alternate(cases, settings, settings.say) });
   }
@@ -68,15 +78,12 @@ function loadsOf(kind: 'reads' | 'writes', settings: Settings): readonly Load[] 
       });
   return [
     ...calls.map((load): Load => {
-      const inFlight = load.connections * load.streams;
-      const asked = (door: Door): Door =>
-        inFlight === 1 ? { ...door, grpc: door.grpc.slice(0, 1) } : door;
-      const run: Run = (door) => unary(asked(door), { ...settings, ...load });
-      return { name: `${kind}, ${inFlight} in flight`, run };
+      const run: Run = (door) => unaryOfManyKeys(door, { ...settings, ...load }, kind);
+      return { name: `${kind}, ${load.connections * load.streams} in flight`, run };
     }),
     {
-      name: `${kind} of ${settings.keys} keys, 128 in flight`,
-      run: driven({ loop: { inFlight: 128 } }),
+      name: `${kind} of one key, 128 in flight`,
+      run: (door) => unary(door, { ...settings, ...most }),
     },
     {
       name: `HTTP JSON ${kind}, 32 in flight`,
@@ -86,7 +93,7 @@ function loadsOf(kind: 'reads' | 'writes', settings: Settings): readonly Load[] 
     {
       name: `${kind} by the TypeScript client, ${inFlightOfClient} in flight; etcd: unary, 128`,
       run: driven({ through: 'client', loop: { inFlight: inFlightOfClient } }),
-      ofEtcd: (door) => unary(door, { ...settings, connections: 8, streams: 16 }),
+      ofEtcd: (door) => unaryOfManyKeys(door, { ...settings, ...most }, kind),
     },
   ];
 }
@@ -98,22 +105,36 @@ interface Compared {
 
 function throughput(all: readonly Compared[], version: string): Found {
   const lines = all.flatMap(({ name, rows }) => {
-    const [ours, ...peers] = rows;
-    const peer = [...peers].sort((a, b) => b.perSecond - a.perSecond)[0];
-    return ours === undefined || peer === undefined ? [] : [{ name, ours, peer }];
+    const fastestFirst = rows.toSorted((a, b) => b.perSecond - a.perSecond);
+    const ours = fastestFirst.find((row) => !row.name.startsWith('etcd'));
+    const peer = fastestFirst.find((row) => row.name.startsWith('etcd'));
+    return ours === undefined || peer === undefined ? [] : [{ name, ours, peer, spread: rows[0] }];
   });
   return {
     title: `Three servers beside etcd ${version}`,
-    header: ['', 'ours', 'etcd', 'ours to etcd', 'least, most', 'CPU, ours', 'CPU, etcd'],
-    rows: lines.map(({ name, ours, peer }) => [
+    header: [
+      '',
+      'ours',
+      'etcd',
+      'ours to etcd',
+      'least, most',
+      'at all servers',
+      'CPU, ours',
+      'CPU, etcd',
+    ],
+    rows: lines.map(({ name, ours, peer, spread }) => [
       name,
       `${Math.round(ours.perSecond)}/s`,
       `${Math.round(peer.perSecond)}/s`,
       ratio(ours.throughputRatio),
       ours.ratios === undefined ? '' : ours.ratios.map(ratio).join(', '),
+      ratio(spread?.throughputRatio),
       micros(ours.cpuMicros),
       micros(peer.cpuMicros),
     ]),
+    notes: [
+      'Each system counts with its faster way: all requests at the head or leader, or spread over all servers.',
+    ],
     data: lines,
     figures: Object.fromEntries(
       lines.flatMap(({ name, ours }) =>
@@ -129,17 +150,25 @@ async function idleCosts(
   readyMs: number,
   { say }: Settings,
 ): Promise<Found> {
-  say(`idle for ${idleSeconds} s`);
-  await pause(systemClock, 3_000);
   const of = (system: System) => system.processes.map(({ pid }) => usage(pid));
   const sum = (numbers: readonly number[]): number => numbers.reduce((a, b) => a + b, 0);
-  const before = systems.map((system) => sum(of(system).map(({ cpuMs }) => cpuMs)));
-  await pause(systemClock, idleSeconds * 1_000);
-  const rows = systems.map((system, i) => ({
-    name: system.name,
-    cpuMsPerSecond: (sum(of(system).map(({ cpuMs }) => cpuMs)) - (before[i] ?? 0)) / idleSeconds,
-    memoryMb: sum(of(system).map(({ memoryMb }) => memoryMb)),
-  }));
+  const rows: { name: string; cpuMsPerSecond: number; memoryMb: number }[] = [];
+  let since = 0;
+  for (const seconds of idlePauses) {
+    say(`idle for ${seconds + idleSeconds} s`);
+    await pause(systemClock, seconds * 1_000);
+    const before = systems.map((system) => sum(of(system).map(({ cpuMs }) => cpuMs)));
+    await pause(systemClock, idleSeconds * 1_000);
+    rows.unshift(
+      ...systems.map((system, i) => ({
+        name: `${system.name}, from second ${since + seconds}`,
+        cpuMsPerSecond:
+          (sum(of(system).map(({ cpuMs }) => cpuMs)) - (before[i] ?? 0)) / idleSeconds,
+        memoryMb: sum(of(system).map(({ memoryMb }) => memoryMb)),
+      })),
+    );
+    since += seconds + idleSeconds;
+  }
   const figures: Figures = {
     'demo ready, s': readyMs / 1_000,
     'idle CPU, ms/s': rows[0]?.cpuMsPerSecond ?? Number.NaN,

@@ -22,6 +22,13 @@ export class Keychaindb implements System {
     return this.#door('keychaindb, proxy', 'proxy');
   }
 
+  /** The server with the head of the chain: its writes need no hop, as those at the leader of etcd. */
+  async head(): Promise<Door> {
+    const { members } = await this.lab.serving(this.lab.of('node').map(({ id }) => id));
+    const { grpc, http } = this.lab.named(members[0]?.id ?? '');
+    return { ...this.proxy, name: 'keychaindb, head', grpc: [grpc], http: [http] };
+  }
+
   /** Reads at every node in turn: a node's KV answers Get itself. */
   get nodes(): Door {
     return this.#door('keychaindb, nodes', 'node');
