@@ -1,5 +1,4 @@
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
-import { asBuffer } from './bytes.js';
 
 /** Below this number a uint64 is written like a uint32. */
 const uint32End = 2 ** 32;
@@ -49,7 +48,17 @@ export function encoded<Message>(
   const writer = free ?? new MessageWriter();
   free = undefined;
   if (head !== undefined) writer.raw(head);
-  const bytes = type.encode(message, writer).finish();
+  const bytes = finishInPool(type.encode(message, writer));
   if (bytes.byteLength <= keptBytesMax) free = writer;
-  return asBuffer(bytes);
+  return bytes;
+}
+
+/** As `writer.finish()`, but small messages share Node's pool: memory of its own costs a message more than its encoding. */
+function finishInPool(writer: BinaryWriter): Buffer {
+  // The library has no public way to its bytes that makes no copy.
+  const written = writer as unknown as { readonly buffer: Uint8Array; pos: number };
+  const bytes = Buffer.allocUnsafe(written.pos);
+  bytes.set(written.buffer.subarray(0, written.pos));
+  written.pos = 0;
+  return bytes;
 }

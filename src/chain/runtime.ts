@@ -238,7 +238,7 @@ class NodeRuntime implements NodeHandle {
       effects: this.#effects(),
       turned: (input) => {
         this.#requests.turned(input);
-        this.#ticks.turned();
+        this.#ticks.turned(input);
       },
       fatal: (error) => {
         // The changes may be half of a step.

@@ -1,5 +1,6 @@
 import type { Clock } from '../base/clock.js';
 import type { KeychainError, Reason } from '../base/errors.js';
+import { copyEvery, youngMap } from '../base/young-copy.js';
 import type { Asked } from '../data/operation.js';
 import type { OperationResult, SessionRequest, SessionResponse } from '../gen/keychaindb/v1/kv.js';
 import { answerWithinMs } from '../retry/retry.js';
@@ -83,7 +84,7 @@ export class OperationStream {
   readonly #channel: Channel<SessionRequest>;
   readonly #sender: BatchSender<SessionCall, SessionRequest>;
   /** By id. Abandoned calls stay until they are answered, because the proxy counts them until then. */
-  readonly #inFlight = new Map<number, SessionCall>();
+  #inFlight = new Map<number, SessionCall>();
   /** Calls in flight that were not abandoned. */
   #awaited = 0;
   #nextId = 1;
@@ -127,6 +128,7 @@ export class OperationStream {
     call.sentAt = this.#options.clock.monotonic();
     this.#nextId += 1;
     this.#inFlight.set(call.id, call);
+    if (call.id % copyEvery === 0) this.#inFlight = youngMap(this.#inFlight);
     this.#awaited += 1;
     this.#sender.add(call, call.bytes);
   }

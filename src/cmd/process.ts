@@ -1,3 +1,4 @@
+import { setFlagsFromString } from 'node:v8';
 import { KeychainError } from '../base/errors.js';
 import { exitCodeOf, exitCodes } from '../base/exit-codes.js';
 import { say } from '../base/terminal-text.js';
@@ -53,4 +54,13 @@ export function untilStopped(): Promise<'SIGINT' | 'SIGTERM' | 'disconnect'> {
 /** At SIGUSR1 Node would open its debugger, and every user of the machine could control this process. */
 export function keepDebuggerShut(): void {
   process.on('SIGUSR1', () => undefined);
+}
+
+/**
+ * Lets the heap grow to three times its live objects between two full garbage collections (decision 62). V8 would give a small heap
+ * a few megabytes, and the buffers of writes fill them several times a second.
+ */
+export function collectGarbageRarely(): void {
+  const flag = '--heap-growing-percent';
+  if (!process.execArgv.some((word) => word.startsWith(flag))) setFlagsFromString(`${flag}=200`);
 }

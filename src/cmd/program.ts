@@ -36,7 +36,7 @@ import {
   processId,
   wholeNumber,
 } from './options.js';
-import { failed, keepDebuggerShut } from './process.js';
+import { collectGarbageRarely, failed, keepDebuggerShut } from './process.js';
 import type { ProxyFlags } from './proxy-flags.js';
 import { reads } from './read-verbs.js';
 import type { ServerFlags } from './server-flags.js';
@@ -52,6 +52,7 @@ import { watch } from './watch-verb.js';
 /** Parses the arguments and runs a verb; sets the exit code (docs/names.md). */
 export async function run(argv: readonly string[]): Promise<void> {
   keepDebuggerShut();
+  collectGarbageRarely();
   dropForeignVariables(process.env);
   try {
     const root = program();

@@ -2,11 +2,12 @@
  * A worker of a proxy or a server, as the primary of workers.ts starts it.
  */
 import { exitCodes } from '../base/exit-codes.js';
-import { failed, keepDebuggerShut } from './process.js';
+import { collectGarbageRarely, failed, keepDebuggerShut } from './process.js';
 import { runProxy } from './proxy.js';
 import { WorkerLink } from './worker-link.js';
 
 keepDebuggerShut();
+collectGarbageRarely();
 try {
   const { link, plan } = await WorkerLink.begin();
   await runProxy(plan, link);

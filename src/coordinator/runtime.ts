@@ -149,15 +149,14 @@ class CoordinatorRuntime implements CoordinatorHandle {
 
   #newLoop(): Loop<CoordinatorInput, never, CoordinatorEffect> {
     const { raft, registry, fatal } = this.#options;
+    const addresses = (): readonly string[] =>
+      raft.appliedEntry.group.members.map(({ address }) => address);
     const known = (): Known => ({
       registry: registry.state,
       isLeader: raft.status.isCurrent,
       isInformed: this.#isInformed(),
       coordinators: raft.status.group.members,
-      // Few steps ask for them.
-      get addresses() {
-        return raft.appliedEntry.group.members.map(({ address }) => address);
-      },
+      addresses,
     });
     return new Loop({
       step: (input) => step(this.#state, known(), input),
@@ -205,7 +204,7 @@ class CoordinatorRuntime implements CoordinatorHandle {
       this.#loop.give({ type: 'Slept', now });
       afterArrivals(this.#clock, () => this.#give({ type: 'Woken' }));
     }
-    this.#loop.give({ ...input, now } as CoordinatorInput);
+    this.#loop.give({ now, ...input } as CoordinatorInput);
   }
 
   #propose(command: RegistryCommand): void {

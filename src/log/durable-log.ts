@@ -21,7 +21,8 @@ import {
   markerKey,
   metaKey,
 } from './keys.js';
-import { dropBlocksMax, markersMax, readBlocksMax, recentBytesMax } from './limits.js';
+import { dropBlocksMax, markersMax, readBlocksMax } from './limits.js';
+import { RecentBlocks } from './recent-blocks.js';
 import { seal, unseal, unsealed } from './record.js';
 
 export const cleanCloseKey = metaKey('clean-close');
@@ -75,9 +76,7 @@ export class DurableLog implements EventLog {
   #inFlight: Batch | undefined;
   #scheduled = false;
   #marker: number;
-  /** Newest blocks, durable or not, oldest first, without gaps. */
-  #recent: LogBlock[] = [];
-  #recentBytes = 0;
+  readonly #recent = new RecentBlocks();
   /** Cuts since the start: blocks that were read before a cut may be gone. */
   #cuts = 0;
   readonly #cursors = new Set<Cursor>();
@@ -121,7 +120,7 @@ export class DurableLog implements EventLog {
       batch.ops.push({ type: 'put', key, value: seal(key, block.bytes) });
       batch.blocks.push(block);
       this.#last = block.end;
-      this.#remember(block);
+      this.#recent.add(block, this.#synced.index);
     }
     batch.end = this.#last;
     batch.sync = true;
@@ -151,9 +150,7 @@ export class DurableLog implements EventLog {
     this.#last = after;
     this.#cuts += 1;
     if (this.#synced.index > after.index) this.#synced = after;
-    while ((this.#recent.at(-1)?.end.index ?? 0) > after.index) {
-      this.#recentBytes -= this.#recent.pop()?.bytes.byteLength ?? 0;
-    }
+    this.#recent.cutAfter(after.index);
     for (const cursor of this.#cursors) {
       if (cursor.position.index > after.index) cursor.end();
     }
@@ -171,9 +168,7 @@ export class DurableLog implements EventLog {
     batch.deleteMax = deleteMax;
     batch.sync = true;
     this.#start = through;
-    while ((this.#recent[0]?.end.index ?? Number.POSITIVE_INFINITY) <= through.index) {
-      this.#recentBytes -= this.#recent.shift()?.bytes.byteLength ?? 0;
-    }
+    this.#recent.dropThrough(through.index);
     this.#schedule();
   }
 
@@ -191,8 +186,7 @@ export class DurableLog implements EventLog {
     this.#last = to;
     this.#synced = to;
     this.#cuts += 1;
-    this.#recent = [];
-    this.#recentBytes = 0;
+    this.#recent.cutAfter(0);
     for (const cursor of this.#cursors) cursor.end();
     this.#schedule();
   }
@@ -324,18 +318,6 @@ export class DurableLog implements EventLog {
     this.#schedule();
   }
 
-  #remember(block: LogBlock): void {
-    this.#recent.push(block);
-    this.#recentBytes += block.bytes.byteLength;
-    let drop = 0;
-    for (const old of this.#recent) {
-      if (this.#recentBytes <= recentBytesMax || old.end.index > this.#synced.index) break;
-      this.#recentBytes -= old.bytes.byteLength;
-      drop += 1;
-    }
-    if (drop > 0) this.#recent.splice(0, drop);
-  }
-
   /** All writes of one turn go in one batch; while a batch is in flight the next one collects. */
   #schedule(): void {
     if (this.#scheduled || this.#inFlight !== undefined) return;
@@ -422,7 +404,11 @@ export class DurableLog implements EventLog {
   async *#some(cursor: Cursor): AsyncIterable<LogBlock> {
     this.#refuseDropped(cursor);
     const cuts = this.#cuts;
-    const recent = this.#recentAfter(cursor.position, this.#endFor(cursor));
+    const recent = this.#recent.between({
+      after: cursor.position.index,
+      through: this.#endFor(cursor),
+      limit: readBlocksMax,
+    });
     const blocks = recent.length > 0 ? recent : await this.#readSome(cursor.position);
     for (const block of blocks) {
       if (cursor.ended || cuts !== this.#cuts) return;
@@ -446,20 +432,6 @@ export class DurableLog implements EventLog {
   #endFor({ ahead }: Cursor): number {
     const through = Math.max(this.#synced.index, ahead?.() ?? 0);
     return Math.min(this.#last.index, through);
-  }
-
-  #recentAfter(after: EntryId, end: number): readonly LogBlock[] {
-    const [oldest] = this.#recent;
-    if (oldest === undefined || oldest.previous.index > after.index) return [];
-    let low = 0;
-    let high = this.#recent.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#recent[middle]?.end.index ?? 0) <= after.index) low = middle + 1;
-      else high = middle;
-    }
-    const blocks = this.#recent.slice(low, low + readBlocksMax);
-    return blocks.filter((block) => block.end.index <= end);
   }
 
   async #readSome(after: EntryId): Promise<readonly LogBlock[]> {

@@ -1,4 +1,5 @@
 import { crc32 } from 'node:zlib';
+import { encoded } from '../base/message-writer.js';
 import { EntryId } from '../gen/keychaindb/v1/log.js';
 import type { StorageEngine } from './engine.js';
 
@@ -12,6 +13,7 @@ export interface SyncedThrough {
 /** Checksum of the rest, 4 bytes; number of the marker, 8 bytes; the entry. */
 const checksumBytes = 4;
 const headBytes = checksumBytes + 8;
+const emptyHead = new Uint8Array(headBytes);
 
 /**
  * The small file beside the store that says how far it was synced; rewritten after each sync, itself
@@ -60,11 +62,8 @@ export class HighWater {
 }
 
 function encode({ entry, marker }: SyncedThrough): Uint8Array {
-  const id = EntryId.encode(entry).finish();
-  const bytes = new Uint8Array(headBytes + id.byteLength);
-  const view = new DataView(bytes.buffer);
-  view.setBigUint64(checksumBytes, BigInt(marker));
-  bytes.set(id, headBytes);
-  view.setUint32(0, crc32(bytes.subarray(checksumBytes)));
+  const bytes = encoded(EntryId, entry, emptyHead);
+  bytes.writeBigUInt64BE(BigInt(marker), checksumBytes);
+  bytes.writeUInt32BE(crc32(bytes.subarray(checksumBytes)), 0);
   return bytes;
 }

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import type { ClassicLevel } from 'classic-level';
 import type {
   Callback,
-  RocksBatch,
   RocksDatabase,
   RocksIterator,
+  RocksOp,
   RocksOptions,
   RocksRange,
 } from 'rocksdb';
@@ -54,19 +54,9 @@ export class LevelDatabase implements RocksDatabase {
     answer(found, done);
   }
 
-  batch(): RocksBatch {
-    const ops: ({ type: 'put'; key: Buffer; value: Buffer } | { type: 'del'; key: Buffer })[] = [];
-    const add = (op: (typeof ops)[number]): RocksBatch => {
-      ops.push(op);
-      return batch;
-    };
-    const batch: RocksBatch = {
-      put: (key, value) => add({ type: 'put', key, value }),
-      del: (key) => add({ type: 'del', key }),
-      // Every batch is synced. LevelDB leaves a full write-ahead log without a sync, so a later sync would not cover this batch.
-      write: (_, done) => answer(this.#db.batch(ops, { sync: true }), done),
-    };
-    return batch;
+  /** Every batch is synced. LevelDB leaves a full write-ahead log without a sync, so a later sync would not cover this batch. */
+  batch(ops: RocksOp[], _: unknown, done: Callback): void {
+    answer(this.#db.batch(ops, { sync: true }), done);
   }
 
   iterator(range: RocksRange): RocksIterator {

@@ -1,5 +1,9 @@
 /** Bytes of newest blocks kept in memory, so that a follower that keeps up reads no disk. */
-export const recentBytesMax = 16 << 20;
+export const recentBytesMax = 8 << 20;
+/** The number of these blocks: a small block keeps a larger buffer alive, which it shares with other messages. */
+export const recentBlocksMax = 2_048;
+/** Bytes of blocks before the newest block that keep their decoded entries. */
+export const decodedBytesMax = 128 << 10;
 /** Blocks read from the disk at a time by a cursor. */
 export const readBlocksMax = 64;
 /** Markers that are kept, of batches without a block or with a cut, so that a missing batch is noticed. */

@@ -1,7 +1,7 @@
 import { closeSync, constants, ftruncateSync, openSync, writeSync } from 'node:fs';
 import { open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { RocksDatabase, RocksIterator } from 'rocksdb';
+import type { RocksDatabase, RocksIterator, RocksOp } from 'rocksdb';
 import { asBuffer, fromHex, noBytes, toHex } from '../base/bytes.js';
 import type { Page, ScanRange, StorageEngine, StoredRecord, WriteOp } from './engine.js';
 import { databaseAt } from './rocks-binding.js';
@@ -9,7 +9,7 @@ import { isNotFound, openError, readError, writeError } from './rocks-status.js'
 
 /** Bytes: blocks cached, and the memtable. */
 const cacheBytes = 64 << 20;
-const writeBufferBytes = 64 << 20;
+const writeBufferBytes = 32 << 20;
 /** Bytes of records that are read at a time. */
 const pageBytesMax = 64 << 10;
 /** The same for a caller that expects a number of records: in all, and for each. It does not need the rest of its last page. */
@@ -104,13 +104,15 @@ export class RocksEngine implements StorageEngine {
 
   write(ops: readonly WriteOp[], options: { readonly sync: boolean }): Promise<void> {
     return new Promise((resolve, reject) => {
-      const batch = this.#db.batch();
-      for (const op of ops) {
-        if (op.type === 'put') batch.put(asBuffer(op.key), asBuffer(op.value));
-        else batch.del(asBuffer(op.key));
-      }
+      // The binding frees a chained batch only at a full garbage collection, and an array as soon as it is written.
+      const batch = ops.map(
+        (op): RocksOp =>
+          op.type === 'put'
+            ? { type: 'put', key: asBuffer(op.key), value: asBuffer(op.value) }
+            : { type: 'del', key: asBuffer(op.key) },
+      );
       this.#open += 1;
-      batch.write({ sync: options.sync }, (error) => {
+      this.#db.batch(batch, { sync: options.sync }, (error) => {
         this.#release();
         if (error) reject(writeError(this.#dir, error));
         else resolve();

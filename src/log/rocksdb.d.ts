@@ -2,11 +2,7 @@
 declare module 'rocksdb' {
   export type Callback<T = void> = (error: Error | null | undefined, result: T) => void;
 
-  export interface RocksBatch {
-    put(key: Buffer, value: Buffer): RocksBatch;
-    del(key: Buffer): RocksBatch;
-    write(options: { sync: boolean }, done: Callback): void;
-  }
+  export type RocksOp = { type: 'put'; key: Buffer; value: Buffer } | { type: 'del'; key: Buffer };
 
   export interface RocksIterator {
     /** No page: there are no more records. Never used beside `next`. */
@@ -40,7 +36,7 @@ declare module 'rocksdb' {
     open(options: RocksOptions, done: Callback): void;
     close(done: Callback): void;
     get(key: Buffer, options: { asBuffer: boolean }, done: Callback<Buffer>): void;
-    batch(): RocksBatch;
+    batch(ops: RocksOp[], options: { sync: boolean }, done: Callback): void;
     iterator(range: RocksRange): RocksIterator;
     compactRange(start: Buffer, end: Buffer, done: Callback): void;
     getProperty(name: string): string;

@@ -99,14 +99,21 @@ class OperationStream implements ChannelHandler<SessionRequest> {
 
   /** Runs an operation that may have to wait until there is memory for its values. */
   #read(operation: Operation, until: number): Promise<OperationResult> {
-    const { id } = operation;
+    const { id, trace, token, operation: asked } = operation;
     const leftMs = (): number => Math.max(1, Math.ceil(until - this.#clock.monotonic()));
     return this.#room.read({
       id,
-      isWrite: !isRead(operation.operation),
+      isWrite: !isRead(asked),
       ask: (valueBytesMax) => {
         if (this.#channel.isClosed) return Promise.resolve({ id, result: undefined });
-        return this.#proxy.execute({ ...operation, timeoutMs: leftMs(), valueBytesMax });
+        return this.#proxy.execute({
+          id,
+          timeoutMs: leftMs(),
+          trace,
+          operation: asked,
+          valueBytesMax,
+          token,
+        });
       },
       leftMs,
     });

@@ -11,6 +11,7 @@ import type { Cancel, Clock } from '../base/clock.js';
 import { KeychainError, reasonStatus } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import type { Timing } from '../base/timing.js';
+import { youngMap } from '../base/young-copy.js';
 import type { OperationLimits } from '../data/limits.js';
 import { whyNotCertified } from '../data/login.js';
 import { isLocalRead, memberOf } from '../data/lookup.js';
@@ -106,7 +107,7 @@ class RunningProxy implements ProxyHandle {
   /** Opens operation streams that close when they are dead. */
   readonly #dialer: ProxyOptions['nodes'];
   /** By token; bounded by the core's `operationsMax`. */
-  readonly #callers = new Map<number, Caller>();
+  #callers = new Map<number, Caller>();
   readonly #recent = new RecentAnswers();
   readonly #secrets: Secrets;
   readonly users: CertifiedUsers;
@@ -141,7 +142,9 @@ class RunningProxy implements ProxyHandle {
     this.#loop = new Loop({
       step: (input) => step(this.state, input),
       watchers: [
-        ...(this.#tracing === undefined ? [] : [this.#tracing.watcher(this.#callers)]),
+        ...(this.#tracing === undefined
+          ? []
+          : [this.#tracing.watcher((token) => this.#callers.get(token))]),
         { ViewSeen: ({ view }) => this.#views.next(view) },
       ],
       effects: this.#effects(),
@@ -349,6 +352,7 @@ class RunningProxy implements ProxyHandle {
     this.#ticking = true;
     this.#cancelTick = this.#clock.after(tickMs, () => {
       this.#ticking = false;
+      this.#callers = youngMap(this.#callers);
       this.#loop.give({ type: 'Ticked', now: this.#clock.monotonic() });
       this.#tickSoon();
     });

@@ -105,7 +105,7 @@ export class ProxyTracing {
   }
 
   /** Follows the core's decisions about operations: attempts begin and end. */
-  watcher(callers: ReadonlyMap<number, Caller>): Watcher<ProxyEvent, ProxyInput> {
+  watcher(callerOf: (token: number) => Caller | undefined): Watcher<ProxyEvent, ProxyInput> {
     return {
       AttemptBegun: ({ pending }) => {
         const { current, operation, history } = pending;
@@ -120,7 +120,7 @@ export class ProxyTracing {
       OperationSettled: ({ pending }, { now }) => {
         const open = this.#open.get(pending);
         if (open !== undefined) this.#ended(open.attempt, now, 'no answer in time');
-        const caller = callers.get(pending.token);
+        const caller = callerOf(pending.token);
         if (caller === undefined) return;
         caller.request = pending.request;
         caller.attempts = pending.history.begun;

@@ -202,7 +202,8 @@ async function load({ own, defined }: Catalogue): Promise<Registry> {
   const { collectDefaultMetrics, Counter, Registry } = await import('prom-client');
   const registry = new Registry();
   registry.setDefaultLabels(labelsOf(own));
-  collectDefaultMetrics({ register: registry });
+  // Each look at the event loop wakes the process; by default there are 100 a second.
+  collectDefaultMetrics({ register: registry, eventLoopMonitoringPrecision: 50 });
   // prom-client counts CPU time from when it was loaded: add the time that the process used before.
   const { user, system } = process.cpuUsage();
   const before = { user_: user, system_: system, '': user + system };

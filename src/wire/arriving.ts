@@ -1,4 +1,5 @@
 import { KeychainError } from '../base/errors.js';
+import { copyEvery, youngSet } from '../base/young-copy.js';
 
 /** Bytes of requests that have begun and are not complete, of all connections of a process. */
 export const arrivingBytesMax = 64 << 20;
@@ -26,9 +27,10 @@ export interface Arrival {
 export class Arriving {
   readonly limit: number;
   /** Oldest first. */
-  readonly #arrivals = new Set<Arrival>();
+  #arrivals = new Set<Arrival>();
   #bytes = 0;
   #looks = 0;
+  #begun = 0;
   #timer: NodeJS.Timeout | undefined;
 
   constructor(limit = arrivingBytesMax) {
@@ -43,6 +45,8 @@ export class Arriving {
   begin(arrival: Arrival): void {
     arrival.begunAtLook = this.#looks;
     this.#arrivals.add(arrival);
+    this.#begun += 1;
+    if (this.#begun % copyEvery === 0) this.#arrivals = youngSet(this.#arrivals);
     this.#timer ??= setInterval(() => this.look(), 1_000).unref();
   }
 

@@ -1,4 +1,4 @@
-import type { KeychainError } from '../base/errors.js';
+import { KeychainError } from '../base/errors.js';
 import type { ProcessIntroduction, StreamClosing } from '../gen/keychaindb/v1/stream.js';
 import type { CloseReason } from './channel.js';
 import type { Frame } from './frames/frame.js';
@@ -44,7 +44,8 @@ export class FramedStream<Out, In> implements MessageStream<Out> {
       if (kind !== frameKind.message) throw new Error(`a frame of kind ${kind}`);
       message = this.#codec.decode(body);
     } catch (error) {
-      channel.close(`the other process sent no message of this stream: ${String(error)}`);
+      const unreadable = `the other process sent no message of this stream: ${String(error)}`;
+      channel.close(error instanceof KeychainError ? error.message : unreadable);
       return;
     }
     channel.arrived(message);

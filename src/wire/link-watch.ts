@@ -285,13 +285,15 @@ class WatchedStream<Out, In> implements Watched, Channel<Out>, ChannelHandler<In
   }
 
   look(awake: number, now: number): number {
-    const hasHeard = this.#hasHeard;
-    if (hasHeard) this.#heardAt = awake;
+    if (this.#hasHeard) this.#heardAt = awake;
     if (this.#hasSent) this.#sentAt = now;
     this.#hasHeard = false;
     this.#hasSent = false;
     // A peer that only answers has to be asked early enough for its answer.
-    const isIdle = this.#theirs.isAnswer === true ? !hasHeard : now - this.#sentAt >= this.#beatMs;
+    const isIdle =
+      this.#theirs.isAnswer === true
+        ? awake - this.#heardAt >= this.#beatMs / 2
+        : now - this.#sentAt >= this.#beatMs;
     if (this.#speaks && isIdle) {
       this.#sentAt = now;
       this.speak();

@@ -59,6 +59,25 @@ t.test('R14: a read that came after the query left is not answered by it', async
   t.equal(c.writeOf(w), 'waits');
 });
 
+t.test('R14: only the tail can answer a query for the watermark', async (t) => {
+  const c = new PureCluster();
+  c.serve(view(1, 'a b c'));
+  c.put('a', 'k', 'v1');
+  c.hold = (p) => p.text === 'ack' || p.text === 'watermarkAnswer';
+  c.put('a', 'k', 'v2');
+  const read = c.get('a', 'k');
+  const { self, waiting, ledger } = c.node('a').state;
+  const value = { nonce: waiting.query?.nonce ?? 0, watermark: ledger.watermark };
+  const header = headerTo(c.node('b').state, self);
+  c.give('a', {
+    type: 'PeerSaid',
+    message: { header, message: { $case: 'watermarkAnswer', value } },
+    now: c.now,
+  });
+  c.run();
+  t.equal(c.readOf(read), 'waits');
+});
+
 t.test('R4: without a lease a strong read waits, it is not answered', async (t) => {
   const c = new PureCluster();
   c.serve(view(1, 'a b c'));

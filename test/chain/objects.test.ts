@@ -44,7 +44,12 @@ async function openObjects(cacheBytes: number) {
     await Promise.resolve();
     return { held, loading, release };
   };
-  return { objects, commit, gets: () => gets, loadSlowly };
+  const read = async (): Promise<void> => {
+    const held = objects.hold();
+    await objects.load(key, held);
+    held.end();
+  };
+  return { objects, commit, read, gets: () => gets, loadSlowly };
 }
 
 t.test('an object that was read once is in memory for the next read', async (t) => {
@@ -59,6 +64,9 @@ t.test('an object that was read once is in memory for the next read', async (t) 
   t.ok(before >= 2);
 
   const cached = await openObjects(1 << 20);
+  await cached.commit(object('old'));
+  t.equal(cached.objects.peek(key), undefined, 'a key that was only written takes no memory');
+  await cached.read();
   await cached.commit(object('a'));
   const opened = cached.gets();
   t.equal(Buffer.from(cached.objects.peek(key)?.found?.value ?? []).toString(), 'a');
@@ -66,7 +74,8 @@ t.test('an object that was read once is in memory for the next read', async (t) 
 });
 
 t.test('what is in memory is the newest commit, also of a key that was deleted', async (t) => {
-  const { objects, commit } = await openObjects(1 << 20);
+  const { objects, commit, read } = await openObjects(1 << 20);
+  await read();
   await commit(object('a'));
   await commit(object('b'));
   t.equal(Buffer.from(objects.peek(key)?.found?.value ?? []).toString(), 'b');
@@ -159,3 +168,13 @@ t.test(
     t.equal(objects.peek(key), undefined, 'that read was under way');
   },
 );
+
+t.test('a write replaces an object in the older half of the memory, too', async (t) => {
+  const hot = new HotObjects(20_000);
+  hot.keep('key', object('a'));
+  for (let i = 0; hot.bytes <= 10_000; i += 1) hot.keep(`other ${i}`, object('x'));
+  hot.update('key', object('b'));
+  t.equal(Buffer.from(hot.find('key')?.found?.value ?? []).toString(), 'b');
+  hot.update('key', object('c', 20_000));
+  t.equal(hot.find('key'), undefined, 'a value that is too large leaves no old one behind');
+});

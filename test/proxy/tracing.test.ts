@@ -58,7 +58,7 @@ class Bench {
   do(input: Unclocked<ProxyInput>): void {
     const given = { ...input, now: this.now } as ProxyInput;
     const { events, effects } = step(this.state, given);
-    const watchers = byKind([this.tracing.watcher(this.callers)]);
+    const watchers = byKind([this.tracing.watcher((token) => this.callers.get(token))]);
     for (const event of events) {
       for (const watch of watchers.get(event.type) ?? []) watch(event, given);
     }

@@ -1,6 +1,7 @@
 import { afterChange, noUsers, type Users } from '../../auth/users.js';
 import { assert } from '../../base/assert.js';
 import { toMapKey } from '../../base/bytes.js';
+import { copyEvery, youngMap } from '../../base/young-copy.js';
 import type { KeyValue } from '../../data/key-value.js';
 import {
   fingerprintOfRecord,
@@ -348,6 +349,17 @@ function commitBlock(ledger: Ledger, block: StagedBlock, changes: StoreChanges):
   ledger.stagedEntries -= block.entries.length;
   ledger.watermark = block.end;
   ledger.committedRevision = block.revisions.after;
+  if (block.end.index % copyEvery < block.entries.length) copyMaps(ledger, touched);
+}
+
+/** Changes nothing but the work of the garbage collector. */
+function copyMaps(ledger: Ledger, clients: ReadonlySet<string>): void {
+  ledger.dirty = youngMap(ledger.dirty);
+  for (const client of clients) {
+    const session = sessionOf(ledger, client);
+    session.staged = youngMap(session.staged);
+    session.outcomes = youngMap(session.outcomes);
+  }
 }
 
 /** The version is the oldest staged one of its key: it is committed now. */

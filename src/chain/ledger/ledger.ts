@@ -52,9 +52,9 @@ export interface StagedWrite extends StagedVersion {
 
 /** A client's window of outcomes (R12). Changed by BlockAppended, SuffixCut and Committed alone. */
 export interface Session {
-  readonly outcomes: Map<number, Outcome>;
+  outcomes: Map<number, Outcome>;
   /** Requests that are in the log and not committed: seq → their entry. */
-  readonly staged: Map<number, EntryId>;
+  staged: Map<number, EntryId>;
   answeredBelow: number;
   /** The entry of the client's newest outcome, which tells whether the client is silent. 0: no outcome is known. */
   lastIndex: number;
@@ -104,7 +104,7 @@ export interface Ledger {
   stagedBytes: number;
   stagedEntries: number;
   /** Versions above the watermark by key, oldest first. A clean key isn't in the map. */
-  readonly dirty: Map<string, StagedVersion[]>;
+  dirty: Map<string, StagedVersion[]>;
   readonly sessions: Map<string, Session>;
   /** Outcomes of all sessions. */
   outcomeCount: number;

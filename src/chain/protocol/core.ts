@@ -1,3 +1,4 @@
+import { youngMap } from '../../base/young-copy.js';
 import type { PeerMessage } from '../../gen/keychaindb/v1/chain.js';
 import type { StoreChanges } from '../ledger/fold.js';
 import { onViewPersisted, showView, tryActivate } from './activation.js';
@@ -44,7 +45,7 @@ import {
   onUpLinkBeat,
   onUpLinkClosed,
 } from './upstream.js';
-import { everyoneIn, nameKey } from './views.js';
+import { everyoneIn, isTail, nameKey } from './views.js';
 import { onWritesReceived } from './write.js';
 
 export interface ChainStep {
@@ -146,6 +147,7 @@ function onTick(turn: Turn, now: number, wall: number): void {
   expireSessions(turn, now, wall);
   compactHistory(turn, now, wall);
   compareOnTick(turn, now);
+  state.waiting.writes = youngMap(state.waiting.writes);
 }
 
 /** Have the wall clock and the monotonic clock moved differently between two readings, e.g. during a suspension? */
@@ -189,6 +191,7 @@ function onPeerSaid(turn: Turn, message: PeerMessage, now: number): void {
       return;
     case 'watermarkAnswer': {
       const { nonce, watermark } = message.message.value;
+      if (state.active === undefined || !isTail(state.active, from)) return;
       onWatermarkAnswer(turn, header.epoch, nonce, watermark, now);
       return;
     }

@@ -121,8 +121,10 @@ export class Draft {
     const objects = keysOf(asked).map(({ key }, i) => this.#newestOf(key, stored.objects[i]));
     const ranges = rangesOf(asked);
     const { users } = this.#state.ledger;
-    const others = { leases: this.#leases, users, historyFrom: this.#historyFrom };
-    if (ranges.length === 0) return { objects, inRanges: stored.inRanges, ...others };
+    const leases = this.#leases;
+    const historyFrom = this.#historyFrom;
+    if (ranges.length === 0)
+      return { objects, inRanges: stored.inRanges, leases, users, historyFrom };
     const isAsked = isInSome(ranges);
     const inRanges = new Map(stored.inRanges);
     for (const [name, versions] of this.#state.ledger.dirty) {
@@ -130,7 +132,7 @@ export class Draft {
       if (newest !== undefined && isAsked(name)) inRanges.set(name, objectOf(newest));
     }
     for (const [name, object] of this.#written) if (isAsked(name)) inRanges.set(name, object);
-    return { objects, inRanges, ...others };
+    return { objects, inRanges, leases, users, historyFrom };
   }
 
   readonly #historyFrom = (): number =>

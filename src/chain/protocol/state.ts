@@ -207,7 +207,7 @@ export interface NodeState {
   /** Requests that wait. Not replayable, and used only to decide which requests to answer. */
   readonly waiting: {
     /** By log index: the requests to answer when that entry is committed. */
-    readonly writes: Map<number, WaitingWrite>;
+    writes: Map<number, WaitingWrite>;
     /** Bytes of the results that these requests keep. */
     resultBytes: number;
     /** Strong reads that wait for the read lease. */

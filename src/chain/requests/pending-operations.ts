@@ -1,4 +1,5 @@
 import { KeychainError } from '../../base/errors.js';
+import { youngMap } from '../../base/young-copy.js';
 import { operationNamed, valueBytesOf, verbOf } from '../../data/lookup.js';
 import type { Answer, ReadOperation, WriteOperation } from '../../data/operation.js';
 import type { Operation, OperationResult, Served } from '../../gen/keychaindb/v1/kv.js';
@@ -30,7 +31,7 @@ interface Waiting extends Answered {
 
 /** Requests that wait for their answer, by token. Each is answered once, at its deadline at the latest. */
 export class PendingOperations {
-  readonly #waiting = new Map<Token, Waiting>();
+  #waiting = new Map<Token, Waiting>();
   readonly #node: string;
   readonly #chainId: number;
   readonly #answered: (answered: Answered, result: OperationResult['result']) => void;
@@ -132,6 +133,7 @@ export class PendingOperations {
 
   /** Answers overdue requests; the core forgets them by the same deadlines. */
   expire(now: number): void {
+    this.#waiting = youngMap(this.#waiting);
     for (const [token, waiting] of this.#waiting) {
       if (waiting.deadline > now) continue;
       this.fail(

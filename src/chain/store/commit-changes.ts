@@ -38,7 +38,7 @@ const overheadBytes = 256;
  */
 export class CommitChanges implements StoreChanges {
   readonly #objects: Objects;
-  readonly #outcomes = new Map<string, OutcomeChanges>();
+  #outcomes = new Map<string, OutcomeChanges>();
   readonly #sessions = new Map<string, SessionRecord | undefined>();
   /** Of leases and their keys, by the record's key. */
   readonly #leases = new Map<string, WriteOp>();
@@ -169,7 +169,7 @@ export class CommitChanges implements StoreChanges {
   }
 
   #clear(): void {
-    this.#outcomes.clear();
+    this.#outcomes = new Map();
     this.#sessions.clear();
     this.#leases.clear();
     this.#users = undefined;

@@ -6,20 +6,21 @@ export interface Hot {
 }
 
 interface Kept extends Hot {
-  readonly bytes: number;
+  found: KeyValue | undefined;
+  bytes: number;
 }
 
-/** Bytes of an entry besides its key and value, about. */
-const overheadBytes = 160;
+/** Bytes of an entry besides its key and value, about: most of them belong to the array of the value. */
+const overheadBytes = 480;
 /** An object larger than the bound divided by this number would push out too many others. */
 const largestPart = 16;
 /** A value may keep this many times its own bytes in memory. */
 const viewedMax = 1.25;
 
 /**
- * Newest committed objects that were read or written lately, by map key. The cache has two halves: an object that is used moves
+ * Newest committed objects that were asked for lately, by map key. The cache has two halves: an object that is used moves
  * to the young half. When the young half is full it becomes the old half, and the objects of the previous old half are forgotten.
- * An object here is never older than the store's, since every write to the store calls `keep`. Commits that are not stored yet
+ * An object here is never older than the store's, since every write to the store calls `update`. Commits that are not stored yet
  * are looked up before this cache.
  */
 export class HotObjects {
@@ -63,9 +64,20 @@ export class HotObjects {
   keep(key: string, found: KeyValue | undefined): void {
     if (this.#bytesMax === 0) return;
     this.#drop(key);
-    const bytes = overheadBytes + key.length + (found?.value.byteLength ?? 0);
+    const bytes = bytesOf(key, found);
     if (bytes * largestPart > this.#bytesMax) return;
     this.#add(key, { found: found === undefined ? undefined : alone(found), bytes });
+  }
+
+  /** A write reaches the store. Only a key that was asked for is kept: other writes would push such keys out. */
+  update(key: string, found: KeyValue | undefined): void {
+    const young = this.#young.get(key);
+    const bytes = bytesOf(key, found);
+    if (young !== undefined && bytes <= young.bytes) {
+      this.#youngBytes -= young.bytes - bytes;
+      young.bytes = bytes;
+      young.found = found && alone(found);
+    } else if (young !== undefined || this.#old.has(key)) this.keep(key, found);
   }
 
   clear(): void {
@@ -91,6 +103,10 @@ export class HotObjects {
     this.#young = new Map();
     this.#youngBytes = 0;
   }
+}
+
+function bytesOf(key: string, found: KeyValue | undefined): number {
+  return overheadBytes + key.length + (found?.value.byteLength ?? 0);
 }
 
 /** The object, with a copy of its value if the value would keep much more than itself in memory. */

@@ -2,6 +2,7 @@ import { assert } from '../../base/assert.js';
 import { toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { encoded } from '../../base/message-writer.js';
+import { youngMap } from '../../base/young-copy.js';
 import type { ObjectsByName } from '../../data/found.js';
 import type { KeyValue } from '../../data/key-value.js';
 import type { StateView } from '../../data/state-read.js';
@@ -43,7 +44,7 @@ export class Objects {
   /** Committed, and not handed to the log. */
   #unstored = new Map<string, Unstored>();
   /** Handed to the log; perhaps already in the store. */
-  readonly #recent = new Map<string, Recent>();
+  #recent = new Map<string, Recent>();
   readonly hot: HotObjects;
   #rounds: Round[] = [{ loads: 0, retired: [] }];
   #stores = 0;
@@ -61,18 +62,16 @@ export class Objects {
     const round = this.#rounds.at(-1);
     assert(round !== undefined, 'there is always a round');
     round.loads += 1;
-    let isOver = false;
-    return {
-      get isOver() {
-        return isOver;
-      },
-      end: () => {
-        if (isOver) return;
-        isOver = true;
+    const hold = {
+      isOver: false,
+      end: (): void => {
+        if (hold.isOver) return;
+        hold.isOver = true;
         round.loads -= 1;
         this.#forget();
       },
     };
+    return hold;
   }
 
   /** The newest committed object, if it is in memory. */
@@ -136,12 +135,13 @@ export class Objects {
   store(others: readonly WriteOp[]): void {
     this.#stores += 1;
     const store = this.#stores;
+    this.#recent = youngMap(this.#recent);
     const stored = this.#unstored;
     this.#unstored = new Map();
     const ops: WriteOp[] = [];
     for (const [mapKey, { key, found }] of stored) {
       this.#recent.set(mapKey, { found, store });
-      this.hot.keep(mapKey, found);
+      this.hot.update(mapKey, found);
       ops.push(
         found === undefined
           ? { type: 'del', key: objectKey(key) }
@@ -179,7 +179,7 @@ export class Objects {
 
   #forget(): void {
     for (;;) {
-      const [oldest] = this.#rounds;
+      const oldest = this.#rounds[0];
       if (oldest === undefined || oldest.loads > 0 || this.#rounds.length === 1) return;
       this.#rounds.shift();
       for (const { key, store } of oldest.retired) {
@@ -202,6 +202,14 @@ export function decodeObject(bytes: Uint8Array): KeyValue {
 }
 
 export function encodeObject(found: KeyValue): Uint8Array {
-  const { index = 0, replaced } = found;
-  return encoded(StoredObject, { ...found, index, replaced });
+  const { value, createRevision, modRevision, version, index = 0, replaced, lease } = found;
+  return encoded(StoredObject, {
+    value,
+    createRevision,
+    modRevision,
+    version,
+    index,
+    replaced,
+    lease,
+  });
 }

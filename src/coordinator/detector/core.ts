@@ -265,7 +265,7 @@ function push(
   const { view, notice = '', newestIncarnation = 0 } = said;
   const clusterId = view?.clusterId ?? noBytes;
   // None before this coordinator belongs to a cluster.
-  const coordinators = clusterId.byteLength === 0 ? [] : known.addresses;
+  const coordinators = clusterId.byteLength === 0 ? [] : known.addresses();
   effects.push({
     type: 'push',
     stream,

@@ -18,8 +18,8 @@ export interface Known {
   readonly isInformed: boolean;
   /** The newest group of coordinators, committed or not. */
   readonly coordinators: readonly { readonly id: string; readonly address: string }[];
-  /** Addresses of the committed group. */
-  readonly addresses: readonly string[];
+  /** Addresses of the committed group. Few steps ask for them. */
+  addresses(): readonly string[];
 }
 
 /** `now`: milliseconds on a clock that stops while this process is paused (src/base/awake-clock.ts). */

@@ -221,7 +221,7 @@ async function put(
     condition === undefined
       ? await run(context, message, 'put', { key, value, lease, request: requestIn(message) })
       : await writeIf(context, message, condition, { $case: 'put', value: entry });
-  return json(putJson(response), { ...headers, etag: etagOf(response.revision) });
+  return json(putJson(response), { etag: etagOf(response.revision), ...headers });
 }
 
 async function deleteKey(

@@ -3,6 +3,7 @@
  * to take it.
  */
 export function originForm(target: string): string {
+  if (target.startsWith('/')) return target;
   const [url = '', ...rest] = /^https?:\/\/[^/?]*(.*)$/i.exec(target) ?? [];
   if (url === '') return target;
   const [path = ''] = rest;

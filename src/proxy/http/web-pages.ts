@@ -33,9 +33,8 @@ export function foreignPage(
     return new KeychainError('FOREIGN_PAGE', message, { flag: '--cors' });
   }
   // With TLS the browser compares the name with the certificate.
-  if (host === undefined || socket instanceof TLSSocket || isNamed(hosts, nameOf(host)))
-    return undefined;
-  if (isOwnName(nameOf(host))) return undefined;
+  if (host === undefined || socket instanceof TLSSocket) return undefined;
+  if (isOwnHost(host) || isNamed(hosts, nameOf(host))) return undefined;
   const message = `a request for ${host} came here, and a stranger may own this name: name it in --host-whitelist, or use TLS`;
   return new KeychainError('FOREIGN_PAGE', message, { flag: '--host-whitelist' });
 }
@@ -76,6 +75,15 @@ function isSameSite(origin: string, host: string | undefined): boolean {
 function nameOf(host: string): string {
   const hasPort = /:\d*$/.test(host) && !/^[^[]*:[^:]*:/.test(host);
   return addressOf(hasPort ? host : `${host}:`).host.toLowerCase();
+}
+
+/** Nearly all requests name the same host. */
+let lastOwnHost = 'localhost';
+
+function isOwnHost(host: string): boolean {
+  if (host !== lastOwnHost && !isOwnName(nameOf(host))) return false;
+  lastOwnHost = host;
+  return true;
 }
 
 function isOwnName(name: string): boolean {

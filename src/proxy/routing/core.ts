@@ -1,5 +1,6 @@
 import { assert, unreachable } from '../../base/assert.js';
 import { KeychainError, type Reason } from '../../base/errors.js';
+import { youngMap, youngSet } from '../../base/young-copy.js';
 import {
   contentBytesOf,
   isForHead,
@@ -432,6 +433,8 @@ function stillRight(state: ProxyState, pending: Pending, node: ProxyNode): boole
 
 function tick(turn: Step, now: number): void {
   const { state } = turn;
+  state.pendings = youngSet(state.pendings);
+  state.attempts = youngMap(state.attempts);
   let suspects = false;
   for (const pending of state.pendings) {
     if (now >= pending.deadline) {

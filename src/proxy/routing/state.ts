@@ -76,9 +76,9 @@ export interface ProxyState {
   readonly nodes: Map<string, ProxyNode>;
   /** The SERVING ones, head first. */
   serving: readonly ProxyNode[];
-  readonly pendings: Set<Pending>;
+  pendings: Set<Pending>;
   pendingBytes: number;
-  readonly attempts: Map<number, Attempt>;
+  attempts: Map<number, Attempt>;
   /** Attempts with a caller that was already answered, by id: the node works on them until it answers or its link is lost. */
   readonly late: Map<number, ProxyNode>;
   nextAttempt: number;

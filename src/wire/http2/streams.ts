@@ -1,3 +1,4 @@
+import { copyEvery, youngMap } from '../../base/young-copy.js';
 import { Allowance } from './allowance.js';
 import { ClosedStreams } from './closed-streams.js';
 import {
@@ -36,7 +37,8 @@ export interface StreamsPort {
 export class Streams implements StreamConnection {
   readonly sender: Sender;
   readonly #port: StreamsPort;
-  readonly #open = new Map<number, Http2Stream>();
+  #open = new Map<number, Http2Stream>();
+  #opened = 0;
   readonly #closed = new ClosedStreams();
   readonly #allowance = new Allowance(connectionWindow);
   /** Bytes that each new stream may send at first. */
@@ -177,6 +179,9 @@ export class Streams implements StreamConnection {
     const stream = new Http2Stream(streamId, this, streamWindow, this.#sends);
     stream.bodyBytes = head.contentLength;
     this.#open.set(streamId, stream);
+    // A client may choose any ids, so the streams are counted.
+    this.#opened += 1;
+    if (this.#opened % copyEvery === 0) this.#open = youngMap(this.#open);
     const owner = this.#port.opened(stream, head);
     stream.owner = owner;
     if (stream.isClosed) owner.closed();

@@ -1273,7 +1273,7 @@ const log: readonly Mutant[] = [
     'a commit does not reach the objects that are kept in memory',
     'R14',
     'chain/store/objects.ts',
-    'this.hot.keep(mapKey, found);',
+    'this.hot.update(mapKey, found);',
     'void found;',
   ),
   one(

@@ -1,0 +1,36 @@
+import t from 'tap';
+import type { Clock } from '../../src/base/clock.js';
+import { Ticks } from '../../src/chain/ticks.js';
+import { PureCluster } from '../support/pure-cluster.js';
+import { view } from '../support/views.js';
+
+t.test(
+  'a node without work ticks half as often, until work comes or its read lease gets short',
+  async (t) => {
+    const c = new PureCluster();
+    c.serve(view(1, 'a b c'));
+    const { state } = c.node('a');
+    const perHeartbeat: number[] = [];
+    const clock: Clock = {
+      monotonic: () => c.now,
+      wall: () => c.now,
+      soon: () => undefined,
+      after: (milliseconds) => {
+        perHeartbeat.push(state.timing.heartbeatMs / milliseconds);
+        return () => undefined;
+      },
+    };
+    const ticks = new Ticks(state, clock, () => undefined);
+    const idle = (leaseLeftMs: number): void => {
+      const now = state.readLeaseUntil - leaseLeftMs;
+      for (let i = 0; i < 100; i += 1) ticks.turned({ type: 'Ticked', now, wall: now });
+    };
+    idle(state.timing.readLeaseMs);
+    t.same(perHeartbeat, [4, 2]);
+    ticks.turned({ type: 'ReadsReceived', reads: [], now: c.now });
+    t.same(perHeartbeat, [4, 2, 4]);
+    idle(state.timing.readLeaseMs);
+    idle(1);
+    t.same(perHeartbeat, [4, 2, 4, 2, 4]);
+  },
+);
