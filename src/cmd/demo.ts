@@ -3,6 +3,7 @@ import { mkdir, open, rename, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { type Cancel, pause, systemClock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
+import { recordLevelKnown } from '../base/record-level.js';
 import { say } from '../base/terminal-text.js';
 import {
   CoordinatorService,
@@ -266,7 +267,10 @@ class Demo {
           this.#awaited = `${missing.map(({ id }) => id).join(', ')} serves, too`;
           progress(`${most} of ${nodes.length} nodes serve`);
         }
-        if (nodes.every(({ address }) => isIn(serving, address))) resolve();
+        if (!nodes.every(({ address }) => isIn(serving, address))) return;
+        // Below this level the chain refuses transactions, and counts revisions as release 0.1.0 did.
+        if (view.records >= recordLevelKnown) resolve();
+        else this.#awaited = 'every coordinator runs this version';
       };
       for (const address of addresses) {
         const channel = dialer.dial(address, { message: look, closed: () => undefined });

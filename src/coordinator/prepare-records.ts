@@ -17,11 +17,15 @@ export type PrepareRecords = (address: string, records: number, timeoutMs: numbe
 
 /** Asks over a separate connection, as this happens only once for each level. */
 export function askToPrepare(clock: Clock, handshake: Handshake): PrepareRecords {
-  const options = { interceptors: [introducing(handshake)] };
+  // In a new cluster the other coordinator may not listen yet, so the call waits for a connection.
+  const options = {
+    interceptors: [introducing(handshake)],
+    'grpc.initial_reconnect_backoff_ms': 50,
+  };
   return async (address, records, timeoutMs) => {
     const client = new RaftClient(address, credentialsOf(handshake.connector), options);
     await callOnce(client, clock.wall() + timeoutMs, (service, call, done) =>
-      service.prepareRecords({ records }, new Metadata(), call, done),
+      service.prepareRecords({ records }, new Metadata({ waitForReady: true }), call, done),
     );
   };
 }

@@ -29,7 +29,7 @@ function levels(of: Readonly<Record<string, number>>) {
   const level = emptyLevel();
   return {
     due: (at = now) => dueLevel(level, chain.view, detector, coordinators, timing, at),
-    answer: (isPrepared: boolean) => levelAnswered(level, group, isPrepared),
+    answer: (isPrepared: boolean, at = now) => levelAnswered(level, group, isPrepared, at),
   };
 }
 
@@ -63,6 +63,17 @@ t.test('a coordinator with an older program holds it, and is asked again', async
   t.equal(due(now + prepareAgainMs - 1), undefined);
   t.same(due(now + prepareAgainMs), ask);
 });
+
+t.test(
+  'a pause follows the time-out of a silent coordinator, so that a new chain can begin',
+  async (t) => {
+    const { due, answer } = levels({ a: 1, b: 1 });
+    t.same(due(), ask);
+    answer(false, now + prepareAgainMs);
+    t.equal(due(now + prepareAgainMs + timing.heartbeatMs), undefined);
+    t.same(due(now + 2 * prepareAgainMs), ask);
+  },
+);
 
 t.test('the level never falls', async (t) => {
   const { events } = decide(chain, raise(5));

@@ -128,7 +128,7 @@ function decide(turn: Turn, input: CoordinatorInput): void {
       look(turn);
       return;
     case 'RecordsPrepared':
-      levelAnswered(state.level, input.group, input.isPrepared);
+      levelAnswered(state.level, input.group, input.isPrepared, turn.now);
       if (input.isPrepared) look(turn);
       return;
     case 'CommandDecided':

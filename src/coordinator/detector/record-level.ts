@@ -73,7 +73,14 @@ export function dueLevel(
 }
 
 /** Every coordinator has answered, or one of them runs an older program or is down: then it is asked again later. */
-export function levelAnswered(level: LevelState, group: string, isPrepared: boolean): void {
+export function levelAnswered(
+  level: LevelState,
+  group: string,
+  isPrepared: boolean,
+  now: number,
+): void {
   level.isAsking = false;
   if (isPrepared) level.prepared = group;
+  // A new chain does not begin while a question is open, so a pause follows each time-out.
+  else level.asksAgainAt = Math.max(level.asksAgainAt, now + prepareAgainMs / 2);
 }
