@@ -20,6 +20,8 @@ export interface SurvivingLog extends SearchedLog, Pick<EventLog, 'get'> {
   /** Hex. */
   readonly clusterId: string;
   lastIndex(): Promise<number>;
+  /** Says how the store falls short of its last sync; undefined: nothing is missing. */
+  loss(): Promise<string | undefined>;
   /** Begins with the block that holds this entry. Throws CORRUPT. */
   blocks(from: number): AsyncIterable<LogBlock>;
 }
@@ -46,6 +48,14 @@ export async function continuationOf(log: SurvivingLog, wanted?: number): Promis
   const watermark = await log.get(watermarkKey);
   const committed = watermark === undefined ? 0 : EntryId.decode(watermark).index;
   const newest = await revisionAt(log, committed);
+  // The engine drops the end of a damaged write-ahead log without an error, and the watermark with it.
+  const loss = wanted === undefined ? await log.loss() : undefined;
+  if (loss !== undefined) {
+    refuse(
+      log,
+      `has lost data: ${loss}. Take another node, or accept the loss with --to-revision ${newest}`,
+    );
+  }
   const toRevision = wanted ?? newest;
   if (toRevision > newest) {
     refuse(log, `is committed through revision ${newest}, not through ${toRevision}`);

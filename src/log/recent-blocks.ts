@@ -22,7 +22,7 @@ export class RecentBlocks {
   readonly #decoded: Recent[] = [];
   #decodedBytes = 0;
 
-  /** @param synced later blocks stay whatever their size: the disk does not have them */
+  /** @param synced later blocks always stay, because the disk does not have them */
   add(block: LogBlock, synced: number): void {
     const { bytes, previous, end } = block;
     this.#forgetEntries();

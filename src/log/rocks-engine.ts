@@ -253,6 +253,8 @@ async function emptyIfMarked(dir: string): Promise<readonly WriteOp[] | undefine
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw error;
   }
+  // After a crash in the middle, the remaining files must not pass for a store of the other engine.
+  await rm(join(dir, 'store', 'CURRENT'), { force: true });
   await rm(join(dir, 'store'), { recursive: true, force: true });
   await rm(join(dir, 'high-water'), { force: true });
   const lines = text.split('\n').filter((line) => line !== '');

@@ -9,6 +9,7 @@ import { TelemetryService } from '../gen/keychaindb/v1/telemetry.js';
 import type { AuditLog } from '../telemetry/audit-log.js';
 import { failureOf } from '../wire/kv-service.js';
 import type { Access } from '../wire/tls/access.js';
+import { certifiedUser } from '../wire/tls/certified-user.js';
 import { claimedUser } from './audit.js';
 import type { ProxyHandle } from './runtime.js';
 
@@ -51,8 +52,8 @@ export class Operators {
     const uncertified = this.#access?.notOperator(socket, path);
     const caller = { verb: path, user: claimedUser(token) };
     try {
-      if (uncertified === undefined) await this.#permitCertified(token);
-      else await this.#permitRoot(token, uncertified);
+      if (uncertified !== undefined) await this.#permitRoot(token, uncertified);
+      else if (!(await this.#permitCertified(token))) caller.user = certifiedUser(token) ?? '';
     } catch (thrown) {
       this.#report({ ...caller, reason: KeychainError.from(thrown).reason });
       throw thrown;
@@ -72,11 +73,13 @@ export class Operators {
     this.#decide(status);
   }
 
-  async #permitCertified(token: string | undefined): Promise<void> {
+  /** False: the call is permitted, though no node has checked the token. */
+  async #permitCertified(token: string | undefined): Promise<boolean> {
     const status = await this.#ask(token);
-    if (status === undefined && !this.#proxy.needsUsers) return;
+    if (status === undefined && !this.#proxy.needsUsers) return false;
     if (status === undefined) throw nobodyKnows();
     this.#decide(status);
+    return status.enabled;
   }
 
   #decide(status: GetAuthResponse): void {

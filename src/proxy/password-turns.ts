@@ -22,9 +22,10 @@ export const newPasswords = '';
 export class PasswordTurns {
   readonly #clock: Pick<Clock, 'after'>;
   #running = 0;
+  #wasKnownLast = false;
   /** Tries that wait for a thread, oldest first. */
   readonly #waiting: (() => void)[] = [];
-  /** Tries of known users: they go first, so that guesses at invented names do not hold them up. Each user has at most one. */
+  /** Tries of known users: they get every second thread, so that guesses at invented names do not hold them up. Each user has at most one. */
   readonly #waitingKnown: (() => void)[] = [];
   /** Users with a successful login at this proxy, the latest last. */
   readonly #known = new Set<string>();
@@ -46,7 +47,7 @@ export class PasswordTurns {
         return await work();
       } finally {
         this.#running -= 1;
-        (this.#waitingKnown.shift() ?? this.#waiting.shift())?.();
+        this.#passThread();
       }
     } finally {
       this.#next(user);
@@ -88,6 +89,12 @@ export class PasswordTurns {
     };
     if (failures === 0) end();
     else this.#clock.after(pauseMs, end);
+  }
+
+  #passThread(): void {
+    const isOthersTurn = this.#wasKnownLast && this.#waiting.length > 0;
+    this.#wasKnownLast = !isOthersTurn && this.#waitingKnown.length > 0;
+    (this.#wasKnownLast ? this.#waitingKnown : this.#waiting).shift()?.();
   }
 
   #thread(isKnown: boolean): Promise<void> | undefined {

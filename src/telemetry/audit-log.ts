@@ -27,8 +27,8 @@ export function startAuditLog(log: Logger, clock: Pick<Clock, 'monotonic'>): Aud
   let [since, refused, unsaid] = [0, 0, 0];
   return ({ verb, user, reason, change, keys }) => {
     const fields = { audit: cut(verb), reason, user: cut(user), change: cut(change), keys };
-    if (reason === '') {
-      lines.info(fields, 'done for a user');
+    if (reason === '' || reason === 'OUTCOME_UNKNOWN') {
+      lines.info(fields, reason === '' ? 'done for a user' : 'perhaps done for a user');
       return;
     }
     const now = clock.monotonic();

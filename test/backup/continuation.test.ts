@@ -42,6 +42,7 @@ function logOf(
     ...{ dir: 'old', clusterId: 'aa', start: idOf(dropped) },
     identity: { kind: 'node' },
     get: async () => EntryId.encode(idOf(committed)).finish(),
+    loss: async () => undefined,
     lastIndex: async () => blocks.length,
     blockOf: async (index) => (index > dropped ? blocks[index - 1] : undefined),
     blocks: (from) => Readable.from(blocks.slice(from - 1)),
@@ -87,6 +88,9 @@ t.test('a log that does not fit the backup is refused with the reason', async (t
   const log = logOf(records);
   await t.rejects(after({ ...log, clusterId: 'bb' }), /cluster bb, and the backup to cluster aa/);
   await t.rejects(after({ ...log, identity: { kind: 'coordinator' } }), /of a coordinator/);
+  const damaged = { ...log, loss: async () => 'it ends early' };
+  await t.rejects(after(damaged), /has lost data: it ends early.*--to-revision 7/);
+  t.match(await after(damaged, 7), '@7');
   await t.rejects(after(log, 8), /committed through revision 7/);
   await t.rejects(after(log, 2), /take an older backup/);
   for (const dropped of [2, 3, 5]) await t.rejects(after(logOf(records, { dropped })), /a gap/);

@@ -29,3 +29,14 @@ t.test('guesses at many names do not hold up a user who has logged in before', a
   running[0]?.();
   t.equal(await ann, 2, 'she gets the first free thread');
 });
+
+t.test('many known users do not hold up the first login of another user', async (t) => {
+  const turns = new PasswordTurns(new ManualClock());
+  const known = [...'abcdefgh'];
+  for (const user of known) turns.tried(user, true);
+  const order: string[] = [];
+  await Promise.all(
+    [...known, 'root'].map((user) => turns.run(user, async () => order.push(user))),
+  );
+  t.same(order.slice(0, 4), ['a', 'b', 'c', 'root']);
+});

@@ -12,8 +12,13 @@ t.test('a flood of refusals fills no disk, and a silent log hides no operator', 
   const refused = { verb: 'get', user: 'x'.repeat(10_000), reason: 'TOKEN_INVALID' };
   for (let i = 0; i < 150; i += 1) audit(refused);
   audit({ verb: 'compact', user: 'root', reason: '' });
+  audit({ verb: 'changeAuth', user: 'root', reason: 'OUTCOME_UNKNOWN' });
   await clock.pass(1_000);
   audit(refused);
   t.equal(lines[0]?.user.length, 600);
-  t.match(lines.slice(100), [{ audit: 'compact' }, { unsaid: 50 }]);
+  t.match(lines.slice(100), [
+    { audit: 'compact' },
+    { msg: 'perhaps done for a user' },
+    { unsaid: 50 },
+  ]);
 });

@@ -11,7 +11,13 @@ import type { StorageEngine } from '../../src/log/engine.js';
 import { type LogBlock, origin } from '../../src/log/event-log.js';
 import { HighWater, type SyncedThrough } from '../../src/log/high-water.js';
 import { blockIndexOf, blockKey, blockPrefix, endOfPrefix } from '../../src/log/keys.js';
-import { damageOf, gapBefore, readLogStart } from '../../src/log/open-log.js';
+import {
+  behindOf,
+  checkMarkers,
+  damageOf,
+  gapBefore,
+  readLogStart,
+} from '../../src/log/open-log.js';
 import { nameOf, unseal } from '../../src/log/record.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
 
@@ -155,6 +161,13 @@ export class LogFolder {
       return Math.max(this.#start.index, blockIndexOf(key));
     }
     return this.#start.index;
+  }
+
+  /** Says how the store falls short of its last sync; undefined: nothing is missing. Throws CORRUPT. */
+  async loss(): Promise<string | undefined> {
+    const last = (await this.blockOf(await this.lastIndex()))?.end ?? this.#start;
+    const markers = await checkMarkers(this.engine);
+    return this.highWater && behindOf(last, markers, this.highWater)?.message;
   }
 
   /** The block that holds an entry; undefined if the log ends before the entry, or begins after it. Throws CORRUPT. */
