@@ -1,14 +1,14 @@
 import { toHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
-import { revisionOf } from '../chain/ledger/fold.js';
+import { revisionBefore, revisionOf } from '../chain/ledger/fold.js';
 import { firstEntryFrom, type SearchedLog } from '../chain/store/entry-of-revision.js';
 import { watermarkKey } from '../chain/store/node-store.js';
-import { revisionAfter } from '../data/records.js';
+
 import type { SavedOthers, SnapshotEnd, SnapshotPart } from '../gen/keychaindb/v1/backup.js';
 import { EntryId, type Envelope } from '../gen/keychaindb/v1/log.js';
 import type { Identity } from '../log/data-folder.js';
 import type { EventLog, LogBlock } from '../log/event-log.js';
-import { ContinuedState, recordIn } from './continued-state.js';
+import { ContinuedState } from './continued-state.js';
 import { restoredEntry } from './restored-node.js';
 
 type Part = NonNullable<SnapshotPart['part']>;
@@ -33,7 +33,7 @@ export interface Continuation {
   readonly toRevision: number;
   /** Log index of the newest entry that the folder knows to be committed. */
   readonly committed: number;
-  /** Entries behind that one. They are left out. */
+  /** The number of later entries. The restore leaves them out. */
   readonly uncertain: number;
   /** Of the newest entry. Clients may know this revision. */
   readonly lastRevision: number;
@@ -121,7 +121,7 @@ async function firstIndex(
   if (first === undefined) refuse(log, `ends before ${backup}: restore the backup alone`);
   if (toRevision < saved) refuse(log, `can't lead back from ${backup}: take an older backup`);
   const revision = revisionOf(first);
-  const before = revision - revisionAfter(0, recordIn(first));
+  const before = revisionBefore(first);
   const followsDropped =
     first.index === log.start.index + 1 && log.start.index > restoredEntry.index;
   if (followsDropped && before >= saved) {

@@ -2,7 +2,7 @@ import { afterChange, fromState, noUsers, toState, type Users } from '../auth/us
 import { assert } from '../base/assert.js';
 import { toMapKey } from '../base/bytes.js';
 import { revisionOf } from '../chain/ledger/fold.js';
-import { type LogRecord, writesOf } from '../data/records.js';
+import { existedBefore, type LogRecord, writesOf } from '../data/records.js';
 import type { SavedKeys, SavedOthers, SnapshotEnd } from '../gen/keychaindb/v1/backup.js';
 import type { RangeEntry } from '../gen/keychaindb/v1/kv.js';
 import { ChainRecord, type Envelope } from '../gen/keychaindb/v1/log.js';
@@ -53,7 +53,7 @@ export class ContinuedState {
           put.delete(name);
           deleted.set(name, write.key);
         } else {
-          if (write.version === 1) this.#keys += 1;
+          if (!existedBefore(write)) this.#keys += 1;
           deleted.delete(name);
           const { key, value, createRevision, version, lease } = write;
           put.set(name, { key, value, revision, createRevision, version, lease });
@@ -72,7 +72,7 @@ export class ContinuedState {
   }
 }
 
-export function recordIn({ payload }: Envelope): LogRecord {
+function recordIn({ payload }: Envelope): LogRecord {
   const { record } = ChainRecord.decode(payload);
   assert(record !== undefined, 'this program knows every record in a folder that it opens');
   return record;

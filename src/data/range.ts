@@ -1,4 +1,4 @@
-import { equalBytes, noBytes } from '../base/bytes.js';
+import { equalBytes, noBytes, toMapKey } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import { uint32Max } from '../base/limits.js';
 import {
@@ -8,7 +8,7 @@ import {
   RangeRequest,
   RangeResponse,
 } from '../gen/keychaindb/v1/kv.js';
-import { keyRangeOf } from './key-range.js';
+import { isInSome, keyRangeOf } from './key-range.js';
 import type { KeyValue } from './key-value.js';
 import { pageBytesMax, validateKeys, validateMember } from './limits.js';
 import type { Answer, ReadOperation } from './operation.js';
@@ -42,7 +42,7 @@ export const range: ReadOperation<'range'> = {
       return wrong('page', 'the page is none that an answer has named: begin again without it');
     }
     // Rights are checked for the range, and a client can write any key into a page token.
-    if (token !== undefined && !isWithin(keyRangeOf(request), token.next)) {
+    if (token !== undefined && !isInSome([keyRangeOf(request)])(toMapKey(token.next))) {
       return wrong('page', 'the page is of another range: begin again without it');
     }
     if (request.limit > uint32Max) return wrong('limit', `a limit is at most ${uint32Max}`);
@@ -115,10 +115,6 @@ function rangeOf(request: RangeRequest, next: Uint8Array | undefined): KeyRange 
   if (!request.descending) return { ...whole, from: next };
   // The end of a range is not in it: the smallest key after the next one ends the page before that key.
   return { ...whole, to: Buffer.concat([next, Uint8Array.of(0)]) };
-}
-
-function isWithin({ from, to }: KeyRange, key: Uint8Array): boolean {
-  return Buffer.compare(from, key) <= 0 && (to === undefined || Buffer.compare(key, to) < 0);
 }
 
 function tokenOf(page: Uint8Array): PageToken | undefined {

@@ -111,6 +111,13 @@ export function changesKey(write: Write): boolean {
   return write.value !== undefined || write.existed;
 }
 
+/** Did the key exist before the entry of this write? A transaction may delete a key and put it: then its version is 1 again. */
+export function existedBefore(write: Write): boolean {
+  return write.value === undefined
+    ? write.existed
+    : write.version > 1 || write.replaced !== undefined;
+}
+
 /** More than the revisions that any chain can have lost, or that clients make during an import (R27). */
 export const leap = 2 ** 30;
 

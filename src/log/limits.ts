@@ -2,7 +2,7 @@
 export const recentBytesMax = 8 << 20;
 /** The number of these blocks: a small block keeps a larger buffer alive, which it shares with other messages. */
 export const recentBlocksMax = 2_048;
-/** Bytes of blocks before the newest block that keep their decoded entries. */
+/** The newest block keeps its decoded entries, and so do earlier blocks up to this many bytes. */
 export const decodedBytesMax = 128 << 10;
 /** Blocks read from the disk at a time by a cursor. */
 export const readBlocksMax = 64;

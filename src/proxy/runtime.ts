@@ -78,7 +78,7 @@ export interface ProxyHandle {
   readonly view: View | undefined;
   /** The users that certificates name. */
   readonly users: Pick<CertifiedUsers, 'tokenOf' | 'newToken'>;
-  /** The latest answer of a node that tells anything about users showed that the cluster needs them. */
+  /** Does the cluster need users? The proxy learns this from the answers of nodes. */
   readonly needsUsers: boolean;
   /** Why clients should go to another proxy, judged by the last answers; '' if there is no reason. */
   readonly trouble: string;

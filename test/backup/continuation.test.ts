@@ -84,6 +84,14 @@ t.test('the committed entries after a backup are applied, through any revision',
   t.match(await after(shortest), '@7', 'the log begins with the saved revision');
 });
 
+t.test('a key that a transaction deletes and puts is counted once', async (t) => {
+  const [key, replaced] = [Buffer.from('a'), { revision: 2, index: 1 }];
+  const value = { key, value: noBytes, createRevision: 4, version: 1, replaced };
+  const changes = [{ change: { $case: 'put', value } } as const];
+  const txn: LogRecord = { $case: 'txn', value: { succeeded: true, fingerprint: 1, changes } };
+  t.equal(await after(logOf([...saved, txn])), '+a @4 keys=2 leases=0');
+});
+
 t.test('a log that does not fit the backup is refused with the reason', async (t) => {
   const log = logOf(records);
   await t.rejects(after({ ...log, clusterId: 'bb' }), /cluster bb, and the backup to cluster aa/);

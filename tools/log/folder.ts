@@ -164,8 +164,8 @@ export class LogFolder {
   }
 
   /** Says how the store falls short of its last sync; undefined: nothing is missing. Throws CORRUPT. */
-  async loss(): Promise<string | undefined> {
-    const last = (await this.blockOf(await this.lastIndex()))?.end ?? this.#start;
+  async loss(end?: EntryId): Promise<string | undefined> {
+    const last = end ?? (await this.blockOf(await this.lastIndex()))?.end ?? this.#start;
     const markers = await checkMarkers(this.engine);
     return this.highWater && behindOf(last, markers, this.highWater)?.message;
   }

@@ -13,7 +13,7 @@ import {
   metaPrefix,
   sessionPrefix,
 } from '../../src/log/keys.js';
-import { behindOf, checkMarkers, damageOf } from '../../src/log/open-log.js';
+import { damageOf } from '../../src/log/open-log.js';
 import { nameOf, unseal } from '../../src/log/record.js';
 import { readSnapshot, readVote } from '../../src/raft/durable-record.js';
 import { snapshotId } from '../../src/raft/state.js';
@@ -143,9 +143,8 @@ async function checkRecords(folder: LogFolder, found: Findings): Promise<void> {
 /** Is everything there that was synced? */
 async function checkEnd(folder: LogFolder, last: EntryId, found: Findings): Promise<void> {
   try {
-    const markers = await checkMarkers(folder.engine);
-    const behind = folder.highWater && behindOf(last, markers, folder.highWater);
-    if (behind !== undefined) found.add('high-water', last.index + 1, behind.message);
+    const loss = await folder.loss(last);
+    if (loss !== undefined) found.add('high-water', last.index + 1, loss);
   } catch (error) {
     const damage = damageOf(error);
     // A damaged marker has been named among the records.

@@ -169,6 +169,7 @@ export class CommitChanges implements StoreChanges {
   }
 
   #clear(): void {
+    // A cleared map would keep its former entries alive (decision 62).
     this.#outcomes = new Map();
     this.#sessions.clear();
     this.#leases.clear();

@@ -69,7 +69,7 @@ export class HotObjects {
     this.#add(key, { found: found === undefined ? undefined : alone(found), bytes });
   }
 
-  /** A write reaches the store. Only a key that was asked for is kept: other writes would push such keys out. */
+  /** Replaces the object of a cached key. A write adds no key, because that key would push out keys that requests use. */
   update(key: string, found: KeyValue | undefined): void {
     const young = this.#young.get(key);
     const bytes = bytesOf(key, found);

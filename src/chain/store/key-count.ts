@@ -1,5 +1,5 @@
 import { toMapKey } from '../../base/bytes.js';
-import { writesOf } from '../../data/records.js';
+import { existedBefore, writesOf } from '../../data/records.js';
 import type { KeyRange } from '../../data/state-read.js';
 import { ChainRecord, EntryId } from '../../gen/keychaindb/v1/log.js';
 import type { EventLog } from '../../log/event-log.js';
@@ -85,11 +85,7 @@ async function changesAfter(
         const isWithin =
           Buffer.compare(key, from) >= 0 && (to === undefined || Buffer.compare(key, to) < 0);
         if (!isWithin) continue;
-        // A transaction may delete a key and put it: then its version is 1 again.
-        const existed =
-          write.value === undefined
-            ? write.existed
-            : write.version > 1 || write.replaced !== undefined;
+        const existed = existedBefore(write);
         const newer = changes.get(toMapKey(key));
         if (newer !== undefined) newer.existed = existed;
         else changes.set(toMapKey(key), { exists: write.value !== undefined, existed });
