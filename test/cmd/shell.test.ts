@@ -130,9 +130,10 @@ t.test('a shell', async (t) => {
 
   const hasTerminal = spawnSync('script', ['--version']).status === 0;
   t.test('at a terminal goes on after Ctrl-C', { skip: !hasTerminal }, async (t) => {
-    const command = `"${process.execPath}" "${main}" shell`;
+    // Without `exec`, dash stays as the parent, gets the Ctrl-C too, and ends with 130.
+    const command = `exec "${process.execPath}" "${main}" shell`;
     const { code, output } = await talk(
-      env,
+      { ...env, SHELL: '/bin/sh' },
       ['script', '--quiet', '--return', '--command', command, '/dev/null'],
       [
         ['keychaindb> ', 'put secret hidden\r'],

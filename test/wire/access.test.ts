@@ -81,9 +81,15 @@ async function address(
 }
 
 /** Makes a call with an empty request, or sends `message` on a stream. Resolves with `answered`, or the reason of the refusal. */
-async function make(
+async function make(attempt: Attempt, dial: typeof dialStream = dialStream): Promise<string> {
+  const answer = await makeOnce(attempt, dial);
+  // A busy machine can stop this process in the middle of a handshake. The owner of a stream then dials again.
+  return answer === 'no connection in time' ? make(attempt, dial) : answer;
+}
+
+function makeOnce(
   { method, at, by: connections, message }: Attempt,
-  dial: typeof dialStream = dialStream,
+  dial: typeof dialStream,
 ): Promise<string> {
   const asked = message ?? method.requestDeserialize(Buffer.from(noBytes));
   return new Promise<string>((resolve) => {
