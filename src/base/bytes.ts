@@ -22,7 +22,7 @@ export function toBase64(bytes: Uint8Array): string {
 /** The same bytes, not a copy. */
 export function asBuffer(bytes: Uint8Array): Buffer {
   if (bytes instanceof Buffer) return bytes;
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
 /** A string that stands for the bytes as a Map key: one char a byte, so that order is kept. */
@@ -35,7 +35,7 @@ export function fromMapKey(key: string): Uint8Array {
 }
 
 export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
-  return a.byteLength === b.byteLength && Buffer.compare(a, b) === 0;
+  return a.length === b.length && Buffer.compare(a, b) === 0;
 }
 
 export const noBytes = new Uint8Array(0);

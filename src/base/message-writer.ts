@@ -49,7 +49,7 @@ export function encoded<Message>(
   free = undefined;
   if (head !== undefined) writer.raw(head);
   const bytes = finishInPool(type.encode(message, writer));
-  if (bytes.byteLength <= keptBytesMax) free = writer;
+  if (bytes.length <= keptBytesMax) free = writer;
   return bytes;
 }
 

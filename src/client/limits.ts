@@ -8,8 +8,11 @@ export const writesMax = 4_096;
 export const operationsMax = 65_536;
 /** Operations that may wait on one stream: the limit of a proxy for each stream. Further operations wait in the client. */
 export const streamOperationsMax = 4_096;
-/** Bytes and operations of one message to a proxy; one operation may be larger. */
-export const messageLimits = { itemsMax: 1_024, bytesMax: 2 << 20 } as const;
+/**
+ * Bytes and operations of one message to a proxy; one operation may be larger. With all operations in one message, client and proxy
+ * would work in turns.
+ */
+export const messageLimits = { itemsMax: 128, bytesMax: 2 << 20 } as const;
 /** Bytes of an operation besides its key and value, at most. */
 export const operationOverheadBytes = 128;
 /** Bytes that one UTF-16 unit of a text needs, at most. */

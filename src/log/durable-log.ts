@@ -8,6 +8,7 @@ import {
   BlocksDropped,
   type DurableBatch,
   type EventLog,
+  type LiveReader,
   type LogBlock,
   sameEntry,
 } from './event-log.js';
@@ -207,7 +208,7 @@ export class DurableLog implements EventLog {
     this.#cursors.add(cursor);
     try {
       while (cursor.position.index < Math.min(end.index, this.#synced.index)) {
-        for await (const block of this.#some(cursor)) {
+        for (const block of this.#fromMemory(cursor) ?? (await this.#fromDisk(cursor))) {
           if (block.end.index > end.index) return;
           yield block;
         }
@@ -234,11 +235,7 @@ export class DurableLog implements EventLog {
     return undefined;
   }
 
-  async *follow(
-    after: EntryId,
-    signal: AbortSignal,
-    ahead?: () => number,
-  ): AsyncIterable<LogBlock> {
+  async follow(after: EntryId, { signal, ahead, take }: LiveReader): Promise<void> {
     const cursor = new Cursor(after, ahead);
     const stop = (): void => cursor.end();
     signal.addEventListener('abort', stop);
@@ -249,7 +246,10 @@ export class DurableLog implements EventLog {
           await cursor.moved();
           continue;
         }
-        yield* this.#some(cursor);
+        for (const block of this.#fromMemory(cursor) ?? (await this.#fromDisk(cursor))) {
+          const busy = take(block);
+          if (busy !== undefined) await busy;
+        }
       }
     } finally {
       signal.removeEventListener('abort', stop);
@@ -313,7 +313,9 @@ export class DurableLog implements EventLog {
 
   #add(batch: Batch, ops: readonly WriteOp[]): void {
     for (const op of ops) {
-      batch.ops.push(op.type === 'put' ? { ...op, value: seal(op.key, op.value) } : op);
+      batch.ops.push(
+        op.type === 'put' ? { type: 'put', key: op.key, value: seal(op.key, op.value) } : op,
+      );
     }
     this.#schedule();
   }
@@ -400,16 +402,24 @@ export class DurableLog implements EventLog {
     for (const cursor of this.#cursors) cursor.move();
   }
 
-  /** The next blocks of a cursor: from memory if they are there, else from the disk; none after a cut. */
-  async *#some(cursor: Cursor): AsyncIterable<LogBlock> {
+  /** The next blocks of a cursor; undefined if only the disk has them. */
+  #fromMemory(cursor: Cursor): Iterable<LogBlock> | undefined {
     this.#refuseDropped(cursor);
-    const cuts = this.#cuts;
     const recent = this.#recent.between({
       after: cursor.position.index,
       through: this.#endFor(cursor),
       limit: readBlocksMax,
     });
-    const blocks = recent.length > 0 ? recent : await this.#readSome(cursor.position);
+    return recent.length > 0 ? this.#passed(cursor, recent, this.#cuts) : undefined;
+  }
+
+  async #fromDisk(cursor: Cursor): Promise<Iterable<LogBlock>> {
+    const cuts = this.#cuts;
+    return this.#passed(cursor, await this.#readSome(cursor.position), cuts);
+  }
+
+  /** Moves a cursor over blocks that were read after `cuts` cuts. Ends at a later cut, because the blocks may be gone. */
+  *#passed(cursor: Cursor, blocks: readonly LogBlock[], cuts: number): Iterable<LogBlock> {
     for (const block of blocks) {
       if (cursor.ended || cuts !== this.#cuts) return;
       this.#refuseDropped(cursor);

@@ -96,10 +96,10 @@ export interface EventLog {
   /** The durable block with the entry at this index; undefined if the log does not have the entry. Throws KeychainError CORRUPT. */
   blockOf(index: number): Promise<LogBlock | undefined>;
   /**
-   * All blocks after `after`, then new ones as they come: durable blocks, and others only through the index that `ahead` gives.
-   * Ends when the signal aborts, the log closes, or `after` is cut away; throws as `read`.
+   * Gives a reader all blocks after `after`, then new blocks as they come, but never during `append`. Resolves when the signal aborts, the
+   * log closes, or the reader's place is cut away; rejects as `read` throws.
    */
-  follow(after: EntryId, signal: AbortSignal, ahead?: () => number): AsyncIterable<LogBlock>;
+  follow(after: EntryId, reader: LiveReader): Promise<void>;
   /** A checked record; undefined if there is none. Throws KeychainError CORRUPT if it is damaged. Doesn't see the collecting batch. */
   get(key: Uint8Array): Promise<Uint8Array | undefined>;
   /** Checked records under a prefix, or from one prefix through another, as they were when the scan began. */
@@ -119,4 +119,13 @@ export interface EventLog {
   release(): Promise<void>;
   /** As `release`, marks the end as clean, and closes the engine. */
   close(): Promise<void>;
+}
+
+/** Gets the blocks of a log as they come. */
+export interface LiveReader {
+  readonly signal: AbortSignal;
+  /** The log index through which the reader also gets blocks that aren't on the disk yet. */
+  readonly ahead?: () => number;
+  /** If this returns a promise, the next block waits for the promise. */
+  take(block: LogBlock): Promise<void> | undefined;
 }

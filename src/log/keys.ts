@@ -44,7 +44,7 @@ export function blockKey(lastIndex: number): Uint8Array {
 }
 
 export function blockIndexOf(key: Uint8Array): number {
-  return readUint64(key, blockPrefix.byteLength);
+  return readUint64(key, blockPrefix.length);
 }
 
 export function objectKey(key: Uint8Array): Uint8Array {
@@ -88,7 +88,7 @@ export function parseOutcomeKey(key: Uint8Array): {
   readonly seq: number | undefined;
 } {
   const clientId = new Uint8Array(key.subarray(1, 1 + clientIdBytes));
-  const isSession = key.byteLength === 1 + clientIdBytes;
+  const isSession = key.length === 1 + clientIdBytes;
   return { clientId, seq: isSession ? undefined : readUint64(key, 1 + clientIdBytes) };
 }
 
@@ -97,7 +97,7 @@ export function hopKey(lastIndex: number): Uint8Array {
 }
 
 export function hopIndexOf(key: Uint8Array): number {
-  return readUint64(key, hopPrefix.byteLength);
+  return readUint64(key, hopPrefix.length);
 }
 
 /** Every chunk of the base at a revision. */
@@ -126,13 +126,13 @@ export function landmarksFrom(key: Uint8Array): Uint8Array {
 
 /** The key of which a landmark is. */
 export function landmarkName(landmark: Uint8Array): Uint8Array {
-  const name = landmark.subarray(landmarkPrefix.byteLength, -10);
+  const name = landmark.subarray(landmarkPrefix.length, -10);
   // Each byte after a 0 was put in.
   return name.includes(0) ? name.filter((_, at) => name[at - 1] !== 0) : name;
 }
 
 export function landmarkRevision(landmark: Uint8Array): number {
-  return readUint64(landmark, landmark.byteLength - 8);
+  return readUint64(landmark, landmark.length - 8);
 }
 
 /** The first key after this one. */
@@ -150,23 +150,23 @@ export function markerKey(number: number): Uint8Array {
 }
 
 export function markerIndexOf(key: Uint8Array): number {
-  return readUint64(key, markerPrefix.byteLength);
+  return readUint64(key, markerPrefix.length);
 }
 
 /** The value of a marker: the entry after which its batch has cut the log; empty if it has not. */
 export function encodeMarker(cutAfter: EntryId | undefined): Uint8Array {
   if (cutAfter === undefined) return noBytes;
   const id = EntryId.encode(cutAfter).finish();
-  return join(Uint8Array.of(id.byteLength), id);
+  return join(Uint8Array.of(id.length), id);
 }
 
 export function decodeMarker(value: Uint8Array): EntryId | undefined {
-  return value.byteLength === 0 ? undefined : EntryId.decode(value.subarray(1));
+  return value.length === 0 ? undefined : EntryId.decode(value.subarray(1));
 }
 
 /** The first key after every key with this prefix. */
 export function endOfPrefix(of: Uint8Array): Uint8Array {
-  let last = of.byteLength - 1;
+  let last = of.length - 1;
   while (of[last] === 0xff) last -= 1;
   const end = new Uint8Array(of.subarray(0, last + 1));
   end[last] = (end[last] ?? 0) + 1;
@@ -181,17 +181,17 @@ function uint64(value: number): Uint8Array {
 }
 
 function readUint64(bytes: Uint8Array, at: number): number {
-  return Number(new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getBigUint64(at));
+  return Number(new DataView(bytes.buffer, bytes.byteOffset, bytes.length).getBigUint64(at));
 }
 
 function join(...parts: readonly Uint8Array[]): Uint8Array {
   let size = 0;
-  for (const part of parts) size += part.byteLength;
+  for (const part of parts) size += part.length;
   const all = Buffer.allocUnsafe(size);
   let at = 0;
   for (const part of parts) {
     all.set(part, at);
-    at += part.byteLength;
+    at += part.length;
   }
   return all;
 }

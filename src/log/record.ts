@@ -10,20 +10,20 @@ import type { Page, StoredRecord } from './engine.js';
 const checksumBytes = 4;
 
 export function seal(key: Uint8Array, value: Uint8Array): Uint8Array {
-  const sealed = Buffer.allocUnsafe(value.byteLength + checksumBytes);
+  const sealed = Buffer.allocUnsafe(value.length + checksumBytes);
   sealed.set(value);
-  sealed.writeUInt32BE(checksumOf(key, value), value.byteLength);
+  sealed.writeUInt32BE(checksumOf(key, value), value.length);
   return sealed;
 }
 
 /** zlib returns 0 for some empty inputs and ignores the sum so far: an empty value is left out. */
 function checksumOf(key: Uint8Array, value: Uint8Array): number {
-  return value.byteLength === 0 ? crc32(key) : crc32(value, crc32(key));
+  return value.length === 0 ? crc32(key) : crc32(value, crc32(key));
 }
 
 /** The value, a view. Throws CORRUPT, naming the record. */
 export function unseal(key: Uint8Array, sealed: Uint8Array): Uint8Array {
-  const size = sealed.byteLength - checksumBytes;
+  const size = sealed.length - checksumBytes;
   if (size >= 0) {
     const value = sealed.subarray(0, size);
     if (asBuffer(sealed).readUInt32BE(size) === checksumOf(key, value)) return value;
@@ -44,7 +44,7 @@ export function* unsealed(page: Page): Iterable<StoredRecord> {
 export function nameOf(key: Uint8Array): string {
   const letter = String.fromCharCode(key[0] ?? 0x3f);
   const rest = Buffer.from(key.subarray(1));
-  if ('lb'.includes(letter) && rest.byteLength === 8) return `${letter}/${rest.readBigUInt64BE()}`;
+  if ('lb'.includes(letter) && rest.length === 8) return `${letter}/${rest.readBigUInt64BE()}`;
   const text = rest.toString('utf8');
   return `${letter}/${/^[\x20-\x7e]+$/.test(text) ? text : rest.toString('hex')}`;
 }

@@ -10,6 +10,8 @@ export const clientOptions = {
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1_000,
   'grpc.enable_retries': 0,
+  // With HTTP/2's 64 KiB a server would wait for the client after a hundred answers.
+  'grpc-node.flow_control_window': 256 << 10,
   // A name may have a new address after a restart: grpc-js would look it up again after 30 s.
   'grpc.dns_min_time_between_resolutions_ms': 1_000,
   // If the peer's machine is gone, no reset arrives: these end the calls that wait for the peer.

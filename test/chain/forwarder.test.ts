@@ -41,7 +41,7 @@ function feeding(options: { written: number; isPaced: boolean; last?: number }) 
   let read = 0;
   const log: Pick<EventLog, 'last' | 'follow'> = {
     last,
-    async *follow(after, signal) {
+    async follow(after, { signal, take }) {
       let previous = after;
       while (!signal.aborted && previous.index < last.index) {
         now += readMs;
@@ -51,7 +51,7 @@ function feeding(options: { written: number; isPaced: boolean; last?: number }) 
         const block: LogBlock = { chainId: 1, previous, end: next, bytes, entries: [] };
         previous = next;
         read += 1;
-        yield block;
+        await take(block);
       }
     },
   };

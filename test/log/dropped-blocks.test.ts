@@ -60,7 +60,8 @@ t.test('a reader of dropped blocks gets an error, at the start and while it read
     BlocksDropped,
   );
   await t.rejects(all(log.read(at(10))), BlocksDropped);
-  await t.rejects(all(log.follow(origin, new AbortController().signal)), BlocksDropped);
+  const reader = { signal: new AbortController().signal, take: () => undefined };
+  await t.rejects(log.follow(origin, reader), BlocksDropped);
 });
 
 t.test('what is not on the disk is not dropped', async (t) => {

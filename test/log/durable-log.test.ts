@@ -61,7 +61,7 @@ function following(log: EventLog, after: EntryId) {
   const stop = new AbortController();
   const seen: LogBlock[] = [];
   const ended = (async () => {
-    for await (const b of log.follow(after, stop.signal)) seen.push(b);
+    await log.follow(after, { signal: stop.signal, take: (b) => void seen.push(b) });
     return 'ended';
   })();
   const state = async (): Promise<string> => {
@@ -364,12 +364,34 @@ t.test('follow ends when it is aborted, waiting or reading', async (t) => {
   t.equal(f.seen.length, 3);
   const stop = new AbortController();
   const seen: LogBlock[] = [];
-  for await (const b of log.follow(origin, stop.signal)) {
-    seen.push(b);
-    if (seen.length === 2) stop.abort();
-  }
+  const take = (b: LogBlock): undefined => {
+    if (seen.push(b) === 2) stop.abort();
+  };
+  await log.follow(origin, { signal: stop.signal, take });
   t.equal(seen.length, 2);
-  t.same(await all(log.follow(origin, AbortSignal.abort())), []);
+  await log.follow(origin, { signal: AbortSignal.abort(), take });
+  t.equal(seen.length, 2, 'a reader that has stopped gets no block');
+});
+
+t.test('a reader gets no block during an append, or while the reader is busy', async (t) => {
+  const { log } = await openHeld();
+  const seen: LogBlock[] = [];
+  let free = (): void => undefined;
+  const busy = new Promise<void>((resolve) => {
+    free = resolve;
+  });
+  void log.follow(origin, {
+    signal: new AbortController().signal,
+    ahead: () => log.last.index,
+    take: (b) => (seen.push(b) === 2 ? busy : undefined),
+  });
+  log.append(blocks(origin, 3));
+  t.equal(ends(seen), '');
+  await turns();
+  t.equal(ends(seen), '1/1 1/2');
+  free();
+  await turns();
+  t.equal(ends(seen), '1/1 1/2 1/3');
 });
 
 t.test('follow ends when its position is cut away, and only then', async (t) => {
@@ -405,14 +427,15 @@ t.test('a follower below a cut goes on with what came instead', async (t) => {
   const { log } = await open(await filled(5));
   const seen: string[] = [];
   const stop = new AbortController();
-  for await (const { end } of log.follow(origin, stop.signal)) {
+  const take = ({ end }: LogBlock): undefined => {
     seen.push(nameOf(end));
     if (seen.length === 2) {
       log.cut(at(3));
       log.append([block(at(3), 1, 2)]);
     }
     if (end.generation === 2) stop.abort();
-  }
+  };
+  await log.follow(origin, { signal: stop.signal, take });
   t.same(seen, ['1/1', '1/2', '1/3', '2/4'], '4 and 5 of the old ones are not among them');
 });
 

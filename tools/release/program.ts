@@ -69,7 +69,8 @@ const { metafile } = await build({
   // Native code, and a package that starts files of its own as threads.
   external: ['rocksdb', 'pino'],
   banner: {
-    js: "import{createRequire as requireOf}from'node:module';const require=requireOf(import.meta.url);const placeOf=require.resolve;",
+    // The global Buffer is a getter, which V8 calls at each use.
+    js: "import{Buffer}from'node:buffer';import{createRequire as requireOf}from'node:module';const require=requireOf(import.meta.url);const placeOf=require.resolve;",
   },
   plugins: [ownPlaces, namedExports],
   logLevel: 'warning',

@@ -175,8 +175,8 @@ function stageWrite(
   return staged;
 }
 
-/** The outcome for the client. The stored outcome also has a fingerprint, which takes a pass over the whole value. */
-export function outcomeOf({ envelope, revision, record }: StagedEntry): ToldOutcome {
+/** @param fingerprint only a stored outcome needs a fingerprint, which takes a pass over the whole value */
+export function outcomeOf({ envelope, revision, record }: StagedEntry, fingerprint = 0): Outcome {
   const { generation, index } = envelope;
   const { existed, succeeded, refused, lease } = resultOf(record);
   return {
@@ -187,6 +187,7 @@ export function outcomeOf({ envelope, revision, record }: StagedEntry): ToldOutc
     succeeded,
     refused,
     lease,
+    fingerprint,
   };
 }
 
@@ -383,7 +384,7 @@ function recordOutcome(
     seq: request.seq,
     index: envelope.index,
   });
-  const outcome = { fingerprint: fingerprintOfRecord(record), ...outcomeOf(entry) };
+  const outcome = outcomeOf(entry, fingerprintOfRecord(record));
   session.staged.delete(request.seq);
   session.outcomes.set(request.seq, outcome);
   ledger.outcomeCount += 1;

@@ -106,12 +106,12 @@ export class HotObjects {
 }
 
 function bytesOf(key: string, found: KeyValue | undefined): number {
-  return overheadBytes + key.length + (found?.value.byteLength ?? 0);
+  return overheadBytes + key.length + (found?.value.length ?? 0);
 }
 
 /** The object, with a copy of its value if the value would keep much more than itself in memory. */
 function alone(found: KeyValue): KeyValue {
   const { value } = found;
-  if (value.buffer.byteLength <= viewedMax * value.byteLength) return found;
+  if (value.buffer.byteLength <= viewedMax * value.length) return found;
   return { ...found, value: new Uint8Array(value) };
 }

@@ -139,7 +139,8 @@ export class Objects {
     const stored = this.#unstored;
     this.#unstored = new Map();
     const ops: WriteOp[] = [];
-    for (const [mapKey, { key, found }] of stored) {
+    // The engine inserts a key faster after its neighbour.
+    for (const [mapKey, { key, found }] of [...stored].sort((a, b) => (a[0] < b[0] ? -1 : 1))) {
       this.#recent.set(mapKey, { found, store });
       this.hot.update(mapKey, found);
       ops.push(

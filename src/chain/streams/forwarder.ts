@@ -95,13 +95,16 @@ export class Forwarder {
    */
   async blocks(log: EventLog, after: EntryId, pace?: Pace): Promise<void> {
     const rests = pace === undefined ? undefined : new CatchUpRests(log, after, pace);
-    for await (const block of log.follow(after, this.#stop.signal, this.#ahead)) {
-      if (!this.#put(readyBlock(block))) await this.#room();
-      if (rests?.isDueAfter(block) !== true) continue;
-      // The follower's work with the blocks is the larger part, and counts for the pace.
-      await this.ackedThrough(block.end.index);
-      await pace?.rest();
-    }
+    await log.follow(after, {
+      signal: this.#stop.signal,
+      ahead: this.#ahead,
+      take: (block) => {
+        const hasRoom = this.#put(readyBlock(block));
+        if (rests?.isDueAfter(block) !== true) return hasRoom ? undefined : this.#room();
+        // The follower's work with the blocks is the larger part, and counts for the pace.
+        return this.ackedThrough(block.end.index).then(() => pace?.rest());
+      },
+    });
   }
 
   /** Sends a chunk of a snapshot; resolves when there is room for more. */
