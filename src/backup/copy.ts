@@ -20,8 +20,8 @@ export interface CopyOptions {
   readonly progress: (keys: number) => void;
 }
 
-/** With this part of the time for reading, clients that write notice little. */
-export const readShareDefault = 0.2;
+/** Writes pass the node that is read, so they lose about this part of their rate. */
+export const readShareDefault = 0.05;
 /** Keys in a page; its bytes have a limit, too, of 1 MiB or one value. */
 const pageKeys = 2_000;
 /** Milliseconds that one answer may take. */

@@ -1,19 +1,20 @@
 /*
- * Saves a snapshot of many keys while clients write, restores it on other addresses, and compares every key. Prints the times,
- * and how many writes there were before, during and after the save. All processes share this machine. Needs Linux.
- * node dist/tools/bench/backup-cost.js [--keys 1000000] [--bytes 100] [--writers 16] [--read-share PART] [--servers 3]
+ * Saves a snapshot of many keys while clients write, restores it on other addresses, and compares every key. A shared machine changes
+ * its speed during a whole save, so the effect on writes is taken in pairs: some seconds of a save, and as many without. Needs Linux.
+ * node dist/tools/bench/backup-cost.js [--keys 1000000] [--bytes 100] [--writers 16] [--read-share PART] [--servers 3] [--pairs 15]
  */
-import { readFileSync } from 'node:fs';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { equalBytes } from '../../src/base/bytes.js';
 import { type KeychainClient, KeychainError } from '../../src/client/client.js';
-import { Lab } from '../lab/processes/cluster.js';
+import { Lab, main } from '../lab/processes/cluster.js';
 import { restoredLab, runVerb } from '../lab/processes/restored.js';
-import { cpuOf } from '../lab/processes/usage.js';
 import { counted } from '../log/progress.js';
+import { median } from './trials/median.js';
 
 const { values } = parseArgs({
   options: {
@@ -22,22 +23,21 @@ const { values } = parseArgs({
     writers: { type: 'string', default: '16' },
     'read-share': { type: 'string' },
     servers: { type: 'string', default: '3' },
-    'quiet-seconds': { type: 'string', default: '10' },
+    pairs: { type: 'string', default: '15' },
   },
 });
 const keys = Number(values.keys);
 const writers = Number(values.writers);
 const servers = Number(values.servers);
-const quietMs = Number(values['quiet-seconds']) * 1_000;
+/** Milliseconds of each half of a pair, and for the start of the saving process. */
+const pairMs = 3_000;
+const startMs = 1_500;
 const value = Buffer.alloc(Number(values.bytes), 'v');
 
 interface Rate {
   readonly seconds: number;
   /** Writes a second. */
   readonly rate: number;
-  /** Milliseconds of CPU: of the servers, and of processes that have ended meanwhile. */
-  readonly cpuMs: number;
-  readonly endedMs: number;
 }
 
 interface Written {
@@ -78,13 +78,11 @@ class Writes {
   }
 
   async during(work: () => Promise<unknown>): Promise<Rate> {
-    const pids = lab.processes.map(({ pid }) => pid);
-    const [count, cpuBefore, endedBefore] = [this.#count, cpuOf(pids), endedCpuMs()];
+    const count = this.#count;
     const began = performance.now();
     await work();
     const seconds = (performance.now() - began) / 1_000;
-    const cpu = { cpuMs: cpuOf(pids) - cpuBefore, endedMs: endedCpuMs() - endedBefore };
-    return { seconds, rate: (this.#count - count) / seconds, ...cpu };
+    return { seconds, rate: (this.#count - count) / seconds };
   }
 
   /** Each key as it was at a revision. */
@@ -118,34 +116,24 @@ try {
     first.push(entry.revision);
   }
   const writes = new Writes(lab.client({ timeoutMs: 60_000 }), first);
-  await sleep(quietMs);
-  const before = await writes.during(() => sleep(quietMs));
+  const ratios = await writesInPairs(writes);
+  const [least, most] = [Math.min(...ratios), Math.max(...ratios)].map((each) => each.toFixed(2));
+  print(
+    `writes during a save, to writes without: ${median(ratios).toFixed(2)} (${least} to ${most})`,
+  );
   say('saving');
   const file = join(lab.dir, 'backup');
-  const share = values['read-share'];
-  const options = share === undefined ? [] : ['--read-share', share];
-  const endpoints = lab.of('proxy').map(({ grpc }) => grpc);
   let saved = '';
   const during = await writes.during(async () => {
-    const args = ['-o', 'json', '--endpoints', endpoints.join(), ...options];
-    saved = (await runVerb('snapshot', 'save', file, ...args)).stdout;
+    saved = (await runVerb(...saveTo(file))).stdout;
   });
-  const after = await writes.during(() => sleep(quietMs));
   await writes.end();
   const { revision, keys: count } = JSON.parse(saved) as { revision: number; keys: number };
   const { size } = await stat(file);
   print(
     `saved ${counted(count)} keys in ${during.seconds.toFixed(1)} s: ${(size / 1e6).toFixed(0)} MB`,
   );
-  const change = (2 * during.rate) / (before.rate + after.rate) - 1;
-  const rates = [before, during, after].map(({ rate }) => rate.toFixed(0));
-  print(
-    `writes a second before, during, after: ${rates.join(', ')}: ${(100 * change).toFixed(1)} %`,
-  );
-  const forWrites = (before.cpuMs / (before.rate * before.seconds)) * during.rate * during.seconds;
-  print(
-    `CPU for each saved key: ${micros(during.cpuMs - forWrites)} of the servers, ${micros(during.endedMs)} of the saving process`,
-  );
+  print(`writes a second meanwhile: ${during.rate.toFixed(0)}`);
   say('restoring');
   const began = performance.now();
   restored = await restoredLab(file, join(lab.dir, 'elsewhere'), servers);
@@ -159,6 +147,35 @@ try {
 } finally {
   await restored?.stop();
   await lab.stop();
+}
+
+function saveTo(file: string): readonly string[] {
+  const share = values['read-share'];
+  const options = share === undefined ? [] : ['--read-share', share];
+  const endpoints = lab.of('proxy').map(({ grpc }) => grpc);
+  return ['snapshot', 'save', file, '-o', 'json', '--endpoints', endpoints.join(), ...options];
+}
+
+/** Rates of writes beside a save, each divided by the mean of the rates before and after that save. */
+async function writesInPairs(writes: Writes): Promise<readonly number[]> {
+  const rate = async (): Promise<number> => (await writes.during(() => sleep(pairMs))).rate;
+  const ratios: number[] = [];
+  // V8 compiles first.
+  await sleep(3 * pairMs);
+  let before = await rate();
+  for (let pair = 0; pair < Number(values.pairs); pair += 1) {
+    const args = [main, ...saveTo(join(lab.dir, `part-${pair}`))];
+    const saver = spawn(process.execPath, args, { stdio: 'ignore' });
+    const ended = once(saver, 'exit');
+    await sleep(startMs);
+    const during = await rate();
+    if (!saver.kill('SIGKILL')) throw new Error('the save ended too early: take more --keys');
+    await ended;
+    const after = await rate();
+    ratios.push((2 * during) / (before + after));
+    before = after;
+  }
+  return ratios;
 }
 
 async function fill(target: KeychainClient): Promise<void> {
@@ -197,16 +214,6 @@ async function compare(other: Lab, revision: number, writes: Writes): Promise<nu
   }
   if (count !== keys) throw new Error(`the restored data has ${count} keys, not ${keys}`);
   return count;
-}
-
-function micros(milliseconds: number): string {
-  return `${((milliseconds * 1_000) / keys).toFixed(0)} µs`;
-}
-
-/** Of processes that this one has started, and that have ended. /proc counts in ticks of 10 ms. */
-function endedCpuMs(): number {
-  const fields = readFileSync('/proc/self/stat', 'utf8').split(') ')[1]?.split(' ') ?? [];
-  return (Number(fields[13]) + Number(fields[14])) * 10;
 }
 
 function secondsSince(began: number): string {
