@@ -7,7 +7,7 @@ import { chosen, partNames } from '../../tools/bench/parts/parts.js';
 import { memoryOf } from '../../tools/bench/parts/soak.js';
 import { countsOf } from '../../tools/bench/systems/system.js';
 import { rowsOf } from '../../tools/bench/trials/comparison.js';
-import { byFunction, byOwner } from '../../tools/bench/trials/cpu-profile.js';
+import { byFunction, byOwner, lastOf, unbundled } from '../../tools/bench/trials/cpu-profile.js';
 import { intervalOfMedian, median } from '../../tools/bench/trials/median.js';
 import { comparisonTable, markdown } from '../../tools/bench/trials/report.js';
 import { difference, type Trial } from '../../tools/bench/trials/trial.js';
@@ -177,4 +177,19 @@ t.test('of 20 values the 6th and the 15th bound the median', async (t) => {
   t.same(intervalOfMedian(values.toReversed()), [6, 15]);
   t.equal(median(values), 10.5);
   t.same(intervalOfMedian([3, 1, 2]), [1, 3], 'so few values say little');
+});
+
+t.test('the end of a profile names the modules inside a bundle', async (t) => {
+  const bundle =
+    '// dist/src/log/keys.js\nfunction a() {}\n// dist/src/wire/rpc.js\nfunction b() {}';
+  const url = 'file:///k/dist/program/chunk.js';
+  const nodes = [1, 3].map((id) => ({ id, callFrame: { functionName: '', url, lineNumber: id } }));
+  const profile = unbundled(
+    { nodes, samples: [1, 1, 3], timeDeltas: [9e6, 1e6, 3e6] },
+    () => bundle,
+  );
+  t.same(byOwner([lastOf(profile, 4)]), [
+    { name: 'src/wire', part: 0.75 },
+    { name: 'src/log', part: 0.25 },
+  ]);
 });

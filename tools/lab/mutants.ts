@@ -181,13 +181,20 @@ function run(
   });
 }
 
+/** Neighbours in the list of defects mostly fail the same test file, so a quick run tries that file first. */
+const failedFiles: string[] = [];
+
 /** The first example-based test of its rooms that fails, or ''. */
 async function failingTest(dir: string, { edits }: Mutant): Promise<string> {
   const rooms = new Set(edits.map(({ file }) => file.split('/')[0] ?? ''));
   for (const room of rooms) {
-    for (const file of roomTests[room] ?? []) {
+    const files = (roomTests[room] ?? []).toSorted(
+      (a, b) => failedFiles.lastIndexOf(b) - failedFiles.lastIndexOf(a),
+    );
+    for (const file of files) {
       const { code, output } = await run(dir, [join('dist/test', file)], 60_000);
       if (code === 0) continue;
+      if (values.quick) failedFiles.push(file);
       const [, name = file] = /^not ok \d+ - (.*?)( # time.*)?$/m.exec(output) ?? [];
       return name;
     }

@@ -1,5 +1,6 @@
 import type { Found } from '../trials/report.js';
 import type { Settings } from '../trials/settings.js';
+import { chainLength } from './chain-length.js';
 import { type Contenders, contenders, stopAll } from './contenders.js';
 import { etcdReads } from './etcd-reads.js';
 import { coordinators, failover, tracing } from './failures.js';
@@ -47,6 +48,7 @@ const alone: Readonly<Record<string, (settings: Settings) => Several>> = {
   servers,
   memory,
   'etcd-reads': etcdReads,
+  'chain-length': chainLength,
   scaling,
   failover,
   coordinators,
@@ -68,7 +70,7 @@ const byDefault: readonly string[] = [
 /** All parts that a goal needs. */
 const forGoals: readonly string[] = [
   ...['servers', 'memory', 'scaling', 'failover', 'coordinators', 'tracing', 'overload'],
-  ...['sync', 'restart', 'soak'],
+  ...['chain-length', 'sync', 'restart', 'soak'],
 ];
 
 export const partNames: readonly string[] = [...Object.keys(shared), ...Object.keys(alone)];

@@ -95,10 +95,8 @@ export async function* scaling(settings: Settings): AsyncGenerator<Found> {
 function figuresOf(all: readonly Scaled[]): Figures {
   const [first] = all;
   const three = all.find(({ length }) => length === 3);
-  const seven = all.find(({ length }) => length === 7);
-  if (first === undefined || three === undefined || seven === undefined) return {};
+  if (first === undefined || three === undefined) return {};
   return {
-    'CPU per read, seven nodes to three': seven.cpuMicros / three.cpuMicros,
     'reads, of linear': Math.min(...all.map(({ reads, length }) => reads / first.reads / length)),
     'reads beside writes of the key': three.mixedReads / three.reads,
   };

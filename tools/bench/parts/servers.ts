@@ -1,41 +1,18 @@
 import { pause, systemClock } from '../../../src/base/clock.js';
 import { usage } from '../../lab/processes/usage.js';
-import { type DriverPlan, drive } from '../generators/driver.js';
+
 import { Etcd, etcdVersion } from '../systems/etcd.js';
 import { Keychaindb } from '../systems/keychaindb.js';
-import type { Door, System } from '../systems/system.js';
+import type { System } from '../systems/system.js';
 import { alternate, type Row } from '../trials/comparison.js';
 import { type Figures, type Found, micros, ratio } from '../trials/report.js';
 import type { Settings } from '../trials/settings.js';
-import { type Trial, trial } from '../trials/trial.js';
-import {
-  fill,
-  httpRuns,
-  kept,
-  planOf,
-  released,
-  unaryOfManyKeys,
-  unaryReads,
-  unaryWrites,
-} from './contenders.js';
+import { fill, kept, released } from './contenders.js';
+import { loadsOf } from './server-loads.js';
 
-/** Connections, and calls in flight on each. The largest load comes first: it warms the systems up fastest. */
-const most = { connections: 8, streams: 16 };
-const calls = [most, { connections: 4, streams: 4 }, { connections: 1, streams: 1 }];
-const httpConnections = { connections: 32, streams: 1 };
-const inFlightOfClient = 256;
 const idleSeconds = 20;
 /** Seconds of rest before each look at the idle systems: V8 still compiles in the first minute. */
 const idlePauses = [3, 60];
-
-type Run = (door: Door) => Promise<Trial>;
-
-/** A load for all systems; etcd may have another one. */
-interface Load {
-  readonly name: string;
-  readonly run: Run;
-  readonly ofEtcd?: Run;
-}
 
 /** One process of ours on each of three machines, beside one member of etcd on each: here they share a machine. */
 export async function* servers(settings: Settings): AsyncGenerator<Found> {
@@ -49,8 +26,8 @@ export async function* servers(settings: Settings): AsyncGenerator<Found> {
   const head = await own.head();
   const all: Compared[] = [];
   for (const { name, run, ofEtcd = run } of [
-    ...loadsOf('writes', settings),
-    ...loadsOf('reads', settings),
+    ...Object.values(loadsOf('writes', settings)),
+    ...Object.values(loadsOf('reads', settings)),
   ]) {
     settings.say(name);
     const cases = [
@@ -65,37 +42,6 @@ export async function* servers(settings: Settings): AsyncGenerator<Found> {
   yield { ...idle, title: `${idle.title}, beside etcd ${version}` };
   await released(own);
   await released(etcd);
-}
-
-function loadsOf(kind: 'reads' | 'writes', settings: Settings): readonly Load[] {
-  const unary = kind === 'reads' ? unaryReads : unaryWrites;
-  const driven =
-    (more: Partial<DriverPlan>): Run =>
-    (door) =>
-      trial(door, (begin) => {
-        const plan = { ...planOf(door, settings), readPart: kind === 'reads' ? 1 : 0, ...more };
-        return drive(plan, settings.node, begin);
-      });
-  return [
-    ...calls.map((load): Load => {
-      const run: Run = (door) => unaryOfManyKeys(door, { ...settings, ...load }, kind);
-      return { name: `${kind}, ${load.connections * load.streams} in flight`, run };
-    }),
-    {
-      name: `${kind} of one key, 128 in flight`,
-      run: (door) => unary(door, { ...settings, ...most }),
-    },
-    {
-      name: `HTTP JSON ${kind}, 32 in flight`,
-      run: (door) =>
-        httpRuns(door, { ...settings, ...httpConnections }, kind === 'reads' ? 'read' : 'write'),
-    },
-    {
-      name: `${kind} by the TypeScript client, ${inFlightOfClient} in flight; etcd: unary, 128`,
-      run: driven({ through: 'client', loop: { inFlight: inFlightOfClient } }),
-      ofEtcd: (door) => unaryOfManyKeys(door, { ...settings, ...most }, kind),
-    },
-  ];
 }
 
 interface Compared {

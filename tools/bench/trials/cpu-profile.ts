@@ -22,6 +22,36 @@ export interface Share {
   readonly part: number;
 }
 
+/** The last seconds of a profile. */
+export function lastOf({ nodes, samples, timeDeltas }: CpuProfile, seconds: number): CpuProfile {
+  let micros = 0;
+  const from =
+    1 +
+    timeDeltas.findLastIndex((delta) => {
+      micros += delta;
+      return micros > seconds * 1e6;
+    });
+  return { nodes, samples: samples.slice(from), timeDeltas: timeDeltas.slice(from) };
+}
+
+/** Gives each function of a bundle the name of its module, which esbuild writes into a comment. Lines count from that comment. */
+export function unbundled(profile: CpuProfile, read: (url: string) => string): CpuProfile {
+  const bundles = new Map<string, readonly string[]>();
+  const nodes = profile.nodes.map(({ id, callFrame }) => {
+    const { url, lineNumber, functionName } = callFrame;
+    if (!url.includes('/dist/program/')) return { id, callFrame };
+    const lines = bundles.get(url) ?? read(url).split('\n');
+    bundles.set(url, lines);
+    let at = lineNumber;
+    while (at > 0 && !lines[at]?.startsWith('// ')) at -= 1;
+    return {
+      id,
+      callFrame: { functionName, url: `/${lines[at]?.slice(3)}`, lineNumber: lineNumber - at - 1 },
+    };
+  });
+  return { ...profile, nodes };
+}
+
 /** Self times by owner: a package, a room of ours, Node, the garbage collector. */
 export function byOwner(profiles: readonly CpuProfile[]): readonly Share[] {
   return shares(profiles, ({ functionName, url }) => ownerOf(functionName, url));
@@ -38,10 +68,11 @@ export function byFunction(profiles: readonly CpuProfile[]): readonly Share[] {
 
 function ownerOf(functionName: string, url: string): string {
   if (functionName === '(garbage collector)') return 'garbage collection';
+  if (/^write(v|Buffer)$/.test(functionName) && url === '') return 'writes to sockets and files';
   if (functionName === '(program)') return 'native code of V8 and Node';
   const package_ = /\/node_modules\/((?:@[^/]+\/)?[^/]+)\/(?!.*\/node_modules\/)/.exec(url)?.[1];
   if (package_ !== undefined) return package_;
-  const room = /\/dist\/src\/([^/]+)\//.exec(url)?.[1];
+  const room = /\/dist\/src\/(chain\/store|[^/]+)\//.exec(url)?.[1];
   if (room !== undefined) return `src/${room}`;
   if (
     /^node:internal\/(http2|streams|stream_base|js_stream)|^node:(net|stream|_?http|internal\/http)/.test(
