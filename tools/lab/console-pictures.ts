@@ -63,6 +63,8 @@ async function pictures(browser: Browser, address: string, width: number): Promi
     page,
     take: async (name) => {
       if (wanted.get(width)?.includes(name) !== true) return;
+      const wide = await page.evaluate<number>('document.documentElement.scrollWidth');
+      if (wide > width) throw new Error(`${name} is ${wide} pixels wide in a window of ${width}`);
       await page.screenshot({
         path: join(flags.to, `console-${name}-${width}.png`),
         fullPage: true,
