@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Keychaindb } from '../systems/keychaindb.js';
@@ -10,6 +10,7 @@ import type { Trial } from '../trials/trial.js';
 import { fill, kept, released } from './contenders.js';
 import { type Load, loadsOf } from './server-loads.js';
 
+const selfProfile = new URL('../trials/self-profile.js', import.meta.url);
 const ownersShown = 10;
 const functionsShown = 12;
 
@@ -33,7 +34,7 @@ export async function profile(settings: Settings): Promise<Found> {
 async function profiled({ name, run }: Load, settings: Settings): Promise<Profiled> {
   const dir = settings.profiles ?? (await mkdtemp(join(tmpdir(), 'keychaindb-profiles-')));
   try {
-    const env = { NODE_OPTIONS: `--cpu-prof --cpu-prof-dir=${dir}` };
+    const env = { NODE_OPTIONS: `--import=${selfProfile}`, PROFILES_DIR: dir };
     const own = await kept(Keychaindb.start({ execPath: settings.node, servers: 3, env }));
     const head = await own.head();
     await fill(head, settings);
@@ -49,9 +50,8 @@ async function profiled({ name, run }: Load, settings: Settings): Promise<Profil
   }
 }
 
-/** CPU.<date>.<time>.<pid>.<thread>.<sequence>.cpuprofile */
 async function profilesOf(dir: string, pids: readonly number[]): Promise<readonly CpuProfile[]> {
-  const files = (await readdir(dir)).filter((file) => pids.includes(Number(file.split('.')[3])));
+  const files = pids.map((pid) => `${pid}.cpuprofile`);
   const texts = await Promise.all(files.map((file) => readFile(join(dir, file), 'utf8')));
   return texts.map((text) =>
     unbundled(JSON.parse(text), (url) => readFileSync(new URL(url), 'utf8')),
