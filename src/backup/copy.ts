@@ -20,8 +20,12 @@ export interface CopyOptions {
   readonly progress: (keys: number) => void;
 }
 
-/** Writes pass the node that is read, so they lose about this part of their rate. */
+/** Every write passes the node that is read, and waits while the node reads a page. */
 export const readShareDefault = 0.05;
+/** Milliseconds of a rest between two pages at most: a page may have been slow only because its node was paused. */
+const restMsMax = 5_000;
+/** Milliseconds after which a rest saves the changes that have come, so that the watch does not fall behind. */
+const saveEveryMs = 100;
 /** Keys in a page; its bytes have a limit, too, of 1 MiB or one value. */
 const pageKeys = 2_000;
 /** Milliseconds that one answer may take. */
@@ -93,11 +97,15 @@ async function copyPages(
     keys += entries.length;
     progress(keys);
     if (last === undefined) return revision;
-    // No page is on its way: what was changed by now, and is on no page yet, is on a later one.
-    const lacking = lackingChanges(pages, changes.take());
-    if (lacking !== undefined) await write({ $case: 'keys', value: lacking });
     from = afterKey(last);
-    await pause(clock, reader.tookMs * (1 / share - 1));
+    let restMs = Math.min(restMsMax, reader.tookMs * (1 / share - 1));
+    do {
+      // No page is on its way: what was changed by now, and is on no page yet, is on a later one.
+      const lacking = lackingChanges(pages, changes.take());
+      if (lacking !== undefined) await write({ $case: 'keys', value: lacking });
+      await pause(clock, Math.min(restMs, saveEveryMs));
+      restMs -= saveEveryMs;
+    } while (restMs > 0);
   }
 }
 

@@ -47,6 +47,10 @@ class BusyCluster {
     return this.#past.get(revision) ?? [];
   }
 
+  put(key: number): void {
+    this.#write({ key, deletes: false });
+  }
+
   get #revision(): number {
     return this.#log.length + 1;
   }
@@ -141,6 +145,33 @@ t.test('a copy has the state of one revision, whatever is written meanwhile', as
     }),
     { numRuns: 300 },
   );
+});
+
+t.test('the rest after a slow page has a limit, and saves changes meanwhile', async (t) => {
+  const cluster = new BusyCluster([], 6);
+  let [now, restedMs] = [0, 0];
+  const slow: Clock = {
+    ...clock,
+    monotonic: () => {
+      now += 1_000;
+      return now;
+    },
+    after: (milliseconds, then) => {
+      const isDeadline = milliseconds >= 60_000;
+      if (isDeadline) return () => undefined;
+      restedMs += milliseconds;
+      for (const key of [0, 22]) cluster.put(key);
+      return clock.after(0, then);
+    },
+  };
+  const parts: Part[] = [];
+  const end = await copyState({
+    ...{ client: cluster.client, clock: slow, share: 0.05, progress: () => undefined },
+    write: async (part) => void parts.push(part),
+  });
+  t.equal(restedMs, 5_000);
+  t.ok(parts.length > 50, 'the changes are saved in many parts');
+  t.same(restored(parts), cluster.at(end.revision));
 });
 
 t.test('a copy ends with the first error, also if it is one of the watch', async (t) => {

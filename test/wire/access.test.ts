@@ -81,10 +81,14 @@ async function address(
 }
 
 /** Makes a call with an empty request, or sends `message` on a stream. Resolves with `answered`, or the reason of the refusal. */
-async function make(attempt: Attempt, dial: typeof dialStream = dialStream): Promise<string> {
+async function make(
+  attempt: Attempt,
+  dial: typeof dialStream = dialStream,
+  tries = 10,
+): Promise<string> {
   const answer = await makeOnce(attempt, dial);
   // A busy machine can stop this process in the middle of a handshake. The owner of a stream then dials again.
-  return answer === 'no connection in time' ? make(attempt, dial) : answer;
+  return answer === 'no connection in time' && tries > 1 ? make(attempt, dial, tries - 1) : answer;
 }
 
 function makeOnce(
