@@ -85,12 +85,8 @@ function feeder(error: Error, members = 'a b') {
   cluster.serve(view(1, members));
   const given: ChainInput['type'][] = [];
   const notices: string[] = [];
-  const log = {
-    // biome-ignore lint/correctness/useYield: it fails before it has anything.
-    async *follow() {
-      throw error;
-    },
-  } as unknown as EventLog;
+  const failing: Pick<EventLog, 'follow'> = { follow: () => Promise.reject(error) };
+  const log = failing as EventLog;
   const clock = new ManualClock();
   const links = new Links(
     ...([cluster.node('a').state, log, new FakeDialer(), clock] as const),

@@ -133,7 +133,7 @@ t.test('concurrent operations share one stream, and each gets its own answer', a
     keys.map((key) => `value of ${key}`),
   );
   t.equal(server.streams.size, 1);
-  t.strictSame(server.messages, [256, 256]);
+  t.strictSame(server.messages, [128, 128, 128, 128]);
   t.equal((await client.delete('key 1')).existed, true);
   t.equal(await client.get('key 1'), undefined);
   await t.rejects(client.put('bad', 'x'), refusal('NO_CHAIN'));
