@@ -20,11 +20,11 @@ export interface CopyOptions {
   readonly progress: (keys: number) => void;
 }
 
-/** Every write passes the node that is read, and waits while the node reads a page. */
+/** Part of the time for reading. The part is small, because writes wait while a node reads a page. */
 export const readShareDefault = 0.05;
 /** Milliseconds of a rest between two pages at most: a page may have been slow only because its node was paused. */
 const restMsMax = 5_000;
-/** Milliseconds after which a rest saves the changes that have come, so that the watch does not fall behind. */
+/** Milliseconds between two saves of changes while the copy rests, so that the watch does not fall behind. */
 const saveEveryMs = 100;
 /** Keys in a page; its bytes have a limit, too, of 1 MiB or one value. */
 const pageKeys = 2_000;
@@ -100,7 +100,7 @@ async function copyPages(
     from = afterKey(last);
     let restMs = Math.min(restMsMax, reader.tookMs * (1 / share - 1));
     do {
-      // No page is on its way: what was changed by now, and is on no page yet, is on a later one.
+      // No page is being read now, so later pages will have all changes of keys that are not copied yet.
       const lacking = lackingChanges(pages, changes.take());
       if (lacking !== undefined) await write({ $case: 'keys', value: lacking });
       await pause(clock, Math.min(restMs, saveEveryMs));

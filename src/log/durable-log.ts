@@ -418,7 +418,10 @@ export class DurableLog implements EventLog {
     return this.#passed(cursor, await this.#readSome(cursor.position), cuts);
   }
 
-  /** Moves a cursor over blocks that were read after `cuts` cuts. Ends at a later cut, because the blocks may be gone. */
+  /**
+   * Moves a cursor over blocks. The cursor stops at a new cut, because the cut may have removed the blocks.
+   * @param cuts the number of cuts before the blocks were read
+   */
   *#passed(cursor: Cursor, blocks: readonly LogBlock[], cuts: number): Iterable<LogBlock> {
     for (const block of blocks) {
       if (cursor.ended || cuts !== this.#cuts) return;

@@ -97,7 +97,7 @@ export interface EventLog {
   blockOf(index: number): Promise<LogBlock | undefined>;
   /**
    * Gives a reader all blocks after `after`, then new blocks as they come, but never during `append`. Resolves when the signal aborts, the
-   * log closes, or the reader's place is cut away; rejects as `read` throws.
+   * log closes, or the reader's place is cut away; rejects with the errors of `read`.
    */
   follow(after: EntryId, reader: LiveReader): Promise<void>;
   /** A checked record; undefined if there is none. Throws KeychainError CORRUPT if it is damaged. Doesn't see the collecting batch. */
@@ -126,6 +126,6 @@ export interface LiveReader {
   readonly signal: AbortSignal;
   /** The log index through which the reader also gets blocks that aren't on the disk yet. */
   readonly ahead?: () => number;
-  /** If this returns a promise, the next block waits for the promise. */
-  take(block: LogBlock): Promise<void> | undefined;
+  /** If `take` returns a promise, the next block waits for the promise. */
+  readonly take: (block: LogBlock) => Promise<void> | undefined;
 }

@@ -1,6 +1,5 @@
 import { pause, systemClock } from '../../../src/base/clock.js';
 import { usage } from '../../lab/processes/usage.js';
-
 import { Etcd, etcdVersion } from '../systems/etcd.js';
 import { Keychaindb } from '../systems/keychaindb.js';
 import type { System } from '../systems/system.js';
