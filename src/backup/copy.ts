@@ -45,16 +45,23 @@ export async function copyState(options: CopyOptions): Promise<SnapshotEnd> {
   // A user without the role root learns at once that a backup needs it.
   await client.auth.save({ timeoutMs: answerMs });
   const stop = new AbortController();
-  const changes = new UnreadChanges(client.watch({ progress: true, signal: stop.signal }));
+  const changes = new UnreadChanges(
+    client.watch({ progress: true, gather: true, signal: stop.signal }),
+  );
   try {
     // A page that is read after this has everything that the watch does not tell of.
-    await within(clock, stop, changes.takeThrough(1));
+    await within(clock, stop, changes.more(1));
     const { clusterId } = await client.members({ timeoutMs: answerMs });
     await write({ $case: 'begin', value: { clusterId, version: version() } });
     const pages = new CopiedPages();
     const revision = await copyPages(options, pages, changes);
-    const rest = lackingChanges(pages, await within(clock, stop, changes.takeThrough(revision)));
-    if (rest !== undefined) await write({ $case: 'keys', value: rest });
+    // The watch may be far behind: its changes are saved piece by piece.
+    for (let isWhole = false; !isWhole; ) {
+      await within(clock, stop, changes.more(revision));
+      isWhole = changes.through >= revision;
+      const lacking = lackingChanges(pages, changes.take(revision));
+      if (lacking !== undefined) await write({ $case: 'keys', value: lacking });
+    }
     const all = { revision, limit: 1, keysOnly: true, count: true, timeoutMs: answerMs };
     const { count: keys } = await client.range(all);
     const others = await othersOf(client);

@@ -54,22 +54,22 @@ export class UnreadChanges {
     return taken.flatMap(({ changes }) => changes);
   }
 
-  /**
-   * Waits until the watch has every change through a revision, and returns those that nobody has taken yet. Throws DEADLINE if
-   * the watch ends before.
-   */
-  async takeThrough(revision: number): Promise<readonly KeyChange[]> {
-    const taken: KeyChange[] = [];
-    for (;;) {
-      // A full watch goes on only when its changes are taken.
-      for (const change of this.take(revision)) taken.push(change);
-      if (this.#through >= revision) return taken;
-      if (this.#isOver) break;
+  /** The watch has brought every change through this revision. */
+  get through(): number {
+    return this.#through;
+  }
+
+  /** Waits until there are changes to take, or the watch has reached a revision. Throws the error of the watch, or DEADLINE if the watch was ended. */
+  async more(revision: number): Promise<void> {
+    while (this.#told.length === 0 && this.#through < revision) {
+      if (this.#isOver) {
+        const message = `the changes through revision ${revision} did not come`;
+        throw this.#error ?? new KeychainError('DEADLINE', message);
+      }
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
     }
-    throw new KeychainError('DEADLINE', `the changes through revision ${revision} did not come`);
   }
 
   /** Resolves when the watch has ended. */

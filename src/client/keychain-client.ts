@@ -116,6 +116,8 @@ export interface WatchOptions extends KeysInOrder {
   readonly puts?: boolean;
   /** False: leave deletions out. */
   readonly deletions?: boolean;
+  /** Changes may come 100 ms later, in fewer messages. A watch of many writes then takes less CPU at both ends. */
+  readonly gather?: boolean;
   /**
    * Also tells, without changes, how far the watch has come: at its beginning and now and then. With the first of these the watch has
    * begun.

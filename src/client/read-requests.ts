@@ -44,7 +44,8 @@ export function watchStartOf(options: WatchOptions): WatchStart {
       ? { key: noBytes, keys: keysOf(options) }
       : { key: bytesOf(key, 'key'), keys: undefined };
   const filters = { noPuts: !puts, noDeletions: !deletions };
-  return { id: 1, ...side, revision: wholeOf(revision, 'revision'), previous, ...filters };
+  const wishes = { previous, ...filters, ...(options.gather === true && { gather: true }) };
+  return { id: 1, ...side, revision: wholeOf(revision, 'revision'), ...wishes };
 }
 
 function textOf(node: string): string {

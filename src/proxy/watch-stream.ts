@@ -1,14 +1,19 @@
+import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import type { WatchRequest, WatchResponse, WatchStart } from '../gen/keychaindb/v1/kv.js';
 import type { OpenWatch, Watching } from '../retry/watches.js';
 import type { Acceptor, Channel, ChannelHandler } from '../wire/channel.js';
 import { noChanges } from '../wire/watch-parts.js';
 import { type SharedMemory, WatchSender } from '../wire/watch-sender.js';
+import { GatheredChanges } from './gathered-changes.js';
 
 /** Serves KV.Watch to clients. */
-export function acceptWatches(watches: Watching): Acceptor<WatchResponse, WatchRequest> {
+export function acceptWatches(
+  watches: Watching,
+  clock: Clock,
+): Acceptor<WatchResponse, WatchRequest> {
   const memory = { waiting: 0 };
-  return (channel) => new WatchStream(watches, channel, memory);
+  return (channel) => new WatchStream(watches, channel, memory, clock);
 }
 
 /** The watches of one client. */
@@ -16,11 +21,17 @@ class WatchStream implements ChannelHandler<WatchRequest> {
   readonly #watches: Watching;
   readonly #token: string | undefined;
   readonly #sender: WatchSender;
+  readonly #gathered: GatheredChanges;
   readonly #open = new Map<number, OpenWatch>();
   /** Watches may have paused since everything was sent. */
   #wasFull = false;
 
-  constructor(watches: Watching, channel: Channel<WatchResponse>, memory: SharedMemory) {
+  constructor(
+    watches: Watching,
+    channel: Channel<WatchResponse>,
+    memory: SharedMemory,
+    clock: Clock,
+  ) {
     this.#watches = watches;
     this.#token = channel.token;
     this.#sender = new WatchSender(channel, memory, () => {
@@ -28,6 +39,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
       this.#wasFull = false;
       for (const watch of this.#open.values()) watch.resume();
     });
+    this.#gathered = new GatheredChanges(clock, (id, part) => this.#sender.tell(id, part));
   }
 
   message({ start, cancel, progress }: WatchRequest): void {
@@ -35,6 +47,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
     for (const each of start) this.#start(each);
     for (const id of progress) {
       const told = (revision: number): void => {
+        this.#gathered.send(id);
         this.#sender.tell(id, { changes: noChanges, revision, progress: true });
       };
       this.#open.get(id)?.askProgress(told);
@@ -49,6 +62,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
     const { id } = start;
     const sender = this.#sender;
     const refuse = (error: KeychainError): void => {
+      this.#gathered.send(id);
       this.#end(id);
       sender.refuse([id], error);
     };
@@ -56,19 +70,21 @@ class WatchStream implements ChannelHandler<WatchRequest> {
       refuse(new KeychainError('BAD_REQUEST', `watch ${id} is open already`, { field: 'id' }));
       return;
     }
+    const outlet = start.gather === true ? this.#gathered : sender;
     const token = start.token ?? this.#token;
     const watch = this.#watches.open(token === undefined ? start : { ...start, token }, {
       isFull: () => {
         this.#wasFull ||= sender.isFull;
         return sender.isFull;
       },
-      tell: (changes, revision) => sender.tell(id, { changes, revision }),
+      tell: (changes, revision) => outlet.tell(id, { changes, revision }),
       refuse,
     });
     this.#open.set(id, watch);
   }
 
   #end(id: number): void {
+    this.#gathered.drop(id);
     this.#open.get(id)?.close();
     this.#open.delete(id);
   }

@@ -71,7 +71,7 @@ export class ProxyWatches implements Watching {
         this.#lost = this.#node;
       },
     });
-    this.accept = this.#clients.acceptor(acceptWatches(this), emptyMessages.watch);
+    this.accept = this.#clients.acceptor(acceptWatches(this, clock), emptyMessages.watch);
     this.#views = view$.subscribe((view) => this.#seen(view));
   }
 

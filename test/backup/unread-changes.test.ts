@@ -10,16 +10,20 @@ function large(revision: number): Changes {
   return { revision, changes: [change] };
 }
 
-t.test('a watch that was full when its changes were asked for goes on', async (t) => {
+t.test('a full watch hands its changes over piece by piece', async (t) => {
   async function* watch(): AsyncIterable<Changes> {
     for (const revision of [2, 3, 4]) yield large(revision);
   }
   const changes = new UnreadChanges(watch());
   await new Promise((resolve) => setImmediate(resolve));
-  const taken = await changes.takeThrough(4);
-  t.same(
-    taken.map(({ revision }) => revision),
-    [2, 3, 4],
-  );
+  for (const revision of [2, 3, 4]) {
+    await changes.more(4);
+    t.equal(changes.through, revision);
+    t.same(
+      changes.take(4).map((change) => change.revision),
+      [revision],
+    );
+  }
+  await t.rejects(changes.more(5), /revision 5 did not come/, 'the watch has ended');
   await changes.ended();
 });

@@ -1,6 +1,7 @@
 import { Subject } from 'rxjs';
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
+import { KeychainError } from '../../src/base/errors.js';
 import { clientSilenceMs } from '../../src/base/timing.js';
 import { watchLook } from '../../src/client/limits.js';
 import type { View } from '../../src/gen/keychaindb/v1/coordinator.js';
@@ -10,8 +11,10 @@ import {
   type WatchResponse,
   WatchStart,
 } from '../../src/gen/keychaindb/v1/kv.js';
+import { gatheredBytesMax, gatherMs } from '../../src/proxy/gathered-changes.js';
 import { ProxyWatches } from '../../src/proxy/watches.js';
 import { beatsPerSilence } from '../../src/wire/link-watch.js';
+import { toOperationError } from '../../src/wire/operation-error.js';
 import { FakeChannel, FakeDialer } from '../support/fake-channel.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
 import { timing } from '../support/pure-cluster.js';
@@ -41,8 +44,8 @@ function startProxy(t: { teardown(work: () => void): void }, near = '') {
     nodes,
     client: {
       channel,
-      start: (id: number, revision: number) => {
-        const start = { ...WatchStart.decode(noBytes), id, revision };
+      start: (id: number, revision: number, gather = false) => {
+        const start = { ...WatchStart.decode(noBytes), id, revision, gather };
         client.message({ start: [start], cancel: [], progress: [] });
       },
       cancel: (id: number) => client.message({ start: [], cancel: [id], progress: [] }),
@@ -256,4 +259,64 @@ t.test('a client hears why a watch ends', async (t) => {
   client.start(2, 0);
   client.cancel(2);
   t.same(nodes.to('a:1').sent.at(-1)?.cancel, [2]);
+});
+
+/** Watch 7 of the client is watch 1 of the node. The proxy holds the change of revision 4. */
+async function startGathering(t: Parameters<typeof startProxy>[0]) {
+  const { clock, view$, nodes, client } = startProxy(t);
+  view$.next(view(1, 'a b c'));
+  client.start(7, 4, true);
+  const node = nodes.to('a:1');
+  await tell(node, [1], [], 3);
+  await tell(node, [1], [4], 4);
+  const messages = () =>
+    client.channel.sent
+      .filter(({ ids }) => ids.includes(7))
+      .map(
+        ({ changes, revision, error }) => error?.reason ?? `${changes.length} through ${revision}`,
+      );
+  return { clock, client, node, messages };
+}
+
+t.test('a watch that gathers begins at once, and gets changes in one message', async (t) => {
+  const { clock, client, node, messages } = await startGathering(t);
+  client.start(8, 5);
+  await tell(node, [1, 2], [5], 5);
+  await tell(node, [1], [], 6);
+  t.same(messages(), ['0 through 3']);
+  t.same(client.told(8), [5], 'another watch does not wait');
+  await clock.pass(gatherMs);
+  await tell(node, [1], [7], 7);
+  await clock.pass(gatherMs);
+  t.same(messages(), ['0 through 3', '2 through 6', '1 through 7']);
+});
+
+t.test('neither progress nor an error overtakes gathered changes', async (t) => {
+  const { client, node, messages } = await startGathering(t);
+  client.ask(7);
+  await answer(node, [1], 5);
+  await tell(node, [1], [6], 6);
+  const error = toOperationError(new KeychainError('COMPACTED', ''));
+  node.handler.message({ ids: [1], changes: [], revision: 0, error });
+  t.same(messages(), ['0 through 3', '1 through 4', '0 through 5', '1 through 6', 'COMPACTED']);
+});
+
+t.test('a proxy sends gathered changes early when they reach their limit', async (t) => {
+  const { client, node } = await startGathering(t);
+  const change = {
+    ...KeyChange.decode(noBytes),
+    revision: 5,
+    value: Buffer.alloc(gatheredBytesMax),
+  };
+  node.handler.message({ ids: [1], changes: [change], revision: 5, error: undefined });
+  await settled();
+  await tell(node, [1], [6], 6);
+  t.same(client.told(7), [4, 5]);
+});
+
+t.test('a proxy drops the gathered changes of a cancelled watch', async (t) => {
+  const { clock, client } = await startGathering(t);
+  client.cancel(7);
+  await clock.pass(gatherMs);
+  t.same(client.told(7), []);
 });

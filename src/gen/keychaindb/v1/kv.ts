@@ -373,7 +373,11 @@ export interface WatchStart {
   readonly noPuts: boolean;
   readonly noDeletions: boolean;
   /** As in Operation. */
-  readonly token?: string | undefined;
+  readonly token?:
+    | string
+    | undefined;
+  /** The client is in no hurry: a proxy may hold changes for 100 ms, and send them in one message. */
+  readonly gather?: boolean | undefined;
 }
 
 export interface WatchResponse {
@@ -3311,6 +3315,7 @@ function createBaseWatchStart(): WatchStart {
     noPuts: false,
     noDeletions: false,
     token: undefined,
+    gather: undefined,
   };
 }
 
@@ -3339,6 +3344,9 @@ export const WatchStart: MessageFns<WatchStart> = {
     }
     if (message.token !== undefined) {
       writer.uint32(66).string(message.token);
+    }
+    if (message.gather !== undefined) {
+      writer.uint32(72).bool(message.gather);
     }
     return writer;
   },
@@ -3418,6 +3426,14 @@ export const WatchStart: MessageFns<WatchStart> = {
             }
 
             message.token = reader.string();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.gather = reader.bool();
             continue;
           }
         }
