@@ -41,7 +41,8 @@ async function profiled({ name, run }: Load, settings: Settings): Promise<Profil
     for (let round = 0; round < settings.warmUps; round += 1) await run(head);
     const done = await run(head);
     const pids = own.processes.map(({ pid }) => pid);
-    // A process writes its profile when it ends.
+    // Each process writes its profile before it shuts down.
+    for (const pid of pids) process.kill(pid, 'SIGUSR2');
     await released(own);
     const profiles = await profilesOf(dir, pids);
     return { name, done, profiles: profiles.map((each) => lastOf(each, settings.seconds)) };

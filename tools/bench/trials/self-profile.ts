@@ -1,4 +1,4 @@
-/* With `node --import`, a process writes its CPU profile to $PROFILES_DIR/PID.cpuprofile. Node 20 refuses --cpu-prof in NODE_OPTIONS. */
+/* With `node --import`, SIGUSR2 makes a process write its CPU profile to $PROFILES_DIR/PID.cpuprofile. Node 20 refuses --cpu-prof in NODE_OPTIONS. */
 import { writeFileSync } from 'node:fs';
 import { Session } from 'node:inspector';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ if (dir !== undefined && isMainThread) {
   session.connect();
   session.post('Profiler.enable');
   session.post('Profiler.start');
-  process.on('exit', () => {
+  process.once('SIGUSR2', () => {
     session.post('Profiler.stop', (_error, { profile }) => {
       writeFileSync(join(dir, `${process.pid}.cpuprofile`), JSON.stringify(profile));
     });
