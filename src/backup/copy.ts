@@ -14,7 +14,7 @@ export interface CopyOptions {
   readonly client: KeychainClient;
   readonly clock: Clock;
   readonly write: (part: NonNullable<SnapshotPart['part']>) => Promise<void>;
-  /** Part of the time in which the copy reads: 1 is as fast as it can. */
+  /** Part of the time in which the copy reads: 1 is as fast as it can. Slow pages take a larger part, because a rest has a limit. */
   readonly share: number;
   /** Called after each page. */
   readonly progress: (keys: number) => void;

@@ -26,6 +26,7 @@ export class UnreadChanges {
   async #follow(watch: AsyncIterable<Changes>): Promise<void> {
     try {
       for await (const told of watch) {
+        if (this.#isOver) break;
         this.#through = told.revision;
         if (told.changes.length > 0) this.#told.push(told);
         for (const { key, value } of told.changes) {
@@ -63,7 +64,8 @@ export class UnreadChanges {
   async more(revision: number): Promise<void> {
     while (this.#told.length === 0 && this.#through < revision) {
       if (this.#isOver) {
-        const message = `the changes through revision ${revision} did not come`;
+        const message =
+          'the watch of the backup has fallen silent: check `keychaindb status`, and save again';
         throw this.#error ?? new KeychainError('DEADLINE', message);
       }
       await new Promise<void>((resolve) => {

@@ -6,6 +6,8 @@ import { bytesOfChange, type WatchPart } from '../wire/watch-parts.js';
 export const gatherMs = 100;
 /** Bytes of changes that wait for one stream; one message of a node may exceed this. */
 export const gatheredBytesMax = 64 << 10;
+/** Watches of one stream that gather at a time. Each needs its own message, while other watches can share a message. */
+export const gatheringMax = 16;
 
 /** Joins the messages of watches that are in no hurry (`WatchStart.gather`), because a message costs more than a change. */
 export class GatheredChanges {
@@ -21,9 +23,11 @@ export class GatheredChanges {
     this.#send = send;
   }
 
-  /** A part without changes waits only behind changes, so a watch begins without delay. */
+  /** A part without changes does not wait: the reader learns from that part that the watch has begun, or how far the watch has come. */
   tell(id: number, part: WatchPart): void {
-    if (part.changes.length === 0 && !this.#parts.has(id)) {
+    const hasRoom = this.#parts.has(id) || this.#parts.size < gatheringMax;
+    if (part.changes.length === 0 || !hasRoom) {
+      this.send(id);
       this.#send(id, part);
       return;
     }

@@ -24,6 +24,15 @@ t.test('a full watch hands its changes over piece by piece', async (t) => {
       [revision],
     );
   }
-  await t.rejects(changes.more(5), /revision 5 did not come/, 'the watch has ended');
+  await t.rejects(changes.more(5), /has fallen silent/, 'the watch has ended');
   await changes.ended();
+});
+
+t.test('a full watch ends though more changes wait', async (t) => {
+  async function* watch(): AsyncIterable<Changes> {
+    for (const revision of [2, 3, 4]) yield large(revision);
+  }
+  const changes = new UnreadChanges(watch());
+  await changes.more(4);
+  await t.resolves(changes.ended());
 });

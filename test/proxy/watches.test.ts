@@ -11,7 +11,7 @@ import {
   type WatchResponse,
   WatchStart,
 } from '../../src/gen/keychaindb/v1/kv.js';
-import { gatheredBytesMax, gatherMs } from '../../src/proxy/gathered-changes.js';
+import { gatheredBytesMax, gatheringMax, gatherMs } from '../../src/proxy/gathered-changes.js';
 import { ProxyWatches } from '../../src/proxy/watches.js';
 import { beatsPerSilence } from '../../src/wire/link-watch.js';
 import { toOperationError } from '../../src/wire/operation-error.js';
@@ -282,13 +282,12 @@ t.test('a watch that gathers begins at once, and gets changes in one message', a
   const { clock, client, node, messages } = await startGathering(t);
   client.start(8, 5);
   await tell(node, [1, 2], [5], 5);
-  await tell(node, [1], [], 6);
   t.same(messages(), ['0 through 3']);
   t.same(client.told(8), [5], 'another watch does not wait');
   await clock.pass(gatherMs);
   await tell(node, [1], [7], 7);
   await clock.pass(gatherMs);
-  t.same(messages(), ['0 through 3', '2 through 6', '1 through 7']);
+  t.same(messages(), ['0 through 3', '2 through 5', '1 through 7']);
 });
 
 t.test('neither progress nor an error overtakes gathered changes', async (t) => {
@@ -319,4 +318,22 @@ t.test('a proxy drops the gathered changes of a cancelled watch', async (t) => {
   client.cancel(7);
   await clock.pass(gatherMs);
   t.same(client.told(7), []);
+});
+
+t.test('a mark of progress follows gathered changes in its own message', async (t) => {
+  const { node, messages } = await startGathering(t);
+  await tell(node, [1], [], 50);
+  t.same(messages(), ['0 through 3', '1 through 4', '0 through 50']);
+});
+
+t.test('if many watches of a stream gather, the others share a message at once', async (t) => {
+  const { client, node } = await startGathering(t);
+  for (let id = 8; id < 8 + 99; id += 1) client.start(id, 5, true);
+  await tell(
+    node,
+    asked(node).map(([id]) => id),
+    [5],
+    5,
+  );
+  t.equal(client.channel.sent.at(-1)?.ids.length, 100 - gatheringMax);
 });
