@@ -33,7 +33,15 @@ const print = (line: string): boolean => process.stdout.write(`${line}\n`);
 /** The example-based tests of each room. */
 const roomTests: Readonly<Record<string, readonly string[]>> = {
   raft: ['raft/core.test.js', 'raft/lost-folder.test.js'],
-  coordinator: ['coordinator/registry.test.js', 'coordinator/detector.test.js'],
+  coordinator: [
+    'coordinator/registry.test.js',
+    'coordinator/detector.test.js',
+    'coordinator/patience.test.js',
+    'coordinator/name-holder.test.js',
+    'coordinator/older-copy.test.js',
+    'coordinator/flapping.test.js',
+    'coordinator/runtime.test.js',
+  ],
   chain: [
     'chain/core.test.js',
     'chain/states.test.js',
@@ -265,7 +273,9 @@ function said(hunted: Hunted): string {
 
 function lineOf({ mutant, types: fault, test, on, off }: Row): string {
   const room = fault !== '' ? `types: ${fault}` : test === '' ? 'nothing' : `test: ${test}`;
-  return `| ${mutant.name} | ${mutant.rule} | ${room} | ${said(on)} | ${said(off)} |`;
+  // A quick run leaves hunts out, and these did not miss the defect.
+  const hunted = values.quick && test !== '' ? '–' : said(on);
+  return `| ${mutant.name} | ${mutant.rule} | ${room} | ${hunted} | ${values.quick ? '–' : said(off)} |`;
 }
 
 const types = new Types();

@@ -400,7 +400,7 @@ export const bugs: readonly Bug[] = [
       const [m2, m3] = members(group, 'm2', 'm3') as [Member, Member];
       // m1, cut off, takes entries that nobody else will ever have.
       together(group, 'm2', 'm3');
-      for (let i = 0; i < 6; i += 1) m1.propose(10 + i, `lost ${i}`);
+      for (let i = 0; i < 9; i += 1) m1.propose(10 + i, `lost ${i}`);
       m1.sync();
       stand(group, m2);
       for (let i = 0; i < 6; i += 1) m2.propose(20 + i, `kept ${i}`);
@@ -408,6 +408,8 @@ export const bugs: readonly Bug[] = [
       m2.takeSnapshot();
       group.settle();
       must(m2.state.durable.log.first > 4, 'm2 has only its snapshot');
+      const { index } = m2.state.durable.log.base;
+      must(m1.state.durable.log.last.index > index, 'the log of m1 reaches beyond the snapshot');
       group.cut.clear();
       group.pass(10 * electionMs);
       must(m1.state.durable.log.base.index >= 4, 'm1 took the snapshot');
