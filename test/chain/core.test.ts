@@ -1,7 +1,10 @@
 import t from 'tap';
+import { noBytes } from '../../src/base/bytes.js';
 import { activationDue } from '../../src/chain/protocol/activation.js';
 import { headerTo } from '../../src/chain/protocol/header.js';
+import { heartbeatOf } from '../../src/chain/protocol/report.js';
 import { startState } from '../../src/chain/protocol/start.js';
+import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { type Packet, PureCluster, promise, timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 
@@ -90,6 +93,17 @@ t.test('R4: without a lease a strong read waits, it is not answered', async (t) 
   c.hold = () => false;
   c.pass(timing.heartbeatMs * 2);
   t.equal(c.readOf(read), 'v1', 'it is answered when the lease runs again');
+});
+
+t.test('R4, R14: after a pause beyond the read lease, reads wait even before a tick', async (t) => {
+  const c = new PureCluster();
+  c.serve(view(1, 'a b c'));
+  c.put('a', 'clean', 'v1');
+  c.hold = (p) => p.to === 'c' && p.text === 'blocks';
+  c.put('a', 'dirty', 'v1');
+  c.now += timing.readLeaseMs + 100;
+  t.equal(c.readOf(c.get('a', 'clean')), 'waits');
+  t.equal(c.readOf(c.get('a', 'dirty')), 'waits');
 });
 
 for (const [dead, rest] of [
@@ -202,6 +216,23 @@ t.test('R9: a JOINING member gates the commit, so a report cannot go stale', asy
   c.show(view(4, 'a b c'), 'a', 'b', 'c');
   c.pass(50);
   t.equal(c.readOf(c.get('c', 'k')), 'v3');
+});
+
+t.test('R9: the tail reports a JOINING member only when the member has every commit', async (t) => {
+  const c = new PureCluster();
+  const reported = () => heartbeatOf(c.node('b').state, false, noBytes, c.now, 0).report?.next;
+  c.serve(view(1, 'a b c~sync'));
+  c.put('a', 'k', 'v1');
+  c.slowDisks.add('c');
+  t.equal(c.writeOf(c.put('a', 'k', 'v2')), 'committed 2');
+  c.show(view(2, 'a b c~join'), 'a', 'b', 'c');
+  c.pass(50);
+  t.equal(c.node('b').state.down?.acked?.index, 1);
+  t.equal(reported(), undefined);
+  c.slowDisks.delete('c');
+  c.sync('c');
+  c.pass(50);
+  t.equal(reported(), MemberState.SERVING);
 });
 
 t.test('R2: a removed node stops answering for ever and says so', async (t) => {

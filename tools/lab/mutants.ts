@@ -4,7 +4,7 @@
  * [--quick].
  * Each defect is type-checked, run through the example-based tests of its room, hunted by search and simulator, and
  * hunted once more with the rooms' own assertions off. With --quick the first check that notices a defect is enough.
- * Exit code 1 if a defect is not caught.
+ * Exit code 1 if a defect is not caught, or has a type error.
  */
 import { spawn } from 'node:child_process';
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -317,7 +317,10 @@ const done = rows.filter((row) => row !== undefined);
 print('| defect | breaks | its room says | seeds until caught (by) | with assertions off |');
 print('| --- | --- | --- | --- | --- |');
 for (const row of done) print(lineOf(row));
-const caught = done.filter(({ on, test }) => isCaught(on) || (values.quick && test !== '')).length;
+// A defect with a type error may fail for that error alone, which says nothing about the checks.
+const caught = done
+  .filter(({ types: fault }) => fault === '')
+  .filter(({ on, test }) => isCaught(on) || (values.quick && test !== '')).length;
 const seen = done.filter(({ off }) => isSeen(off)).length;
 const quiet = done.filter(({ types: fault, test }) => fault === '' && test === '').length;
 if (values.only === undefined && rooms === undefined) {

@@ -690,7 +690,7 @@ const chain: readonly Mutant[] = [
     'R17',
     'chain/store/compaction.ts',
     'await flush(true);',
-    "await flush(true);\n    this.#give({ type: 'BaseWritten', base: { id: at, bytes: 0, revision: revisionOfBase(base) }, now: 0 });\n    return;",
+    "await flush(true);\n    this.#give({ type: 'BaseWritten', base: { id: at, bytes: 0, revision: this.#state.ledger.committedRevision }, now: 0 });\n    if (at.index > 0) return;",
   ),
   one(
     'a snapshot is whole before its last chunk',
@@ -766,7 +766,7 @@ const chain: readonly Mutant[] = [
     'R15: acknowledge before the tail',
     'chain/protocol/draft.ts',
     'waitFor(this.#state, id, evaluated, write.token);',
-    `const outcome = { revision: id.index, generation: id.generation, existed: false };
+    `const outcome = { index: id.index, revision: id.index, generation: id.generation, existed: false };
       turn.effect({
         type: 'answerWrite',
         token: write.token,
@@ -781,7 +781,7 @@ const chain: readonly Mutant[] = [
     return;`,
     `    const newest = read.keys.map(({ key }, i) => {
       const staged = dirty.get(toMapKey(key))?.at(-1);
-      return staged === undefined ? read.stored[i] : keyValue(staged);
+      return staged === undefined ? read.stored[i] : objectOf(staged);
     });
     answerFound(turn, read, newest, false);
     return;`,
@@ -827,7 +827,7 @@ const chain: readonly Mutant[] = [
         file: 'chain/protocol/read.ts',
         find: `  if (!hasReadLease(state, now)) {
     parkForReadLease(turn, read);`,
-        put: `  if (!hasReadLease(state, now) && read.floor === undefined && !state.ledger.dirty.has(toMapKey(read.key))) {
+        put: `  if (!hasReadLease(state, now) && read.floor === undefined && !read.keys.some(({ key }) => state.ledger.dirty.has(toMapKey(key)))) {
     parkForReadLease(turn, read);`,
       },
     ],
@@ -878,7 +878,7 @@ const chain: readonly Mutant[] = [
     'R20',
     'chain/store/history.ts',
     'newest !== undefined && newest.modRevision <= revision',
-    'newest !== undefined',
+    'newest !== undefined && newest.modRevision >= 0',
   ),
   one(
     'a range does not wait until its state is stored',
@@ -968,7 +968,7 @@ const chain: readonly Mutant[] = [
     'R12, mutant 15',
     'chain/protocol/write.ts',
     '    waitFor(state, staged, evaluatedEarlier(write.asked), write.token);\n    return true;',
-    `    const early = { revision: staged.index, generation: staged.generation, existed: false };
+    `    const early = { index: staged.index, revision: staged.index, generation: staged.generation, existed: false };
     turn.effect({
       type: 'answerWrite',
       token: write.token,
