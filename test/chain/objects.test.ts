@@ -85,14 +85,11 @@ t.test('what is in memory is the newest commit, also of a key that was deleted',
 });
 
 t.test('a load that a commit has overtaken leaves nothing old in memory', async (t) => {
-  const { objects, commit, loadSlowly } = await openObjects(4_000);
+  const { objects, commit, loadSlowly } = await openObjects(1 << 20);
   await commit(object('a'));
-  // Other objects push it out of memory.
-  for (let i = 0; i < 100; i += 1) objects.hot.keep(`other ${i}`, object('x'));
   t.equal(objects.peek(key), undefined);
   const { held, loading, release } = await loadSlowly();
   await commit(object('b'));
-  for (let i = 0; i < 100; i += 1) objects.hot.keep(`other ${i}`, object('x'));
   release();
   const loaded = await loading;
   t.equal(Buffer.from(loaded?.value ?? []).toString(), 'a', 'what the disk held when it was asked');

@@ -84,14 +84,19 @@ t.test(
 
 t.test('a write that came with the end of its right, in one batch, is refused', async (t) => {
   const c = chainOf('a b');
-  c.ticket = root;
-  const value = { change: { change: revoke }, request: undefined };
-  const key = Buffer.from('k');
-  const put = { $case: 'put', value: { key, value: key, request: undefined } } as const;
-  const [changed = 0] = c.writeTogether('a', { $case: 'changeAuth', value }, put);
-  t.equal(c.writeOf(changed), 'committed 1');
+  change(c, 'a', grantRole('ann', 'root'));
   c.ticket = ann;
-  t.equal(c.writeOf(c.write('a', put)), 'NOT_PERMITTED');
+  const resign: Change = { $case: 'revokeRole', value: { user: 'ann', role: 'root' } };
+  const value = { change: { change: resign }, request: undefined };
+  const put = (name: string) => {
+    const key = Buffer.from(name);
+    return { $case: 'put', value: { key, value: key, request: undefined } } as const;
+  };
+  const batch = [put('j'), { $case: 'changeAuth', value } as const, put('j'), put('k'), put('j')];
+  t.same(
+    c.writeTogether('a', ...batch).map((write) => c.writeOf(write)),
+    ['committed 2', 'committed 2', 'NOT_PERMITTED', 'committed 3', 'NOT_PERMITTED'],
+  );
 });
 
 t.test('a node that was cut off serves nobody after its users have changed', async (t) => {

@@ -1,6 +1,7 @@
 import t from 'tap';
 import { clientSilenceMs } from '../../src/base/timing.js';
 import { commitThrough } from '../../src/chain/ledger/fold.js';
+import { addUser, enable, grantRole, usersAfter } from '../auth/support.js';
 import { settled } from '../support/manual-clock.js';
 import { timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
@@ -330,3 +331,13 @@ t.test(
     t.ok(streamAt(node).channel.isClosed, 'nor does it take new ones');
   },
 );
+
+t.test('R28: a watch ends when a change of the users takes its right away', async (t) => {
+  const node = await openNode();
+  await streamAt(node).start({});
+  node.watches.appended();
+  t.equal(node.watches.count, 1);
+  node.state.ledger.users = usersAfter(addUser('root'), grantRole('root', 'root'), enable);
+  node.watches.appended();
+  t.equal(node.watches.count, 0);
+});
