@@ -259,6 +259,7 @@ class NodeRuntime implements NodeHandle {
       },
       Committed: () => {
         this.#changes.committed(this.state.ledger, this.#clock.monotonic());
+        if (this.#changes.isFull) this.#storeSoon();
         this.watches.committed();
       },
       Synced: () => this.watches.committed(),
@@ -268,6 +269,12 @@ class NodeRuntime implements NodeHandle {
       Activated: ({ view }) =>
         this.#peers.keepOnly(new Set(everyoneIn(view).map((m) => m.address))),
     };
+  }
+
+  /** The acknowledgment leaves first. Otherwise the members would store one after the other, while clients wait (decision 63). */
+  #storeSoon(): void {
+    const clock = this.#clock;
+    clock.soon(() => this.#loop.guarded(() => this.#changes.look(clock.monotonic())));
   }
 
   /** Notices a suspension of the machine before a read is decided: the next tick may come too late for that. */

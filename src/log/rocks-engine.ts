@@ -1,9 +1,10 @@
 import { closeSync, constants, ftruncateSync, openSync, writeSync } from 'node:fs';
 import { open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { RocksDatabase, RocksIterator, RocksOp } from 'rocksdb';
+import type { RocksDatabase, RocksIterator } from 'rocksdb';
 import { asBuffer, fromHex, noBytes, toHex } from '../base/bytes.js';
 import type { Page, ScanRange, StorageEngine, StoredRecord, WriteOp } from './engine.js';
+import { RocksBatches } from './rocks-batches.js';
 import { databaseAt } from './rocks-binding.js';
 import { isNotFound, openError, readError, writeError } from './rocks-status.js';
 
@@ -26,6 +27,7 @@ const allFiles = 0xff_ff_ff_ff;
 /** StorageEngine on RocksDB or LevelDB (rocks-binding.ts), in `dir`; the high-water file stands beside the database. */
 export class RocksEngine implements StorageEngine {
   readonly #db: RocksDatabase;
+  readonly #batches: RocksBatches;
   readonly #dir: string;
   readonly #highWaterFile: string;
   #open = 0;
@@ -39,6 +41,7 @@ export class RocksEngine implements StorageEngine {
 
   private constructor(db: RocksDatabase, dir: string) {
     this.#db = db;
+    this.#batches = new RocksBatches(db);
     this.#dir = dir;
     this.#highWaterFile = join(dir, 'high-water');
   }
@@ -104,15 +107,8 @@ export class RocksEngine implements StorageEngine {
 
   write(ops: readonly WriteOp[], options: { readonly sync: boolean }): Promise<void> {
     return new Promise((resolve, reject) => {
-      // The binding frees a chained batch only at a full garbage collection, and an array as soon as it is written.
-      const batch = ops.map(
-        (op): RocksOp =>
-          op.type === 'put'
-            ? { type: 'put', key: asBuffer(op.key), value: asBuffer(op.value) }
-            : { type: 'del', key: asBuffer(op.key) },
-      );
       this.#open += 1;
-      this.#db.batch(batch, { sync: options.sync }, (error) => {
+      this.#batches.write(ops, options, (error) => {
         this.#release();
         if (error) reject(writeError(this.#dir, error));
         else resolve();

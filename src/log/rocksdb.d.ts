@@ -10,6 +10,14 @@ declare module 'rocksdb' {
     end(done: Callback): void;
   }
 
+  /** The methods that abstract-leveldown asks of each binding. Its public ones allow only one write of a batch. */
+  export interface RocksBatch {
+    _put(key: Uint8Array, value: Uint8Array): void;
+    _del(key: Uint8Array): void;
+    _clear(): void;
+    _write(options: { sync: boolean }, done: Callback): void;
+  }
+
   export interface RocksOptions {
     createIfMissing?: boolean;
     errorIfExists?: boolean;
@@ -37,6 +45,8 @@ declare module 'rocksdb' {
     close(done: Callback): void;
     get(key: Buffer, options: { asBuffer: boolean }, done: Callback<Buffer>): void;
     batch(ops: RocksOp[], options: { sync: boolean }, done: Callback): void;
+    /** Absent for LevelDB. */
+    _chainedBatch?(): RocksBatch;
     iterator(range: RocksRange): RocksIterator;
     compactRange(start: Buffer, end: Buffer, done: Callback): void;
     getProperty(name: string): string;

@@ -95,14 +95,19 @@ t.test('what is committed meanwhile is not lost to what was handed over', async 
   t.same(await stored(), { watermark: 2, value: 'b' });
 });
 
-t.test('so much is stored before its time, as it is kept in memory', async (t) => {
-  const { commit, stored } = await openChanges();
+t.test('changes that fill their memory are stored before their time', async (t) => {
+  const { changes, commit, stored } = await openChanges();
   const text = 'x'.repeat(unstoredBytesMax / 4);
   for (let i = 0; i < 3; i += 1) commit(text);
+  changes.look(0);
   t.equal((await stored()).watermark, 0);
   commit('the last');
   commit(text);
+  t.equal((await stored()).watermark, 0, 'the commit itself stores nothing');
+  t.ok(changes.isFull);
+  changes.look(0);
   t.equal((await stored()).watermark, 5);
+  t.notOk(changes.isFull);
 });
 
 t.test('an outcome that is forgotten before it is stored, is not stored', async (t) => {

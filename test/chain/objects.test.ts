@@ -98,6 +98,25 @@ t.test('a load that a commit has overtaken leaves nothing old in memory', async 
   t.not(Buffer.from(objects.hot.find(toMapKey(key))?.found?.value ?? []).toString(), 'a');
 });
 
+t.test('each of many slow loads learns of all commits since its beginning', async (t) => {
+  const { objects, commit } = await openObjects(0);
+  const textOf = (found: KeyValue | undefined): string => Buffer.from(found?.value ?? []).join();
+  const holds = [];
+  for (let i = 0; i < 10; i += 1) {
+    holds.push(objects.hold());
+    objects.commit(Buffer.of(i), object('other'));
+    await commit(object(`${i}`));
+  }
+  for (const [began, hold] of holds.entries()) {
+    t.equal(textOf(objects.fresh(key, object('old'))), textOf(object('9')));
+    const committed = objects.freshIn(() => true);
+    for (let i = began; i < 10; i += 1) t.ok(committed.has(toMapKey(Buffer.of(i))));
+    t.equal(textOf(committed.get(toMapKey(key))), textOf(object('9')));
+    hold.end();
+  }
+  t.equal(objects.freshIn(() => true).size, 0, 'nothing stays after the last load');
+});
+
 t.test(
   'a load that nobody waits for any more keeps no commit in memory, and leaves nothing there',
   async (t) => {

@@ -1,6 +1,8 @@
 import t from 'tap';
 import { systemRandom } from '../../src/base/random.js';
 import { startNode } from '../../src/chain/runtime.js';
+import { unstoredWritesMax } from '../../src/chain/store/limits.js';
+import { watermarkKey } from '../../src/chain/store/node-store.js';
 import { NodeMeter } from '../../src/chain/telemetry/meter.js';
 import type { FollowDown, FollowUp, PeerMessage } from '../../src/gen/keychaindb/v1/chain.js';
 import type {
@@ -83,6 +85,7 @@ async function startB() {
   let granted = 0;
   return {
     node,
+    log,
     clock,
     meter,
     spans,
@@ -205,6 +208,20 @@ t.test('a client of a node that sends nothing more gets its answers, too', async
   for (let turn = 0; turn < 20; turn += 1) await settled();
   t.equal(channel.sent.flatMap(({ results }) => results).length, 1);
   t.ok(channel.isClosed);
+  await node.close();
+});
+
+t.test('a node stores many commits without waiting for a tick', async (t) => {
+  const { node, log, clock, say } = await startB();
+  say({ header: undefined, message: { $case: 'view', value: view(1, 'b') } });
+  await clock.pass(Math.ceil(2 * promise));
+  const before = await log.get(watermarkKey);
+  const value = { key: Buffer.from('k'), value: Buffer.from('v'), request: undefined };
+  const put = () => node.execute({ ...get, operation: { $case: 'put', value } });
+  await Promise.all(Array.from({ length: unstoredWritesMax }, put));
+  await settled();
+  await log.settled();
+  t.notSame(await log.get(watermarkKey), before);
   await node.close();
 });
 

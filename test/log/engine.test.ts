@@ -36,6 +36,23 @@ for (const { name, prepare } of engines) {
   });
 }
 
+t.test('RocksDB: no write repeats or loses a part of another write', async (t) => {
+  const engine = await RocksEngine.open(t.testdir());
+  const put = (name: string, value: Uint8Array) =>
+    engine.write([{ type: 'put', key: new Uint8Array(key(name)), value }], { sync: false });
+  const large = randomBytes(5 << 20);
+  await put('a', key('small'));
+  // A write of this size goes past the batch that is used again.
+  await put('a', large);
+  await Promise.all([put('b', key('1')), put('c', key('2')), put('d', new Uint8Array(0))]);
+  t.ok(large.equals((await engine.get(key('a'))) ?? key('')));
+  t.same(await engine.get(key('b')), key('1'));
+  t.same(await engine.get(key('c')), key('2'));
+  t.equal((await engine.get(key('d')))?.length, 0);
+  await engine.close();
+  await t.rejects(put('e', key('3')), 'a closed store takes no write');
+});
+
 t.test('RocksDB: what can not be read now can be read later, and is no damage', async (t) => {
   const dir = t.testdir();
   const store = join(dir, 'store');

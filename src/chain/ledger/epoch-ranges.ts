@@ -38,7 +38,7 @@ export function extend(
     return;
   }
   assert(end.last + 1 === first, 'a block follows the one before', { end, first });
-  ranges[ranges.length - 1] = { ...end, last };
+  ranges[ranges.length - 1] = { generation, first: end.first, last };
 }
 
 /** Does a range begin with this entry? */

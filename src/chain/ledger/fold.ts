@@ -44,7 +44,8 @@ export type ToldOutcome = Omit<Outcome, 'fingerprint'>;
 
 /** The changes that a commit makes in the store, in order; the fold calls these methods. */
 export interface StoreChanges extends LeaseChanges {
-  object(key: Uint8Array, version: StagedVersion): void;
+  /** @param mapKey of the key, so that it is not made again */
+  object(key: Uint8Array, version: StagedVersion, mapKey?: string): void;
   /** An outcome to keep; undefined: forget it. */
   outcome(clientId: string, seq: number, outcome: Outcome | undefined): void;
   /** A session as it is now; undefined: this node has forgotten the client. */
@@ -320,7 +321,7 @@ function commitBlock(ledger: Ledger, block: StagedBlock, changes: StoreChanges):
     for (const write of writes) {
       commitWrite(ledger, write);
       commitAttachment(ledger.leases, write, changes);
-      changes.object(write.key, write);
+      changes.object(write.key, write, write.mapKey);
     }
     commitLease(ledger.leases, record, changes);
     if (record.$case === 'authChanged') {

@@ -58,8 +58,8 @@ export class CommitChanges implements StoreChanges {
     this.#objects = objects;
   }
 
-  object(key: Uint8Array, version: StagedVersion): void {
-    this.#objects.commit(key, objectOf(version));
+  object(key: Uint8Array, version: StagedVersion, mapKey?: string): void {
+    this.#objects.commit(key, objectOf(version), mapKey);
     const { replaced } = version;
     if (replaced !== undefined && isLandmark(version)) {
       this.#landmarks.push({
@@ -110,12 +110,16 @@ export class CommitChanges implements StoreChanges {
     this.#through = watermark;
     this.#historyFrom = historyFrom;
     this.#revision = committedRevision;
-    if (this.#bytes >= unstoredBytesMax || this.#writes >= unstoredWritesMax) this.store();
   }
 
-  /** Stores the changes if they have waited long enough. */
+  /** True: so many changes wait that the next `look` stores them before their time. */
+  get isFull(): boolean {
+    return this.#bytes >= unstoredBytesMax || this.#writes >= unstoredWritesMax;
+  }
+
+  /** Stores the changes if they are many, or have waited long enough. */
   look(now: number): void {
-    if (now - this.#since >= storeDelayMs) this.store();
+    if (this.isFull || now - this.#since >= storeDelayMs) this.store();
   }
 
   /** Hands everything to the log, to be written with its next batch. */

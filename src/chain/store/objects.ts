@@ -2,7 +2,6 @@ import { assert } from '../../base/assert.js';
 import { toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { encoded } from '../../base/message-writer.js';
-import { youngMap } from '../../base/young-copy.js';
 import type { ObjectsByName } from '../../data/found.js';
 import type { KeyValue } from '../../data/key-value.js';
 import type { StateView } from '../../data/state-read.js';
@@ -16,10 +15,15 @@ interface Unstored extends Hot {
   readonly key: Uint8Array;
 }
 
-interface Recent extends Hot {
-  /** Number of the `store` call that handed the object over. */
-  readonly store: number;
+/** Objects that were handed to the log, and that are forgotten together. */
+interface Batch {
+  readonly objects: Map<string, Hot>;
+  /** Number of the last `store` call that added objects. */
+  store: number;
 }
+
+/** A look-up tries each batch. While a slow load keeps so many batches in memory, the newest batch takes all further objects. */
+const batchesMax = 4;
 
 /** A period of loads, which includes the step that uses them. */
 export interface Hold {
@@ -28,10 +32,11 @@ export interface Hold {
   end(): void;
 }
 
-/** A batch of loads, and the objects that may be forgotten once these loads have ended. */
+/** The loads that began between the ends of two writes to the store. */
 interface Round {
   loads: number;
-  readonly retired: { readonly key: string; readonly store: number }[];
+  /** Number of the last `store` call that was written before these loads began. */
+  readonly written: number;
 }
 
 /**
@@ -43,10 +48,10 @@ export class Objects {
   readonly #log: EventLog;
   /** Committed, and not handed to the log. */
   #unstored = new Map<string, Unstored>();
-  /** Handed to the log; perhaps already in the store. */
-  #recent = new Map<string, Recent>();
+  /** Handed to the log, perhaps already in the store; oldest first. */
+  #batches: Batch[] = [];
   readonly hot: HotObjects;
-  #rounds: Round[] = [{ loads: 0, retired: [] }];
+  #rounds: Round[] = [{ loads: 0, written: 0 }];
   #stores = 0;
   /** Counts how often the store's content was replaced: objects that were loaded from an older content aren't kept. */
   #content = 0;
@@ -120,28 +125,27 @@ export class Objects {
   /** Objects that were committed since a hold began, and perhaps others: those of the keys whose names are asked for. */
   freshIn(isAsked: (name: string) => boolean): ObjectsByName {
     const committed = new Map<string, KeyValue | undefined>();
-    for (const objects of [this.#recent, this.#unstored]) {
+    for (const objects of [...this.#batches.map((batch) => batch.objects), this.#unstored]) {
       for (const [name, { found }] of objects) if (isAsked(name)) committed.set(name, found);
     }
     return committed;
   }
 
   /** A commit: visible at once. */
-  commit(key: Uint8Array, found: KeyValue | undefined): void {
-    this.#unstored.set(toMapKey(key), { key, found });
+  commit(key: Uint8Array, found: KeyValue | undefined, mapKey = toMapKey(key)): void {
+    this.#unstored.set(mapKey, { key, found });
   }
 
   /** Hands the objects that were committed since the last call to the log, with `others`, to be written in one batch. */
   store(others: readonly WriteOp[]): void {
     this.#stores += 1;
     const store = this.#stores;
-    this.#recent = youngMap(this.#recent);
     const stored = this.#unstored;
     this.#unstored = new Map();
     const ops: WriteOp[] = [];
     // The engine inserts a key faster after its neighbour.
-    for (const [mapKey, { key, found }] of [...stored].sort((a, b) => (a[0] < b[0] ? -1 : 1))) {
-      this.#recent.set(mapKey, { found, store });
+    for (const mapKey of [...stored.keys()].sort()) {
+      const { key, found } = stored.get(mapKey) as Unstored;
       this.hot.update(mapKey, found);
       ops.push(
         found === undefined
@@ -149,8 +153,12 @@ export class Objects {
           : { type: 'put', key: objectKey(key), value: encodeObject(found) },
       );
     }
-    this.#log.record([...ops, ...others], { sync: false });
-    void this.#log.settled().then(() => this.#retire(stored.keys(), store));
+    this.#keep({ objects: stored, store });
+    this.#log.record(ops.concat(others), { sync: false });
+    void this.#log.settled().then(() => {
+      this.#rounds.push({ loads: 0, written: store });
+      this.#forget();
+    });
   }
 
   /** Resolves when everything that was handed over can be read in the store. */
@@ -162,30 +170,34 @@ export class Objects {
   forgetAll(): void {
     this.#content += 1;
     this.#unstored.clear();
-    this.#recent.clear();
+    this.#batches = [];
     this.hot.clear();
   }
 
   #committed(mapKey: string): Hot | undefined {
-    return this.#unstored.get(mapKey) ?? this.#recent.get(mapKey);
+    let committed: Hot | undefined = this.#unstored.get(mapKey);
+    for (let at = this.#batches.length - 1; at >= 0 && committed === undefined; at -= 1) {
+      committed = this.#batches[at]?.objects.get(mapKey);
+    }
+    return committed;
   }
 
-  #retire(keys: Iterable<string>, store: number): void {
-    const round = this.#rounds.at(-1);
-    if (round === undefined) return;
-    for (const key of keys) round.retired.push({ key, store });
-    this.#rounds.push({ loads: 0, retired: [] });
-    this.#forget();
+  #keep(batch: Batch): void {
+    const newest = this.#batches[batchesMax - 1];
+    if (newest === undefined) {
+      this.#batches.push(batch);
+      return;
+    }
+    for (const [mapKey, object] of batch.objects) newest.objects.set(mapKey, object);
+    newest.store = batch.store;
   }
 
+  /** Forgets the batches that were written before the oldest load began. */
   #forget(): void {
-    for (;;) {
-      const oldest = this.#rounds[0];
-      if (oldest === undefined || oldest.loads > 0 || this.#rounds.length === 1) return;
+    while (this.#rounds.length > 1 && this.#rounds[0]?.loads === 0) {
       this.#rounds.shift();
-      for (const { key, store } of oldest.retired) {
-        if (this.#recent.get(key)?.store === store) this.#recent.delete(key);
-      }
+      const written = this.#rounds[0]?.written ?? 0;
+      this.#batches = this.#batches.filter(({ store }) => store > written);
     }
   }
 }

@@ -1287,15 +1287,22 @@ const log: readonly Mutant[] = [
     'what is committed and not stored yet is not looked at',
     'R14',
     'chain/store/objects.ts',
-    'return this.#unstored.get(mapKey) ?? this.#recent.get(mapKey);',
-    'return this.#recent.get(mapKey);',
+    'let committed: Hot | undefined = this.#unstored.get(mapKey);',
+    'let committed: Hot | undefined;',
+  ),
+  one(
+    'a batch that took further objects is forgotten with its first ones',
+    'R14',
+    'chain/store/objects.ts',
+    'newest.store = batch.store;',
+    '',
   ),
   one(
     'a commit is not atomic: the watermark is written without the objects',
     'R12',
     'chain/store/objects.ts',
-    'this.#log.record([...ops, ...others], { sync: false });',
-    'this.#log.record([...ops.slice(1), ...others], { sync: false });',
+    'this.#log.record(ops.concat(others), { sync: false });',
+    'this.#log.record(ops.slice(1).concat(others), { sync: false });',
   ),
 ];
 
