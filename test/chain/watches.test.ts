@@ -85,6 +85,7 @@ t.test('R24: a watch begins where history begins, and not before', async (t) => 
   const client = streamAt(node);
   await client.start({ id: 1, revision: 2 });
   t.match(client.error(1), { reason: 'COMPACTED', metadata: { historyFrom: '3' } });
+  t.notMatch(client.error(1)?.message, 'restore', 'revisions have not leapt');
   await client.start({ id: 2, revision: 3 });
   t.same(client.told(2), ['3 a=3', '4 a=4']);
 });

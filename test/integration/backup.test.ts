@@ -111,7 +111,9 @@ t.test('a backup under load is restored elsewhere, and old watches are told', as
 
   const newest = (await client.range({ limit: 1 })).revision;
   const watch = there.watch({ revision: newest + 1 })[Symbol.asyncIterator]();
-  await t.rejects(watch.next(), refusal('COMPACTED'));
+  const resumed = watch.next();
+  await t.rejects(resumed, refusal('COMPACTED'));
+  await t.rejects(resumed, { message: /is from before a restore/ });
   const { revision } = await there.put('k/1', 'after');
   t.ok(revision > newest, 'no client sees a revision go back');
   const versions = (await there.history('k/1')).versions.length;
