@@ -10,6 +10,7 @@ import type { Operation, OperationResult } from '../../src/gen/keychaindb/v1/kv.
 import { type GatewayHandle, startGateway } from '../../src/proxy/http/gateway.js';
 import type { Route } from '../../src/proxy/http/route.js';
 import type { TraceReader } from '../../src/proxy/http/trace-reader.js';
+import { noPages, type PageRules } from '../../src/proxy/http/web-pages.js';
 import { initialState } from '../../src/proxy/routing/state.js';
 import type { ProxyHandle } from '../../src/proxy/runtime.js';
 import type { ClusterVerbs } from '../../src/retry/cluster-verbs.js';
@@ -51,6 +52,7 @@ export async function startFake(
   clock: Clock = systemClock,
   arriving = new Arriving(),
   others: readonly Route[] = [],
+  pages: PageRules = noPages,
 ): Promise<Fake> {
   const backend: Backend = {
     operations: [],
@@ -75,7 +77,7 @@ export async function startFake(
     random: systemRandom,
     node: 'node-1',
     limits,
-    ...{ arriving, others, traces: tracesOf(backend) },
+    ...{ arriving, others, pages, traces: tracesOf(backend) },
     answers: new AnswerMemory(systemClock),
   });
   t.teardown(() => gateway.close());

@@ -6,7 +6,7 @@ import t from 'tap';
 import { tokenOf } from '../../src/proxy/http/route.js';
 import { foreignPage, noPages, type PageRules } from '../../src/proxy/http/web-pages.js';
 import { certifiedUser } from '../../src/wire/tls/certified-user.js';
-import { startFake } from './fake-gateway.js';
+import { ask, startFake } from './fake-gateway.js';
 
 /** The reason for which a request is refused; '' if it is served. */
 function refusal(
@@ -65,6 +65,23 @@ t.test('a foreign page changes nothing', async (t) => {
   });
   t.equal(status, 403);
   t.same(operations, []);
+});
+
+t.test('a page that --cors names may repeat a write, compare, and read the answer', async (t) => {
+  const origin = 'https://app.example.com';
+  const fake = await startFake(t, undefined, undefined, [], { origins: [origin], hosts: [] });
+  const asked = await ask(fake, 'OPTIONS', '/v1/keys/a', { headers: { origin } });
+  t.match(asked, { status: 204, headers: { 'access-control-allow-origin': origin } });
+  const allowed = asked.headers['access-control-allow-headers']?.split(', ');
+  for (const name of ['authorization', 'x-keychaindb-request-id', 'if-match', 'if-none-match']) {
+    t.ok(allowed?.includes(name), name);
+  }
+  const { headers } = await ask(fake, 'GET', '/v1/keys/a', { headers: { origin } });
+  t.equal(headers['access-control-expose-headers'], '*');
+  const other = await ask(fake, 'OPTIONS', '/v1/keys/a', {
+    headers: { origin: 'http://evil.com' },
+  });
+  t.equal(other.headers['access-control-allow-origin'], undefined);
 });
 
 t.test('a certificate names no user for a page of another site', async (t) => {

@@ -19,6 +19,12 @@ export interface PageRules {
 
 export const noPages: PageRules = { origins: [], hosts: [] };
 
+/** Headers that the API reads, and that a browser sends only with permission. */
+const requestHeaders = [
+  ...['accept', 'authorization', 'content-type', 'if-match', 'if-none-match', 'last-event-id'],
+  ...['traceparent', 'x-keychaindb-request-id', 'x-keychaindb-timeout', 'x-keychaindb-trace'],
+].join(', ');
+
 /** Names that no stranger can register: a single word such as `localhost`, and these endings. */
 const ownEnding = /\.(localhost|local|internal|home\.arpa|svc|test)$/;
 
@@ -48,9 +54,11 @@ export function allowPage(
   if (origin === undefined || !isNamed(origins, origin)) return false;
   response.setHeader('access-control-allow-origin', origin);
   response.setHeader('vary', 'origin');
+  // Otherwise the browser hides `etag` and our own headers from the page.
+  response.setHeader('access-control-expose-headers', '*');
   if (method !== 'OPTIONS') return false;
   response.setHeader('access-control-allow-methods', 'GET, POST, PUT, DELETE');
-  response.setHeader('access-control-allow-headers', 'accept, authorization, content-type');
+  response.setHeader('access-control-allow-headers', requestHeaders);
   response.writeHead(204).end();
   return true;
 }
