@@ -56,7 +56,10 @@ async function losesHead(t: Test, { lab, page, head, see }: Scene): Promise<void
   await see(`keychaindb chain remove ${head}`);
   t.same(await barriersIn(page), []);
   lab.start(head);
+  await see(`${head} serves as the tail`);
   await see('Healthy');
+  await page.getByRole('img', { name: new RegExp(`${head}, tail, revision \\d+$`) }).waitFor();
+  t.equal(await page.locator('.charts canvas').count(), 3);
 }
 
 async function meetsFasterClient(t: Test, { page, client, see }: Scene): Promise<void> {
@@ -86,6 +89,44 @@ async function meetsFasterClient(t: Test, { page, client, see }: Scene): Promise
   t.same(await barriersIn(page), []);
 }
 
+async function endsWithHistory(t: Test, { page, client, see }: Scene): Promise<void> {
+  const { revision } = await client.put('settings/font', 'serif');
+  await client.compact(revision);
+  await client.put('settings/font', 'sans');
+  await page.getByRole('button', { name: 'Back to now' }).click();
+  const slider = page.getByRole('slider', { name: 'Revision' });
+  await slider.and(page.locator(`[min="${revision}"][max="${revision + 1}"]`)).press('Home');
+  await see(`Revision ${revision}`);
+  await see(`History begins at revision ${revision}. A larger --log-bytes-max keeps more`);
+  t.ok(await page.getByRole('button', { name: 'One revision back' }).isDisabled());
+  await page.getByRole('button', { name: 'Back to now' }).click();
+}
+
+async function needsNoMouse(t: Test, { page, client, see }: Scene): Promise<void> {
+  await page.keyboard.press('/');
+  await page.keyboard.type('fon');
+  await page.getByRole('link', { name: 'theme' }).waitFor({ state: 'detached' });
+  await page.getByRole('link', { name: 'font', exact: true }).press('Enter');
+  await page.getByRole('button', { name: /serif/ }).waitFor();
+  const value = page.getByRole('textbox', { name: 'Value' });
+  await value.fill('mono');
+  await value.press('Control+Enter');
+  await see('Saved as revision');
+  t.match(await client.get('settings/font'), { value: Buffer.from('mono') });
+}
+
+async function fitsDarkPhone(t: Test, { page }: Scene): Promise<void> {
+  await page.getByRole('button', { name: 'Use dark colours' }).click();
+  await page.setViewportSize({ width: 400, height: 800 });
+  const texts = { Chain: 'Coordinators', Keys: 'All keys', Writes: 'Slow and', Locks: 'Watches' };
+  for (const [name, text] of Object.entries(texts)) {
+    await page.getByRole('link', { name, exact: true }).click();
+    await page.getByText(text).first().waitFor();
+    t.same(await barriersIn(page), [], name);
+    t.equal(await page.evaluate('document.documentElement.scrollWidth'), 400, name);
+  }
+}
+
 async function followsWrite(t: Test, { page, client, see }: Scene): Promise<void> {
   await page.getByRole('link', { name: 'Writes' }).click();
   await page.getByRole('textbox', { name: 'Key' }).fill('greeting');
@@ -96,6 +137,8 @@ async function followsWrite(t: Test, { page, client, see }: Scene): Promise<void
   await page.getByRole('link', { name: 'Locks' }).click();
   await see('Held by');
   await see('jobs/report');
+  await see(/since \d\d:\d\d:\d\d/);
+  await see(/\d+ of \d+ s left/);
   t.same(await barriersIn(page), []);
   await lock.release();
 }
@@ -119,7 +162,12 @@ t.test('the console in a browser', { skip }, async (t) => {
   await t.test('overwrites no faster client, and shows the past', (t) =>
     meetsFasterClient(t, scene),
   );
+  await t.test('slides back to the beginning of history, and names the flag', (t) =>
+    endsWithHistory(t, scene),
+  );
+  await t.test('finds and saves a key by the keyboard', (t) => needsNoMouse(t, scene));
   await t.test('follows a write, and names the holder of a lock', (t) => followsWrite(t, scene));
+  await t.test('fits a phone, in dark colours', (t) => fitsDarkPhone(t, scene));
   t.same(scene.errors, []);
   await t.test('asks for a login where the cluster needs users', (t) => logsIn(t, scene));
 });

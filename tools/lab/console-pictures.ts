@@ -50,13 +50,18 @@ async function load(client: KeychainClient, signal: AbortSignal): Promise<void> 
   await Promise.all([1, 2, 3, 4].map(one));
 }
 
+async function drain(changes: AsyncIterable<unknown>): Promise<void> {
+  for await (const _ of changes);
+}
+
 interface Pictures {
   readonly page: Page;
   take(name: string): Promise<void>;
 }
 
 async function pictures(browser: Browser, address: string, width: number): Promise<Pictures> {
-  const page = await browser.newPage({ viewport: { width, height: 800 }, colorScheme: 'light' });
+  const colorScheme = width < 1_000 ? 'dark' : 'light';
+  const page = await browser.newPage({ viewport: { width, height: 800 }, colorScheme });
   const errors = errorsOf(page);
   await page.goto(address);
   return {
@@ -107,6 +112,7 @@ async function main(path: string): Promise<void> {
     await fill(client);
     await client.locks.elect('jobs/leader', 'host-2');
     await client.locks.acquire('jobs/report', { ttlSeconds: 30 });
+    void drain(client.watch({ prefix: 'orders/', signal: end.signal }));
     const loaded = load(client, end.signal);
     const both = await Promise.all(
       [...wanted.keys()].map((width) => pictures(browser, address, width)),
@@ -119,10 +125,14 @@ async function main(path: string): Promise<void> {
     lab.start(head);
     await pause(part);
     for (const { take } of both) await take('chain');
+    const written = await fetch(`${address}/v1/keys/greeting`, {
+      ...{ method: 'PUT', body: '{"valueText":"hello again"}' },
+      headers: { 'x-keychaindb-trace': '1' },
+    });
+    const trace = written.headers.get('x-keychaindb-trace-id') ?? '';
+    for (const each of both) await takeOthers(each, address, trace);
     end.abort();
     await loaded;
-    const { revision } = await client.put('greeting', 'hello again');
-    for (const each of both) await takeOthers(each, address, String(revision));
   } finally {
     end.abort();
     await browser.close();

@@ -126,7 +126,9 @@ export function happeningsOf(samples: readonly Sample[]): readonly Happening[] {
       ? []
       : [{ at: to, id, text: `Writes go on, after about ${secondsOf(to - from)}`, tone: 'good' }],
   );
-  return [...gaps, ...all].sort((a, b) => b.at - a.at);
+  // Within one look the loss of a node is the cause, and so the oldest.
+  const isLoss = ({ tone }: Happening): number => Number(tone === 'bad');
+  return [...gaps, ...all].sort((a, b) => b.at - a.at || isLoss(a) - isLoss(b));
 }
 
 function changeOf(id: string, before: Stretch, now: Stretch): Happening | undefined {

@@ -134,10 +134,9 @@ function Watches() {
     <section>
       <h2>Watches</h2>
       <p>
-        This server tells <b>{countText(watches, 'watch').replace('watchs', 'watches')}</b> of
-        changes
-        {watchesBehind > 0 && `; ${numberText(watchesBehind)} of them read too slowly`}. It has told
-        of {countText(watchEvents, 'change')} since it started.
+        This server has <b>{countText(watches, 'watch', 'watches')}</b>
+        {watchesBehind > 0 && `; ${numberText(watchesBehind)} of them read too slowly`}. It has sent{' '}
+        {countText(watchEvents, 'change')} since it started.
       </p>
     </section>
   );

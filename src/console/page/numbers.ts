@@ -26,6 +26,6 @@ export function bytesText(bytes: number): string {
     : `${few.format(bytes / (1 << 20))} MiB`;
 }
 
-export function countText(count: number, name: string): string {
-  return `${whole.format(count)} ${name}${count === 1 ? '' : 's'}`;
+export function countText(count: number, name: string, plural = `${name}s`): string {
+  return `${whole.format(count)} ${count === 1 ? name : plural}`;
 }

@@ -47,13 +47,12 @@ export function StateSlider({ from, newest, at }: Props) {
           ›
         </button>
       </div>
-      {at === undefined ? (
-        <Limit from={from} />
-      ) : (
+      {at !== undefined && (
         <button type="button" class="main" onClick={() => slideTo(undefined)}>
           Back to now
         </button>
       )}
+      {(at === undefined || at <= from) && <Limit from={from} />}
     </section>
   );
 }

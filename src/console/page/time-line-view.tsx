@@ -31,6 +31,11 @@ export function TimeLine({ samples }: { readonly samples: readonly Sample[] }) {
       <div ref={ref} class="time-line">
         {width > 0 && <Lanes samples={seen} now={now} shownMs={shownMs} width={width} />}
       </div>
+      <ul class="legend">
+        <li class="serves">serves</li>
+        <li class="joins">catches up</li>
+        <li class="gap">no write could be committed</li>
+      </ul>
       {news.length === 0 ? (
         <p class="hint">The chain has not changed since this page was opened.</p>
       ) : (
@@ -119,7 +124,8 @@ function NodeLane({
         {id}
       </text>
       {stretches.map(({ from, to, phase, role }) => {
-        const width = Math.max(1, xOf(to) - xOf(from));
+        // One pixel parts a stretch from the next.
+        const width = Math.max(1, xOf(to) - xOf(from) - 1);
         const word = role || phase;
         return (
           <g key={from} class={phase}>
