@@ -15,11 +15,11 @@ if docker compose version > /dev/null 2>&1; then
 elif command -v docker-compose > /dev/null; then
   docker-compose -f docker/compose.yaml config --quiet
 else
-  echo "docker/compose.yaml is not checked: Docker Compose is not installed"
+  unchecked=", but docker/compose.yaml is not checked: Docker Compose is not installed"
 fi
 if [ -f ../dist/built ]; then
   node -e "import('../dist/src/proxy/http/openapi.js').then(async ({ openapi }) =>
     console.log(JSON.stringify(openapi((await import('../dist/src/proxy/http/routes.js')).routes))))" > "$tools/openapi.json"
   "$tools/bin/openapi-spec-validator" "$tools/openapi.json"
 fi
-echo "packaging: no complaints"
+echo "packaging: no complaints${unchecked:-}"

@@ -34,7 +34,7 @@ function filesIn(dir: string): readonly string[] {
 }
 
 function startsCluster(file: string): boolean {
-  return readFileSync(join(root, file), 'utf8').includes('Lab.start(');
+  return /\b(Lab|Containers)\.start\(/.test(readFileSync(join(root, file), 'utf8'));
 }
 
 function runFile(file: string, isNice: boolean): Promise<Outcome> {

@@ -32,7 +32,7 @@ function portOf(address = ''): string {
   return address.slice(address.lastIndexOf(':') + 1);
 }
 
-t.test('the pods of Kubernetes start servers that form one cluster', async (t) => {
+t.test('the flags of the pods agree with their ports, volumes and probes', async (t) => {
   const text = read('kubernetes/keychaindb.yaml');
   const words = [...text.matchAll(/^ {12}- (--.*)$/gm)].map(([, word = '']) => word);
   const replicas = Number(/replicas: (\d+)/.exec(text)?.[1]);
@@ -51,7 +51,7 @@ t.test('the pods of Kubernetes start servers that form one cluster', async (t) =
   for (const path of probes) t.ok(routes.some((route) => route.path === path && route.isHealth));
 });
 
-t.test('the containers of Compose start servers that form one cluster', async (t) => {
+t.test('the flags of the services of Compose agree with their names and volumes', async (t) => {
   const text = read('docker/compose.yaml');
   const shared = [...text.matchAll(/^ {4}KEYCHAINDB_([A-Z_]+): (.*)$/gm)].map(
     ([, name = '', value = '']) => {
@@ -70,7 +70,7 @@ t.test('the containers of Compose start servers that form one cluster', async (t
   t.equal(ids.length, 3);
 });
 
-t.test('the unit of systemd starts a server with its config file', async (t) => {
+t.test('the unit of systemd agrees with its config file', async (t) => {
   const unit = read('systemd/keychaindb.service');
   const [, verb, file = ''] = /^ExecStart=.* keychaindb (\w+) --config (\S+)$/m.exec(unit) ?? [];
   t.equal(verb, 'server');

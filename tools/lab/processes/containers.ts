@@ -1,0 +1,126 @@
+import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+/*
+ * Containers without an engine: each has its own address, a user without rights, a read-only root, and the files that our Dockerfile
+ * copies. Node and the system's libraries are those of this machine. Needs bubblewrap, iproute2 and user namespaces.
+ */
+
+const root = fileURLToPath(new URL('../../../..', import.meta.url));
+const ownNetwork = ['--user', '--map-root-user', '--net', '--mount'];
+const runMsMax = 90_000;
+
+export interface Command {
+  readonly words: readonly string[];
+  readonly env?: Readonly<Record<string, string>>;
+  /** Folders of this machine, by their place in the container. */
+  readonly volumes?: Readonly<Record<string, string>>;
+  readonly readOnly?: Readonly<Record<string, string>>;
+  readonly cwd?: string;
+}
+
+export interface Ended {
+  readonly code: number | null;
+  readonly output: string;
+}
+
+/** Why this machine can't run containers; undefined: it can. */
+export function whyNoContainers(): string | undefined {
+  const trial = 'ip link add type veth && bwrap --unshare-user --ro-bind / / --dev /dev true';
+  if (spawnSync('unshare', [...ownNetwork, 'sh', '-c', trial]).status === 0) return undefined;
+  return 'containers need bubblewrap, iproute2 and user namespaces';
+}
+
+/** Hosts 1, 2, … with the addresses 10.0.0.1, 10.0.0.2, … in a network that nothing else reaches. */
+export class Containers {
+  /** Holds the namespaces until its input ends. */
+  readonly #network: ChildProcess;
+  readonly #dir: string;
+  readonly #running = new Set<ChildProcess>();
+
+  private constructor(network: ChildProcess, dir: string) {
+    this.#network = network;
+    this.#dir = dir;
+  }
+
+  /** @param names of the hosts, in order */
+  static async start(dir: string, names: readonly string[]): Promise<Containers> {
+    const hosts = names.map((name, i) => `10.0.0.${i + 1} ${name}\n`);
+    mkdirSync(dir, { recursive: true });
+    writeFileSync(join(dir, 'hosts'), `127.0.0.1 localhost\n${hosts.join('')}`);
+    const script = `mount -t tmpfs none /run
+      ip link add hub up type bridge
+      for i in $(seq ${names.length}); do
+        ip netns add host$i
+        ip link add to$i master hub up type veth peer name eth0 netns host$i
+        ip -n host$i address add 10.0.0.$i/24 dev eth0
+        ip -n host$i link set eth0 up
+        ip -n host$i link set lo up
+      done
+      echo ready; exec cat`;
+    const network = spawn('unshare', [...ownNetwork, 'sh', '-ec', script], {
+      stdio: ['pipe', 'pipe', 'inherit'],
+    });
+    const [first] = await Promise.race([once(network.stdout, 'data'), once(network, 'exit')]);
+    if (!Buffer.isBuffer(first)) throw new Error('the network of the containers was not made');
+    return new Containers(network, dir);
+  }
+
+  /** Starts a program that goes on until `stop`. Its output goes to the file HOST.log. */
+  serve(host: number, command: Command): void {
+    const log = join(this.#dir, `${host}.log`);
+    const words = ['-c', 'exec "$@" > "$0" 2>&1', log, 'nsenter', ...this.#words(host, command)];
+    const child = spawn('sh', words, { stdio: 'ignore' });
+    this.#running.add(child);
+    child.once('exit', () => this.#running.delete(child));
+  }
+
+  /** Runs a program to its end. */
+  run(host: number, command: Command): Promise<Ended> {
+    return new Promise((resolve) => {
+      const options = { timeout: runMsMax };
+      const child = execFile('nsenter', this.#words(host, command), options, (_, out, err) =>
+        resolve({ code: child.exitCode, output: out + err }),
+      );
+    });
+  }
+
+  logOf(host: number): string {
+    return readFileSync(join(this.#dir, `${host}.log`), 'utf8');
+  }
+
+  async stop(): Promise<void> {
+    const all = [...this.#running, this.#network];
+    await Promise.all(all.map((child) => child.kill('SIGKILL') && once(child, 'exit')));
+  }
+
+  #words(host: number, { words, env, volumes, readOnly, cwd = '/' }: Command): readonly string[] {
+    const files = { ...imageFiles(), '/etc/hosts': join(this.#dir, 'hosts'), ...readOnly };
+    const path = `/opt/keychaindb/bin:${dirname(process.execPath)}:/usr/bin:/bin`;
+    const mounts = (flag: string, all: Command['volumes'] = {}): readonly string[] =>
+      Object.entries(all).flatMap(([place, source]) => [flag, source, place]);
+    return [
+      ...[`--target=${this.#network.pid}`, '--user', '--mount', '--preserve-credentials'],
+      ...['nsenter', `--net=/run/netns/host${host}`, 'bwrap', '--unshare-user', '--unshare-pid'],
+      ...['--uid', '1000', '--gid', '1000', '--cap-drop', 'ALL', '--die-with-parent', '--clearenv'],
+      ...Object.entries({ PATH: path, ...env }).flatMap((pair) => ['--setenv', ...pair]),
+      ...[...mounts('--ro-bind', files), ...mounts('--bind', volumes)],
+      ...['--symlink', '../dist/src/cmd/main.js', '/opt/keychaindb/bin/keychaindb'],
+      ...['--dev', '/dev', '--proc', '/proc', '--remount-ro', '/', '--chdir', cwd, ...words],
+    ];
+  }
+}
+
+/** The files of the image, by their places. */
+function imageFiles(): Readonly<Record<string, string>> {
+  const dockerfile = readFileSync(join(root, 'packaging/docker/Dockerfile'), 'utf8');
+  const copied = [...dockerfile.matchAll(/ \/source\/(\S+)/g)].map(([, name = '']) => name);
+  const system = ['/usr', '/bin', '/lib', '/lib64', dirname(process.execPath)].filter(existsSync);
+  return Object.fromEntries([
+    ...system.map((place) => [place, place]),
+    ...copied.map((name) => [`/opt/keychaindb/${name}`, join(root, name)]),
+  ]);
+}
