@@ -1,6 +1,7 @@
-import { execFile } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import ts from 'typescript';
@@ -34,18 +35,22 @@ function shell(command: string, env: NodeJS.ProcessEnv): Promise<{ code: number;
   });
 }
 
-const lab = await Lab.start({ servers: 3 });
-t.teardown(() => lab.stop());
-const [proxy] = lab.of('proxy');
-const env = { KEYCHAINDB_ENDPOINTS: proxy?.grpc };
+/** A new cluster, in place of `npm start`: each document may kill one server. */
+async function demo(t: Test): Promise<Lab> {
+  const lab = await Lab.start({ servers: 3 });
+  t.teardown(() => lab.stop());
+  return lab;
+}
+
+const endpointOf = (lab: Lab): string => lab.of('proxy')[0]?.grpc ?? '';
 // Within the package its own name resolves to its exports.
 const example = `${root}/dist/example.mjs`;
 t.teardown(() => rmSync(example, { force: true }));
 
 /** A sample as it is for the cluster of this test. */
-function here(text: string): string {
+function here(text: string, lab: Lab): string {
   return text
-    .replaceAll('127.0.0.1:7400', proxy?.grpc ?? '')
+    .replaceAll('127.0.0.1:7400', endpointOf(lab))
     .replaceAll("'keychaindb-client'", "'keychaindb'")
     .replaceAll('127.0.0.1:7102', lab.named('server-2').peer ?? '')
     .replaceAll('keychaindb-data', lab.dir)
@@ -53,15 +58,17 @@ function here(text: string): string {
     .replaceAll('curl ', 'curl -sS --fail-with-body ');
 }
 
-/** Runs the commands of a document one after the other, without those that `skipped` finds. Returns their outputs. */
-async function run(t: Test, document: string, skipped: RegExp): Promise<Map<string, string[]>> {
+/** Runs the commands of a document one after the other. Returns their outputs. */
+async function run(t: Test, document: string, lab: Lab): Promise<Map<string, string[]>> {
+  const env = { KEYCHAINDB_ENDPOINTS: endpointOf(lab) };
   const outputs = new Map<string, string[]>();
   for (const { language, text } of samplesOf(document)) {
-    if (language === 'js') writeFileSync(example, here(text));
+    if (language === 'js') writeFileSync(example, here(text, lab));
     if (language !== 'sh') continue;
     for (const line of text.trim().split('\n')) {
-      if (skipped.test(line)) continue;
-      const { code, output } = await shell(here(line), env);
+      // CI itself runs the commands of a fresh machine.
+      if (line.startsWith('npm ')) continue;
+      const { code, output } = await shell(here(line, lab), env);
       outputs.set(line, [...(outputs.get(line) ?? []), output]);
       t.ok(code === 0, line, { output });
     }
@@ -70,24 +77,24 @@ async function run(t: Test, document: string, skipped: RegExp): Promise<Map<stri
 }
 
 t.test('every sample of the README runs, one after the other', async (t) => {
-  // CI itself runs the two commands of a fresh machine.
-  const outputs = await run(t, readme, /^npm /);
+  const outputs = await run(t, readme, await demo(t));
   t.ok(outputs.size > 20);
   t.same(outputs.get('node example.mjs'), ['hello\n']);
   t.same(outputs.get('./keychaindb get greeting')?.[0], 'hello');
 });
 
 t.test('so do those of the tutorial and of the pages for clients', async (t) => {
-  // The README has killed one server of three: none may die here.
-  const tutorial = await run(t, documentAt('docs/tutorial.md'), /^(npm|kill) /);
+  const lab = await demo(t);
+  const tutorial = await run(t, documentAt('docs/tutorial.md'), lab);
   t.same(tutorial.get('./keychaindb get shop/sold'), ['2', '3']);
   t.same(tutorial.get('node example.mjs'), ['3 sold\ncounting\n']);
-  await run(t, documentAt('docs/clients/curl.md'), /^npm /);
-  const typescript = await run(t, documentAt('docs/clients/typescript.md'), /^npm /);
-  t.same(typescript.get('node example.mjs'), ['greeting\n']);
+  await run(t, documentAt('docs/clients/curl.md'), lab);
+  const typescript = await run(t, documentAt('docs/clients/typescript.md'), lab);
+  t.same(typescript.get('node example.mjs'), ['shop/apples\nshop/pears\nshop/plums\nshop/sold\n']);
 });
 
 t.test('the programs in other languages run', async (t) => {
+  const lab = await demo(t);
   const dir = t.testdir();
   const cases = [
     {
@@ -104,16 +111,38 @@ t.test('the programs in other languages run', async (t) => {
     const isThere = (await shell(`command -v ${tool}`, {})).code === 0;
     const [sample] = samplesOf(documentAt(`docs/clients/${page}.md`));
     const target = ts.ScriptTarget.ES2022;
-    const text = here(sample?.text ?? '');
+    const text = here(sample?.text ?? '', lab);
     const isTyped = sample?.language === 'ts';
     writeFileSync(
       file,
       isTyped ? ts.transpile(text, { target, module: ts.ModuleKind.ES2022 }) : text,
     );
-    if (isThere) t.same(await shell(`${command} ${file}`, env), { code: 0, output: prints }, page);
+    if (isThere) t.same(await shell(`${command} ${file}`, {}), { code: 0, output: prints }, page);
     else t.comment(`${tool} is not here`);
   }
 });
+
+t.test(
+  'the watch of the page for curl goes on at another server, and misses nothing',
+  async (t) => {
+    const lab = await demo(t);
+    const [, script = ''] =
+      /^```bash\n([\s\S]*?)^```/m.exec(documentAt('docs/clients/curl.md')) ?? [];
+    const servers = lab.of('proxy');
+    const client = lab.client({ endpoints: [servers[2]?.grpc ?? ''] });
+    const { revision } = await client.put('colour', 'red');
+    const args = ['-c', script, 'watch', `${revision}`, ...servers.map(({ http }) => http)];
+    const watch = spawn('bash', args, { stdio: ['ignore', 'pipe', 'ignore'], detached: true });
+    t.teardown(() => void process.kill(-(watch.pid ?? Number.NaN), 'SIGKILL'));
+    const lines = createInterface({ input: watch.stdout })[Symbol.asyncIterator]();
+    const next = async () => Number(JSON.parse((await lines.next()).value).revision);
+    t.equal(await next(), revision);
+    await lab.kill(servers[0]?.id ?? '');
+    await client.put('colour', 'green');
+    await client.put('colour', 'blue');
+    t.same([await next(), await next()], [revision + 1, revision + 2]);
+  },
+);
 
 t.test('every file that these documents name is there', async (t) => {
   const pages = ['python', 'go', 'typescript', 'curl'].map((name) => `docs/clients/${name}.md`);
