@@ -29,9 +29,9 @@ const { values } = parseArgs({
 const keys = Number(values.keys);
 const writers = Number(values.writers);
 const servers = Number(values.servers);
-/** Milliseconds of each half of a pair, and for the start of the saving process. */
+/** Milliseconds of each half of a pair, and for the start of the saving process: a save takes minutes, and V8 compiles in its first seconds. */
 const pairMs = 3_000;
-const startMs = 1_500;
+const startMs = 5_000;
 const value = Buffer.alloc(Number(values.bytes), 'v');
 
 interface Rate {
