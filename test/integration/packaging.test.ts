@@ -31,7 +31,12 @@ async function network(t: Test, names: readonly string[]) {
 /** Makes certificates, and returns their folder. */
 async function certificates(containers: Containers, dir: string, names: readonly string[]) {
   const words = ['keychaindb', 'certs', ...names, 'operator/admin'];
-  await containers.run(1, { words, volumes: { '/work': dir }, cwd: '/work' });
+  const { code, output } = await containers.run(1, {
+    words,
+    volumes: { '/work': dir },
+    cwd: '/work',
+  });
+  if (code !== 0) throw new Error(`the certificates were not made: ${output}`);
   return join(dir, 'certs');
 }
 

@@ -11,6 +11,7 @@ import { fileURLToPath } from 'node:url';
 
 const root = fileURLToPath(new URL('../../../..', import.meta.url));
 const ownNetwork = ['--user', '--map-root-user', '--net', '--mount'];
+const ownProcesses = ['--unshare-user', '--unshare-pid', '--uid', '1000', '--gid', '1000'];
 const runMsMax = 90_000;
 
 export interface Command {
@@ -27,10 +28,23 @@ export interface Ended {
   readonly output: string;
 }
 
+function networkScript(hosts: number): string {
+  return `mount -t tmpfs none /run
+    ip link add hub up type bridge
+    for i in $(seq ${hosts}); do
+      ip netns add host$i
+      ip link add to$i master hub up type veth peer name eth0 netns host$i
+      ip -n host$i address add 10.0.0.$i/24 dev eth0
+      ip -n host$i link set eth0 up
+      ip -n host$i link set lo up
+    done`;
+}
+
 /** Why this machine can't run containers; undefined: it can. */
 export function whyNoContainers(): string | undefined {
-  const trial = 'ip link add type veth && bwrap --unshare-user --ro-bind / / --dev /dev true';
-  if (spawnSync('unshare', [...ownNetwork, 'sh', '-c', trial]).status === 0) return undefined;
+  const container = `bwrap ${ownProcesses.join(' ')} --ro-bind / / --dev /dev --proc /proc true`;
+  const trial = `${networkScript(1)}; nsenter --net=/run/netns/host1 ${container}`;
+  if (spawnSync('unshare', [...ownNetwork, 'sh', '-ec', trial]).status === 0) return undefined;
   return 'containers need bubblewrap, iproute2 and user namespaces';
 }
 
@@ -51,16 +65,7 @@ export class Containers {
     const hosts = names.map((name, i) => `10.0.0.${i + 1} ${name}\n`);
     mkdirSync(dir, { recursive: true });
     writeFileSync(join(dir, 'hosts'), `127.0.0.1 localhost\n${hosts.join('')}`);
-    const script = `mount -t tmpfs none /run
-      ip link add hub up type bridge
-      for i in $(seq ${names.length}); do
-        ip netns add host$i
-        ip link add to$i master hub up type veth peer name eth0 netns host$i
-        ip -n host$i address add 10.0.0.$i/24 dev eth0
-        ip -n host$i link set eth0 up
-        ip -n host$i link set lo up
-      done
-      echo ready; exec cat`;
+    const script = `${networkScript(names.length)}; echo ready; exec cat`;
     const network = spawn('unshare', [...ownNetwork, 'sh', '-ec', script], {
       stdio: ['pipe', 'pipe', 'inherit'],
     });
@@ -104,8 +109,8 @@ export class Containers {
       Object.entries(all).flatMap(([place, source]) => [flag, source, place]);
     return [
       ...[`--target=${this.#network.pid}`, '--user', '--mount', '--preserve-credentials'],
-      ...['nsenter', `--net=/run/netns/host${host}`, 'bwrap', '--unshare-user', '--unshare-pid'],
-      ...['--uid', '1000', '--gid', '1000', '--cap-drop', 'ALL', '--die-with-parent', '--clearenv'],
+      ...['nsenter', `--net=/run/netns/host${host}`, 'bwrap', ...ownProcesses],
+      ...['--cap-drop', 'ALL', '--die-with-parent', '--clearenv'],
       ...Object.entries({ PATH: path, ...env }).flatMap((pair) => ['--setenv', ...pair]),
       ...[...mounts('--ro-bind', files), ...mounts('--bind', volumes)],
       ...['--symlink', '../dist/src/cmd/main.js', '/opt/keychaindb/bin/keychaindb'],
