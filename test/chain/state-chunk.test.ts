@@ -1,15 +1,20 @@
+import { firstValueFrom, Subject } from 'rxjs';
 import t from 'tap';
 import { decideChange, recordOf } from '../../src/auth/change.js';
 import { afterChange, noUsers } from '../../src/auth/users.js';
+import { assert } from '../../src/base/assert.js';
 import { noBytes } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { commitThrough, cutSuffix, emptyLedger, stageBlock } from '../../src/chain/ledger/fold.js';
+import { comparePaceDefault } from '../../src/chain/protocol/comparison.js';
+import type { ChainInput } from '../../src/chain/protocol/inputs.js';
 import { BaseTally } from '../../src/chain/store/base-tally.js';
 import { CommitChanges } from '../../src/chain/store/commit-changes.js';
 import { rememberLedger } from '../../src/chain/store/node-store.js';
 import { Objects } from '../../src/chain/store/objects.js';
 import { Replay } from '../../src/chain/store/replay.js';
 import { StateChunk, stateEnd } from '../../src/chain/store/state-chunk.js';
+import { StateScan } from '../../src/chain/store/state-scan.js';
 import {
   ChainRecord,
   type EntryId,
@@ -25,6 +30,7 @@ import { openLog } from '../../src/log/open-log.js';
 import { seal } from '../../src/log/record.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { addRole, addUser, type Change, grantRole } from '../auth/support.js';
+import { ManualClock } from '../support/manual-clock.js';
 import { refusal } from '../support/refusal.js';
 
 const fatal = (error: unknown): void => {
@@ -217,6 +223,30 @@ t.test('parts that were read at any moments amid commits hash the same at one en
     await Promise.all(committing);
   }
   t.ok(rolled > 50, `${rolled} parts were brought to a later entry`);
+});
+
+t.test('R18: a node hashes its own part at the entry that its neighbour names', async (t) => {
+  const store = await new Store().open();
+  const blocks = history(new SeededRandom(1), 10);
+  await store.append(blocks);
+  const inputs = new Subject<ChainInput>();
+  const committed = { watermark: () => store.ledger.watermark, stored: () => store.log.settled() };
+  const { effects } = new StateScan(
+    store.log,
+    new ManualClock(),
+    comparePaceDefault,
+    committed,
+    (input) => inputs.next(input),
+  );
+  for (const { end } of blocks.slice(0, 5)) store.commit(end);
+  effects.readRange({ type: 'readRange', nonce: 1, from: objectPrefix });
+  await firstValueFrom(inputs);
+  store.commit(store.ledger.last);
+  await store.log.settled();
+  const theirs = await (await store.read()).hashAt(store.log, store.ledger.last);
+  assert(theirs !== undefined, 'the log reaches back');
+  effects.rollRange({ type: 'rollRange', nonce: 1, theirs });
+  t.match(await firstValueFrom(inputs), { type: 'RangeRolled', own: theirs });
 });
 
 t.test('a started node has the leases and users that the log gives', async (t) => {

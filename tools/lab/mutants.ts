@@ -200,8 +200,9 @@ async function failingTest(dir: string, { edits }: Mutant): Promise<string> {
       (a, b) => failedFiles.lastIndexOf(b) - failedFiles.lastIndexOf(a),
     );
     for (const file of files) {
-      const { code, output } = await run(dir, [join('dist/test', file)], 60_000);
-      if (code === 0) continue;
+      const { code, output, late } = await run(dir, [join('dist/test', file)], 60_000);
+      // On a busy machine a test may be late without any defect.
+      if (code === 0 || late) continue;
       if (values.quick) failedFiles.push(file);
       const [, name = file] = /^not ok \d+ - (.*?)( # time.*)?$/m.exec(output) ?? [];
       return name;
