@@ -73,5 +73,7 @@ export async function completeLine(
   const wanted = wantedAfter(root, typed === '' ? words : words.slice(0, -1), word);
   const keys = wanted.isKey ? nextLevel(await keysLike(word), word) : [];
   const found = [...wanted.words, ...keys].map(quoted).filter((text) => text.startsWith(typed));
-  return [found, typed];
+  // A key may go on, a verb or a flag is whole.
+  const isWhole = found.length === 1 && keys.length === 0;
+  return [isWhole ? [`${found[0]} `] : found, typed];
 }

@@ -50,6 +50,8 @@ async function runShell(all: Command, flags: ClientFlags): Promise<number> {
 type Read = (prompt: string, isCommand: boolean) => Promise<string | undefined>;
 
 class Shell {
+  /** Of the program, also those that the shell lacks. */
+  readonly #verbs: readonly string[];
   readonly #root: Command;
   readonly #flags: ClientFlags;
   readonly #connect: () => KeychainClient;
@@ -57,6 +59,7 @@ class Shell {
   #interrupt = new AbortController();
 
   constructor(all: Command, flags: ClientFlags, connect: () => KeychainClient) {
+    this.#verbs = all.commands.map((command) => command.name());
     this.#root = commandsOf(all, flags);
     this.#flags = flags;
     this.#connect = connect;
@@ -143,6 +146,12 @@ class Shell {
   }
 
   async #execute(line: string, read: Read): Promise<number> {
+    const { words } = wordsOf(line);
+    const [name = ''] = words;
+    if (this.#verbs.includes(name) && !this.#root.commands.some((each) => each.name() === name)) {
+      say(`${name} needs a process of its own: run \`keychaindb ${name}\` outside of this shell`);
+      return exitCodes.usage;
+    }
     const connected = this.#connected();
     const call: ShellCall = {
       clientFor: (flags) => (isSameConnection(this.#flags, flags) ? connected : undefined),
@@ -151,9 +160,7 @@ class Shell {
     };
     process.exitCode = exitCodes.ok;
     try {
-      await runAsShellCall(call, () =>
-        this.#root.parseAsync(wordsOf(line).words, { from: 'user' }),
-      );
+      await runAsShellCall(call, () => this.#root.parseAsync(words, { from: 'user' }));
       return Number(process.exitCode);
     } catch (error) {
       if (!(error instanceof CommanderError)) return failed(error);

@@ -332,6 +332,7 @@ function membersTable({ members: chain, others }: View): string {
   const serving = chain.filter((m) => m.state === MemberState.SERVING);
   const roleOf = (m: Member): string => {
     const roles = [m === serving[0] ? 'head' : '', m === serving.at(-1) ? 'tail' : ''];
+    if (serving.slice(1, -1).includes(m)) roles.push('middle');
     return [...roles, ...marks(m)].filter((role) => role !== '').join(', ');
   };
   return table(

@@ -30,7 +30,7 @@ t.test('Tab completes verbs, flags, their values and keys', async (t) => {
   const keys = ['jobs/1', 'jobs/2', 'jobs done', 'joy'];
   const keysLike = async (prefix: string) => keys.filter((key) => key.startsWith(prefix));
   const cases: readonly (readonly [line: string, found: readonly string[], typed: string])[] = [
-    ['statu', ['status'], 'statu'],
+    ['statu', ['status '], 'statu'],
     ['chain re', ['remove', 'recover', 'reorder'], 're'],
     ['get jo', ['jobs/', 'joy'], 'jo'],
     ['get jobs/', ['jobs/1', 'jobs/2'], 'jobs/'],
@@ -38,7 +38,7 @@ t.test('Tab completes verbs, flags, their values and keys', async (t) => {
     ['get --local jobs/1', ['jobs/1'], 'jobs/1'],
     ['put jobs/1 jo', [], 'jo'],
     ['get --node jo', [], 'jo'],
-    ['get --loc', ['--local'], '--loc'],
+    ['get --loc', ['--local '], '--loc'],
     ['wait --for ', ['leader', 'serving', 'healthy'], ''],
     ['nothing jo', [], 'jo'],
   ];
@@ -113,6 +113,7 @@ t.test('a shell', async (t) => {
     const bad = await script('get none\nput a 3');
     t.match(bad, { code: 3, output: /no key "none"\nline 1 has failed/ });
     t.match(await script('gett a'), { code: 2, output: /unknown command.*\n.*get/ });
+    t.match(await script('lock a -- true'), { code: 2, output: /outside of this shell/ });
     t.match(await script('get a'), { code: 0, output: '1 2\n' });
   });
 

@@ -266,5 +266,12 @@ export function whatOf({ value, rest, writes }: EntryView): string {
   }
   if (value !== undefined) return shown(value, columns.what);
   const said = Object.entries(rest).filter(([, of]) => of !== '' && of !== false);
-  return said.map(([name, of]) => `${name}=${String(of)}`).join(' ');
+  return said.map(([name, of]) => `${name}=${fieldText(of)}`).join(' ');
+}
+
+function fieldText(field: unknown): string {
+  if (typeof field !== 'object' || field === null || Array.isArray(field)) return String(field);
+  return Object.entries(field)
+    .map(([name, value]) => `${name}:${String(value)}`)
+    .join();
 }
