@@ -133,6 +133,20 @@ t.test(
   },
 );
 
+t.test('R17: a snapshot counts only after its last chunk', async (t) => {
+  const c = shortened();
+  c.start('b');
+  let chunks = 0;
+  c.hold = (p) => {
+    chunks += p.text === 'chunk' ? 1 : 0;
+    return p.text === 'chunk' && chunks === 2;
+  };
+  c.show(view(2, 'a b~sync'), 'a', 'b');
+  t.match(c.node('b').state, { incomplete: true, up: { install: { taken: 1, chunks: 2 } } });
+  c.release();
+  t.equal(c.node('b').state.incomplete, false);
+});
+
 t.test('R17: a chunk that is missing ends the link, and the snapshot begins anew', async (t) => {
   const c = shortened();
   c.start('b');
