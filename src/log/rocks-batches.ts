@@ -7,7 +7,7 @@ const keptBytesMax = 4 << 20;
 
 /**
  * Hands writes to the binding, most of them in one native batch that is used again and again (decision 63). An array costs the
- * binding three times the CPU, and the binding frees a new native batch only at a full garbage collection.
+ * binding more CPU, and the binding frees a new native batch only at a full garbage collection.
  */
 export class RocksBatches {
   readonly #db: RocksDatabase;
