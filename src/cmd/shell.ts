@@ -50,7 +50,7 @@ async function runShell(all: Command, flags: ClientFlags): Promise<number> {
 type Read = (prompt: string, isCommand: boolean) => Promise<string | undefined>;
 
 class Shell {
-  /** Of the program, also those that the shell lacks. */
+  /** All verbs of the program; the shell runs only some of them. */
   readonly #verbs: readonly string[];
   readonly #root: Command;
   readonly #flags: ClientFlags;

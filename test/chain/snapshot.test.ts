@@ -19,6 +19,15 @@ function shortened(): PureCluster {
   return c;
 }
 
+/** Holds back one chunk of a snapshot; the first chunk has the number 1. */
+function holdChunk(c: PureCluster, number: number): void {
+  let chunks = 0;
+  c.hold = (p) => {
+    chunks += p.text === 'chunk' ? 1 : 0;
+    return p.text === 'chunk' && chunks === number;
+  };
+}
+
 const marks = (c: PureCluster, id: string): readonly number[] => {
   const { start, base } = c.node(id).state.kept;
   return [start.id.index, base.id.index];
@@ -136,11 +145,7 @@ t.test(
 t.test('R17: a snapshot counts only after its last chunk', async (t) => {
   const c = shortened();
   c.start('b');
-  let chunks = 0;
-  c.hold = (p) => {
-    chunks += p.text === 'chunk' ? 1 : 0;
-    return p.text === 'chunk' && chunks === 2;
-  };
+  holdChunk(c, 2);
   c.show(view(2, 'a b~sync'), 'a', 'b');
   t.match(c.node('b').state, { incomplete: true, up: { install: { taken: 1, chunks: 2 } } });
   c.release();
@@ -150,11 +155,7 @@ t.test('R17: a snapshot counts only after its last chunk', async (t) => {
 t.test('R17: a chunk that is missing ends the link, and the snapshot begins anew', async (t) => {
   const c = shortened();
   c.start('b');
-  let chunks = 0;
-  c.hold = (p) => {
-    chunks += p.text === 'chunk' ? 1 : 0;
-    return p.text === 'chunk' && chunks === 1;
-  };
+  holdChunk(c, 1);
   c.show(view(2, 'a b~sync'), 'a', 'b');
   t.equal(c.node('b').state.incomplete, true);
   const dial = c.node('b').state.nextDial;

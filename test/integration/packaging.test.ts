@@ -13,7 +13,7 @@ const skip = whyNoContainers() ?? false;
 const read = (file: string): string =>
   readFileSync(fileURLToPath(new URL(`../../../packaging/${file}`, import.meta.url)), 'utf8');
 const hosts = [1, 2, 3];
-// As the Dockerfile and npm do.
+// The Dockerfile and npm make this file executable; the build does not.
 chmodSync(main, 0o755);
 
 function folder(dir: string, name: string): string {
@@ -41,7 +41,7 @@ async function certificates(containers: Containers, dir: string, names: readonly
 }
 
 interface Checks {
-  /** Of the servers, as clients reach them. */
+  /** The host names or addresses at which clients reach the servers. */
   readonly names: readonly string[];
   probe(host: number): Command;
   /** Absent: the servers speak without TLS. */
@@ -68,7 +68,7 @@ async function formCluster(t: Test, containers: Containers, { names, probe, cert
   t.same(await ask(3, 'get', 'greeting'), { code: 0, output: 'hello' });
 }
 
-/** Asks as a kubelet does: without a certificate, and without checking that of the server. */
+/** Like a kubelet, the probe shows no certificate, and does not check the server's certificate. */
 function probeOf(url: string): Command {
   const script = `fetch('${url}').then(({ ok }) => process.exit(ok ? 0 : 1))`;
   return { words: ['node', '-e', script], env: { NODE_TLS_REJECT_UNAUTHORIZED: '0' } };

@@ -29,8 +29,9 @@ const { values } = parseArgs({
 const keys = Number(values.keys);
 const writers = Number(values.writers);
 const servers = Number(values.servers);
-/** Milliseconds of each half of a pair, and for the start of the saving process: a save takes minutes, and V8 compiles in its first seconds. */
+/** Milliseconds of each half of a pair. */
 const pairMs = 3_000;
+/** Milliseconds of a save that are not measured: V8 compiles at first, and a whole save takes minutes. */
 const startMs = 5_000;
 const value = Buffer.alloc(Number(values.bytes), 'v');
 

@@ -126,7 +126,8 @@ async function main(path: string): Promise<void> {
     await pause(part);
     for (const { take } of both) await take('chain');
     const written = await fetch(`${address}/v1/keys/greeting`, {
-      ...{ method: 'PUT', body: '{"valueText":"hello again"}' },
+      method: 'PUT',
+      body: '{"valueText":"hello again"}',
       headers: { 'x-keychaindb-trace': '1' },
     });
     const trace = written.headers.get('x-keychaindb-trace-id') ?? '';

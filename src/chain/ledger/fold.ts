@@ -44,7 +44,7 @@ export type ToldOutcome = Omit<Outcome, 'fingerprint'>;
 
 /** The changes that a commit makes in the store, in order; the fold calls these methods. */
 export interface StoreChanges extends LeaseChanges {
-  /** @param mapKey of the key, so that it is not made again */
+  /** @param mapKey `toMapKey(key)`, if the caller has that string already */
   object(key: Uint8Array, version: StagedVersion, mapKey?: string): void;
   /** An outcome to keep; undefined: forget it. */
   outcome(clientId: string, seq: number, outcome: Outcome | undefined): void;

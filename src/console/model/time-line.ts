@@ -126,7 +126,7 @@ export function happeningsOf(samples: readonly Sample[]): readonly Happening[] {
       ? []
       : [{ at: to, id, text: `Writes go on, after about ${secondsOf(to - from)}`, tone: 'good' }],
   );
-  // Within one look the loss of a node is the cause, and so the oldest.
+  // A loss causes the other changes that have the same time, so the loss counts as the oldest.
   const isLoss = ({ tone }: Happening): number => Number(tone === 'bad');
   return [...gaps, ...all].sort((a, b) => b.at - a.at || isLoss(a) - isLoss(b));
 }

@@ -124,7 +124,7 @@ function NodeLane({
         {id}
       </text>
       {stretches.map(({ from, to, phase, role }) => {
-        // One pixel parts a stretch from the next.
+        // A gap of one pixel shows where the next stretch begins.
         const width = Math.max(1, xOf(to) - xOf(from) - 1);
         const word = role || phase;
         return (

@@ -32,7 +32,9 @@ export async function chainLength(settings: Settings): Promise<Found> {
     title: 'CPU of all processes for a read at the nodes',
     header: ['nodes', 'CPU', 'to three nodes', 'idle CPU', 'idle CPU for each read'],
     rows: rows.map(({ name, cpuMicros, cpuRatio, perSecond }, i) => [
-      ...[name, `${cpuMicros.toFixed(1)} µs`, ratio(cpuRatio)],
+      name,
+      `${cpuMicros.toFixed(1)} µs`,
+      ratio(cpuRatio),
       `${Math.round(idle[i] ?? 0)} ms/s`,
       `${(((idle[i] ?? 0) * 1_000) / perSecond).toFixed(1)} µs`,
     ]),

@@ -1,6 +1,6 @@
 import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -40,7 +40,7 @@ function networkScript(hosts: number): string {
     done`;
 }
 
-/** Why this machine can't run containers; undefined: it can. */
+/** Why this machine can't run containers; undefined: nothing is missing. */
 export function whyNoContainers(): string | undefined {
   const container = `bwrap ${ownProcesses.join(' ')} --ro-bind / / --dev /dev --proc /proc true`;
   const trial = `${networkScript(1)}; nsenter --net=/run/netns/host1 ${container}`;
@@ -60,10 +60,9 @@ export class Containers {
     this.#dir = dir;
   }
 
-  /** @param names of the hosts, in order */
+  /** The folder `dir` must exist. `names` has the names of the hosts, in order. */
   static async start(dir: string, names: readonly string[]): Promise<Containers> {
     const hosts = names.map((name, i) => `10.0.0.${i + 1} ${name}\n`);
-    mkdirSync(dir, { recursive: true });
     writeFileSync(join(dir, 'hosts'), `127.0.0.1 localhost\n${hosts.join('')}`);
     const script = `${networkScript(names.length)}; echo ready; exec cat`;
     const network = spawn('unshare', [...ownNetwork, 'sh', '-ec', script], {
@@ -74,11 +73,11 @@ export class Containers {
     return new Containers(network, dir);
   }
 
-  /** Starts a program that goes on until `stop`. Its output goes to the file HOST.log. */
+  /** Starts a program that goes on until `stop`. The program's output goes to the file HOST.log. */
   serve(host: number, command: Command): void {
-    const log = join(this.#dir, `${host}.log`);
-    const words = ['-c', 'exec "$@" > "$0" 2>&1', log, 'nsenter', ...this.#words(host, command)];
-    const child = spawn('sh', words, { stdio: 'ignore' });
+    const log = openSync(join(this.#dir, `${host}.log`), 'w');
+    const child = spawn('nsenter', this.#words(host, command), { stdio: ['ignore', log, log] });
+    closeSync(log);
     this.#running.add(child);
     child.once('exit', () => this.#running.delete(child));
   }
