@@ -5,7 +5,7 @@ import { emptyDamaged, type OpenStoreOptions, openStore } from '../chain/store/o
 import type { EventLog } from '../log/event-log.js';
 import { watchFolder } from '../log/folder-watch.js';
 import { RocksEngine } from '../log/rocks-engine.js';
-import { setAside } from '../log/set-aside.js';
+import { copiesIn, setAside } from '../log/set-aside.js';
 import { protocolVersion } from '../wire/protocol-version.js';
 import { ChainWatcher } from './chain-watcher.js';
 import { leaveChain, startIncarnation } from './incarnation.js';
@@ -96,6 +96,7 @@ export class NodeRole {
       if (gone !== '') {
         fatal(new KeychainError('CORRUPT', `${gone}: start ${id} again, and it is synced anew`));
       }
+      if (removal.wipe) await this.#stopIfGivenUpBefore(removal.why);
       const how = removal.wipe ? ' from an empty store' : '';
       telemetry.log.warn(`${removal.why}; starting anew${how}`);
       above = removal.above;
@@ -108,6 +109,18 @@ export class NodeRole {
     }
     stopWatching();
     await this.#close(log);
+  }
+
+  /** If a store that was filled from the chain is given up as well, a third one would fare no better. */
+  async #stopIfGivenUpBefore(why: string): Promise<void> {
+    const { flags, fatal } = this.parts;
+    const state = this.#current?.state;
+    // A part of a snapshot holds nothing that could be lost, and is left by any failover during the transfer.
+    if (state === undefined || state.servedEpoch > 0 || state.incomplete) return;
+    const copies = await copiesIn(flags.dataDir);
+    if (copies.length === 0) return;
+    const message = `${flags.id} would give up its store a second time without having served in between: ${why}. Nothing was changed. Check the other members with \`keychaindb status\`; to try again, move ${copies.join(' and ')} away and start ${flags.id}`;
+    fatal(new KeychainError('CORRUPT', message));
   }
 
   /** Ends `run`. `leaves`: the node first tells the coordinators that it leaves the chain. */

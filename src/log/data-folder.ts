@@ -3,8 +3,8 @@ import { noBytes, toHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import type { StorageEngine, WriteOp } from './engine.js';
-import { metaKey } from './keys.js';
-import { seal, unseal } from './record.js';
+import { endOfPrefix, metaKey, metaPrefix } from './keys.js';
+import { missingRecord, seal, unseal } from './record.js';
 
 /** The newest format that this program knows; an older program refuses a newer folder. */
 export const formatVersion = 3;
@@ -33,6 +33,7 @@ export interface Identity {
 }
 
 const identityKey = metaKey('identity');
+const everything = { gte: new Uint8Array([0]), lt: new Uint8Array([255]) };
 
 /** The data folder of one process: refuses a folder of another kind, id or cluster, or of a newer format. */
 export class DataFolder {
@@ -71,6 +72,7 @@ export class DataFolder {
         refuseOthers(stored, dir, kind, options.keepsId === true ? stored.id : id);
         return new DataFolder(engine, dir, random, stored);
       }
+      await refuseDataWithoutIdentity(engine, dir);
       const identity = newIdentity(kind, id, random);
       const folder = new DataFolder(engine, dir, random, identity);
       await folder.#write({});
@@ -175,7 +177,6 @@ async function causeOf(error: NodeJS.ErrnoException): Promise<unknown> {
 
 async function emptyEngine(engine: StorageEngine, keep: readonly Uint8Array[]): Promise<void> {
   const kept = new Set(keep.map(toHex));
-  const everything = { gte: new Uint8Array([0]), lt: new Uint8Array([255]) };
   let dels: WriteOp[] = [];
   for await (const [key] of engine.scan(everything)) {
     if (kept.has(toHex(key))) continue;
@@ -198,6 +199,23 @@ export async function readIdentity(engine: StorageEngine): Promise<Identity | un
   const sealed = await engine.get(identityKey);
   if (sealed === undefined) return undefined;
   return JSON.parse(new TextDecoder().decode(unseal(identityKey, sealed))) as Identity;
+}
+
+/** The identity is the first record of a store. Only a store that was emptied while closed has other meta records before it. */
+async function refuseDataWithoutIdentity(engine: StorageEngine, dir: string): Promise<void> {
+  for (const range of [
+    { gte: everything.gte, lt: metaPrefix },
+    { gte: endOfPrefix(metaPrefix), lt: everything.lt },
+  ]) {
+    for await (const _ of engine.scan({ ...range, limit: 1 })) {
+      const { message } = missingRecord(identityKey, 'other records');
+      throw new KeychainError(
+        'CORRUPT',
+        `the data directory ${dir} is damaged, or belongs to another program: ${message}. Nothing was changed; move the directory away to start with an empty one`,
+        { dir },
+      );
+    }
+  }
 }
 
 function refuseOthers(stored: Identity, dir: string, kind: FolderKind, id: string): void {

@@ -48,3 +48,11 @@ export function nameOf(key: Uint8Array): string {
   const text = rest.toString('utf8');
   return `${letter}/${/^[\x20-\x7e]+$/.test(text) ? text : rest.toString('hex')}`;
 }
+
+/** The damage of a store that lacks a record, although it holds something that is never written without that record. */
+export function missingRecord(key: Uint8Array, although: string): KeychainError {
+  return new KeychainError(
+    'CORRUPT',
+    `record ${nameOf(key)} is missing, although the store holds ${although}`,
+  );
+}

@@ -1,4 +1,4 @@
-import { copyFile, link, mkdir, readdir, rm, stat } from 'node:fs/promises';
+import { copyFile, link, mkdir, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { KeychainError } from '../base/errors.js';
 
@@ -8,19 +8,43 @@ const triesMax = 20;
 const table = /\.(sst|ldb)$/;
 
 /**
- * Keeps what an open store holds, before the store is emptied; nobody may write to the store meanwhile. Takes the place of an earlier
- * copy. Returns its folder, which `keychaindb log` can read.
- * @param dir the data folder
+ * Copies an open store before it is emptied; nobody may write to the store meanwhile. The copy replaces an earlier one unless that
+ * is larger: then it goes to `set-aside-2`, and so on. Returns its directory, which `keychaindb log` can read.
+ * @param dir the data directory
  */
 export async function setAside(dir: string): Promise<string> {
-  const kept = join(dir, 'set-aside');
+  const copy = join(dir, 'set-aside.new');
   for (let tries = 0; tries < triesMax; tries += 1) {
-    await rm(kept, { recursive: true, force: true });
-    await mkdir(join(kept, 'store'), { recursive: true });
-    if (await copyStore(dir, kept)) return kept;
+    await rm(copy, { recursive: true, force: true });
+    await mkdir(join(copy, 'store'), { recursive: true, mode: 0o700 });
+    if (!(await copyStore(dir, copy))) continue;
+    const place = await placeFor(dir, await bytesOf(copy));
+    await rm(place, { recursive: true, force: true });
+    await rename(copy, place);
+    return place;
   }
   const message = `the store in ${dir} could not be set aside, so it was not emptied: start the node again`;
   throw new KeychainError('INTERNAL', message);
+}
+
+/** The directories of the copies that were set aside in a data directory. */
+export async function copiesIn(dir: string): Promise<readonly string[]> {
+  const names = (await readdir(dir)).filter((name) => /^set-aside(-\d+)?$/.test(name));
+  return names.map((name) => join(dir, name));
+}
+
+async function placeFor(dir: string, bytes: number): Promise<string> {
+  const taken = await copiesIn(dir);
+  for (let number = 1; ; number += 1) {
+    const place = join(dir, number === 1 ? 'set-aside' : `set-aside-${number}`);
+    if (!taken.includes(place) || (await bytesOf(place)) <= bytes) return place;
+  }
+}
+
+async function bytesOf(copy: string): Promise<number> {
+  const files = await readdir(copy, { recursive: true });
+  const found = await Promise.all(files.map((file) => stat(join(copy, file))));
+  return found.reduce((sum, it) => sum + (it.isFile() ? it.size : 0), 0);
 }
 
 /** False: the store changed meanwhile, and the copy may lack a file. */

@@ -4,6 +4,7 @@ import { EntryId, RaftGroup, RaftSnapshot } from '../gen/keychaindb/v1/log.js';
 import type { WriteOp } from '../log/engine.js';
 import { type EventLog, origin } from '../log/event-log.js';
 import { metaKey } from '../log/keys.js';
+import { missingRecord } from '../log/record.js';
 import { type DurableState, emptyDurable, evolve, type RaftEvent, snapshotId } from './state.js';
 
 const termKey = metaKey('raft-term');
@@ -61,6 +62,8 @@ export async function readVote(
 ): Promise<{ readonly term: number; readonly vote: string }> {
   const term = await get(termKey);
   const vote = await get(voteKey);
+  if (term !== undefined && vote === undefined) throw missingRecord(voteKey, 'a term');
+  if (term === undefined && vote !== undefined) throw missingRecord(termKey, 'a vote');
   return {
     term: term === undefined ? 0 : EntryId.decode(term).generation,
     vote: vote === undefined ? '' : new TextDecoder().decode(vote),

@@ -1,13 +1,18 @@
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { emptyLedger } from '../../src/chain/ledger/fold.js';
-import { incompleteKey } from '../../src/chain/store/base.js';
+import { incompleteKey, recordBase } from '../../src/chain/store/base.js';
 import { recordSeen, remember } from '../../src/chain/store/node-store.js';
 import { openStore } from '../../src/chain/store/open-store.js';
-import { ChainRecord, EntryId } from '../../src/gen/keychaindb/v1/log.js';
+import {
+  ChainRecord,
+  EntryId,
+  EpochRanges,
+  SnapshotBase,
+} from '../../src/gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../src/log/block.js';
 import { DataFolder } from '../../src/log/data-folder.js';
-import { blockKey, metaKey } from '../../src/log/keys.js';
+import { blockKey, metaKey, sessionKey } from '../../src/log/keys.js';
 import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { openLog } from '../../src/log/open-log.js';
 import { seal, unseal } from '../../src/log/record.js';
@@ -50,8 +55,8 @@ async function open(engine: MemoryEngine): Promise<Opened> {
   return { notices, last: last.index, storeId: folder.storeId };
 }
 
-/** A store of `a` in a chain of these members, with two entries, both committed. */
-async function stored(members: string): Promise<MemoryEngine> {
+/** A store of `a` in a chain of these members, with one committed entry for each of `generations`. */
+async function stored(members: string, generations = [1, 1]): Promise<MemoryEngine> {
   const engine = new MemoryEngine();
   const random = new SeededRandom(1);
   const openEngine = (): Promise<MemoryEngine> => Promise.resolve(engine);
@@ -59,11 +64,11 @@ async function stored(members: string): Promise<MemoryEngine> {
   const options = { folder, id: 'a', fatal, notice: () => undefined };
   const log = await openStore({ ...options, emptyAtNextOpen: () => Promise.resolve() });
   let previous = emptyLedger().last;
-  for (const index of [1, 2]) {
+  for (const [at, generation] of generations.entries()) {
     const payload = ChainRecord.encode({ record: { $case: 'nothing', value: {} } }).finish();
     const checksum = payloadChecksum(payload);
     const entry = {
-      ...{ generation: 1, index, at: 1, request: undefined },
+      ...{ generation, index: at + 1, at: 1, request: undefined },
       ...{ trace: noBytes, payload, checksum, isGroup: false },
     };
     const block = encodeBlock({ chainId: 1, previous, entries: [entry] });
@@ -173,5 +178,77 @@ t.test('a damaged record of the largest lease costs time, not data', async (t) =
     t.match(mended, { notices: [/it may serve after 60 s/], last: 2 });
     t.equal(Buffer.from(unseal(key, (await engine.get(key)) ?? noBytes)).toString(), '60000');
     t.match(await open(engine), { notices: [], last: 2 }, 'once');
+  }
+});
+
+/** Ranges as [generation, first, last]. */
+type Ranges = readonly (readonly [number, number, number])[];
+
+const generations = [2, 2, 3, 3, 3, 7, 9, 9];
+const whole: Ranges = [
+  [2, 1, 2],
+  [3, 3, 5],
+  [7, 6, 6],
+  [9, 7, 8],
+];
+
+/** The ranges that a start finds in a store with these records, whose log begins after `start`. */
+async function rangesFound(records: Record<string, Ranges>, start = 0): Promise<Ranges> {
+  const { log } = await openLog({ engine: await stored('a b', generations), fatal });
+  for (const [name, ranges] of Object.entries(records)) {
+    const epochRanges = ranges.map(([generation, first, last]) => ({ generation, first, last }));
+    const value = EpochRanges.encode({ epochRanges }).finish();
+    log.record([{ type: 'put', key: metaKey(name), value }], { sync: true });
+  }
+  if (start > 0) {
+    const at = { generation: generations[start - 1] ?? 0, index: start };
+    const base = { ...SnapshotBase.decode(noBytes), at };
+    log.record([recordBase(base)], { sync: true });
+    log.drop(at);
+  }
+  await log.settled();
+  const { ledger } = await remember(log);
+  return (ledger?.epochRanges ?? []).map(({ generation, first, last }) => [
+    generation,
+    first,
+    last,
+  ]);
+}
+
+t.test('a start knows the generation of every entry in the log', async (t) => {
+  const half: Ranges = [[9, 7, 7]];
+  t.same(await rangesFound({ epochRanges: whole }), whole, 'written by 0.2.0');
+  t.same(await rangesFound({ spans: whole }), whole, 'written by 0.1.0');
+  t.same(await rangesFound({}), whole, 'without any record');
+  t.same(await rangesFound({ spans: whole.slice(0, 2), epochRanges: half }), whole, 'upgraded');
+  t.same(await rangesFound({ epochRanges: whole.slice(0, 2) }), whole, 'an outdated record');
+});
+
+t.test(
+  'and of the entries that the log has dropped, if a record agrees with the log',
+  async (t) => {
+    const half: Ranges = [[9, 7, 7]];
+    t.same(await rangesFound({ spans: whole }, 4), whole);
+    t.same(await rangesFound({ spans: whole.slice(0, 2), epochRanges: half }, 4), whole);
+    t.same(await rangesFound({ spans: [[2, 1, 1]], epochRanges: half }, 4), [
+      [3, 4, 5],
+      ...whole.slice(2),
+    ]);
+    t.same(await rangesFound({ epochRanges: [] }, 8), [[9, 8, 8]], 'a snapshot without ranges');
+  },
+);
+
+t.test('a record that must exist and is missing is damage', async (t) => {
+  const withSession = await stored('a b');
+  const key = sessionKey(new Uint8Array(16));
+  await withSession.write([{ type: 'put', key, value: seal(key, noBytes) }], { sync: true });
+  withSession.lose(metaKey('watermark'));
+  t.match((await open(withSession)).notices, [/record m\/watermark is missing/]);
+  for (const name of ['seen', 'identity']) {
+    const engine = await stored('a b');
+    engine.lose(metaKey(name));
+    const keys = engine.durableKeys;
+    await t.rejects(open(engine), { reason: 'CORRUPT', message: `record m/${name} is missing` });
+    t.same(engine.durableKeys, keys, 'nothing was changed');
   }
 });

@@ -1,8 +1,8 @@
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
-import { setAside } from '../../src/log/set-aside.js';
+import { copiesIn, setAside } from '../../src/log/set-aside.js';
 
 const key = (text: string): Buffer => Buffer.from(text);
 
@@ -30,4 +30,17 @@ t.test('a store that is emptied was set aside before, whole', async (t) => {
   const emptied = await RocksEngine.open(dir);
   t.equal(await emptied.get(key('in a table')), undefined);
   await emptied.close();
+});
+
+t.test('a copy is replaced only by one that is at least as large', async (t) => {
+  const dir = t.testdir({ 'set-aside': { precious: 'x'.repeat(100_000) } });
+  const engine = await RocksEngine.open(dir);
+  t.equal(await setAside(dir), join(dir, 'set-aside-2'));
+  t.equal(await setAside(dir), join(dir, 'set-aside-2'));
+  t.ok(existsSync(join(dir, 'set-aside/precious')));
+  const value = Buffer.alloc(200_000);
+  await engine.write([{ type: 'put', key: key('large'), value }], { sync: true });
+  t.equal(await setAside(dir), join(dir, 'set-aside'));
+  t.same(await copiesIn(dir), [join(dir, 'set-aside'), join(dir, 'set-aside-2')]);
+  await engine.close();
 });

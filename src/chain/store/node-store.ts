@@ -1,11 +1,12 @@
 import { fromState } from '../../auth/users.js';
-import { toMapKey } from '../../base/bytes.js';
+import { noBytes, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { encoded } from '../../base/message-writer.js';
 import { AuthState } from '../../gen/keychaindb/v1/auth.js';
 import { View } from '../../gen/keychaindb/v1/coordinator.js';
 import {
   type EntryId,
+  type EpochRange,
   EpochRanges,
   Outcome,
   SessionRecord,
@@ -27,6 +28,8 @@ import {
   sessionPrefix,
   usersKey,
 } from '../../log/keys.js';
+import { missingRecord } from '../../log/record.js';
+import { extend, holds } from '../ledger/epoch-ranges.js';
 import {
   emptyLedger,
   indexOf,
@@ -44,13 +47,16 @@ import { entryOf, incompleteKey, readBase, readStanding, revisionOfBase } from '
 /** The watermark of the store; written with the objects, in one batch. */
 export const watermarkKey = metaKey('watermark');
 export const epochRangesKey = metaKey('epochRanges');
+export const seenKey = metaKey('seen');
 
 const names = {
-  seen: metaKey('seen'),
+  seen: seenKey,
   readLeaseMax: metaKey('lease-max'),
   served: metaKey('served'),
   watermark: watermarkKey,
   epochRanges: epochRangesKey,
+  /** The name under which 0.1.0 stores the epoch ranges. */
+  spans: metaKey('spans'),
 };
 
 /** Loads the state for a start: the ledger as it was at the stored watermark, with the log above it staged. */
@@ -147,18 +153,11 @@ export async function rememberLedger(log: EventLog): Promise<Ledger> {
     }
     ledger.watermark = id;
     ledger.last = id;
-    const epochRanges = await log.get(names.epochRanges);
-    // The record isn't written when `last` of the newest range moves: the end of the log tells it.
-    ledger.epochRanges = (
-      epochRanges === undefined ? [] : EpochRanges.decode(epochRanges).epochRanges
-    )
-      .filter((s) => s.first <= id.index)
-      .map((s, i, all) => ({
-        ...s,
-        last: Math.min(id.index, (all[i + 1]?.first ?? Number.POSITIVE_INFINITY) - 1),
-      }));
+    ledger.epochRanges = await rememberEpochRanges(log, id);
   }
   for await (const [key, value] of log.scan(usersKey, sessionPrefix)) {
+    // These records are written in one batch with a watermark.
+    if (watermark === undefined) throw missingRecord(names.watermark, 'committed state');
     rememberRecord(ledger, key, value);
   }
   sortExpired(ledger);
@@ -172,6 +171,48 @@ export async function rememberLedger(log: EventLog): Promise<Ledger> {
   for await (const block of log.read(ledger.watermark)) stageBlock(ledger, block);
   ledger.synced = ledger.last;
   return ledger;
+}
+
+/**
+ * The epoch ranges through the watermark. The record only saves a walk over the log, so it is used only if it agrees with the log
+ * at both ends. It doesn't in a store of 0.1.0, nor in one that 0.2.0 took over: there the list begins at the upgrade.
+ */
+async function rememberEpochRanges(log: EventLog, watermark: EntryId): Promise<EpochRange[]> {
+  const { start } = log;
+  const stored = await readEpochRanges(log, names.epochRanges, watermark);
+  const reachesBack = start.index === 0 ? stored[0]?.first === 1 : holds(stored, start);
+  if (reachesBack && holds(stored, watermark)) return stored;
+  const ranges = await rangesBeforeLog(log);
+  for await (const { previous, end } of log.read(start)) {
+    if (end.index > watermark.index) break;
+    extend(ranges, end.generation, previous.index + 1, end.index);
+  }
+  return ranges;
+}
+
+/** The ranges of the entries that the log has dropped. A follower whose log ends before them gives up its store. */
+async function rangesBeforeLog(log: EventLog): Promise<EpochRange[]> {
+  const { start } = log;
+  if (start.index === 0) return [];
+  for (const key of [names.spans, names.epochRanges]) {
+    const ranges = await readEpochRanges(log, key, start);
+    if (holds(ranges, start)) return ranges;
+  }
+  return [{ generation: start.generation, first: start.index, last: start.index }];
+}
+
+async function readEpochRanges(
+  log: EventLog,
+  key: Uint8Array,
+  through: EntryId,
+): Promise<EpochRange[]> {
+  const { epochRanges } = EpochRanges.decode((await log.get(key)) ?? noBytes);
+  const begun = epochRanges.filter(({ first }) => first <= through.index);
+  // The record isn't written again when `last` of the newest range moves.
+  return begun.map((range, at) => ({
+    ...range,
+    last: (begun[at + 1]?.first ?? through.index + 1) - 1,
+  }));
 }
 
 /** Takes a stored record that is part of the ledger: of a lease or a session. */

@@ -5,10 +5,10 @@ import type { StorageEngine, WriteOp } from '../../log/engine.js';
 import { type EventLog, isDamage } from '../../log/event-log.js';
 import { metaKey } from '../../log/keys.js';
 import { type Damage, openLog } from '../../log/open-log.js';
-import { seal, unseal } from '../../log/record.js';
+import { missingRecord, seal, unseal } from '../../log/record.js';
 import { servingOf } from '../protocol/views.js';
 import { incompleteKey } from './base.js';
-import { remember, rememberSeen } from './node-store.js';
+import { remember, rememberSeen, seenKey } from './node-store.js';
 
 /** Milliseconds: no cluster runs with longer read leases. */
 const readLeaseMsMax = 60_000;
@@ -134,7 +134,11 @@ async function readLeaseLimit({ engine }: DataFolder): Promise<readonly WriteOp[
 /** Looks for damage in the records that a node starts from besides its log: the view, the watermark, sessions. */
 async function damageOfState(log: EventLog): Promise<Damage | undefined> {
   try {
-    await remember(log);
+    const { seen } = await remember(log);
+    // R1: a node stores a view before it takes an entry in it.
+    if (seen === undefined && log.last.index > log.start.index) {
+      throw missingRecord(seenKey, 'log entries');
+    }
     return undefined;
   } catch (error) {
     if (!isDamage(error)) throw error;
