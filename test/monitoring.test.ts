@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { metricNames } from './support/metric-names.js';
-import { findPromtool } from './support/promtool.js';
+import { needs, programPath } from './support/programs.js';
 
 /* The files in monitoring/ name only metrics, and sections of the operations guide, that exist. */
 
@@ -54,12 +54,8 @@ t.test('the dashboard is what Grafana takes', async (t) => {
   }
 });
 
-t.test('promtool accepts the rules and their tests', async (t) => {
-  const promtool = findPromtool();
-  if (promtool === undefined) {
-    t.comment('skipped: there is no promtool on this machine (Debian: prometheus)');
-    return;
-  }
+t.test('promtool accepts the rules and their tests', needs('promtool'), async (t) => {
+  const promtool = programPath('promtool');
   const cwd = join(root, 'monitoring/prometheus');
   for (const args of [
     ['check', 'rules', 'alerts.yml'],

@@ -1,114 +1,121 @@
 /*
- * Runs every built test file and ends on the line "N passed, N failed": npm test [-- PART OF A NAME…]. Each file is a
- * process of its own that speaks TAP; a file that ends without its plan, or too late, has failed.
+ * Runs test files and ends on the line "N passed, N failed":
+ *
+ *   node dist/test/run.js [--suite quick|default|long] [--allow-skips TEXT,…] [PART OF A NAME…]
+ *
+ * Names select from all suites. With --allow-skips a skipped test fails, unless its reason contains one of the texts.
+ * Each file is a process of its own that speaks TAP; a file that ends without its plan, or too late, has failed.
  *
  * Files that start clusters of real processes mostly wait, and the clocks of their clusters are real: they run one at a
  * time. All other files compute: they run beside them, at a lower priority, so that no heartbeat is late because of them.
  */
 import { spawn } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
 import { availableParallelism, setPriority } from 'node:os';
-import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { Parser } from 'tap-parser';
+import { parseArgs } from 'node:util';
+import { Parser, type Result } from 'tap-parser';
+import { allFiles, filesOf, isSlow, type Suite, startsCluster } from './suites.js';
 
-const root = fileURLToPath(new URL('.', import.meta.url));
-const only = process.argv.slice(2);
+const { values, positionals: names } = parseArgs({
+  options: { suite: { type: 'string' }, 'allow-skips': { type: 'string' } },
+  allowPositionals: true,
+});
+const allowedSkips = values['allow-skips']?.split(',').filter((text) => text !== '');
 /** On a busy machine the longest files take several times their usual time. */
 const fileMs = 900_000;
 /** The lowest priority, the same as for `log dump --follow`: the two share the time that clusters leave. */
 const niceness = 19;
-/** The longest files begin first, so that no core is idle at the end. */
-const long = /^(sim|search|log-tools)\//;
 
 interface Outcome {
-  readonly passed: number;
-  readonly failed: number;
+  passed: number;
+  failed: number;
+  /** The reason of each skipped test. */
+  readonly skipped: string[];
 }
 
-function filesIn(dir: string): readonly string[] {
-  return readdirSync(dir, { recursive: true, encoding: 'utf8' })
-    .filter((file) => file.endsWith('.test.js'))
-    .filter((file) => only.length === 0 || only.some((part) => file.includes(part)))
-    .sort((a, b) => Number(long.test(b)) - Number(long.test(a)) || (a < b ? -1 : 1));
-}
+const print = (line: string): boolean => process.stdout.write(`${line}\n`);
 
-function startsCluster(file: string): boolean {
-  return /\b(Lab|Containers)\.start\(/.test(readFileSync(join(root, file), 'utf8'));
-}
-
-function runFile(file: string, isNice: boolean): Promise<Outcome> {
-  const started = performance.now();
-  return new Promise((resolve) => {
-    const child = spawn(process.execPath, ['--enable-source-maps', join(root, file)], {
-      env: { ...process.env, TAP_TIMEOUT: `${fileMs / 1_000}` },
-      stdio: ['ignore', 'pipe', 'pipe'],
-    });
-    if (isNice && child.pid !== undefined) setPriority(child.pid, niceness);
-    const timer = setTimeout(() => child.kill('SIGKILL'), fileMs);
-    let passed = 0;
-    let failed = 0;
-    let output = '';
-    const parser = new Parser();
-    const count = (of: Parser): void => {
-      of.on('child', count);
-      of.on('assert', (result: { ok: boolean; name: string }) => {
-        const isSubtest = /# time=/.test(result.name);
-        if (isSubtest) return;
-        if (result.ok) passed += 1;
-        else failed += 1;
-      });
-    };
-    count(parser);
-    let isOk = false;
-    parser.on('complete', (results: { ok: boolean }) => {
-      isOk = results.ok;
-    });
-    child.stdout.on('data', (chunk: Buffer) => {
-      output += chunk.toString();
-      parser.write(chunk.toString());
-    });
-    child.stderr.on('data', (chunk: Buffer) => {
-      output += chunk.toString();
-    });
-    child.on('close', (code) => {
-      clearTimeout(timer);
-      parser.end();
-      if ((code !== 0 || !isOk) && failed === 0) failed = 1;
-      const seconds = ((performance.now() - started) / 1_000).toFixed(1);
-      process.stdout.write(`${file}: ${passed} passed, ${failed} failed (${seconds} s)\n`);
-      if (failed > 0) process.stdout.write(`${output}\n`);
-      resolve({ passed, failed });
-    });
+/** Counts the assertions of a file, at every depth. The line that closes a subtest is no assertion. */
+function count(parser: Parser, outcome: Outcome): void {
+  parser.on('child', (child: Parser) => count(child, outcome));
+  parser.on('assert', ({ ok, skip, todo, name, closingTestPoint }: Result) => {
+    const reason = skip || todo;
+    if (reason) outcome.skipped.push(reason === true ? `no reason given: ${name}` : reason);
+    else if (closingTestPoint) return;
+    else if (ok) outcome.passed += 1;
+    else outcome.failed += 1;
   });
 }
 
-async function runAll(
-  files: readonly string[],
-  { jobs, isNice }: { readonly jobs: number; readonly isNice: boolean },
-): Promise<readonly Outcome[]> {
-  const waiting = [...files];
+async function runFile(file: string): Promise<Outcome> {
+  const started = performance.now();
+  const built = fileURLToPath(new URL(`${file}.test.js`, import.meta.url));
+  const child = spawn(process.execPath, ['--enable-source-maps', built], {
+    env: { ...process.env, TAP_TIMEOUT: `${fileMs / 1_000}` },
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
+  if (!startsCluster(file) && child.pid !== undefined) setPriority(child.pid, niceness);
+  const timer = setTimeout(() => child.kill('SIGKILL'), fileMs);
+  const outcome: Outcome = { passed: 0, failed: 0, skipped: [] };
+  const parser = new Parser();
+  count(parser, outcome);
+  let output = '';
+  child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
+    output += chunk;
+    parser.write(chunk);
+  });
+  child.stderr.setEncoding('utf8').on('data', (chunk: string) => {
+    output += chunk;
+  });
+  const code = await new Promise((resolve) => child.on('close', resolve));
+  clearTimeout(timer);
+  parser.end();
+  const didNothing = outcome.passed + outcome.skipped.length === 0;
+  if (code !== 0 || !parser.ok || didNothing) outcome.failed ||= 1;
+  const { passed, failed, skipped } = outcome;
+  const seconds = ((performance.now() - started) / 1_000).toFixed(1);
+  const skips = skipped.length === 0 ? '' : `, ${skipped.length} skipped`;
+  print(`${file}: ${passed} passed, ${failed} failed${skips} (${seconds} s)`);
+  if (failed > 0) print(output);
+  return outcome;
+}
+
+async function runAll(files: readonly string[], jobs: number): Promise<readonly Outcome[]> {
+  // The longest files begin first, so that no core is idle at the end.
+  const waiting = files.toSorted((a, b) => Number(isSlow(b)) - Number(isSlow(a)));
   const outcomes: Outcome[] = [];
   const work = async (): Promise<void> => {
     for (let file = waiting.shift(); file !== undefined; file = waiting.shift()) {
-      outcomes.push(await runFile(file, isNice));
+      outcomes.push(await runFile(file));
     }
   };
   await Promise.all(Array.from({ length: jobs }, work));
   return outcomes;
 }
 
-const files = filesIn(root);
+function selected(): readonly string[] {
+  const ofSuite = filesOf((values.suite ?? 'default') as Suite);
+  const named = names.flatMap((name) => {
+    const found = allFiles().filter((file) => `${file}.test.js`.includes(name));
+    if (found.length === 0) throw new Error(`no test file has "${name}" in its name`);
+    return found;
+  });
+  return names.length === 0 ? ofSuite : [...new Set(named)];
+}
+
+const files = selected();
+const others = files.filter((file) => !startsCluster(file));
 const outcomes = (
   await Promise.all([
-    runAll(files.filter(startsCluster), { jobs: 1, isNice: false }),
-    runAll(
-      files.filter((file) => !startsCluster(file)),
-      { jobs: availableParallelism(), isNice: true },
-    ),
+    runAll(files.filter(startsCluster), 1),
+    runAll(others, availableParallelism()),
   ])
 ).flat();
+const skipped = outcomes.flatMap((outcome) => outcome.skipped);
+const forbidden = skipped.filter((why) => allowedSkips?.every((text) => !why.includes(text)));
 const passed = outcomes.reduce((sum, outcome) => sum + outcome.passed, 0);
-const failed = outcomes.reduce((sum, outcome) => sum + outcome.failed, 0);
-process.stdout.write(`${passed} passed, ${failed} failed\n`);
+const failed = outcomes.reduce((sum, outcome) => sum + outcome.failed, forbidden.length);
+if (skipped.length > 0) print(`${skipped.length} skipped: ${[...new Set(skipped)].join('; ')}`);
+for (const why of new Set(forbidden)) print(`not ok: this skip is not allowed: ${why}`);
+print(`${passed} passed, ${failed} failed`);
 process.exitCode = failed === 0 && passed > 0 ? 0 : 1;

@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import t from 'tap';
 import { completion, shellNames } from '../../src/cmd/completion.js';
 import { program } from '../../src/cmd/program.js';
+import { needs } from '../support/programs.js';
 
 /* Runs the scripts in the shells that this machine has. */
 
@@ -18,9 +19,7 @@ const lines: readonly (readonly [line: string, offered: string])[] = [
   ['keychaindb completion ', 'fish'],
 ];
 
-const has = (shell: string): boolean => spawnSync(shell, ['-c', 'true']).status === 0;
-
-t.test('bash completes verbs, flags and what they take', { skip: !has('bash') }, async (t) => {
+t.test('bash completes verbs, flags and what they take', needs('bash'), async (t) => {
   for (const [line, offered] of lines) {
     const script = `${completion(program(), 'bash')}
 COMP_WORDS=(${line.replace(/ $/, " ''")}); COMP_CWORD=$((\${#COMP_WORDS[@]} - 1))
@@ -31,7 +30,7 @@ _keychaindb; printf '%s\\n' "\${COMPREPLY[@]}"`;
   }
 });
 
-t.test('fish does', { skip: !has('fish') }, async (t) => {
+t.test('fish does', needs('fish'), async (t) => {
   for (const [line, offered] of lines) {
     const script = `${completion(program(), 'fish')}\ncomplete -C '${line}'`;
     const { stdout } = spawnSync('fish', ['--no-config', '-c', script], { encoding: 'utf8' });
@@ -42,11 +41,10 @@ t.test('fish does', { skip: !has('fish') }, async (t) => {
   }
 });
 
-t.test('every script is one that its shell reads', async (t) => {
-  for (const shell of shellNames) {
+for (const shell of shellNames) {
+  t.test(`${shell} reads its script`, needs(shell), async (t) => {
     const script = completion(program(), shell);
     t.match(script, 'keychaindb');
-    if (!has(shell)) continue;
-    t.equal(spawnSync(shell, ['-n'], { input: script }).status, 0, shell);
-  }
-});
+    t.equal(spawnSync(shell, ['-n'], { input: script }).status, 0);
+  });
+}

@@ -78,72 +78,80 @@ async function newDataDir(t: { teardown(work: () => unknown): void }): Promise<s
   return dataDir;
 }
 
-t.test('a demo and a node that was brought back by hand', { skip: !hasProc }, async (t) => {
-  const dataDir = await newDataDir(t);
-  const args = await fixedPorts();
-  const shape = { coordinators: 1, nodes: 2, dataDir, args };
-  let lab = await Lab.start(shape);
-  t.teardown(() => lab.stop());
-  const { argv, pid, http } = lab.named('node-1');
-  await lab.client().put('greeting', 'hello');
+t.test(
+  'a demo and a node that was brought back by hand',
+  { skip: !hasProc && 'needs /proc' },
+  async (t) => {
+    const dataDir = await newDataDir(t);
+    const args = await fixedPorts();
+    const shape = { coordinators: 1, nodes: 2, dataDir, args };
+    let lab = await Lab.start(shape);
+    t.teardown(() => lab.stop());
+    const { argv, pid, http } = lab.named('node-1');
+    await lab.client().put('greeting', 'hello');
 
-  t.test('a second demo on the same ports names the first one', async (t) => {
-    const second = await demo(
-      '--data-dir',
-      dataDir,
-      ...args,
-      '--coordinators',
-      '1',
-      '--nodes',
-      '2',
-    );
-    t.equal(second.code, 1);
-    t.match(
-      second.stderr,
-      /ADDRESS_IN_USE: .* in use by the demo that runs as process \d+: end it/,
-    );
-  });
+    t.test('a second demo on the same ports names the first one', async (t) => {
+      const second = await demo(
+        '--data-dir',
+        dataDir,
+        ...args,
+        '--coordinators',
+        '1',
+        '--nodes',
+        '2',
+      );
+      t.equal(second.code, 1);
+      t.match(
+        second.stderr,
+        /ADDRESS_IN_USE: .* in use by the demo that runs as process \d+: end it/,
+      );
+    });
 
-  t.test('another demo in the same folder names the first one', async (t) => {
-    const folder = await demo('--data-dir', dataDir, ...freePorts);
-    t.equal(folder.code, 2);
-    t.match(
-      folder.stderr,
-      /coordinator-1 is in use by the demo that runs as process \d+: .*--data-dir/,
-    );
-  });
+    t.test('another demo in the same folder names the first one', async (t) => {
+      const folder = await demo('--data-dir', dataDir, ...freePorts);
+      t.equal(folder.code, 2);
+      t.match(
+        folder.stderr,
+        /coordinator-1 is in use by the demo that runs as process \d+: .*--data-dir/,
+      );
+    });
 
-  t.test('the end of the demo is the end of that node', async (t) => {
-    t.equal(Number(readFileSync(join(dataDir, 'node-1.pid'), 'utf8')), pid);
-    await lab.kill('node-1');
-    const back = byHand(argv);
-    t.teardown(() => back.kill('SIGKILL'));
-    await lab.serving(['node-1', 'node-2']);
-    await lab.stop();
-    await ended(back);
-  });
+    t.test('the end of the demo is the end of that node', async (t) => {
+      t.equal(Number(readFileSync(join(dataDir, 'node-1.pid'), 'utf8')), pid);
+      await lab.kill('node-1');
+      const back = byHand(argv);
+      t.teardown(() => back.kill('SIGKILL'));
+      await lab.serving(['node-1', 'node-2']);
+      await lab.stop();
+      await ended(back);
+    });
 
-  t.test('one that outlives its demo leaves its place to the next one', async (t) => {
-    const left = byHand(argv);
-    t.teardown(() => left.kill('SIGKILL'));
-    await answers(http);
-    lab = await Lab.start(shape);
-    await ended(left);
-    const read = await lab.client().get('greeting');
-    t.equal(Buffer.from(read?.value ?? []).toString(), 'hello');
-  });
-});
+    t.test('one that outlives its demo leaves its place to the next one', async (t) => {
+      const left = byHand(argv);
+      t.teardown(() => left.kill('SIGKILL'));
+      await answers(http);
+      lab = await Lab.start(shape);
+      await ended(left);
+      const read = await lab.client().get('greeting');
+      t.equal(Buffer.from(read?.value ?? []).toString(), 'hello');
+    });
+  },
+);
 
-t.test('a demo on a port of another program names the process', { skip: !hasProc }, async (t) => {
-  const dataDir = await newDataDir(t);
-  const used = await listens(0);
-  t.teardown(() => used?.close());
-  const address = used?.address();
-  const port = typeof address === 'object' && address !== null ? address.port : 0;
-  const held = await demo('--data-dir', dataDir, ...freePorts, '--http-port', `${port}`);
-  t.equal(held.code, 1);
-  t.match(held.stderr, new RegExp(`:${port} is in use by process ${process.pid} .*--http-port`));
-});
+t.test(
+  'a demo on a port of another program names the process',
+  { skip: !hasProc && 'needs /proc' },
+  async (t) => {
+    const dataDir = await newDataDir(t);
+    const used = await listens(0);
+    t.teardown(() => used?.close());
+    const address = used?.address();
+    const port = typeof address === 'object' && address !== null ? address.port : 0;
+    const held = await demo('--data-dir', dataDir, ...freePorts, '--http-port', `${port}`);
+    t.equal(held.code, 1);
+    t.match(held.stderr, new RegExp(`:${port} is in use by process ${process.pid} .*--http-port`));
+  },
+);
 
 t.test(
   'a demo that does not get ready says what it waits for, and leaves no process',

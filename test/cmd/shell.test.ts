@@ -1,4 +1,4 @@
-import { spawn, spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -8,6 +8,7 @@ import { completeLine } from '../../src/cmd/shell-completion.js';
 import { historyFile, readHistory, writeHistory } from '../../src/cmd/shell-history.js';
 import { quoted, wordsOf } from '../../src/cmd/shell-words.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
+import { needs } from '../support/programs.js';
 
 const main = fileURLToPath(new URL('../../src/cmd/main.js', import.meta.url));
 
@@ -129,8 +130,7 @@ t.test('a shell', async (t) => {
     t.match(ended, { code: 130, output: /line 1 has failed/ });
   });
 
-  const hasTerminal = spawnSync('script', ['--version']).status === 0;
-  t.test('at a terminal goes on after Ctrl-C', { skip: !hasTerminal }, async (t) => {
+  t.test('at a terminal goes on after Ctrl-C', needs('script'), async (t) => {
     // Without `exec`, dash stays as the parent, gets the Ctrl-C too, and ends with 130.
     const command = `exec "${process.execPath}" "${main}" shell`;
     const { code, output } = await talk(

@@ -4,15 +4,16 @@ import { besideEtcd } from '../../tools/lab/etcd/side-by-side.js';
 import { textOf } from '../../tools/lab/etcd-api/comparison.js';
 import { compareWithEtcd } from '../../tools/lab/etcd-api/with-etcd.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
+import { needs } from '../support/programs.js';
 
 const version = etcdVersion();
 const seed = Math.floor(Math.random() * 2 ** 31);
 const steps = 500;
 
-if (version === undefined) {
-  t.pass('nothing was compared: there is no etcd on this machine, on the PATH or in ETCD');
-} else {
-  t.test(`clients of etcd get the answers of etcd ${version} to seed ${seed}`, async (t) => {
+t.test(
+  `clients of etcd get the answers of etcd ${version} to seed ${seed}`,
+  needs('etcd'),
+  async (t) => {
     const lab = await Lab.start(besideEtcd(1));
     const { difference, counts } = await compareWithEtcd(lab, { seed, steps });
     t.equal(difference && textOf(difference), undefined);
@@ -22,5 +23,5 @@ if (version === undefined) {
       expected.filter((kind) => !counts.has(kind)),
       [],
     );
-  });
-}
+  },
+);

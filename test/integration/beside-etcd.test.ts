@@ -3,6 +3,7 @@ import { compare, type Difference, textOf } from '../../tools/lab/etcd/compariso
 import { etcdVersion } from '../../tools/lab/etcd/process.js';
 import { besideEtcd, withEtcd } from '../../tools/lab/etcd/side-by-side.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
+import { needs } from '../support/programs.js';
 
 const version = etcdVersion();
 const seed = Math.floor(Math.random() * 2 ** 31);
@@ -17,10 +18,10 @@ function textOfDifference({ number, step, ours, theirs }: Difference): string {
   return `step ${number}, ${textOf(step)}: ${textOf(ours)}, but etcd: ${textOf(theirs)}`;
 }
 
-if (version === undefined) {
-  t.pass('nothing was compared: there is no etcd on this machine, on the PATH or in ETCD');
-} else {
-  t.test(`KeychainDB answers ${steps} steps of seed ${seed} as etcd ${version} does`, async (t) => {
+t.test(
+  `KeychainDB answers ${steps} steps of seed ${seed} as etcd ${version} does`,
+  needs('etcd'),
+  async (t) => {
     const lab = await Lab.start(besideEtcd(1));
     const { difference, counts } = await withEtcd(lab, (systems) => {
       return compare({ seed, steps }, systems);
@@ -32,5 +33,5 @@ if (version === undefined) {
       [],
       'the steps had every kind of answer',
     );
-  });
-}
+  },
+);

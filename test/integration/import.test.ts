@@ -12,7 +12,7 @@ import { Lab } from '../../tools/lab/processes/cluster.js';
 /* `keychaindb import` beside a real etcd. */
 
 const version = etcdVersion();
-const skip = version === undefined ? 'there is no etcd on this machine' : false;
+const skip = version === undefined ? 'needs etcd' : false;
 const all = { key: Buffer.of(0), range_end: Buffer.of(0) };
 
 /** An import that runs until `end`. */

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import t from 'tap';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { metricNames } from '../support/metric-names.js';
-import { findPromtool } from '../support/promtool.js';
+import { findProgram, needs } from '../support/programs.js';
 import { refusal } from '../support/refusal.js';
 import { type CollectedSpan, startCollector } from '../telemetry/collector.js';
 
@@ -22,7 +22,7 @@ t.teardown(async () => {
   await collector.close();
 });
 const client = lab.client();
-const promtool = findPromtool();
+const promtool = findProgram('promtool');
 
 const isHop = ({ name }: CollectedSpan): boolean =>
   name === 'chain.write' || name === 'chain.apply';
@@ -164,7 +164,7 @@ t.test('every process shows its metrics, valid and with its own id', async (t) =
     for (const [, name] of text.matchAll(/^# TYPE (keychaindb_\w+)/gm)) shown.add(name ?? '');
     if (promtool !== undefined) execFileSync(promtool, ['check', 'metrics'], { input: text });
   }
-  if (promtool === undefined) t.comment('skipped: there is no promtool on this machine');
+  if (promtool === undefined) t.pass('promtool accepts the metrics', needs('promtool'));
   const listed = metricNames(
     readFileSync(new URL('../../../docs/names.md', import.meta.url), 'utf8'),
   );

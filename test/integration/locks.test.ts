@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
-import { type ChildProcess, type StdioOptions, spawn, spawnSync } from 'node:child_process';
+import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
+import { needs, programPath } from '../support/programs.js';
 
 /* The verbs of locks and elections, as real processes. */
 
@@ -101,13 +102,9 @@ t.test('an election shows each leader to its observers', async (t) => {
   t.equal(await verb.ended, 0);
 });
 
-t.test('etcdctl and keychaindb exclude each other', async (t) => {
-  const program = process.env['ETCDCTL'] || 'etcdctl';
+t.test('etcdctl and keychaindb exclude each other', needs('etcdctl'), async (t) => {
+  const program = programPath('etcdctl');
   const env = { ...process.env, ETCDCTL_API: '3' };
-  if (spawnSync(program, ['version'], { env }).status !== 0) {
-    t.pass('nothing was tested: there is no etcdctl on the PATH or in ETCDCTL');
-    return;
-  }
   const etcdctl = (...args: readonly string[]): Verb =>
     begin(spawn(program, ['--endpoints', endpoint, ...args], { stdio: output, env }));
   const ours = start('lock', 'both');

@@ -4,6 +4,7 @@ import t from 'tap';
 import { secureLines } from '../../src/cmd/demo.js';
 import { addDemoUsers } from '../../src/cmd/demo-users.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
+import { needs, programPath } from '../support/programs.js';
 
 /* `demo --secure`, used from a shell. */
 
@@ -35,34 +36,34 @@ t.test('a later start finds the users, or finishes their setup', async (t) => {
   t.match(await auth.status(), { enabled: true, caller: 'admin', isRoot: true });
 });
 
-t.test('etcdctl works with certificates, with --user, and with its verbs for users', async (t) => {
-  const program = `ETCDCTL_API=3 ${process.env['ETCDCTL'] || 'etcdctl'}`;
-  if (!(await shell(`${program} version`)).includes('etcdctl version')) {
-    t.pass('nothing was tested: there is no etcdctl on this machine, on the PATH or in ETCDCTL');
-    return;
-  }
-  for (const [name, line, expected] of [
-    ['admin', 'member list', /https:..127/],
-    ['admin', 'endpoint health --cluster', /is healthy/],
-    ['reader', 'get greeting', /hello/],
-    ['reader', 'put greeting no', /permission denied/],
-    ['admin', 'user add ann:secret', /created/],
-    ['admin', 'role add app', /created/],
-    ['admin', 'role grant-permission app --prefix readwrite app/', /updated/],
-    ['admin', 'user grant-role ann app', /granted/],
-    ['admin', 'user get ann --detail', /prefix app/],
-    ['admin', 'user list', /^admin\nann\nreader\nroot/],
-    ['reader', '--user ann:secret put app/1 one', /^OK/],
-    ['reader', '--user ann:wrong get app/1', /authentication failed/],
-    ['admin', 'role revoke-permission app --prefix app/', /revoked/],
-    ['reader', '--user ann:secret get app/1', /permission denied/],
-    ['admin', 'user delete ann', /deleted/],
-    ['admin', 'role delete app', /deleted/],
-    ['admin', 'auth disable', /Disabled/],
-    ['admin', 'auth enable', /Enabled/],
-  ] as const) {
-    const files = `--cacert ca.crt --cert ${name}.crt --key ${name}.key`;
-    const flags = `--endpoints https://${grpc} --dial-timeout 20s --command-timeout 20s ${files}`;
-    t.match(await shell(`${program} ${flags} ${line}`), expected, `${name}: ${line}`);
-  }
-});
+t.test(
+  'etcdctl works with certificates, with --user, and with its verbs for users',
+  needs('etcdctl'),
+  async (t) => {
+    const program = `ETCDCTL_API=3 ${programPath('etcdctl')}`;
+    for (const [name, line, expected] of [
+      ['admin', 'member list', /https:..127/],
+      ['admin', 'endpoint health --cluster', /is healthy/],
+      ['reader', 'get greeting', /hello/],
+      ['reader', 'put greeting no', /permission denied/],
+      ['admin', 'user add ann:secret', /created/],
+      ['admin', 'role add app', /created/],
+      ['admin', 'role grant-permission app --prefix readwrite app/', /updated/],
+      ['admin', 'user grant-role ann app', /granted/],
+      ['admin', 'user get ann --detail', /prefix app/],
+      ['admin', 'user list', /^admin\nann\nreader\nroot/],
+      ['reader', '--user ann:secret put app/1 one', /^OK/],
+      ['reader', '--user ann:wrong get app/1', /authentication failed/],
+      ['admin', 'role revoke-permission app --prefix app/', /revoked/],
+      ['reader', '--user ann:secret get app/1', /permission denied/],
+      ['admin', 'user delete ann', /deleted/],
+      ['admin', 'role delete app', /deleted/],
+      ['admin', 'auth disable', /Disabled/],
+      ['admin', 'auth enable', /Enabled/],
+    ] as const) {
+      const files = `--cacert ca.crt --cert ${name}.crt --key ${name}.key`;
+      const flags = `--endpoints https://${grpc} --dial-timeout 20s --command-timeout 20s ${files}`;
+      t.match(await shell(`${program} ${flags} ${line}`), expected, `${name}: ${line}`);
+    }
+  },
+);

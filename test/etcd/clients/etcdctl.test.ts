@@ -13,7 +13,7 @@ const version = /etcdctl version: (\S+)/.exec(
 )?.[1];
 
 if (version === undefined) {
-  t.pass('nothing was tested: there is no etcdctl on this machine, on the PATH or in ETCDCTL');
+  t.pass('etcdctl works with three servers', { skip: 'needs etcdctl' });
 } else {
   const lab = await Lab.start({ servers: 3 });
   t.teardown(() => lab.stop());

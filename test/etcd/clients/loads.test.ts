@@ -16,7 +16,7 @@ t.teardown(async () => {
 const endpoints = lab.of('proxy').map(({ grpc }) => grpc);
 for (const [name, commandOf] of Object.entries(commands)) {
   const command = commandOf();
-  if (typeof command === 'string') t.pass(`${name} was not tested: ${command}`);
+  if (typeof command === 'string') t.pass(name, { skip: `${name}: ${command}` });
   else loads.push(new Load(command, endpoints));
 }
 
