@@ -1,7 +1,9 @@
-import { readFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
 import { KeychainError } from '../base/errors.js';
+import { decodeFirstLine, unreadableFile } from '../base/text-file.js';
+import { isStdin, readStdin } from './stdin.js';
 
 /** Passwords come from files, from stdin or from a terminal: every user of the machine can read the arguments of a process. */
 
@@ -16,13 +18,17 @@ export async function passwordFrom(
   throw new KeychainError('BAD_REQUEST', `name a file with the password: ${flag}`);
 }
 
-function firstLine(file: string, flag: string): string {
-  try {
-    return readFileSync(file === '-' ? 0 : file, 'utf8').split(/\r?\n/, 1)[0] ?? '';
-  } catch (thrown) {
-    const { message } = KeychainError.from(thrown);
-    throw new KeychainError('BAD_REQUEST', `${flag}: ${message}`);
-  }
+async function firstLine(file: string, flag: string): Promise<string> {
+  const name = `${flag} ${file}`;
+  const bytes = isStdin(file)
+    ? await readStdin(flag)
+    : await readFile(file).catch((error: unknown) => {
+        throw unreadableFile(name, error);
+      });
+  const password = decodeFirstLine(bytes, name);
+  if (password !== '') return password;
+  const what = bytes.length === 0 ? 'the file is empty' : 'the first line is empty';
+  throw new KeychainError('BAD_REQUEST', `${name}: ${what}; write the password on its first line`);
 }
 
 /** Reads a password from the terminal, which does not show the letters. */

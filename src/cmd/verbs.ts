@@ -22,6 +22,7 @@ import { contextOf, formatTraceparent, parseTraceId } from '../wire/trace-contex
 import { passwordFrom } from './password.js';
 import { failed } from './process.js';
 import { shellCall } from './shell-call.js';
+import { readStdin } from './stdin.js';
 import { table } from './table.js';
 import { type ClientTlsFlags, clientTls } from './untrusted-cluster.js';
 
@@ -218,12 +219,8 @@ export function logLevel(
   });
 }
 
-export async function stdin(): Promise<Uint8Array> {
-  const call = shellCall();
-  if (call !== undefined) return call.input();
-  const chunks: Buffer[] = [];
-  for await (const chunk of process.stdin) chunks.push(chunk as Buffer);
-  return Buffer.concat(chunks);
+export function stdin(): Promise<Uint8Array> {
+  return readStdin('the value');
 }
 
 export function del(key: string, flags: ClientFlags): Promise<number> {
