@@ -4,7 +4,7 @@ modules:
 lint:
   use: [STANDARD]
   except:
-    # Public names (docs/names.md) say KV, not KVService; responses are shared where they are the same.
+    # Public names say KV, not KVService; responses are shared where they are the same.
     - SERVICE_SUFFIX
     - RPC_REQUEST_STANDARD_NAME
     - RPC_RESPONSE_STANDARD_NAME

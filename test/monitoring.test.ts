@@ -12,7 +12,7 @@ const root = fileURLToPath(new URL('../..', import.meta.url));
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
 const alerts = read('monitoring/prometheus/alerts.yml');
 const dashboard = read('monitoring/grafana/keychaindb.json');
-const known = metricNames(read('docs/names.md'));
+const known = metricNames();
 
 function metricsIn(text: string): readonly string[] {
   const names = text.match(/\bkeychaindb_[a-z0-9_]+/g) ?? [];

@@ -1,5 +1,5 @@
 /**
- * The closed set of errors that this program answers with. Names and codes: docs/names.md.
+ * The closed set of errors that this program answers with. Names and codes: docs/reference/errors.md.
  * An error is a value; it is thrown only where a promise carries it.
  */
 const reasons = {

@@ -1,6 +1,6 @@
 import type { KeychainError } from './errors.js';
 
-/** docs/names.md, Binary. */
+/** Their meanings: docs/reference/errors.md. */
 export const exitCodes = {
   ok: 0,
   failed: 1,

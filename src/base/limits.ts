@@ -1,4 +1,4 @@
-/** Limits on what clients send. Configurable by flags of the same name (docs/names.md). */
+/** Limits on what clients send. Configurable by flags of the same name (docs/limits.md). */
 export const keyBytesMaxDefault = 4 << 10;
 /** 1.5 MiB, the largest request of etcd. */
 export const valueBytesMaxDefault = 3 << 19;

@@ -14,7 +14,7 @@ export interface Timing {
 
 /**
  * L bounds the write gap after a kill (about W). T is wide, so that a saturated machine of two cores does not lose live
- * members. A killed process is noticed without T (src/wire/probe.ts). docs/decisions/0013 explains the numbers.
+ * members. A killed process is noticed without T (src/wire/probe.ts). docs/design.md explains the numbers.
  */
 export const timingDefault: Timing = {
   heartbeatMs: 100,

@@ -17,7 +17,7 @@ export interface NodeMetricsOptions {
   readonly engine: StorageEngine;
 }
 
-/** The metrics of a chain node (docs/names.md). */
+/** The metrics of a chain node (docs/reference/metrics.md). */
 export function nodeMetrics({ metrics, meter, node, now, engine }: NodeMetricsOptions): void {
   const read = (of: (state: NodeState) => number) => () => {
     const state = node()?.state;

@@ -49,7 +49,7 @@ import * as txnVerbs from './txn-verbs.js';
 import * as verbs from './verbs.js';
 import { watch } from './watch-verb.js';
 
-/** Parses the arguments and runs a verb; sets the exit code (docs/names.md). */
+/** Parses the arguments and runs a verb; sets the exit code (docs/reference/errors.md). */
 export async function run(argv: readonly string[]): Promise<void> {
   keepDebuggerShut();
   collectGarbageRarely();

@@ -20,7 +20,7 @@ const calmMs = 60_000;
 
 /**
  * Runs the workers of one proxy until it is told to stop; resolves with the exit code. This process opens the addresses,
- * gives each connection to the next worker, and does nothing else (docs/decisions/0014).
+ * gives each connection to the next worker, and does nothing else (docs/design.md).
  */
 export async function runWorkers(flags: ProxyFlags): Promise<number> {
   const log = startLog({ service: 'keychaindb-proxy', instance: flags.id }, flags.logLevel);

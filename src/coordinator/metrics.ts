@@ -4,7 +4,7 @@ import { type Metrics, membersByState } from '../telemetry/metrics.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
 import type { CoordinatorHandle } from './runtime.js';
 
-/** The metrics of a coordinator (docs/names.md). */
+/** The metrics of a coordinator (docs/reference/metrics.md). */
 export function coordinatorMetrics(
   metrics: Metrics,
   raft: RaftHandle,

@@ -4,7 +4,7 @@ import * as limits from './routing/limits.js';
 import type { ProxyHandle } from './runtime.js';
 import type { ProxyWatches } from './watches.js';
 
-/** The metrics of a proxy (docs/names.md). */
+/** The metrics of a proxy (docs/reference/metrics.md). */
 export function proxyMetrics(
   metrics: Metrics,
   meter: RequestMeter,

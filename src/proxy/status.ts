@@ -9,7 +9,7 @@ import {
 } from '../gen/keychaindb/v1/coordinator.js';
 import { stateName } from '../telemetry/view-spans.js';
 
-/** The overview for an operator: `keychaindb status -o json` and GET /v1/status (docs/names.md). */
+/** The overview for an operator: `keychaindb status -o json` and GET /v1/status (docs/cli.md). */
 export interface StatusReport {
   readonly healthy: boolean;
   readonly epoch: string;

@@ -40,7 +40,7 @@ interface Catalogue {
 
 /**
  * The metrics of a process. Values are read only on request; the data path only counts. Names contain their unit, and all
- * are listed in docs/names.md.
+ * are listed in docs/reference/metrics.md.
  */
 export class Metrics {
   readonly #catalogue: Catalogue;

@@ -14,7 +14,7 @@ export class RequestMeter {
   /** Seconds, by verb. */
   readonly durations = new Map<string, Histogram>();
 
-  /** @param reason of docs/names.md; '' for OK @param milliseconds from arrival to answer */
+  /** @param reason of docs/reference/errors.md; '' for OK @param milliseconds from arrival to answer */
   observe(verb: string, code: string, reason: string, milliseconds: number): void {
     let reasons = this.#counts.get(verb);
     if (reasons === undefined) {

@@ -16,7 +16,7 @@ import type { SecureConnector } from './tls/secure-connector.js';
 
 /**
  * Dials a stream between our own processes. It is carried by frames, or by gRPC if the other end is a former release
- * (docs/decisions/0022).
+ * (docs/design.md).
  */
 export function dialStream<Out, In>(
   connections: Connections,

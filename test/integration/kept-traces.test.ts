@@ -1,5 +1,4 @@
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import t from 'tap';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { metricNames } from '../support/metric-names.js';
@@ -165,14 +164,12 @@ t.test('every process shows its metrics, valid and with its own id', async (t) =
     if (promtool !== undefined) execFileSync(promtool, ['check', 'metrics'], { input: text });
   }
   if (promtool === undefined) t.pass('promtool accepts the metrics', needs('promtool'));
-  const listed = metricNames(
-    readFileSync(new URL('../../../docs/names.md', import.meta.url), 'utf8'),
-  );
+  const listed = metricNames();
   // Only processes with TLS show it (test/integration/tls.test.ts).
   shown.add('keychaindb_certificate_expires_timestamp_seconds');
   t.strictSame(
     [...shown].sort(),
     [...listed].sort(),
-    'those that docs/names.md lists, and no others',
+    'those that the reference lists, and no others',
   );
 });

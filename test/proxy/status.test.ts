@@ -178,8 +178,8 @@ t.test('of a process that is not heard nothing is claimed', async (t) => {
   );
 });
 
-t.test('every field and kind stands in docs/names.md', async (t) => {
-  const names = readFileSync(new URL('../../../docs/names.md', import.meta.url), 'utf8');
+t.test('every field and kind stands in docs/cli.md', async (t) => {
+  const names = readFileSync(new URL('../../../docs/cli.md', import.meta.url), 'utf8');
   const [, section = ''] = names.split('\n## status\n');
   const report = reportOf([serving('a'), memberOf('c', MemberState.OFFLINE)], [node('a')]);
   const fields = [report, report.nodes[0], report.coordinators[0], report.problems[0]];

@@ -189,7 +189,7 @@ export function requestText(request: RequestId | undefined): string {
   return request === undefined ? '' : `${toHex(request.clientId)}:${request.seq}`;
 }
 
-/** One object a line (docs/names.md). */
+/** One object a line (docs/log-tools.md). */
 export function entryJson(
   kind: FolderKind,
   view: EntryView,

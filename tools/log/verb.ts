@@ -17,7 +17,7 @@ export interface LogIo {
 }
 
 /**
- * Runs a verb and ends the process, since a store can't be closed after its iterator has met damage. Exit codes: docs/names.md; 6
+ * Runs a verb and ends the process, since a store can't be closed after its iterator has met damage. Exit codes: docs/reference/errors.md; 6
  * if the log is damaged or a check found a fault, 0 if the reader of a pipe has gone.
  */
 export async function runVerb(verb: (io: LogIo) => Promise<number>): Promise<never> {

@@ -120,7 +120,7 @@ export const apiCalls: Readonly<Record<string, ApiCall>> = {
     answer: answer({ enabled: flag, authRevision: long, caller: text, isRoot: flag, served }),
   },
   'POST /v1/auth': {
-    says: 'Make one change of users, roles or permissions (docs/names.md)',
+    says: 'Make one change of users, roles or permissions (docs/auth.md)',
     body: { type: 'object', minProperties: 1, maxProperties: 1 },
     answer: { type: 'object' },
   },
@@ -169,7 +169,7 @@ export const apiCalls: Readonly<Record<string, ApiCall>> = {
     answer: nothing,
   },
   'GET /v1/status': {
-    says: 'Show all that `keychaindb status` shows (docs/names.md)',
+    says: 'Show all that `keychaindb status` shows (docs/cli.md)',
     answer: { type: 'object' },
   },
   'GET /v1/cluster/status': {

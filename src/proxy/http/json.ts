@@ -27,7 +27,7 @@ import type {
 import { coordinatorRow } from '../status.js';
 
 /**
- * Proto3 JSON of the HTTP gateway (docs/names.md): camelCase, uint64 as strings, bytes as base64, unset fields present. The
+ * Proto3 JSON of the HTTP gateway (docs/http.md): camelCase, uint64 as strings, bytes as base64, unset fields present. The
  * answers of the data path are joined as text, which saves building an object for each.
  */
 

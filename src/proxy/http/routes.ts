@@ -18,5 +18,5 @@ const described: readonly Route[] = [
   ...healthRoutes,
 ];
 
-/** Every route that there is (docs/names.md). */
+/** Every route that there is (docs/reference/http.md). */
 export const routes: readonly Route[] = [...described, openapiRoute(described)];

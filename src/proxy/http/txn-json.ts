@@ -22,7 +22,7 @@ import {
 } from './http-fields.js';
 import { objectFields, rangeEntryJson, servedJson } from './json.js';
 
-/* Transactions as JSON: the body of POST /v1/txn, which the command line reads, too (docs/names.md). */
+/* Transactions as JSON: the body of POST /v1/txn, which the command line reads, too (docs/http.md). */
 
 /** Throws BAD_REQUEST. */
 export function transactionOf(body: JsonObject): Transaction {

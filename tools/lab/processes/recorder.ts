@@ -129,7 +129,7 @@ export class RecordedProcess {
   }
 }
 
-/** Does docs/names.md promise that this failed write was not applied? Without a promise the outcome is unknown. */
+/** Does docs/reference/errors.md promise that this failed write was not applied? Without a promise the outcome is unknown. */
 export function isCertainlyNotApplied(error: unknown): boolean {
   if (!(error instanceof KeychainError)) return false;
   if (error.reason === 'DEADLINE') return true;

@@ -1,4 +1,4 @@
-/** Situations that runs must meet, or they prove little; docs/simulation.md explains each. */
+/** Situations that runs must meet, or they prove little. */
 export const mustMeet = [
   'dirty read',
   'tail query refused',

@@ -492,7 +492,7 @@ export interface RegistrySnapshot_ServedEntry {
 
 /** What applying a command answered. */
 export interface RegistryResult {
-  /** Empty, or a reason of docs/names.md. */
+  /** Empty, or a reason of docs/reference/errors.md. */
   readonly reason: string;
   readonly message: string;
   readonly view: View | undefined;

@@ -642,7 +642,7 @@ export interface OperationResult {
 }
 
 export interface OperationError {
-  /** A reason of docs/names.md, e.g. KEY_NOT_FOUND. */
+  /** A reason of docs/reference/errors.md, e.g. KEY_NOT_FOUND. */
   readonly reason: string;
   readonly message: string;
   readonly metadata: { [key: string]: string };

@@ -1,0 +1,14 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import t from 'tap';
+import { referenceDir, referencePages } from '../../tools/docs/reference.js';
+
+t.test('docs/reference has only generated pages', async (t) => {
+  t.strictSame(readdirSync(referenceDir).sort(), Object.keys(referencePages));
+});
+
+for (const [file, pageOf] of Object.entries(referencePages)) {
+  t.test(`docs/reference/${file} matches the code`, async (t) => {
+    const written = readFileSync(new URL(file, referenceDir), 'utf8');
+    t.equal(written, await pageOf(), 'if not, run `npm run docs`');
+  });
+}

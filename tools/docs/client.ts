@@ -1,0 +1,76 @@
+import { readFileSync } from 'node:fs';
+import ts from 'typescript';
+import { code, page, prose, table } from './markdown.js';
+
+/** The files that declare what users of the client call and pass. */
+const sources = [
+  'client/keychain-client.ts',
+  'locks/lock-client.ts',
+  'locks/patience.ts',
+  'data/transaction.ts',
+];
+
+export function clientPage(): string {
+  const statements = sources.flatMap((file) => {
+    const text = readFileSync(new URL(`../../../src/${file}`, import.meta.url), 'utf8');
+    return [...ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true).statements];
+  });
+  const interfaces = statements
+    .filter(ts.isInterfaceDeclaration)
+    .filter((each) => isExported(each) && each.name.text !== 'PatienceOptions');
+  const withMethods = interfaces.filter(({ members }) => members.some(ts.isMethodSignature));
+  withMethods.sort((one, other) => Number(isClient(other)) - Number(isClient(one)));
+  return page('The TypeScript client', 'src/client', [
+    '`connect(options: ConnectOptions)` returns a `KeychainClient`. [TypeScript](../typescript.md) has examples. The\n' +
+      'responses are the messages of [kv.proto](../../proto/keychaindb/v1/kv.proto), with fields in camelCase.\n' +
+      'A `Key` is a string (as UTF-8) or a `Uint8Array`; `options?` without a type are `OperationOptions`.',
+    ...withMethods.map(methodsOf),
+    '## Options',
+    table(
+      ['type', 'field', 'meaning'],
+      interfaces.filter((each) => !withMethods.includes(each)).flatMap(fieldsOf),
+    ),
+  ]);
+}
+
+function isExported({ modifiers }: ts.InterfaceDeclaration): boolean {
+  return modifiers?.some(({ kind }) => kind === ts.SyntaxKind.ExportKeyword) ?? false;
+}
+
+function isClient({ name }: ts.InterfaceDeclaration): boolean {
+  return name.text === 'KeychainClient';
+}
+
+function methodsOf(declaration: ts.InterfaceDeclaration): string {
+  const members = declaration.members.map((member) =>
+    `- ${code(signatureOf(member))} ${commentOf(member)}`.trim(),
+  );
+  const blocks = [`## ${titleOf(declaration)}`, commentOf(declaration), members.join('\n')];
+  return blocks.filter((block) => block !== '').join('\n\n');
+}
+
+function fieldsOf(declaration: ts.InterfaceDeclaration): readonly (readonly string[])[] {
+  return declaration.members.map((member, place) => [
+    place === 0 ? code(titleOf(declaration)) : '',
+    code(signatureOf(member)),
+    commentOf(member),
+  ]);
+}
+
+function titleOf({ name, heritageClauses }: ts.InterfaceDeclaration): string {
+  return [name.text, ...(heritageClauses ?? []).map((clause) => clause.getText())].join(' ');
+}
+
+function signatureOf(member: ts.TypeElement): string {
+  const text = member.getText().replaceAll(/\s+/g, ' ').replaceAll('readonly ', '');
+  const oneLine = text.replace('( ', '(').replace(', )', ')').replace(/;$/, '');
+  const signature = oneLine.replace('options?: OperationOptions', 'options?');
+  return member.questionToken === undefined ? signature : signature.replace(/ \| undefined$/, '');
+}
+
+function commentOf(node: ts.Node): string {
+  const text = ts.getJSDocCommentsAndTags(node).filter(ts.isJSDoc).at(-1)?.getText() ?? '';
+  return prose(
+    text.replaceAll(/^\s*(\/\*\*|\*(?!\/))|\*\/$/gm, '').replaceAll(/@param (\w+)/g, '`$1`:'),
+  );
+}

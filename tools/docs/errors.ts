@@ -1,0 +1,98 @@
+import { allReasons, KeychainError, type Reason, statusNumber } from '../../src/base/errors.js';
+import { exitCodeOf, exitCodes } from '../../src/base/exit-codes.js';
+import { httpStatusOf } from '../../src/proxy/http/json.js';
+import { code, page, table } from './markdown.js';
+
+const meanings: Readonly<Record<Reason, string>> = {
+  KEY_EMPTY: 'The key has no bytes.',
+  KEY_TOO_LARGE: 'The key is longer than `--key-bytes-max`.',
+  VALUE_TOO_LARGE: 'The value is larger than `--value-bytes-max`.',
+  REQUEST_TOO_LARGE: 'The request exceeds one of the [limits](../limits.md).',
+  BAD_REQUEST: 'The request or a flag is malformed.',
+  REQUEST_ID_REUSED: 'The request id belongs to another operation.',
+  KEY_NOT_FOUND: 'The key does not exist.',
+  MEMBER_NOT_FOUND: 'No member has this id.',
+  ROUTE_NOT_FOUND: 'No HTTP route has this method and path.',
+  TRACE_NOT_FOUND: 'No process remembers the trace.',
+  REVISION_NOT_FOUND: 'The revision is in the future.',
+  LEASE_NOT_FOUND: 'The lease has expired, was revoked, or never existed.',
+  USER_NOT_FOUND: 'The user does not exist.',
+  ROLE_NOT_FOUND: 'The role does not exist, or the user does not have it.',
+  PERMISSION_NOT_FOUND: 'The role has no permission for exactly these keys.',
+  NO_CHAIN: 'The chain has no member yet.',
+  MEMBER_EXISTS: 'The id belongs to a member already.',
+  LEASE_EXISTS: 'The lease id is in use.',
+  ADDRESS_IN_USE: 'The address belongs to another member.',
+  LAST_SERVING: 'The change would remove the last reachable copy of the data.',
+  LAST_MAJORITY: 'The change would leave the coordinators without a quorum.',
+  MEMBER_REMOVED: 'The member was removed; its id cannot be used again.',
+  MEMBER_BEHIND: 'A coordinator must catch up first.',
+  VERSION_UNKNOWN: 'A process runs a release that is too old or too new for this.',
+  SESSION_EXPIRED: 'The cluster has forgotten the outcomes of this client’s writes.',
+  CONDITION_FAILED: 'A precondition does not hold, or an operation cannot be applied.',
+  USER_EXISTS: 'The user exists already.',
+  ROLE_EXISTS: 'The role exists already.',
+  ROOT_NEEDED: 'Authentication needs the user `root` with the role `root`.',
+  AUTH_OFF: 'Authentication is disabled.',
+  LOGIN_NEEDED: 'The request names no user.',
+  LOGIN_FAILED: 'The user name or the password is wrong.',
+  TOKEN_INVALID: 'The token is malformed, or belongs to another cluster.',
+  TOKEN_EXPIRED: 'The token has expired: log in again.',
+  TOKEN_REVOKED: 'The user was removed or has a new password: log in again.',
+  NOT_PERMITTED: 'The user lacks the permission that the message names.',
+  STALE_EPOCH: 'The chain is not in the expected epoch. The error carries the present view.',
+  TLS_NEEDED: 'The address accepts only TLS.',
+  TLS_FAILED: 'The TLS handshake failed.',
+  CERTIFICATE_NEEDED: 'The client must present a certificate.',
+  ROLE_NEEDED: 'The role in the certificate may not make this call.',
+  FOREIGN_PAGE: 'The origin is not in `--cors`, or the host is not in `--host-whitelist`.',
+  OVERLOADED: 'A queue is full. Nothing was applied: back off and retry.',
+  DISK_FULL: 'The disk is full: the process exits, or does not start.',
+  NO_LEADER: 'The coordinators have no leader. Nothing was applied.',
+  CHANGE_PENDING: 'Another change of the coordinators is under way. Nothing was applied.',
+  TRANSFER_FAILED: 'No other coordinator took over in time; the leader stays.',
+  NOT_HEAD: 'Only the head takes this request. Nothing was applied.',
+  NOT_SERVING: 'The node is not a serving member. Nothing was applied.',
+  LEASE_EXPIRED: 'The node has no read lease (this is not a lease of keys). Nothing was applied.',
+  SHUTTING_DOWN: 'The process is stopping. Nothing was applied.',
+  DEADLINE: 'The timeout has passed. Nothing was applied.',
+  OUTCOME_UNKNOWN: 'No answer came in time. **The write may have been applied.**',
+  COMPACTED: 'The revision was compacted. A watch gets the oldest one in `historyFrom`.',
+  CORRUPT: 'Stored data is damaged.',
+  INTERNAL: 'A bug, or a store that cannot be read. **A write may have been applied.**',
+};
+
+const exitMeanings: Readonly<Record<keyof typeof exitCodes, string>> = {
+  ok: 'Done.',
+  failed: 'Refused, or failed.',
+  usage: 'Wrong usage, or bad input.',
+  notFound: 'Not found, or a condition does not hold.',
+  unavailable: 'The cluster is unavailable. Nothing was applied.',
+  unknown: 'The outcome is unknown: a write may have been applied.',
+  unhealthy: 'The cluster is unhealthy, or a check found a fault.',
+  interrupted: 'Interrupted.',
+};
+
+export function errorsPage(): string {
+  const errors = allReasons.map((reason) => new KeychainError(reason, ''));
+  errors.sort((one, other) => statusNumber[one.status] - statusNumber[other.status]);
+  const rows = errors.map((error) => [
+    code(error.reason),
+    error.status,
+    String(httpStatusOf(error)),
+    String(exitCodeOf(error)),
+    meanings[error.reason],
+  ]);
+  const exits = new Map(Object.entries(exitMeanings));
+  return page('Errors and exit codes', 'src/base/errors.ts and tools/docs/errors.ts', [
+    'Programs decide by the reason, not by the message. Over gRPC the reason stands in `google.rpc.ErrorInfo` (domain\n' +
+      '`keychaindb`), over HTTP in `details[0].reason`, and in TypeScript in `KeychainError.reason`. An error without a\n' +
+      'reason came from the transport: the outcome of a write is then unknown. [etcd’s API](../etcd.md) has etcd’s errors.',
+    table(['reason', 'gRPC status', 'HTTP', 'exit code', 'meaning'], rows),
+    '## Exit codes',
+    table(
+      ['code', 'meaning'],
+      Object.entries(exitCodes).map(([name, number]) => [String(number), exits.get(name) ?? '']),
+    ),
+  ]);
+}

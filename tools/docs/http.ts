@@ -1,0 +1,71 @@
+import { openapi } from '../../src/proxy/http/openapi.js';
+import { routes } from '../../src/proxy/http/routes.js';
+import { code, page, prose, table } from './markdown.js';
+
+/* The parts of OpenAPI that the page shows. */
+
+interface Schema {
+  readonly $ref?: string;
+  readonly type?: string;
+  readonly items?: Schema;
+  readonly enum?: readonly string[];
+  readonly properties?: Readonly<Record<string, Schema>>;
+  readonly description?: string;
+}
+
+interface Content {
+  readonly content?: Readonly<Record<string, { readonly schema?: Schema }>>;
+}
+
+interface Operation {
+  readonly summary: string;
+  readonly parameters: readonly { readonly name: string; readonly in: string }[];
+  readonly requestBody?: Content;
+  readonly responses: Readonly<Record<string, Content>>;
+}
+
+interface OpenApi {
+  readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>;
+  readonly components: { readonly schemas: Readonly<Record<string, Schema>> };
+}
+
+export function httpPage(): string {
+  const { paths, components } = openapi(routes) as OpenApi;
+  const calls = Object.entries(paths).flatMap(([path, operations]) =>
+    Object.entries(operations).map(([method, { summary, parameters, requestBody, responses }]) => {
+      const query = parameters.filter((each) => each.in === 'query').map(({ name }) => name);
+      const route = code(`${method.toUpperCase()} ${path}`);
+      const bodies = [requestBody, responses['200']].map(jsonOf);
+      return [route, prose(summary), code(query.join(' ')), ...bodies];
+    }),
+  );
+  const shapes = Object.entries(components.schemas).map(([name, schema]) => [
+    code(name),
+    `${code(shapeOf(schema))} ${prose(schema.description ?? '')}`.trim(),
+  ]);
+  return page('HTTP routes', 'the OpenAPI document', [
+    'Every server and proxy serves these routes, and their exact types at `/v1/openapi.json`. [HTTP](../http.md) has\n' +
+      'examples, headers and the encoding of keys and values.',
+    table(['route', 'does', 'query', 'body', 'response'], calls),
+    '## Bodies',
+    table(['name', 'fields'], shapes),
+  ]);
+}
+
+function jsonOf(part: Content | undefined): string {
+  const schema = part?.content?.['application/json']?.schema;
+  return schema === undefined ? '' : code(shapeOf(schema) || '{…}');
+}
+
+/** The names of the fields; empty for a scalar, and for an object whose fields are not described. */
+function shapeOf({ $ref, type, items, properties, enum: words }: Schema): string {
+  if ($ref !== undefined) return $ref.slice($ref.lastIndexOf('/') + 1);
+  if (words !== undefined) return words.join('|');
+  if (type === 'array') return `[${(items && shapeOf(items)) || '…'}]`;
+  if (properties === undefined) return '';
+  const fields = Object.entries(properties).map(([name, schema]) => {
+    const shape = shapeOf(schema);
+    return shape === '' ? name : `${name}: ${shape}`;
+  });
+  return `{${fields.join(', ')}}`;
+}

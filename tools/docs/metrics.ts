@@ -1,0 +1,58 @@
+import { readFileSync } from 'node:fs';
+import type { IncomingMessage } from 'node:http';
+import { get } from 'node:https';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { Lab } from '../lab/processes/cluster.js';
+import { code, page, prose, table } from './markdown.js';
+
+/** Labels that every value has, and the one of a histogram's buckets. */
+const commonLabels = ['role', 'id', 'le'];
+
+/** Asks a real server, since each role defines its metrics when it starts. With TLS, it has all that there are. */
+export async function metricsPage(): Promise<string> {
+  const calm = ['--detection-ms', '30000'];
+  const lab = await Lab.start({ servers: 1, args: ['--secure', '--no-users', ...calm] });
+  try {
+    const certs = join(lab.dir, 'certs');
+    const [ca, cert, key] = ['ca.crt', 'admin.crt', 'admin.key'].map((name) => join(certs, name));
+    lab.tls = { ca, cert, key };
+    // Metrics of requests show their labels after the first one.
+    await lab.client({ timeoutMs: 60_000 }).put('key', 'value');
+    const [caPem, certPem, keyPem] = [ca, cert, key].map((file = '') => readFileSync(file));
+    const url = `https://${lab.processes[0]?.grpc}/metrics`;
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      get(url, { ca: caPem, cert: certPem, key: keyPem }, resolve).on('error', reject);
+    });
+    return pageOf(await text(response));
+  } finally {
+    await lab.stop();
+  }
+}
+
+function pageOf(scraped: string): string {
+  const described = [...scraped.matchAll(/^# HELP (\w+) (.*)\n# TYPE \w+ (\w+)$/gm)];
+  const rows = described
+    .filter(([, name = '']) => !/^(process|nodejs)_/.test(name))
+    .sort(([, one = ''], [, other = '']) => (one < other ? -1 : 1))
+    .map(([, name = '', help = '', type = '']) => [
+      code(`${name}${labelsOf(name, scraped)}`),
+      type,
+      prose(help),
+    ]);
+  return page('Metrics', 'a running server', [
+    'Every process serves `/metrics` at its `--listen` address. Each value has the labels `role` and `id`. A server has\n' +
+      'the metrics of all its roles; a separate coordinator, node or proxy has those of its own. Node’s standard `process_*`\n' +
+      'and `nodejs_*` metrics are served, too. [Monitoring](../monitoring.md) says which ones to watch.',
+    table(['metric', 'type', 'meaning'], rows),
+  ]);
+}
+
+function labelsOf(name: string, scraped: string): string {
+  const samples = scraped.matchAll(new RegExp(`^${name}(?:_count)?\\{(.*)\\} `, 'gm'));
+  const labels = [...samples].flatMap(([, pairs = '']) =>
+    [...pairs.matchAll(/(\w+)="[^"]*"/g)].map(([, label = '']) => label),
+  );
+  const own = [...new Set(labels)].filter((label) => !commonLabels.includes(label));
+  return own.length === 0 ? '' : `{${own.sort().join(',')}}`;
+}

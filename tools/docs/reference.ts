@@ -1,0 +1,16 @@
+import { clientPage } from './client.js';
+import { commandsPage } from './commands.js';
+import { errorsPage } from './errors.js';
+import { httpPage } from './http.js';
+import { metricsPage } from './metrics.js';
+
+export const referenceDir = new URL('../../../docs/reference/', import.meta.url);
+
+/** The pages of docs/reference, by file name. */
+export const referencePages: Readonly<Record<string, () => string | Promise<string>>> = {
+  'client.md': clientPage,
+  'commands.md': commandsPage,
+  'errors.md': errorsPage,
+  'http.md': httpPage,
+  'metrics.md': metricsPage,
+};
