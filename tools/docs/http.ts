@@ -57,7 +57,7 @@ function jsonOf(part: Content | undefined): string {
   return schema === undefined ? '' : code(shapeOf(schema) || '{…}');
 }
 
-/** The names of the fields; empty for a scalar, and for an object whose fields are not described. */
+/** The names of the fields; empty for a scalar or an object without described fields. */
 function shapeOf({ $ref, type, items, properties, enum: words }: Schema): string {
   if ($ref !== undefined) return $ref.slice($ref.lastIndexOf('/') + 1);
   if (words !== undefined) return words.join('|');
