@@ -30,6 +30,17 @@ t.test('keys and values are base64, and numbers of 64 bits are text', async (t) 
   t.notOk('more' in (found as object), 'empty fields are left out');
 });
 
+t.test('a call joins the trace of its caller', async (t) => {
+  const id = '0af7651916cd43dd8448eb211c80319c';
+  const response = await fetch(`${base}/v3/kv/put`, {
+    method: 'POST',
+    headers: { traceparent: `00-${id}-0123456789abcdef-01`, 'x-keychaindb-trace': '1' },
+    body: JSON.stringify({ key: base64('traced') }),
+  });
+  t.equal(response.headers.get('x-keychaindb-trace-id'), id);
+  t.match(await get(`/v1/traces/${id}`), [200, { spans: [{ traceId: id }] }]);
+});
+
 t.test('a transaction names its enums', async (t) => {
   const key = base64('once');
   const request = {

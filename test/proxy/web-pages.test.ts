@@ -4,25 +4,38 @@ import { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import t from 'tap';
 import { tokenOf } from '../../src/proxy/http/route.js';
-import { foreignPage, noPages, type PageRules } from '../../src/proxy/http/web-pages.js';
+import {
+  foreignPage,
+  noPages,
+  normalizedRules,
+  type PageRules,
+} from '../../src/proxy/http/web-pages.js';
 import { certifiedUser } from '../../src/wire/tls/certified-user.js';
 import { ask, startFake } from './fake-gateway.js';
 
-/** The reason for which a request is refused; '' if it is served. */
+/** The reason for which a request, by default of a browser, is refused; '' if it is served. */
 function refusal(
   headers: IncomingHttpHeaders,
   rules: PageRules = noPages,
   socket = new Socket(),
 ): string {
-  const message = { headers, socket } as IncomingMessage;
-  return foreignPage(message, rules)?.metadata['flag'] ?? '';
+  const message = {
+    headers: { 'user-agent': 'Mozilla/5.0', ...headers },
+    socket,
+  } as IncomingMessage;
+  return foreignPage(message, normalizedRules(rules))?.metadata['flag'] ?? '';
 }
 
 t.test('a page of another site can not use the API, unless a flag names it', async (t) => {
   const host = 'localhost:7400';
-  t.equal(refusal({ host }), '', 'programs send no origin');
+  t.equal(refusal({ host }), '', 'a GET of the same site has no origin');
   t.equal(refusal({ host, origin: 'http://localhost:7400' }), '', 'a page of this address');
-  for (const origin of ['http://evil.com', 'http://localhost:3000', 'null', 'x']) {
+  for (const origin of [
+    'http://evil.com',
+    'http://localhost:3000',
+    'null',
+    'chrome-extension://abc',
+  ]) {
     t.equal(refusal({ host, origin }), '--cors', origin);
     t.equal(refusal({ host, origin }, { origins: [origin], hosts: [] }), '');
     t.equal(refusal({ host, origin }, { origins: ['*'], hosts: [] }), '');
@@ -53,6 +66,35 @@ t.test(
     );
   },
 );
+
+t.test('a program may use any host name', async (t) => {
+  const fake = await startFake(t);
+  const host = 'db.example.com:7400';
+  const statusOf = async (headers: Record<string, string>): Promise<number> =>
+    (await ask(fake, 'GET', '/v1/keys/a', { headers: { host, ...headers } })).status;
+  t.equal(await statusOf({}), 200);
+  for (const agent of ['curl/8.5.0', 'node', 'Python-urllib/3.11', 'Prometheus/2.53.0']) {
+    t.equal(await statusOf({ 'user-agent': agent }), 200, agent);
+  }
+  t.equal(await statusOf({ 'user-agent': 'Mozilla/5.0 (X11; Linux x86_64)' }), 403);
+  t.equal(await statusOf({ 'user-agent': 'curl/8.5.0', origin: `http://${host}` }), 403);
+});
+
+t.test('the flags take any letter case, a port and a slash', async (t) => {
+  const origin = 'https://app.example.com';
+  for (const typed of ['HTTPS://App.Example.com', `${origin}/`, `${origin}:443/`]) {
+    t.equal(refusal({ host: 'localhost', origin }, { origins: [typed], hosts: [] }), '', typed);
+  }
+  const otherPort = { origins: [`${origin}:8443`], hosts: [] };
+  t.equal(refusal({ host: 'localhost', origin }, otherPort), '--cors');
+  for (const typed of ['DB.Example.com', 'db.example.com:7400', 'http://db.example.com./']) {
+    t.equal(refusal({ host: 'db.example.com:80' }, { origins: [], hosts: [typed] }), '', typed);
+  }
+  for (const typed of ['app.example.com', 'localhost:3000', `${origin}/app`, 'https://*.a.com']) {
+    t.throws(() => normalizedRules({ origins: [typed], hosts: [] }), /is not an origin/, typed);
+  }
+  t.throws(() => normalizedRules({ origins: [], hosts: ['*.a.com'] }), /is not a host name/);
+});
 
 t.test('a foreign page changes nothing', async (t) => {
   const { gateway, operations } = await startFake(t);

@@ -4,7 +4,7 @@ import { status } from '@grpc/grpc-js';
 import { noBytes } from '../../base/bytes.js';
 import type { Cancel } from '../../base/clock.js';
 import { readJsonBody, txnSlackBytes } from '../../proxy/http/http-body.js';
-import { type HttpReply, type Route, tokenOf } from '../../proxy/http/route.js';
+import { type HttpReply, type Route, tokenOf, traceOf } from '../../proxy/http/route.js';
 import type { Call } from '../call.js';
 import type { Calls } from '../client-call.js';
 import { EtcdError, toEtcdError } from '../errors.js';
@@ -31,18 +31,20 @@ export function httpRoutes(calls: Calls, { unary, streams }: ServedCalls): reado
     const refusal = context.security?.access.refusal(message.socket, path);
     if (refusal !== undefined) return refused(toEtcdError(refusal));
     const stream = streamsByPath.get(path);
-    if (stream !== undefined) return openStream(stream, tokenOf(message), body);
+    if (stream !== undefined) return openStream(stream, tokenOf(message), body, context.clock);
     const call = callsByPath.get(path);
     if (call === undefined) {
       return refused(new EtcdError(status.UNIMPLEMENTED, `unknown method ${path}`));
     }
     const address = message.headers.host ?? '';
     const whenGone = (listener: () => void): Cancel => whenClosed(message.socket, listener);
-    return answer(call, body, () => {
+    const { trace, headers } = traceOf(message, context.random);
+    const begin = (): Call => {
       const token = tokenOf(message);
       const hasTls = message.socket instanceof TLSSocket;
-      return calls.begin({ leftMs: undefined, trace: noBytes, token, address, hasTls, whenGone });
-    });
+      return calls.begin({ leftMs: undefined, trace, token, address, hasTls, whenGone });
+    };
+    return answer(call, body, begin).then((reply) => ({ ...reply, headers }));
   };
   return [
     { method: 'POST', path: '/v3/', run },

@@ -1,5 +1,7 @@
 import type { ServerResponse } from 'node:http';
+import type { Clock } from '../../base/clock.js';
 import type { HttpStream } from '../../proxy/http/route.js';
+import { beginStream, isProxied, sendHeartbeats } from '../../proxy/http/streamed-answer.js';
 import { StreamChannel } from '../../wire/stream-channel.js';
 import { toEtcdError } from '../errors.js';
 import type { StreamCall } from '../stream-calls.js';
@@ -13,9 +15,17 @@ export function openStream(
   call: StreamCall,
   token: string | undefined,
   body: () => Promise<string>,
+  clock: Clock,
 ): HttpStream {
   const channel = new StreamChannel<unknown, unknown>(token);
-  return { open: (response) => void serve(response, call, channel, body) };
+  return {
+    open: (response) => {
+      // JSON allows a space before the next message. etcd sends none, and a few clients parse each
+      // chunk alone, so only a stream that a proxy would cut gets it.
+      if (isProxied(response.req)) sendHeartbeats(response, clock, () => ' ');
+      void serve(response, call, channel, body);
+    },
+  };
 }
 
 async function serve(
@@ -43,9 +53,7 @@ async function serve(
       {
         hasRoom: (underway) => underway === 0,
         write: (message, taken) => {
-          if (!response.headersSent) {
-            response.writeHead(200, { 'content-type': 'application/json' });
-          }
+          beginStream(response, 'application/json');
           const bytes = method.responseSerialize(message);
           response.write(`{"result":${decodeResponse(path, bytes)}}\n`, taken);
         },

@@ -11,7 +11,7 @@ import { Pipeline } from './pipeline.js';
 import { originForm } from './request-target.js';
 import { type HttpReply, type Route, type RouteContext, tokenOf } from './route.js';
 import { routes } from './routes.js';
-import { allowPage, foreignPage, noPages, type PageRules } from './web-pages.js';
+import { allowPage, foreignPage, noPages, normalizedRules, type PageRules } from './web-pages.js';
 
 export interface GatewayOptions extends RouteContext {
   /** host:port of its own, besides the connections that `take` gets; port 0: any free one. */
@@ -41,6 +41,7 @@ const headerBytesMax = 64 << 10;
 
 /** The HTTP JSON gateway, in the proxy's process. Rejects with ADDRESS_IN_USE if the port is taken. */
 export async function startGateway(options: GatewayOptions): Promise<GatewayHandle> {
+  const context = { ...options, pages: normalizedRules(options.pages ?? noPages) };
   const server = createServer(
     {
       keepAlive: true,
@@ -49,7 +50,7 @@ export async function startGateway(options: GatewayOptions): Promise<GatewayHand
       maxHeaderSize: headerBytesMax + 3 * options.limits.keyBytesMax,
     },
     (message, response) => {
-      serve(options, message, response);
+      serve(context, message, response);
     },
   );
   server.on('clientError', (error, socket) => refuseMalformed(error, socket, options.clock));

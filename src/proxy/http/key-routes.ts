@@ -18,7 +18,7 @@ import type {
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
 import { type AnswerMemory, AnswerRoom, heldBytes } from '../../wire/answer-memory.js';
 import { fromOperationError } from '../../wire/operation-error.js';
-import { forced, parseTraceparent, traceIdOf } from '../../wire/trace-context.js';
+import { traceIdOf } from '../../wire/trace-context.js';
 import { callerWaits } from '../caller-waits.js';
 import type { ProxyHandle } from '../runtime.js';
 import { conditionOf, etagOf } from './condition.js';
@@ -54,6 +54,7 @@ import {
   type Route,
   type RouteContext,
   tokenOf,
+  traceOf,
 } from './route.js';
 import { transactionOf, txnJson } from './txn-json.js';
 
@@ -296,18 +297,14 @@ function execute(
   };
   const token = tokenOf(message);
   const timeoutMs = timeoutMsOf(headerOf(message, 'x-keychaindb-timeout'));
-  const given = parseTraceparent(headerOf(message, 'traceparent'));
-  if (headerOf(message, 'x-keychaindb-trace') !== '1') {
-    return run(given);
-  }
-  const trace = forced(given, random);
+  const { trace, headers } = traceOf(message, random);
+  if (headers === undefined) return run(trace);
   return run(trace).then(({ result }) => {
-    const traceId = traceIdOf(trace);
     if (result?.$case === 'error') {
       const { reason, message: text, metadata } = fromOperationError(result.value);
-      throw new KeychainError(reason, text, { ...metadata, trace_id: traceId });
+      throw new KeychainError(reason, text, { ...metadata, trace_id: traceIdOf(trace) });
     }
-    return { result, headers: { 'x-keychaindb-trace-id': traceId } };
+    return { result, headers };
   });
 }
 

@@ -8,6 +8,7 @@ import type { AnswerMemory } from '../../wire/answer-memory.js';
 import { bearerToken } from '../../wire/bearer-token.js';
 import type { PortSecurity } from '../../wire/secure-port.js';
 import { certifiedToken } from '../../wire/tls/certified-user.js';
+import { forced, parseTraceparent, traceIdOf } from '../../wire/trace-context.js';
 import type { Operators } from '../operators.js';
 import type { ProxyHandle } from '../runtime.js';
 import type { BodyContext } from './http-body.js';
@@ -80,6 +81,17 @@ export function text(status: number, body: string): HttpReply {
 export function tokenOf(message: Pick<IncomingMessage, 'headers' | 'socket'>): string | undefined {
   const token = bearerToken(message.headers.authorization);
   return token ?? (isOfOtherSite(message) ? undefined : certifiedToken(message.socket));
+}
+
+/** The trace of a request. With `x-keychaindb-trace: 1` it is always recorded, and `headers` name it in the answer. */
+export function traceOf(
+  message: IncomingMessage,
+  random: Random,
+): { readonly trace: Uint8Array; readonly headers?: { readonly 'x-keychaindb-trace-id': string } } {
+  const given = parseTraceparent(headerOf(message, 'traceparent'));
+  if (headerOf(message, 'x-keychaindb-trace') !== '1') return { trace: given };
+  const trace = forced(given, random);
+  return { trace, headers: { 'x-keychaindb-trace-id': traceIdOf(trace) } };
 }
 
 export function headerOf(message: IncomingMessage, name: string): string | undefined {

@@ -15,6 +15,7 @@ import {
   type RouteContext,
   tokenOf,
 } from './route.js';
+import { beginStream, sendHeartbeats } from './streamed-answer.js';
 
 export const watchRoutes: readonly Route[] = [{ method: 'GET', path: '/v1/watch', run: watch }];
 
@@ -25,7 +26,10 @@ const unsentBytesMaxOfAll = 64 << 20;
 /** Responses that wait for their clients. */
 const waiting = new Set<ServerResponse>();
 
-function watch({ watches, limits }: RouteContext, { message, query }: HttpRequest): HttpStream {
+function watch(
+  { watches, limits, clock }: RouteContext,
+  { message, query }: HttpRequest,
+): HttpStream {
   // A browser that connects again names the last revision that it has.
   const last = headerOf(message, 'last-event-id') ?? '';
   const next = /^\d{1,15}$/.test(last) ? Number(last) + 1 : undefined;
@@ -42,6 +46,7 @@ function watch({ watches, limits }: RouteContext, { message, query }: HttpReques
       }
       const reader = new HttpReader(response, isEvents ? events : lines);
       const open = watches.open(start, reader);
+      sendHeartbeats(response, clock, () => reader.progress());
       response.on('drain', () => {
         waiting.delete(response);
         open.resume();
@@ -110,6 +115,8 @@ function textOf(format: Format, changes: readonly KeyChange[]): Buffer {
 class HttpReader implements WatchReader {
   readonly #response: ServerResponse;
   readonly #format: Format;
+  /** The client was sent every change through this revision. */
+  #revision = 0;
 
   constructor(response: ServerResponse, format: Format) {
     this.#response = response;
@@ -126,12 +133,14 @@ class HttpReader implements WatchReader {
   tell(changes: readonly KeyChange[], revision: number): void {
     const format = this.#format;
     const response = this.#response;
-    if (!response.headersSent) {
-      const headers = { 'content-type': format.contentType, 'cache-control': 'no-store' };
-      response.writeHead(200, headers);
-    }
-    const text = changes.length === 0 ? format.changes(revision, []) : textOf(format, changes);
+    beginStream(response, format.contentType);
+    this.#revision = revision;
+    const text = changes.length === 0 ? this.progress() : textOf(format, changes);
     if (!response.write(text)) waiting.add(response);
+  }
+
+  progress(): string {
+    return this.#format.changes(this.#revision, []);
   }
 
   refuse(error: KeychainError): void {

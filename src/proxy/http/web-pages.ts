@@ -7,7 +7,9 @@ import { KeychainError } from '../../base/errors.js';
 
 /*
  * A web page can make the browser of its reader send requests to any address that the reader reaches, also to localhost. The
- * browser says where the page comes from (`Origin`), and which name led to the address (`Host`).
+ * browser says where the page comes from (`Origin`), and which name led to the address (`Host`). A page whose owner points its
+ * name at our address (DNS rebinding) has our origin, so only `Host` gives it away. Programs may use any name. The guard knows a
+ * browser by `Origin` or `User-Agent`: it misses a GET of a page that can change its `User-Agent`, as Firefox allows.
  */
 
 export interface PageRules {
@@ -18,6 +20,37 @@ export interface PageRules {
 }
 
 export const noPages: PageRules = { origins: [], hosts: [] };
+
+/** The rules in the spelling that browsers send. Throws BAD_REQUEST for an entry that no request could match. */
+export function normalizedRules({ origins, hosts }: PageRules): PageRules {
+  const isGiven = (entry: string): boolean => entry !== '';
+  return {
+    origins: origins.filter(isGiven).map(normalizedOrigin),
+    hosts: hosts.filter(isGiven).map(normalizedHost),
+  };
+}
+
+function normalizedOrigin(text: string): string {
+  if (text === '*' || text === 'null') return text;
+  const url = bareUrl(text);
+  // `url.origin` is "null" for schemes such as chrome-extension.
+  if (url !== undefined) return `${url.protocol}//${url.host.toLowerCase()}`;
+  const message = `--cors: "${text}" is not an origin: write a scheme and a host, such as https://app.example.com, or * for all`;
+  throw new KeychainError('BAD_REQUEST', message, { flag: '--cors' });
+}
+
+function normalizedHost(text: string): string {
+  if (text === '*' || isIP(text) !== 0) return text;
+  const url = bareUrl(text.includes('://') ? text : `http://${text}`);
+  if (url !== undefined) return nameOf(url.host);
+  const message = `--host-whitelist: "${text}" is not a host name: write a whole name, such as db.example.com, or * for all`;
+  throw new KeychainError('BAD_REQUEST', message, { flag: '--host-whitelist' });
+}
+
+/** A URL with a host, and with neither a path nor a wildcard. */
+function bareUrl(text: string): URL | undefined {
+  return /^[^/]+:\/\/[^/*?#@]+\/*$/.test(text) && URL.canParse(text) ? new URL(text) : undefined;
+}
 
 /** Headers that the API reads, and that a browser sends only with permission. */
 const requestHeaders = [
@@ -38,10 +71,11 @@ export function foreignPage(
     const message = `a web page of ${origin} sent this request: name the origin in --cors if it may`;
     return new KeychainError('FOREIGN_PAGE', message, { flag: '--cors' });
   }
+  const isBrowser = origin !== undefined || headers['user-agent']?.startsWith('Mozilla/') === true;
   // With TLS the browser compares the name with the certificate.
-  if (host === undefined || socket instanceof TLSSocket) return undefined;
-  if (isOwnHost(host) || isNamed(hosts, nameOf(host))) return undefined;
-  const message = `a request for ${host} came here, and a stranger may own this name: name it in --host-whitelist, or use TLS`;
+  if (!isBrowser || host === undefined || socket instanceof TLSSocket) return undefined;
+  if (isOwnName(nameOf(host)) || isNamed(hosts, nameOf(host))) return undefined;
+  const message = `a browser sent a request for ${host}, and a stranger may own this name: name it in --host-whitelist, or use TLS`;
   return new KeychainError('FOREIGN_PAGE', message, { flag: '--host-whitelist' });
 }
 
@@ -79,19 +113,12 @@ function isSameSite(origin: string, host: string | undefined): boolean {
   return URL.canParse(origin) && new URL(origin).host === host?.toLowerCase();
 }
 
-/** Without the port, in small letters. */
+/** In lower case, without the port and a final dot. */
 function nameOf(host: string): string {
   const hasPort = /:\d*$/.test(host) && !/^[^[]*:[^:]*:/.test(host);
-  return addressOf(hasPort ? host : `${host}:`).host.toLowerCase();
-}
-
-/** Nearly all requests name the same host. */
-let lastOwnHost = 'localhost';
-
-function isOwnHost(host: string): boolean {
-  if (host !== lastOwnHost && !isOwnName(nameOf(host))) return false;
-  lastOwnHost = host;
-  return true;
+  return addressOf(hasPort ? host : `${host}:`)
+    .host.toLowerCase()
+    .replace(/\.$/, '');
 }
 
 function isOwnName(name: string): boolean {
