@@ -11,6 +11,20 @@ export function addressOf(text: string): Address {
   return { host, port: Number(text.slice(colon + 1)) };
 }
 
+export interface Endpoint {
+  /** HOST:PORT, if the text was valid. */
+  readonly address: string;
+  readonly isHttps: boolean;
+}
+
+/** Takes an address as users write it: with spaces around it, http:// or https:// before it, and a slash after it. */
+export function endpointOf(text: string): Endpoint {
+  const [, scheme, rest = ''] = /^(?:(https?):\/\/)?(.*?)\/?$/is.exec(text.trim()) ?? [];
+  const isHttps = scheme?.toLowerCase() === 'https';
+  const hasDefaultPort = scheme !== undefined && /^([^:/]+|\[.*\])$/.test(rest);
+  return { address: hasDefaultPort ? `${rest}:${isHttps ? 443 : 80}` : rest, isHttps };
+}
+
 /** The address at which this machine reaches a process of its own that listens on `text`. */
 export function dialedHere(text: string): string {
   if (!isWildcard(text)) return text;

@@ -1,4 +1,5 @@
 import type { Interceptor, MethodDefinition } from '@grpc/grpc-js';
+import { endpointOf } from '../base/address.js';
 import { noBytes } from '../base/bytes.js';
 import { type Clock, systemClock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
@@ -108,6 +109,17 @@ export function connect(options: ConnectOptions): KeychainClient {
   return new Client(options);
 }
 
+/** An endpoint that begins with https:// asks for TLS, and all endpoints then use it. */
+function addressesOf(endpoints: readonly string[]): { addresses: string[]; isHttps: boolean } {
+  if (endpoints.length === 0)
+    throw new KeychainError('BAD_REQUEST', 'endpoints: name at least one');
+  const parsed = endpoints.map(endpointOf);
+  return {
+    addresses: parsed.map(({ address }) => address),
+    isHttps: parsed.some(({ isHttps }) => isHttps),
+  };
+}
+
 /** One of the endpoints: a connection for operation streams and unary calls. */
 interface ClientTarget extends Target {
   readonly connection: ProxyConnection;
@@ -140,24 +152,23 @@ class Client implements KeychainClient {
     clock = systemClock,
     random = systemRandom,
   }: ConnectOptions) {
-    if (endpoints.length === 0)
-      throw new KeychainError('BAD_REQUEST', 'endpoints: name at least one');
+    const { addresses, isHttps } = addressesOf(endpoints);
     this.#clock = clock;
     this.#timeoutMs = timeoutMs ?? deadlineMsDefault;
     this.#writeIds = new WriteIds(random.bytes(16));
-    const connector = tls && clientConnector(tls);
+    const connector = tls || isHttps ? clientConnector(tls ?? {}) : undefined;
     const login = user === undefined ? undefined : new Login(() => this.#logIn(user, password));
     const token = login?.token;
     this.#login = login;
     this.#interceptors = token === undefined ? [] : [sendingToken(token)];
     this.#targets = new Rotation(
-      endpoints.map((address) => {
+      addresses.map((address) => {
         const connection = new ProxyConnection(address, clock, connector);
         return { connection, endpoint: new Endpoint({ connection, clock, random, token }) };
       }),
     );
     this.#cluster = clusterVerbs({
-      addresses: endpoints,
+      addresses,
       clock,
       connector,
       ...(token && { token }),

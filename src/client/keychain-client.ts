@@ -37,7 +37,7 @@ export interface ClientTls {
 }
 
 export interface ConnectOptions {
-  /** host:port of proxies. One is used until it fails, then the next. At least one. */
+  /** host:port of servers or proxies, or URLs: https:// turns TLS on. One is used until it fails, then the next. At least one. */
   readonly endpoints: readonly string[];
   /** Milliseconds that an operation may take if it doesn't say: default 5,000, at most 60,000. */
   readonly timeoutMs?: number;

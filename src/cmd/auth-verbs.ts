@@ -8,7 +8,7 @@ import { Access, type Permission, type Role } from '../gen/keychaindb/v1/auth.js
 import type { UserStatus } from '../gen/keychaindb/v1/kv.js';
 import { authJson } from '../proxy/http/auth-json.js';
 import { client, verb } from './client-command.js';
-import { flag } from './options.js';
+import { explicitFlag, flag } from './options.js';
 import { passwordFrom } from './password.js';
 import { table } from './table.js';
 import { type ClientFlags, print, withClient } from './verbs.js';
@@ -114,7 +114,7 @@ function roles(): Command {
 /** Without a key: all keys. */
 function ranged(command: Command): Command {
   return command
-    .addOption(flag('--prefix', 'all keys that begin so').default(false))
+    .addOption(explicitFlag('--prefix', 'all keys that begin so').default(false))
     .addOption(flag('--to <key>', 'the keys before this one'))
     .addOption(flag('--from-key', 'all keys from this one on').default(false));
 }

@@ -1,13 +1,15 @@
 import { Command } from 'commander';
 import { missingCluster } from './missing-cluster.js';
-import { duration, flag, hostPorts } from './options.js';
+import { durationTo, flag, hostPorts } from './options.js';
 import { failed } from './process.js';
 import { shellCall } from './shell-call.js';
 import { untrustedCluster } from './untrusted-cluster.js';
 import type { ClientFlags } from './verbs.js';
 
+const requestTimeout = durationTo(60_000, '60s', 100);
+
 /** A verb of the client, with flags for where to ask, for how long, and how to print. */
-export function client(name: string, description: string): Command {
+export function client(name: string, description: string, timeout = requestTimeout): Command {
   return new Command(name)
     .description(description)
     .addOption(
@@ -20,7 +22,7 @@ export function client(name: string, description: string): Command {
     .addOption(flag('--key <file>', 'the key of --cert'))
     .addOption(
       flag('--timeout <time>', 'how long it may take: 2s, 500ms')
-        .argParser(duration)
+        .argParser(timeout)
         .default(5_000, '5s'),
     )
     .addOption(flag('--user <name>', 'log in as this user'))

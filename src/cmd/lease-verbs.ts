@@ -11,7 +11,7 @@ import {
   putJson,
 } from '../proxy/http/json.js';
 import { client, verb } from './client-command.js';
-import { flag, wholeNumber } from './options.js';
+import { explicitFlag, flag, wholeNumber } from './options.js';
 import { table } from './table.js';
 import { type ClientFlags, print, terminalWidth, withClient } from './verbs.js';
 
@@ -23,7 +23,9 @@ export function lease(): Command {
   command.addCommand(
     client('grant', 'grant a lease, and print its id')
       .argument('<ttl>', 'seconds without a keepalive', wholeNumber(1, ttlSecondsMax))
-      .addOption(flag('--id <id>', 'a number of at most 64 bits; else the cluster chooses one'))
+      .addOption(
+        explicitFlag('--id <id>', 'a number of at most 64 bits; else the cluster chooses one'),
+      )
       .action(verb(grant)),
   );
   command.addCommand(

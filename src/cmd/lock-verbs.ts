@@ -7,7 +7,7 @@ import type { EnterLockOptions, KeychainClient, Lock } from '../client/client.js
 import { rangeEntryJson } from '../proxy/http/json.js';
 import { client, verb } from './client-command.js';
 import { runGuarded } from './guarded-command.js';
-import { durationTo, flag, wholeNumber } from './options.js';
+import { durationTo, flag, millisecondsOf, wholeNumber } from './options.js';
 import { failed, untilStopped } from './process.js';
 import { type ClientFlags, print, terminalWidth, withClient } from './verbs.js';
 
@@ -41,14 +41,16 @@ function guarded(name: string, description: string): Command {
   return client(name, description)
     .addOption(
       flag('--ttl <time>', 'how long others wait after this process has died, in whole seconds')
-        .argParser(durationTo(86_400_000, '1440m'))
+        .argParser(durationTo(86_400_000, '24h', 1_000))
         .default(10_000, '10s'),
     )
     .addOption(
       flag(
         '--wait <time>',
         'how long to wait for it; 0: not at all; else without a limit',
-      ).argParser((text: string) => (text === '0' ? 0 : durationTo(86_400_000, '1440m')(text))),
+      ).argParser((text: string) =>
+        millisecondsOf(text) === 0 ? 0 : durationTo(86_400_000, '24h')(text),
+      ),
     );
 }
 

@@ -11,7 +11,18 @@ import { fromHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import { fromBase64 } from '../proxy/http/json.js';
 import { parseTraceId } from '../wire/trace-context.js';
-import { duration, flag, hostPort, wholeNumber } from './options.js';
+import {
+  duration,
+  explicitFlag,
+  flag,
+  hostPort,
+  isBareNumber,
+  list,
+  millisecondsOf,
+  missingUnit,
+  size,
+  wholeNumber,
+} from './options.js';
 
 /* `keychaindb log …`: the code is in tools/log/, and is loaded only when it is needed. */
 
@@ -56,7 +67,7 @@ function skipFlag(command: Command, description: string): Command {
 
 function keyFlags(command: Command): Command {
   return command
-    .addOption(flag('--key <key>', "of this key; in a coordinator's log: member"))
+    .addOption(explicitFlag('--key <key>', "of this key; in a coordinator's log: member"))
     .addOption(flag('--prefix <prefix>', 'of keys that begin so'))
     .addOption(flag('--base64', 'keys are given in base64').default(false));
 }
@@ -96,11 +107,7 @@ function withKeys<Flags extends object>(flags: Keyed<Flags>): Flags {
 
 function dump(): Command {
   const command = onFolder('dump', 'print the entries of a log')
-    .addOption(
-      flag('--type <type,…>', 'of these types: put, delete, …').argParser((text) =>
-        text.split(','),
-      ),
-    )
+    .addOption(flag('--type <type,…>', 'of these types: put, delete, …').argParser(list))
     .addOption(flag('--follow', 'go on with what is added').default(false));
   skipFlag(outputFlag(filterFlags(keyFlags(command))), 'go on after damaged records');
   return command.action(async (dir: string, flags: Keyed<DumpFlags>) => {
@@ -212,7 +219,7 @@ function exportVerb(): Command {
     )
     .addOption(
       flag('--trace-content <bytes>', 'bytes of keys and values that are shown; 0: neither')
-        .argParser(wholeNumber(0, 4_096))
+        .argParser(size(0, 4_096))
         .default(0),
     );
   return command.action(async (dirs: readonly string[], flags: ExportFlags) => {
@@ -241,11 +248,10 @@ function request(text: string): FilterFlags['request'] {
 
 /** Reads a moment, or how long ago it was. */
 function time(text: string): number {
-  const ago = /^(\d+)(s|m|h|d)$/.exec(text);
-  if (ago !== null) {
-    const unit = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }[ago[2] ?? 's'] ?? 1_000;
-    return Date.now() - Number(ago[1]) * unit;
-  }
+  // Date.parse reads "10" as October 2001. Four digits are a year.
+  if (isBareNumber(text) && !/^\d{4}$/.test(text)) throw missingUnit(text);
+  const ago = /^((?:[\d.]+ ?[a-z]+ ?)+?)(?: ago)?$/.exec(text)?.[1];
+  if (ago !== undefined) return Date.now() - millisecondsOf(ago);
   const moment = Date.parse(text);
   if (Number.isNaN(moment)) {
     throw new InvalidArgumentError('2026-11-23T10:00:00Z, or 30s, 10m, 2h, 1d (ago) is wanted.');

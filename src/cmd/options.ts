@@ -1,5 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { isWildcard } from '../base/address.js';
+import parseDuration from 'parse-duration';
+import { endpointOf, isWildcard } from '../base/address.js';
 import { KeychainError } from '../base/errors.js';
 import {
   keyBytesMaxDefault,
@@ -21,14 +22,65 @@ export function flag(flags: string, description: string): Option {
   return option.env(`KEYCHAINDB_${option.name().toUpperCase().replaceAll('-', '_')}`);
 }
 
+/**
+ * An option without a variable. All commands share one variable for each name, so a flag needs this if it selects or changes
+ * the data of one command and its name means something else elsewhere: KEYCHAINDB_ID names a server, not a lease.
+ */
+export function explicitFlag(flags: string, description: string): Option {
+  return new Option(flags, description);
+}
+
+/** The value of a switch in a variable, in the configuration file, or after `=`. */
+export function switchValue(text: string): boolean {
+  if (/^(true|1|yes)$/i.test(text.trim())) return true;
+  if (/^(false|0|no)$/i.test(text.trim())) return false;
+  throw new InvalidArgumentError('true, false, 1, 0, yes or no is wanted.');
+}
+
+/** NaN if the text is no number. `Number` alone reads an empty text as 0. */
+function numberOf(text: string): number {
+  return text.trim() === '' ? Number.NaN : Number(text);
+}
+
 export function wholeNumber(least: number, most: number): (text: string) => number {
   return (text) => {
-    const value = Number(text);
+    const value = numberOf(text);
     if (!Number.isInteger(value) || value < least || value > most) {
       throw new InvalidArgumentError(`a whole number from ${least} to ${most} is wanted.`);
     }
     return value;
   };
+}
+
+/** Reads a number of bytes, "64MB" (powers of 1000), or "64MiB" and Kubernetes' "64Mi" (powers of 1024). */
+export function size(least: number, most: number): (text: string) => number {
+  return (text) => {
+    const bytes = bytesOf(text);
+    if (Number.isInteger(bytes) && bytes >= least && bytes <= most) return bytes;
+    throw new InvalidArgumentError(
+      `${least} to ${most} bytes are wanted, as a number or with a unit: 64KiB, 64MB, 1GiB.`,
+    );
+  };
+}
+
+function bytesOf(text: string): number {
+  const match = /^(\d+(?:\.\d+)?) ?(?:b|([kmgt])(i?b?))$/i.exec(text.trim());
+  if (match === null) return numberOf(text);
+  const [, count, prefix, rest = ''] = match;
+  if (prefix === undefined) return Number(count);
+  const letter = prefix.toUpperCase();
+  // "64M" is a power of 1000 in Kubernetes, and of 1024 in Docker.
+  if (rest === '') throw new InvalidArgumentError(`${count}${letter}B or ${count}${letter}iB?`);
+  const base = /i/i.test(rest) ? 1_024 : 1_000;
+  return Math.round(Number(count) * base ** ('KMGT'.indexOf(letter) + 1));
+}
+
+/** The items of a list with commas, without the spaces around them. */
+export function list(text: string): readonly string[] {
+  return text
+    .split(',')
+    .map((item) => item.trim())
+    .filter((item) => item !== '');
 }
 
 export function integer(text: string): bigint {
@@ -39,7 +91,7 @@ export function integer(text: string): bigint {
 
 export function part(least: number, most: number): (text: string) => number {
   return (text) => {
-    const value = Number(text);
+    const value = numberOf(text);
     if (value >= least && value <= most) return value;
     throw new InvalidArgumentError(`${least} to ${most} is wanted.`);
   };
@@ -52,19 +104,18 @@ export function processId(text: string): string {
   return text;
 }
 
+/** Among the flags of every command that takes addresses (flag-input.ts). */
+export interface HttpsFlags {
+  /** The flags, such as "--endpoints", whose address began with https://. That asks for TLS. */
+  readonly https?: readonly string[];
+}
+
+/** Reads HOST:PORT, also as a URL. Returns HOST:PORT. */
 export function hostPort(text: string): string {
-  const colon = text.lastIndexOf(':');
-  const port = Number(text.slice(colon + 1));
-  const host = text.slice(0, colon);
-  if (
-    colon < 1 ||
-    !/^\d{1,5}$/.test(text.slice(colon + 1)) ||
-    port > 65_535 ||
-    /[\s/]/.test(host)
-  ) {
-    throw new InvalidArgumentError('HOST:PORT is wanted.');
-  }
-  return text;
+  const { address } = endpointOf(text);
+  const port = /^[^\s/@,]+:(\d{1,5})$/.exec(address)?.[1];
+  if (port !== undefined && Number(port) <= 65_535) return address;
+  throw new InvalidArgumentError('HOST:PORT is wanted, or http://HOST:PORT or https://HOST:PORT.');
 }
 
 /**
@@ -86,26 +137,44 @@ export function dialableAddress(flags: {
 }
 
 export function hostPorts(text: string): readonly string[] {
-  return text.split(',').map(hostPort);
+  return addressList(text).map(hostPort);
 }
 
 /** ID=HOST:PORT,… */
 export function initialCluster(text: string): ReadonlyMap<string, string> {
   const members = new Map<string, string>();
-  for (const part of text.split(',')) {
-    const mark = part.indexOf('=');
-    const id = part.slice(0, mark);
+  for (const item of addressList(text)) {
+    const mark = item.indexOf('=');
+    const id = item.slice(0, mark).trim();
     if (mark < 1) throw new InvalidArgumentError('ID=HOST:PORT,… is wanted.');
     if (members.has(id)) throw new InvalidArgumentError(`${id} is named twice.`);
-    members.set(processId(id), hostPort(part.slice(mark + 1)));
+    members.set(processId(id), hostPort(item.slice(mark + 1)));
   }
   return members;
 }
 
-/** Reads "2s", "500ms", "5m" or a number of milliseconds: from 1 to `most`, which the message calls `mostText`. */
-export function durationTo(most: number, mostText: string): (text: string) => number {
+function addressList(text: string): readonly string[] {
+  if (/http:\/\//i.test(text) && /https:\/\//i.test(text)) {
+    throw new InvalidArgumentError('http:// and https:// cannot be mixed.');
+  }
+  const items = list(text);
+  if (items.length === 0) throw new InvalidArgumentError('HOST:PORT is wanted.');
+  return items;
+}
+
+/**
+ * Reads "500ms", "1m30s", "1h", "7d", or a bare number of milliseconds. Returns milliseconds, from 1 to `most`.
+ * @param mostText `most` in the error
+ * @param bareLeast a smaller bare number is refused, because the user probably means another unit
+ */
+export function durationTo(
+  most: number,
+  mostText: string,
+  bareLeast = 0,
+): (text: string) => number {
   return (text) => {
     const milliseconds = millisecondsOf(text);
+    if (isBareNumber(text) && milliseconds > 0 && milliseconds < bareLeast) throw missingUnit(text);
     if (milliseconds >= 1 && milliseconds <= most) return milliseconds;
     throw new InvalidArgumentError(`1ms to ${mostText} is wanted.`);
   };
@@ -113,11 +182,36 @@ export function durationTo(most: number, mostText: string): (text: string) => nu
 
 export const duration = durationTo(60_000, '60s');
 
-function millisecondsOf(text: string): number {
-  const match = /^(\d+(?:\.\d+)?)(ms|s|m)?$/.exec(text);
-  if (match === null) throw new InvalidArgumentError('2s, 500ms or 1m is wanted.');
-  const unit = { ms: 1, s: 1_000, m: 60_000 }[match[2] ?? 'ms'] ?? 1;
-  return Number(match[1]) * unit;
+export function isBareNumber(text: string): boolean {
+  return /^\d+(\.\d+)?$/.test(text.trim());
+}
+
+export function missingUnit(text: string): InvalidArgumentError {
+  const count = text.trim();
+  return new InvalidArgumentError(`${count}ms or ${count}s? Add a unit: ms, s, m, h or d.`);
+}
+
+/** The one parser of durations. It has no limits, and takes 0. */
+export function millisecondsOf(text: string): number {
+  if (isBareNumber(text)) return Number(text);
+  // The library skips what it does not know, and reads "1,5h" as 15 hours: it gets only terms that are checked here.
+  const terms = text.trim().split(/(?<=\p{L}) ?(?=\d)/u);
+  const isValid = terms.every(
+    // "1M" is a minute to some people, and a month to others.
+    (term) => /^\d+(\.\d+)? ?(?!M$)\p{L}{1,14}$/u.test(term) && parseDuration(term) !== null,
+  );
+  const milliseconds = isValid ? parseDuration(terms.join('')) : null;
+  if (milliseconds === null) {
+    throw new InvalidArgumentError('a duration is wanted, such as 500ms, 2s, 1m30s, 1h or 7d.');
+  }
+  // Floating point makes 1.1 hours 3960000.0000000005 ms.
+  return Math.round(milliseconds * 1_000) / 1_000;
+}
+
+/** For flags that end in -ms: their name has the unit, so every bare number is taken. */
+export function wholeMilliseconds(least: number, most: number): (text: string) => number {
+  const inRange = wholeNumber(least, most);
+  return (text) => inRange(Number.isNaN(Number(text)) ? `${millisecondsOf(text)}` : text);
 }
 
 export interface TimingFlags {
@@ -140,7 +234,7 @@ export const demoTiming: Timing = {
 
 /** The same on every process of a cluster. */
 export function addTimingFlags(command: Command, defaults = timingDefault): Command {
-  const ms = wholeNumber(5, 60_000);
+  const ms = wholeMilliseconds(5, 60_000);
   return command
     .addOption(
       flag('--heartbeat-ms <ms>', 'interval of heartbeats and promise renewals')
@@ -192,7 +286,7 @@ export function addCompareFlags(command: Command): Command {
         '--compare-interval <time>',
         'pause before the state is compared with the predecessor’s once more',
       )
-        .argParser(durationTo(86_400_000, '1440m'))
+        .argParser(durationTo(86_400_000, '24h'))
         .default(comparePaceDefault.intervalMs),
     )
     .addOption(
@@ -218,7 +312,6 @@ export function addWorkersFlag(command: Command): Command {
 
 /** For addresses of clients over HTTP. */
 export function addPageFlags(command: Command): Command {
-  const list = (text: string): readonly string[] => text.split(',').map((each) => each.trim());
   return command
     .addOption(flag('--cors <origin,…>', 'web pages that may use the API; *: all').argParser(list))
     .addOption(
@@ -240,7 +333,7 @@ export interface CacheFlags {
 export function addCacheFlags(command: Command): Command {
   return command.addOption(
     flag('--object-cache-bytes <bytes>', 'objects that a node keeps in memory; 0: none')
-      .argParser(wholeNumber(0, 16 * 2 ** 30))
+      .argParser(size(0, 16 * 2 ** 30))
       .default(objectCacheBytesDefault),
   );
 }
@@ -250,12 +343,12 @@ export function addLimitFlags(command: Command): Command {
   return command
     .addOption(
       flag('--key-bytes-max <bytes>', 'longest key')
-        .argParser(wholeNumber(1, 64 << 10))
+        .argParser(size(1, 64 << 10))
         .default(keyBytesMaxDefault),
     )
     .addOption(
       flag('--value-bytes-max <bytes>', 'largest value')
-        .argParser(wholeNumber(1, 4 << 20))
+        .argParser(size(1, 4 << 20))
         .default(valueBytesMaxDefault),
     );
 }
@@ -272,7 +365,7 @@ export function addCompactionFlags(command: Command): Command {
   return command
     .addOption(
       flag('--log-bytes-max <bytes>', 'of its log that a node keeps, about')
-        .argParser(wholeNumber(1 << 20, Number.MAX_SAFE_INTEGER))
+        .argParser(size(1 << 20, Number.MAX_SAFE_INTEGER))
         .default(logBoundsDefault.bytesMax),
     )
     .addOption(
@@ -284,7 +377,7 @@ export function addCompactionFlags(command: Command): Command {
       flag(
         '--history-age <duration>',
         'after which old states can be compacted; without it they last until the log is full',
-      ).argParser(durationTo(365 * 86_400_000, '8760h')),
+      ).argParser(durationTo(365 * 86_400_000, '365d', 1_000)),
     )
     .addOption(
       flag(

@@ -13,6 +13,7 @@ import { applyConfigFile } from './config-file.js';
 import type { CoordinatorFlags } from './coordinator-flags.js';
 import type { DemoFlags } from './demo-plan.js';
 import { exportVerb } from './export-verb.js';
+import { extendFlags } from './flag-input.js';
 import { importVerb } from './import-verb.js';
 import { lease } from './lease-verbs.js';
 import { locks } from './lock-verbs.js';
@@ -33,6 +34,7 @@ import {
   hostPorts,
   initialCluster,
   integer,
+  list,
   processId,
   wholeNumber,
 } from './options.js';
@@ -87,6 +89,8 @@ function withoutWildGuess(text: string): string {
   );
 }
 
+const waitTimeout = durationTo(Number.MAX_SAFE_INTEGER, 'any longer time', 100);
+
 /** Every verb there is. */
 export function program(): Command {
   const root = new Command('keychaindb')
@@ -116,7 +120,7 @@ export function program(): Command {
       .action(verb(status)),
   );
   root.addCommand(
-    client('wait', 'until the cluster is as wanted, or --timeout is over')
+    client('wait', 'until the cluster is as wanted, or --timeout is over', waitTimeout)
       .addOption(
         flag('--for <state>', 'leader, serving (a node), or healthy')
           .choices(waits)
@@ -155,6 +159,7 @@ function inherit(parent: Command): void {
     command.copyInheritedSettings(parent);
     const isRun = command.commands.length === 0 && command.options.length > 0;
     if (isRun) command.addOption(flag('--config <file>', 'JSON that gives flags their values'));
+    extendFlags(command);
     inherit(command);
   }
 }
@@ -412,7 +417,7 @@ function chain(): Command {
   command.addCommand(
     change('add', 'add a node')
       .argument('<id>')
-      .argument('<address>')
+      .argument('<address>', 'HOST:PORT of the node', hostPort)
       .addOption(flag('--spare', 'it waits until the chain is too short').default(false))
       .action(verb(verbs.add)),
   );
@@ -425,11 +430,7 @@ function chain(): Command {
   command.addCommand(
     change('recover', 'lossy: go on with what one waiting node has, as no serving one comes back')
       .argument('<id>')
-      .addOption(
-        flag('--lose <id,…>', 'every serving node that is given up').argParser((text: string) =>
-          text.split(',').filter((id) => id !== ''),
-        ),
-      )
+      .addOption(flag('--lose <id,…>', 'every serving node that is given up').argParser(list))
       .action(verb(verbs.recover)),
   );
   command.addCommand(

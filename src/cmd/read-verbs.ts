@@ -5,7 +5,7 @@ import { padded, say } from '../base/terminal-text.js';
 import type { KeychainClient, KeyVersion, RangeOptions, ReadOptions } from '../client/client.js';
 import { getJson, keyVersionJson, rangeEntryJson } from '../proxy/http/json.js';
 import { client, verb } from './client-command.js';
-import { flag, wholeNumber } from './options.js';
+import { explicitFlag, flag, wholeNumber } from './options.js';
 import { shellCall } from './shell-call.js';
 import { type ClientFlags, output, print, terminalWidth, withClient } from './verbs.js';
 
@@ -14,7 +14,9 @@ export function reads(): readonly Command[] {
   return [
     client('get', 'print the value of a key')
       .argument('<key>')
-      .addOption(flag('--prefix', 'print all keys that begin so, and their values').default(false))
+      .addOption(
+        explicitFlag('--prefix', 'print all keys that begin so, and their values').default(false),
+      )
       .addOption(revisionFlag())
       .addOption(nodeFlag())
       .addOption(localFlag())

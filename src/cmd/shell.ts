@@ -22,6 +22,7 @@ const connectionFlags = [
   'user',
   'passwordFile',
   'timeout',
+  'https',
 ] as const satisfies readonly (keyof ClientFlags)[];
 /** Keys that are offered at a time. */
 const keysMax = 1_000;
@@ -192,6 +193,7 @@ function commandsOf(all: Command, flags: ClientFlags): Command {
       // As if it had been typed: a variable of the environment must not replace it.
       if (name !== undefined) command.setOptionValueWithSource(name, flags[name], 'cli');
     }
+    command.setOptionValue('https', flags.https);
     command.commands.forEach(preset);
   };
   for (const command of all.commands) {

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
 import { KeychainError } from '../base/errors.js';
 import type { CertificateFiles } from '../wire/tls/certificates.js';
-import { flag } from './options.js';
+import { flag, type HttpsFlags } from './options.js';
 
 /** TLS of a process. The names are those of etcd. */
-export interface TlsFlags {
+export interface TlsFlags extends HttpsFlags {
   readonly certFile?: string;
   readonly keyFile?: string;
   readonly trustedCaFile?: string;
@@ -70,6 +70,11 @@ export function tlsFilesOf(flags: TlsFlags): TlsFiles {
   need(peerKeyFile, '--peer-key-file', flags.peerCertFile, '--peer-cert-file');
   need(peerCertFile, '--peer-cert-file', flags.peerTrustedCaFile, '--peer-trusted-ca-file');
   need(peerTrustedCaFile, '--peer-trusted-ca-file', flags.peerCertFile, '--peer-cert-file');
+  for (const name of flags.https ?? []) {
+    const isOwnAddress = name === '--listen' || name === '--http';
+    need(isOwnAddress ? cert : peerCertFile, '--cert-file', true, `https:// in ${name}`);
+    if (!isOwnAddress) need(peerTrustedCaFile, '--trusted-ca-file', true, `https:// in ${name}`);
+  }
   return {
     clients: cert === undefined ? undefined : { cert, key, ca, minVersion },
     // Without a CA, a process could not know the others: the certificate is for clients alone.

@@ -1,20 +1,22 @@
 import { KeychainError } from '../base/errors.js';
 import type { ClientTls } from '../client/client.js';
 import { clientConnector, type SecureConnector } from '../wire/tls/secure-connector.js';
+import type { HttpsFlags } from './options.js';
 
 /** TLS of a client's verb. */
-export interface ClientTlsFlags {
+export interface ClientTlsFlags extends HttpsFlags {
   readonly cacert?: string;
   readonly cert?: string;
   readonly key?: string;
 }
 
 /** The files of a client's verb; undefined: it connects without TLS. Throws BAD_REQUEST. */
-export function clientTls({ cacert: ca, cert, key }: ClientTlsFlags): ClientTls | undefined {
+export function clientTls({ cacert: ca, cert, key, https }: ClientTlsFlags): ClientTls | undefined {
   if ((cert === undefined) !== (key === undefined)) {
     throw new KeychainError('BAD_REQUEST', '--cert and --key belong together');
   }
-  return ca === undefined && cert === undefined ? undefined : { ca, cert, key };
+  const isTls = ca !== undefined || cert !== undefined || https?.includes('--endpoints') === true;
+  return isTls ? { ca, cert, key } : undefined;
 }
 
 export function connectorOf(flags: ClientTlsFlags): SecureConnector | undefined {

@@ -5,7 +5,7 @@ import { padded } from '../base/terminal-text.js';
 import type { KeyChange, WatchOptions } from '../client/client.js';
 import { changesJson } from '../proxy/http/json.js';
 import { client, verb } from './client-command.js';
-import { flag, wholeNumber } from './options.js';
+import { explicitFlag, flag, wholeNumber } from './options.js';
 import { type ClientFlags, print, terminalWidth, withClient } from './verbs.js';
 
 interface WatchFlags extends ClientFlags {
@@ -18,7 +18,7 @@ interface WatchFlags extends ClientFlags {
 export function watch(): Command {
   return client('watch', 'print the changes of a key as they come')
     .argument('<key>')
-    .addOption(flag('--prefix', 'of all keys that begin so').default(false))
+    .addOption(explicitFlag('--prefix', 'of all keys that begin so').default(false))
     .addOption(
       flag('--revision <revision>', 'also older changes, from this revision on').argParser(
         wholeNumber(1, Number.MAX_SAFE_INTEGER),

@@ -1,0 +1,84 @@
+import { type Command, InvalidArgumentError, type Option } from 'commander';
+import { hostPort, hostPorts, initialCluster, switchValue } from './options.js';
+
+/*
+ * What Commander lacks, added to every command. Commander turns a switch on whenever its variable exists, and does not know
+ * `--switch=false`. And a parser can return only one value, so the `https://` before an address is recorded here.
+ */
+
+export function extendFlags(command: Command): void {
+  for (const option of command.options) {
+    if (isSwitch(option)) readSwitchVariable(command, option);
+    else recordHttps(command, option);
+  }
+  const parseOptions = command.parseOptions.bind(command);
+  command.parseOptions = (words) => {
+    const { rest, switches } = takeSwitchValues(command, words);
+    const parsed = parseOptions(rest);
+    for (const [option, isOn] of switches) setSwitch(command, option, isOn, 'cli');
+    return parsed;
+  };
+}
+
+function isSwitch(option: Option): boolean {
+  return !option.required && !option.optional && option.long !== '--version';
+}
+
+function setSwitch(command: Command, option: Option, isOn: boolean, source: 'cli' | 'env'): void {
+  command.setOptionValueWithSource(option.attributeName(), option.negate ? !isOn : isOn, source);
+}
+
+/** Commander emits the event unless the flag was typed, and this listener runs after its own. */
+function readSwitchVariable(command: Command, option: Option): void {
+  const { envVar } = option;
+  if (envVar === undefined) return;
+  command.on(`optionEnv:${option.name()}`, () => {
+    setSwitch(command, option, parseSwitch(command, envVar, process.env[envVar] ?? ''), 'env');
+  });
+}
+
+/** Removes each `--switch=value` from the words. The last mention of a switch wins. */
+function takeSwitchValues(
+  command: Command,
+  words: readonly string[],
+): { readonly rest: string[]; readonly switches: ReadonlyMap<Option, boolean> } {
+  const rest: string[] = [];
+  const switches = new Map<Option, boolean>();
+  let isValue = false;
+  for (const [index, word] of words.entries()) {
+    if (word === '--' && !isValue) return { rest: [...rest, ...words.slice(index)], switches };
+    const [, name, value] = /^([^=]*)(?:=(.*))?$/s.exec(word) ?? [];
+    const option: Option | undefined = isValue
+      ? undefined
+      : command.options.find(({ long, short }) => name === long || name === short);
+    isValue = option?.required === true && value === undefined;
+    if (option === undefined || !isSwitch(option)) rest.push(word);
+    else switches.set(option, value === undefined || parseSwitch(command, `${name}`, value));
+  }
+  return { rest, switches };
+}
+
+function parseSwitch(command: Command, name: string, text: string): boolean {
+  try {
+    return switchValue(text);
+  } catch (error) {
+    if (!(error instanceof InvalidArgumentError)) throw error;
+    return command.error(`error: ${name}=${text} is invalid. ${error.message}`);
+  }
+}
+
+const addressParsers: readonly unknown[] = [hostPort, hostPorts, initialCluster];
+
+/** Keeps `https` of `HttpsFlags` true, whether the address comes from a flag, a variable or the configuration file. */
+function recordHttps(command: Command, option: Option): void {
+  const { parseArg, long } = option;
+  if (parseArg === undefined || !addressParsers.includes(parseArg)) return;
+  option.argParser((text: string, previous: unknown) => {
+    const value = parseArg(text, previous);
+    const before: readonly string[] | undefined = command.getOptionValue('https');
+    const others = before?.filter((name) => name !== long);
+    const https = /https:\/\//i.test(text) ? [...(others ?? []), long] : others;
+    if (https !== undefined) command.setOptionValue('https', https);
+    return value;
+  });
+}

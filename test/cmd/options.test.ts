@@ -1,0 +1,154 @@
+import type { Command, OptionValues } from 'commander';
+import fc from 'fast-check';
+import t from 'tap';
+import {
+  hostPort,
+  hostPorts,
+  initialCluster,
+  millisecondsOf,
+  size,
+  switchValue,
+} from '../../src/cmd/options.js';
+import { program } from '../../src/cmd/program.js';
+import { tlsFilesOf } from '../../src/cmd/tls-flags.js';
+import { clientTls } from '../../src/cmd/untrusted-cluster.js';
+
+/* fast-check prints the seed of a failure. */
+
+/** The flags and operands that a command line gives its command. The command does not run. */
+function parsed(line: string, variables: Record<string, string> = {}): OptionValues {
+  let found: OptionValues = {};
+  const disarm = (command: Command): void => {
+    command.configureOutput({ writeErr: () => undefined });
+    command.commands.forEach(disarm);
+    if (command.commands.length > 0) return;
+    command.action(() => {
+      found = { ...command.opts(), args: command.args };
+    });
+  };
+  const root = program();
+  disarm(root);
+  Object.assign(process.env, variables);
+  try {
+    root.parse(line.split(' '), { from: 'user' });
+  } finally {
+    for (const name of Object.keys(variables)) delete process.env[name];
+  }
+  return found;
+}
+
+const server = 'server --id s --listen h:1 --peer-listen h:2 --data-dir d';
+
+t.test('a duration is the sum of its terms', async (t) => {
+  const units = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000, ms: 1 };
+  const terms = fc.array(fc.tuple(fc.nat(9_999), fc.constantFrom(...Object.entries(units))), {
+    minLength: 1,
+  });
+  const property = fc.property(terms, fc.constantFrom('', ' '), (terms, gap) => {
+    const text = terms.map(([count, [unit]]) => `${count}${unit}`).join(gap);
+    return millisecondsOf(text) === terms.reduce((sum, [count, [, ms]]) => sum + count * ms, 0);
+  });
+  t.doesNotThrow(() => fc.assert(property));
+  t.same(['1.1h', '5min', '1H', '250'].map(millisecondsOf), [3_960_000, 300_000, 3_600_000, 250]);
+  for (const text of ['', '1,5h', '1h30', '-5s', '1M', '5x', '1h5x', 'h', '1:30', '1 2s']) {
+    t.throws(() => millisecondsOf(text), /a duration is wanted/, text);
+  }
+});
+
+t.test('a bare number is milliseconds, unless another unit is likely', async (t) => {
+  t.throws(() => parsed(`${server} --history-age 1`), /1ms or 1s\?/);
+  t.throws(() => parsed('lock a --ttl 999'), /999ms or 999s\?/);
+  t.throws(() => parsed('get a', { KEYCHAINDB_TIMEOUT: '99' }), /99ms or 99s\?/);
+  t.match(parsed('lock a --ttl 1000 --timeout 100 --wait 0s'), {
+    ttl: 1_000,
+    timeout: 100,
+    wait: 0,
+  });
+  t.match(parsed(`${server} --history-age 7d --heartbeat-ms 5 --election-ms 2s`), {
+    historyAge: 604_800_000,
+    heartbeatMs: 5,
+    electionMs: 2_000,
+  });
+});
+
+t.test('a size counts in powers of 1000, or with an i of 1024', async (t) => {
+  const bytes = size(0, Number.MAX_SAFE_INTEGER);
+  const units = { '': 1, B: 1, kB: 1e3, MB: 1e6, gb: 1e9, KiB: 2 ** 10, Mi: 2 ** 20, TiB: 2 ** 40 };
+  const property = fc.property(
+    fc.nat(4_000),
+    fc.constantFrom(...Object.entries(units)),
+    (count, [unit, factor]) => bytes(`${count}${unit}`) === count * factor,
+  );
+  t.doesNotThrow(() => fc.assert(property));
+  t.equal(bytes('1.5 GiB'), 1_610_612_736);
+  t.throws(() => bytes('64m'), /64MB or 64MiB\?/);
+  for (const text of ['', '1,5MB', '-1', '1.5', 'MB', '1XB']) t.throws(() => bytes(text), text);
+  t.match(parsed(`${server} --value-bytes-max 2MiB`), { valueBytesMax: 2_097_152 });
+});
+
+t.test('an address means the same with a scheme, a slash and spaces', async (t) => {
+  const host = fc.oneof(
+    fc.domain(),
+    fc.ipV4(),
+    fc.ipV6().map((ip) => `[${ip}]`),
+  );
+  const address = fc.tuple(host, fc.nat(65_535)).map((parts) => parts.join(':'));
+  const property = fc.property(
+    fc.array(address, { minLength: 1 }),
+    fc.constantFrom('', 'http://', 'https://', 'HTTPS://'),
+    fc.constantFrom('', '/'),
+    fc.constantFrom(',', ', ', ' , '),
+    (addresses, scheme, slash, comma) => {
+      const text = addresses.map((each) => scheme + each + slash).join(comma);
+      return hostPorts(text).join() === addresses.join();
+    },
+  );
+  t.doesNotThrow(() => fc.assert(property));
+  t.equal(hostPort('https://db.example'), 'db.example:443');
+  t.same([...initialCluster('a=http://h:1/, b=h:2')].flat(), ['a', 'h:1', 'b', 'h:2']);
+  for (const text of ['', 'h', ':1', 'h:65536', 'h:1/v1', 'ftp://h:1', 'http://u:p@h:1']) {
+    t.throws(() => hostPorts(text), /HOST:PORT is wanted/, text);
+  }
+  t.throws(() => hostPorts('http://a:1,https://b:1'), /cannot be mixed/);
+});
+
+t.test('https:// means TLS', async (t) => {
+  t.ok(clientTls(parsed('get a --endpoints https://h:1')));
+  t.ok(clientTls(parsed('get a', { KEYCHAINDB_ENDPOINTS: 'https://h:1' })));
+  t.notOk(clientTls(parsed('get a --endpoints h:1', { KEYCHAINDB_ENDPOINTS: 'https://h:1' })));
+  t.notOk(clientTls(parsed('get a --endpoints https://h:1 --endpoints http://h:1')));
+  t.throws(() => tlsFilesOf(parsed(`${server} --join https://h:3`)), /--join needs --cert-file/);
+  t.throws(() => tlsFilesOf(parsed(`${server} --listen https://h:3`)), /needs --cert-file/);
+  t.ok(tlsFilesOf(parsed(`${server} --listen https://h:3 --cert-file c --key-file k`)).clients);
+});
+
+t.test('a switch takes six words in any case, and nothing else', async (t) => {
+  const words = { true: true, yes: true, 1: true, false: false, no: false, 0: false };
+  const spelled = fc
+    .constantFrom(...Object.entries(words))
+    .chain(([word, isOn]) => fc.tuple(fc.mixedCase(fc.constant(word)), fc.constant(isOn)));
+  const property = fc.property(
+    spelled,
+    ([word, isOn]) =>
+      switchValue(word) === isOn &&
+      parsed(server, { KEYCHAINDB_ACCEPT_PLAIN: word })['acceptPlain'] === isOn &&
+      parsed(`get --local=${word} a`, { KEYCHAINDB_LOCAL: 'true' })['local'] === isOn &&
+      parsed('demo', { KEYCHAINDB_NO_USERS: word })['users'] === !isOn,
+  );
+  t.doesNotThrow(() => fc.assert(property, { numRuns: 20 }));
+  t.throws(() => parsed('get a --local=maybe'), /--local=maybe is invalid. true, false/);
+  t.throws(() => parsed(server, { KEYCHAINDB_INSECURE: '' }), /KEYCHAINDB_INSECURE= is invalid/);
+  t.equal(parsed('get a --local=no --local')['local'], true);
+  t.match(parsed('get --user --local=no a'), { user: /^--local=no$/, args: ['a'] });
+  t.same(parsed('get -- --local=no')['args'], ['--local=no']);
+});
+
+t.test('the variables of a server or a connection select no data', async (t) => {
+  const variables = { KEYCHAINDB_ID: 's1', KEYCHAINDB_KEY: 'app.key', KEYCHAINDB_PREFIX: 'app/' };
+  t.equal(parsed('lease grant 60', variables)['id'], undefined);
+  t.equal(parsed('log dump d', variables)['key'], undefined);
+  t.equal(parsed('export', variables)['prefix'], 'app/');
+  for (const line of ['get a', 'watch a', 'role grant r read a']) {
+    t.equal(parsed(line, variables)['prefix'], false, line);
+  }
+});
