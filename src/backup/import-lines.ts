@@ -61,7 +61,7 @@ async function* partsOf(
     for await (const text of lines) {
       number += 1;
       if (text.trim() === '') continue;
-      const line = { ...parseLine(text), number };
+      const line = { ...parsedLine(text, `${name}, line ${number}`), number };
       if (line.lease !== undefined) {
         imported.leased += 1;
         continue;
@@ -80,10 +80,18 @@ async function* partsOf(
   } catch (thrown) {
     // The lines before the wrong one are good.
     if (part.length > 0) yield part;
-    const { reason, message } = KeychainError.from(thrown);
-    throw new KeychainError(reason, `${name}, line ${number}: ${message}`, {}, thrown);
+    throw thrown;
   }
   if (part.length > 0) yield part;
+}
+
+function parsedLine(text: string, place: string): KeyLine {
+  try {
+    return parseLine(text);
+  } catch (thrown) {
+    const { reason, message } = KeychainError.from(thrown);
+    throw new KeychainError(reason, `${place}: ${message}`, {}, thrown);
+  }
 }
 
 async function store(

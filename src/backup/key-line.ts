@@ -8,6 +8,9 @@ import type { RangeEntry } from '../gen/keychaindb/v1/kv.js';
  * `keyBase64` and `valueBase64`.
  */
 
+/** How other programs write that a key has no lease. */
+const noLeases: readonly unknown[] = [null, '', '0', 0];
+
 /** One key to store. */
 export interface KeyLine {
   readonly key: Uint8Array;
@@ -40,9 +43,15 @@ export function parseLine(line: string): KeyLine {
     throw wrong('an object with key and value is wanted');
   }
   const known = fields as Readonly<Record<string, unknown>>;
+  // `export` writes these three as numbers; `get -o json` and the HTTP API write them as text.
+  if (['revision', 'createRevision', 'version'].every((name) => typeof known[name] === 'string')) {
+    throw wrong(
+      'this is the output of `get -o json`, whose keys and values are base64: import the output of `export`',
+    );
+  }
   const key = bytesIn(known, 'key');
   if (key.byteLength === 0) throw wrong('the key is empty: a key has at least one byte');
-  const { lease } = known;
+  const lease = noLeases.includes(known['lease']) ? undefined : known['lease'];
   if (lease !== undefined && typeof lease !== 'string') throw wrong('lease: a text is wanted');
   return { key, value: bytesIn(known, 'value'), lease };
 }

@@ -1,6 +1,7 @@
-import { readFileSync } from 'node:fs';
 import { type Command, CommanderError, type Option } from 'commander';
 import { KeychainError } from '../base/errors.js';
+import { nearestName } from '../base/nearest-name.js';
+import { readTextFile } from '../base/text-file.js';
 
 /*
  * A file that gives flags their values: a JSON object with flags, without their dashes, as keys: `{"listen":
@@ -32,7 +33,7 @@ function fileIn(all: readonly string[]): string | undefined {
 function commandIn(root: Command, argv: readonly string[]): Command {
   let command = root;
   for (const word of argv) {
-    const next = command.commands.find((c) => c.name() === word);
+    const next = command.commands.find((c) => c.name() === word || c.aliases().includes(word));
     if (next === undefined) break;
     command = next;
   }
@@ -40,12 +41,7 @@ function commandIn(root: Command, argv: readonly string[]): Command {
 }
 
 function objectIn(file: string): Readonly<Record<string, unknown>> {
-  let text: string;
-  try {
-    text = readFileSync(file, 'utf8');
-  } catch (error) {
-    throw bad(`the config file ${file} can't be read: ${String(error)}`, error);
-  }
+  const text = readTextFile(file, `the config file ${file}`);
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -63,7 +59,7 @@ function give(command: Command, key: string, value: unknown, file: string): void
   const option = options.find((o) => o.long === `--${key}`);
   if (option === undefined) {
     const names = options.map((o) => o.long?.slice(2) ?? '');
-    const near = nearest(key, names);
+    const near = nearestName(key, names);
     const hint = near === undefined ? `it may have ${names.join(', ')}` : `is "${near}" meant?`;
     throw bad(`${file}: ${command.name()} has no setting "${key}": ${hint}`);
   }
@@ -76,7 +72,7 @@ function give(command: Command, key: string, value: unknown, file: string): void
 
 function parsed(option: Option, key: string, value: unknown, file: string): unknown {
   if (option.isBoolean()) {
-    if (typeof value === 'boolean') return value;
+    if (typeof value === 'boolean') return option.negate ? !value : value;
     throw bad(`${file}: "${key}" is true or false`);
   }
   const text = textOf(value);
@@ -101,26 +97,4 @@ function textOf(value: unknown): string | undefined {
 
 function bad(message: string, cause?: unknown): KeychainError {
   return new KeychainError('BAD_REQUEST', message, { field: 'config' }, cause);
-}
-
-/** The name that differs by the fewest letters, unless too many differ. */
-function nearest(key: string, names: readonly string[]): string | undefined {
-  const [best] = names
-    .map((name) => ({ name, distance: distance(key, name) }))
-    .sort((a, b) => a.distance - b.distance);
-  return best !== undefined && best.distance <= Math.max(2, key.length / 3) ? best.name : undefined;
-}
-
-/** Letters to insert, delete or change (Levenshtein 1966). */
-function distance(a: string, b: string): number {
-  let row = Array.from({ length: b.length + 1 }, (_, i) => i);
-  for (const [i, letter] of [...a].entries()) {
-    const next = [i + 1];
-    for (const [j, other] of [...b].entries()) {
-      const changed = (row[j] ?? 0) + (letter === other ? 0 : 1);
-      next.push(Math.min(changed, (row[j + 1] ?? 0) + 1, (next[j] ?? 0) + 1));
-    }
-    row = next;
-  }
-  return row[b.length] ?? 0;
 }

@@ -3,11 +3,11 @@ import { open } from 'node:fs/promises';
 import type { Command } from 'commander';
 import { shown } from '../../tools/log/text.js';
 import { type Imported, importLines } from '../backup/import-lines.js';
-import { linesOf } from '../backup/lines.js';
 import { systemClock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { exitCodes } from '../base/exit-codes.js';
 import { say } from '../base/terminal-text.js';
+import { decodeLines } from '../base/text-file.js';
 import type { EtcdAddress } from '../import/etcd-connection.js';
 import { EtcdSource } from '../import/etcd-source.js';
 import { importFrom, type Progress } from '../import/import.js';
@@ -16,6 +16,7 @@ import { ImportReport } from './import-report.js';
 import { Steps } from './long-verb.js';
 import { flag, hostPort } from './options.js';
 import { failed, untilStopped } from './process.js';
+import { claimStdin, isStdin } from './stdin.js';
 import { type ClientFlags, print, terminalWidth, withClient } from './verbs.js';
 
 interface ImportFlags extends ClientFlags {
@@ -58,8 +59,8 @@ function runLines(file: string, flags: ImportFlags): Promise<number> {
   const steps = new Steps('keys imported');
   const name = file === '-' ? 'stdin' : file;
   return withClient(flags, async (client) => {
-    const input = file === '-' ? process.stdin : await streamOf(file);
-    const lines = linesOf(input);
+    const input = isStdin(file) ? claimStdin('the file to import') : await streamOf(file);
+    const lines = decodeLines(input, name);
     const progress = ({ written, equal }: Imported): void => steps.progress(written + equal);
     const options = { name, lines, client, overwrite: flags.overwrite, progress };
     const imported = await importLines(options);

@@ -1,15 +1,18 @@
 import { exitCodes } from '../base/exit-codes.js';
 import { say } from '../base/terminal-text.js';
+import { decodeText } from '../base/text-file.js';
 import type { PutResponse, TxnResponse, TxnResult } from '../client/client.js';
 import { jsonObject } from '../proxy/http/http-fields.js';
 import { putJson } from '../proxy/http/json.js';
 import { transactionOf, txnJson } from '../proxy/http/txn-json.js';
+import { readStdin } from './stdin.js';
 import { type ClientFlags, print, stdin, withClient } from './verbs.js';
 
 /** Reads the transaction from stdin, as JSON. */
 export function txn(flags: ClientFlags): Promise<number> {
   return withClient(flags, async (client) => {
-    const response = await client.txn(transactionOf(jsonObject(await stdin())));
+    const text = decodeText(await readStdin('the transaction'), 'stdin');
+    const response = await client.txn(transactionOf(jsonObject(Buffer.from(text), 'POST /v1/txn')));
     print(flags.output === 'json' ? txnJson(response) : textOf(response));
     return exitCodes.ok;
   });

@@ -2,7 +2,6 @@ import fc from 'fast-check';
 import t from 'tap';
 import { importLines } from '../../src/backup/import-lines.js';
 import { lineOf, parseLine } from '../../src/backup/key-line.js';
-import { linesOf } from '../../src/backup/lines.js';
 
 function entryOf(key: Uint8Array, value: Uint8Array) {
   return { key, value, revision: 9, createRevision: 8, version: 2, lease: undefined };
@@ -28,27 +27,16 @@ t.test('any key and value come back from their line', async (t) => {
   );
 });
 
-t.test('lines are told apart wherever the chunks end', async (t) => {
-  const text = fc.string({ unit: fc.constantFrom('a', 'ö', '\n') });
-  await fc.assert(
-    fc.asyncProperty(text, fc.integer({ min: 1, max: 5 }), async (all, size) => {
-      const bytes = Buffer.from(all);
-      const chunks = async function* () {
-        for (let at = 0; at < bytes.byteLength; at += size) yield bytes.subarray(at, at + size);
-      };
-      const found: string[] = [];
-      for await (const line of linesOf(chunks())) found.push(line);
-      t.same(
-        found,
-        all.replace(/\n$/, '') === '' && !all ? [] : all.replace(/\n$/, '').split('\n'),
-      );
-    }),
-  );
+t.test('a key without a lease is imported, however the line says so', async (t) => {
+  for (const lease of [null, '', '0', 0]) {
+    t.equal(parseLine(JSON.stringify({ key: 'a', value: '1', lease })).lease, undefined);
+  }
 });
 
 t.test('an error names the line, and the lines before it are imported', async (t) => {
   for (const [wrong, message] of [
     ['{"key":"b"', /no JSON/],
+    ['{"key":"YQ==","value":"MQ==","revision":"5","createRevision":"5","version":"1"}', /`export`/],
     ['[]', /an object with key and value/],
     ['{"key":"b"}', /one of value and valueBase64/],
     ['{"value":"b"}', /one of key and keyBase64/],

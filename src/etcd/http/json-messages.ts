@@ -21,14 +21,22 @@ const registry = createFileRegistry(
   fromBinary(FileDescriptorSetSchema, Buffer.from(descriptors, 'base64')),
 );
 
-/** JSON with numbers that JavaScript would round: they are read as text. */
-const longNumber = /([:[,]\s*)(-?\d{16,})(?=\s*[,}\]])/g;
+/** JSON with numbers that JavaScript would round: they are read as text. Escapes and quotes are matched to skip strings. */
+const tokens = /\\.|"|(?<=[:[,\s])-?\d{16,}(?=[\s,}\]])/g;
+
+function withLongNumbersQuoted(json: string): string {
+  let isInString = false;
+  return json.replace(tokens, (token) => {
+    if (token === '"') isInString = !isInString;
+    return isInString || !/^-?\d/.test(token) ? token : `"${token}"`;
+  });
+}
 
 /** The request of a method, encoded. Fields that no message has are ignored. */
 export function encodeRequest(path: string, json: string): Uint8Array {
   const { input } = methodAt(path);
   try {
-    const value = JSON.parse(json.replace(longNumber, '$1"$2"') || '{}') as JsonValue;
+    const value = JSON.parse(withLongNumbersQuoted(json) || '{}') as JsonValue;
     return toBinary(input, fromJson(input, value, { ignoreUnknownFields: true }));
   } catch (thrown) {
     const reason = thrown instanceof Error ? thrown.message : String(thrown);

@@ -121,7 +121,7 @@ export const apiCalls: Readonly<Record<string, ApiCall>> = {
   },
   'POST /v1/auth': {
     says: 'Make one change of users, roles or permissions (docs/auth.md)',
-    body: { type: 'object', minProperties: 1, maxProperties: 1 },
+    body: ref('AuthChange'),
     answer: { type: 'object' },
   },
   'GET /v1/chain/members': {

@@ -34,7 +34,14 @@ const stored = { value: bytes, revision: long, createRevision: long, version: lo
 const ofLease = { lease: long };
 const keyFields = { key: text, keyBase64: bytes };
 const valueFields = { value: bytes, valueText: text };
-const rangeFields = { prefix: text, from: text, to: text };
+const rangeFields = {
+  prefix: text,
+  from: text,
+  to: text,
+  prefixBase64: bytes,
+  fromBase64: bytes,
+  toBase64: bytes,
+};
 const steps = listOf({ $ref: '#/components/schemas/TxnStep' });
 const txnFields = {
   compare: listOf({ $ref: '#/components/schemas/Comparison' }),
@@ -120,6 +127,27 @@ export const schemas = {
     maxProperties: 1,
   },
   Txn: body(txnFields),
+  AuthChange: {
+    ...body({
+      addUser: body({ name: text, password: text }, 'name'),
+      removeUser: body({ name: text }, 'name'),
+      setPassword: body({ name: text, password: text }, 'name'),
+      grantRole: body({ user: text, role: text }, 'user', 'role'),
+      revokeRole: body({ user: text, role: text }, 'user', 'role'),
+      addRole: body({ name: text }, 'name'),
+      removeRole: body({ name: text }, 'name'),
+      grantPermission: body(
+        { role: text, access: oneOf('read', 'write', 'both'), ...keyFields, ...rangeFields },
+        'role',
+        'access',
+      ),
+      revokePermission: body({ role: text, access: text, ...keyFields, ...rangeFields }, 'role'),
+      enable: body({}),
+      disable: body({}),
+    }),
+    minProperties: 1,
+    maxProperties: 1,
+  },
   TxnAnswer: answer({
     succeeded: flag,
     revision: long,

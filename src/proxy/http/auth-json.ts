@@ -6,7 +6,7 @@ import { Access, type AuthChange, type Permission } from '../../gen/keychaindb/v
 import type { GetAuthResponse } from '../../gen/keychaindb/v1/kv.js';
 import { isObject, type JsonObject, keyField, textField } from './http-fields.js';
 import { servedJson } from './json.js';
-import { keysField } from './txn-json.js';
+import { namedKeysField } from './txn-json.js';
 
 type Change = NonNullable<AuthChange['change']>;
 
@@ -60,7 +60,7 @@ function ofUser(fields: JsonObject) {
 /** A key, or a range as in transactions. */
 function rangeIn(fields: JsonObject): Range {
   const isKey = 'key' in fields || 'keyBase64' in fields;
-  return isKey ? keyAlone(keyField(fields)) : keyRangeOf(keysField(fields));
+  return isKey ? keyAlone(keyField(fields)) : keyRangeOf(namedKeysField(fields, 'permission'));
 }
 
 export function authJson(response: GetAuthResponse): string {

@@ -13,7 +13,7 @@ export const authRoutes: readonly Route[] = [
 ];
 
 async function login(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context));
+  const body = jsonObject(await readJsonBody(message, context), 'POST /v1/login');
   const [user, password] = [textField(body, 'user'), textField(body, 'password')];
   const asked = { user, password, key: new Uint8Array(0), local: false };
   const { response, headers } = await run(context, message, 'login', asked);
@@ -31,7 +31,9 @@ async function getAuth(context: RouteContext, { message }: HttpRequest): Promise
 }
 
 async function changeAuth(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const change = { change: authChangeOf(jsonObject(await readJsonBody(message, context))) };
+  const change = {
+    change: authChangeOf(jsonObject(await readJsonBody(message, context), 'POST /v1/auth')),
+  };
   const asked = { change, request: requestIn(message) };
   const { response, headers } = await run(context, message, 'changeAuth', asked);
   return json(putJson(response), headers);

@@ -60,7 +60,7 @@ async function getMembers({ cluster }: RouteContext, request: HttpRequest): Prom
 }
 
 async function addMember(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context));
+  const body = jsonObject(await readJsonBody(message, context), 'POST /v1/chain/members');
   const id = textField(body, 'id');
   const address = textField(body, 'address');
   const expectedEpoch = wholeField(body, 'expectedEpoch');
@@ -95,14 +95,14 @@ async function drainMember(
 }
 
 async function putOrder(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context));
+  const body = jsonObject(await readJsonBody(message, context), 'PUT /v1/chain/order');
   const order = { ids: textsField(body, 'ids'), expectedEpoch: wholeField(body, 'expectedEpoch') };
   await context.cluster.reorderChain(order, clusterTimeoutMs(message));
   return json('{}');
 }
 
 async function recover(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context));
+  const body = jsonObject(await readJsonBody(message, context), 'POST /v1/chain/recover');
   const id = textField(body, 'id');
   const lostIds = textsField(body, 'lostIds');
   const expectedEpoch = wholeField(body, 'expectedEpoch');
@@ -111,7 +111,7 @@ async function recover(context: RouteContext, { message }: HttpRequest): Promise
 }
 
 async function putLength(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context));
+  const body = jsonObject(await readJsonBody(message, context), 'PUT /v1/chain/length');
   if (body['length'] === undefined) throw badRequest('length', 'it is missing');
   const length = wholeField(body, 'length');
   if (length > uint32Max) throw badRequest('length', `at most ${uint32Max}`);
@@ -125,7 +125,7 @@ const drainSuffix = '/drain';
 /** The body of a request that may come without one. */
 async function optionalJson(message: IncomingMessage, context: RouteContext) {
   const body = await readJsonBody(message, context);
-  return body.byteLength === 0 ? {} : jsonObject(body);
+  return body.byteLength === 0 ? {} : jsonObject(body, 'POST /v1/chain/members/');
 }
 
 async function getStatus({ cluster }: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
@@ -140,7 +140,7 @@ async function getReport({ cluster }: RouteContext, { message }: HttpRequest): P
 }
 
 async function joinCluster(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context));
+  const body = jsonObject(await readJsonBody(message, context), 'POST /v1/cluster/members');
   const id = textField(body, 'id');
   await context.cluster.joinCluster(id, textField(body, 'address'), clusterTimeoutMs(message));
   return json('{}');
@@ -160,7 +160,7 @@ async function transferLeadership(
   context: RouteContext,
   { message }: HttpRequest,
 ): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context));
+  const body = jsonObject(await readJsonBody(message, context), 'POST /v1/cluster/leader');
   const id = 'id' in body ? textField(body, 'id') : '';
   const leader = await context.cluster.transferLeadership(id, clusterTimeoutMs(message));
   return json(JSON.stringify({ leader }));

@@ -5,12 +5,14 @@ import { KeychainError } from '../../base/errors.js';
 import type { AuditLog } from '../../telemetry/audit-log.js';
 import { errorJson } from '../../wire/error-json.js';
 import { Http1Server } from '../../wire/http1-server.js';
+import { apiCalls } from './api-calls.js';
 import { httpStatusOf } from './json.js';
 import { refuseMalformed } from './malformed.js';
 import { Pipeline } from './pipeline.js';
 import { originForm } from './request-target.js';
 import { type HttpReply, type Route, type RouteContext, tokenOf } from './route.js';
 import { routes } from './routes.js';
+import { checkQuery } from './schema-check.js';
 import { allowPage, foreignPage, noPages, normalizedRules, type PageRules } from './web-pages.js';
 
 export interface GatewayOptions extends RouteContext {
@@ -132,6 +134,9 @@ function answer(context: GatewayOptions, message: IncomingMessage): ReturnType<R
   if (route !== undefined) {
     const why = route.isHealth ? undefined : forbidden(context, message, route);
     if (why !== undefined) return refusal(why);
+    if (query !== '' && path.startsWith('/v1/')) {
+      checkQuery(query, apiCalls[`${method} ${route.path}`]?.query);
+    }
     const run = () => route.run(context, { message, rest: path.slice(route.path.length), query });
     return route.call === undefined ? run() : permitted(context, message, route.call, run);
   }

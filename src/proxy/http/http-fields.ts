@@ -3,7 +3,9 @@ import { KeychainError } from '../../base/errors.js';
 import { deadlineMsDefault, deadlineMsMax } from '../../base/limits.js';
 import { leaseIdOf } from '../../data/lease.js';
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
+import { apiCalls } from './api-calls.js';
 import { fromBase64 } from './json.js';
+import { checkBody } from './schema-check.js';
 
 /** Readers for the paths, headers and bodies of the HTTP gateway. All throw BAD_REQUEST. */
 
@@ -80,19 +82,23 @@ export function textOf(bytes: Uint8Array, field: string, hint = ''): string {
   }
 }
 
-export function jsonObject(body: Uint8Array): JsonObject {
+/** The body of a call, which is named as in `apiCalls`. */
+export function jsonObject(body: Uint8Array, call: string): JsonObject {
+  const schema = apiCalls[call]?.body;
+  if (schema === undefined) throw new KeychainError('INTERNAL', `${call} has no schema for a body`);
   const text = textOf(body, 'body', ': send a key of other bytes as keyBase64');
   let parsed: unknown;
   try {
     parsed = JSON.parse(text);
-  } catch {
-    throw badRequest(
-      'body',
-      'it is not JSON: to store the bytes as they are, send content-type: application/octet-stream to PUT /v1/keys/KEY',
-    );
+  } catch (error) {
+    const hint = call.includes('/v1/keys')
+      ? '; to store the bytes as they are, send content-type: application/octet-stream to PUT /v1/keys/KEY'
+      : '';
+    throw badRequest('body', `it is not JSON: ${(error as Error).message}${hint}`);
   }
-  if (isObject(parsed)) return parsed;
-  throw badRequest('body', 'it is not a JSON object');
+  if (!isObject(parsed)) throw badRequest('body', 'it is not a JSON object');
+  checkBody(parsed, schema);
+  return parsed;
 }
 
 export function textField(object: JsonObject, field: string): string {

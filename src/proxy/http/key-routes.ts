@@ -166,14 +166,15 @@ async function putKey(context: RouteContext, request: HttpRequest): Promise<Http
   const key = percentDecoded(request.rest, 'key');
   const isRaw = message.headers['content-type']?.startsWith('application/octet-stream') === true;
   const body = await (isRaw ? readValueBody : readJsonBody)(message, context);
-  if (!isRaw) return put(context, message, entryIn(jsonObject(body), key));
   const { query } = request;
   const lease = query === '' ? undefined : (new URLSearchParams(query).get('lease') ?? undefined);
-  return put(context, message, { key, value: body, lease: leaseIdOf(lease) });
+  if (isRaw) return put(context, message, { key, value: body, lease: leaseIdOf(lease) });
+  if (lease !== undefined) throw badRequest('lease', 'beside a JSON body it belongs in the body');
+  return put(context, message, entryIn(jsonObject(body, 'PUT /v1/keys/'), key));
 }
 
 async function postKey(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context));
+  const body = jsonObject(await readJsonBody(message, context), 'POST /v1/keys');
   return put(context, message, entryIn(body, keyField(body)));
 }
 
@@ -182,14 +183,14 @@ function entryIn(body: JsonObject, key: Uint8Array): TxnPut {
 }
 
 async function postTxn(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context, txnSlackBytes));
+  const body = jsonObject(await readJsonBody(message, context, txnSlackBytes), 'POST /v1/txn');
   const request = { ...txnRequestOf(transactionOf(body)), request: requestIn(message) };
   const { response, headers, sent } = await run(context, message, 'txn', request);
   return json(txnJson(response), headers, sent);
 }
 
 async function postCompact(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context));
+  const body = jsonObject(await readJsonBody(message, context), 'POST /v1/compact');
   const request = { revision: wholeField(body, 'revision'), request: requestIn(message) };
   const { response, headers } = await run(context, message, 'compact', request);
   return json(compactJson(response), headers);

@@ -21,7 +21,7 @@ async function listLeases(context: RouteContext, { message }: HttpRequest): Prom
 }
 
 async function grantLease(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context));
+  const body = jsonObject(await readJsonBody(message, context), 'POST /v1/leases');
   const ttlSeconds = wholeField(body, 'ttlSeconds');
   const asked = { ttlSeconds, id: leaseField(body, 'id'), request: requestIn(message) };
   const { response, headers } = await run(context, message, 'grantLease', asked);

@@ -38,6 +38,12 @@ function comparisonOf(body: JsonObject): Comparison {
   if (!isRelation(is)) throw badRequest('is', `it is none of ${relations.join(' ')}`);
   const { keys } = body;
   if (keys !== undefined && !isObject(keys)) throw badRequest('keys', 'it is no object');
+  const targets = ['value', 'valueText', 'revision', 'createRevision', 'version', 'lease'];
+  const [first, second] = targets.filter((name) => name in body);
+  if (second !== undefined)
+    throw badRequest(second, `it stands beside ${first}: send a comparison for each`);
+  if (keys !== undefined && ('key' in body || 'keyBase64' in body))
+    throw badRequest('keys', 'it stands beside key: send one of them');
   const side = keys === undefined ? { key: keyField(body), is } : { keys: keysField(keys), is };
   if ('revision' in body) return { ...side, revision: wholeField(body, 'revision') };
   if ('version' in body) return { ...side, version: wholeField(body, 'version') };
@@ -63,7 +69,7 @@ function stepOf(body: JsonObject): TxnStep {
       return { range: { ...keysField(of), limit, descending, keysOnly } };
     }
     case 'deleteRange':
-      return { deleteRange: keysField(of) };
+      return { deleteRange: namedKeysField(of, verb) };
     case 'txn':
       return { txn: transactionOf(of) };
     default:
@@ -101,7 +107,17 @@ function putOf(put: Uint8Array, of: JsonObject): TxnStep {
   throw badRequest('keepValue', 'it stands beside a value: send one of them');
 }
 
-export function keysField(body: JsonObject): Keys {
+/** A range to delete or to grant. An empty object is more often a lost variable than a wish for all keys. */
+export function namedKeysField(body: JsonObject, field: string): Keys {
+  if (Object.keys(body).some((name) => /^(prefix|from|to)(Base64)?$/.test(name)))
+    return keysField(body);
+  throw badRequest(
+    field,
+    'it names no keys: send prefix, or from and to; "prefix":"" means all keys',
+  );
+}
+
+function keysField(body: JsonObject): Keys {
   const end = (name: string): Uint8Array =>
     body[name] === undefined && body[`${name}Base64`] === undefined
       ? noBytes
