@@ -7,8 +7,8 @@ import { KeychainError } from '../../base/errors.js';
 
 /*
  * A web page can make the browser of its reader send requests to any address that the reader reaches, also to localhost. The
- * browser says where the page comes from (`Origin`), and which name led to the address (`Host`). A page whose owner points its
- * name at our address (DNS rebinding) has our origin, so only `Host` gives it away. Programs may use any name. The guard knows a
+ * browser names the site of the page (`Origin`) and the name that led to the address (`Host`). An attacker can point a DNS
+ * name at our address (DNS rebinding). The page then has our origin, and only `Host` differs. Programs may use any name. The guard knows a
  * browser by `Origin` or `User-Agent`: it misses a GET of a page that can change its `User-Agent`, as Firefox allows.
  */
 
