@@ -4,27 +4,49 @@ import { type Channel, channelQueueMax } from '../wire/channel.js';
 
 /** Bytes of changes that may wait for a client; one revision may exceed this. */
 const unsentBytesMax = 1 << 20;
-/** Answers that may wait besides those in the channel: a client may open, or end, thousands of watches at once. */
-const backlogMax = 65_536;
+/** Bytes beyond that, which the watches of a full stream share equally. */
+const reserveBytes = 2 << 20;
+/** Bytes that an answer takes besides its changes, about. */
+const answerBytes = 256;
+/** Answers that may wait besides those in the channel: a client may open, or end, all its watches at once. */
+const backlogMax = 524_288;
 
-/** Sends answers to the watches of one client, and tells when the client doesn't keep up. */
+/** A watch that can pause while its client doesn't keep up. */
+export interface Pausable {
+  resume(): void;
+}
+
+/** Sends answers to the watches of one client, and decides which of them pause while the client doesn't keep up. */
 export class WatchSender {
   readonly #channel: Channel<WatchResponse>;
-  readonly #eased: () => void;
   #unsentBytes = 0;
   #isWaiting = false;
   /** For these the channel had no room. */
   #backlog: WatchResponse[] = [];
+  /** Since the stream became full: the bytes that each watch has wanted to send, and the watches that were refused. */
+  readonly #wanted = new Map<Pausable, number>();
+  readonly #paused = new Set<Pausable>();
 
-  /** @param eased called when everything was sent */
-  constructor(channel: Channel<WatchResponse>, eased: () => void) {
+  constructor(channel: Channel<WatchResponse>) {
     this.#channel = channel;
-    this.#eased = eased;
   }
 
-  /** Send no more changes until `eased` is called. */
   get isFull(): boolean {
     return this.#unsentBytes > unsentBytesMax || this.#channel.queued > channelQueueMax / 2;
+  }
+
+  /**
+   * May this watch send so many bytes? If not, it is resumed when everything was sent. On a full stream a watch may still send its
+   * share of the reserve, so a quiet watch is not held behind busy ones.
+   */
+  admits(watch: Pausable, bytes: number): boolean {
+    if (!this.isFull) return true;
+    const wanted = (this.#wanted.get(watch) ?? 0) + bytes + answerBytes;
+    this.#wanted.set(watch, wanted);
+    if (wanted <= reserveBytes / Math.max(this.#wanted.size, 2)) return true;
+    this.#paused.add(watch);
+    this.#waitOnce();
+    return false;
   }
 
   /** @param bytes of the changes in the message */
@@ -38,6 +60,10 @@ export class WatchSender {
       this.#channel.close(error.message, error);
       return;
     }
+    this.#waitOnce();
+  }
+
+  #waitOnce(): void {
     if (this.#isWaiting) return;
     this.#isWaiting = true;
     void this.#wait();
@@ -48,10 +74,14 @@ export class WatchSender {
     // More may have been sent since the stream was empty.
     do {
       await channel.drained();
-      for (const message of this.#backlog.splice(0, channelQueueMax)) channel.send(message);
-    } while (channel.queued > 0 && !channel.isClosed);
+      const room = channelQueueMax - channel.queued;
+      for (const message of this.#backlog.splice(0, room)) channel.send(message);
+    } while (channel.queued + this.#backlog.length > 0 && !channel.isClosed);
     this.#isWaiting = false;
     this.#unsentBytes = 0;
-    if (!channel.isClosed) this.#eased();
+    this.#wanted.clear();
+    const paused = [...this.#paused];
+    this.#paused.clear();
+    if (!channel.isClosed) for (const watch of paused) watch.resume();
   }
 }

@@ -1,30 +1,36 @@
-import type { Clock } from '../base/clock.js';
+import { type Cancel, type Clock, every } from '../base/clock.js';
 import {
   WatchCreateRequest_FilterType as Filter,
   type WatchCreateRequest,
   type WatchRequest,
   type WatchResponse,
 } from '../gen/etcdserverpb/watch.js';
-import type { OpenWatch, Watching } from '../retry/watches.js';
+import type { WatchStart } from '../gen/keychaindb/v1/kv.js';
+import type { Watching } from '../retry/watches.js';
 import type { Acceptor, Channel, ChannelHandler } from '../wire/channel.js';
 import type { Call } from './call.js';
 import { etcdError, toStreamError } from './errors.js';
 import { inBatches } from './in-batches.js';
 import { type AskedKeys, isEmptyRange, isOneKey, rangeOf } from './keys.js';
 import { newestRevision } from './revision.js';
+import { StreamProgress } from './stream-progress.js';
 import { plainAnswer } from './watch-events.js';
 import { WatchIds } from './watch-ids.js';
-import { whyNoWatch } from './watch-permission.js';
-import { WatchSender } from './watch-sender.js';
+import { isAboutUser, whyNoWatch } from './watch-permission.js';
+import { type Pausable, WatchSender } from './watch-sender.js';
 import { Watcher } from './watcher.js';
 
 /** The id in answers that are for no watch, or for all of them. */
 const noWatch = '-1';
 const firstKey = Uint8Array.of(0);
+/** The interval that kubeadm gives etcd. */
+export const progressNotifyMsDefault = 5_000;
 
 export interface WatchStreamOptions {
   readonly watches: Watching;
-  readonly clock: Pick<Clock, 'monotonic'>;
+  readonly clock: Clock;
+  /** Milliseconds between two notifications of progress, for quiet watches that ask for them. */
+  readonly progressNotifyMs?: number | undefined;
   /** Begins a call for a question of the stream. */
   begin(token: string | undefined): Call;
 }
@@ -41,17 +47,22 @@ class WatchStream implements ChannelHandler<WatchRequest> {
   readonly #channel: Channel<WatchResponse>;
   readonly #sender: WatchSender;
   readonly #ids = new WatchIds();
-  readonly #open = new Map<string, { readonly watcher: Watcher; readonly watch: OpenWatch }>();
-  /** Requests for the progress of all watches, the oldest first. */
-  readonly #progress = new Set<ProgressRequest>();
+  readonly #open = new Map<string, Watcher>();
+  readonly #progress: StreamProgress;
+  /** The watches that ask for notifications of progress, and their timer. */
+  readonly #notified = new Set<Watcher>();
+  #stopNotifying: Cancel | undefined;
   /** The newest revision that the stream has heard of. */
   #newest = 0;
 
   constructor(options: WatchStreamOptions, channel: Channel<WatchResponse>) {
     this.#options = options;
     this.#channel = channel;
-    this.#sender = new WatchSender(channel, () => {
-      for (const { watch } of this.#open.values()) watch.resume();
+    this.#sender = new WatchSender(channel);
+    this.#progress = new StreamProgress(this.#open, (revision) => {
+      this.#newest = Math.max(this.#newest, revision);
+      const header = this.#begin().header(revision);
+      this.#sender.send({ ...plainAnswer, header, watchId: noWatch });
     });
     this.message = inBatches(channel, (requests) => this.#handle(requests));
   }
@@ -62,6 +73,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
   closed(): void {
     for (const { watch } of this.#open.values()) watch.close();
     this.#open.clear();
+    this.#stopNotifying?.();
   }
 
   #begin(): Call {
@@ -73,7 +85,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
     try {
       const call = this.#begin();
       if (requests.some((request) => this.#needsNewest(request))) {
-        this.#newest = Math.max(this.#newest, await newestRevision(call));
+        this.#newest = Math.max(this.#newest, await this.#newestRevision(call));
       }
       const refusals = await Promise.all(
         requests.map(({ requestUnion }) => {
@@ -86,11 +98,20 @@ class WatchStream implements ChannelHandler<WatchRequest> {
         if (requestUnion?.$case === 'createRequest')
           this.#create(requestUnion.value, call, refusals[i]);
         else if (requestUnion?.$case === 'cancelRequest') this.#cancel(requestUnion.value.watchId);
-        else if (requestUnion?.$case === 'progressRequest') this.#askProgress();
+        else if (requestUnion?.$case === 'progressRequest' && !this.#hasFuture())
+          this.#progress.request();
       }
     } catch (thrown) {
       this.#end(thrown);
     }
+  }
+
+  /** A token that is refused costs the new watches, not those that are open. Everybody may know the revision. */
+  #newestRevision(call: Call): Promise<number> {
+    return newestRevision(call).catch((thrown: unknown) => {
+      if (!isAboutUser(thrown)) throw thrown;
+      return newestRevision(this.#options.begin(undefined));
+    });
   }
 
   #needsNewest({ requestUnion }: WatchRequest): boolean {
@@ -98,9 +119,9 @@ class WatchStream implements ChannelHandler<WatchRequest> {
     return this.#hasFuture();
   }
 
-  /** Does a watch begin in the future, as far as the stream knows? */
+  /** Does a watch begin in the future, as far as the stream knows? Then etcd answers no progress request. */
   #hasFuture(): boolean {
-    return [...this.#open.values()].some(({ watcher }) => watcher.isInFuture(this.#newest));
+    return [...this.#open.values()].some(({ first }) => first > this.#newest + 1);
   }
 
   /** The client goes on at another server. */
@@ -120,26 +141,35 @@ class WatchStream implements ChannelHandler<WatchRequest> {
     }
     const { id } = taken;
     this.#sender.send({ ...plainAnswer, header, created: true, watchId: id });
-    const first = request.startRevision || newest + 1;
     const watcher = new Watcher({
-      ...{ id, request, first, newest, sender: this.#sender, clock: this.#options.clock },
+      id,
+      request,
+      newest,
+      watches: this.#options.watches,
+      start: startOf(request, request.startRevision || newest + 1, call.token),
+      sender: this.#sender,
       header: (revision) => {
         this.#newest = Math.max(this.#newest, revision);
         return call.header(revision);
       },
+      sent: (revision) => this.#progress.sent(revision),
       ended: () => this.#forget(id),
       lost: (error) => this.#end(error),
     });
-    const start = {
-      ...{ id: 0, revision: first, previous: request.prevKv, token: call.token },
-      ...{ noPuts: request.filters.includes(Filter.NOPUT) },
-      noDeletions: request.filters.includes(Filter.NODELETE),
-    };
-    const asked = keysOf(request);
-    const keys = isOneKey(asked) ? undefined : rangeOf(asked);
-    const watch = this.#options.watches.open({ ...start, key: asked.key, keys }, watcher);
-    this.#open.set(id, { watcher, watch });
+    this.#open.set(id, watcher);
+    if (!request.progressNotify) return;
+    const { clock, progressNotifyMs = progressNotifyMsDefault } = this.#options;
+    this.#notified.add(watcher);
+    this.#stopNotifying ??= every(clock, progressNotifyMs, () => this.#notifier.resume());
   }
+
+  /** Notifications that find the stream full go out when there is room. */
+  readonly #notifier: Pausable = {
+    resume: () => {
+      if (!this.#sender.admits(this.#notifier, Number.POSITIVE_INFINITY)) return;
+      for (const watcher of this.#notified) watcher.notify();
+    },
+  };
 
   #take(request: WatchCreateRequest): { readonly id: string } | { readonly refusal: string } {
     if (isEmptyRange(keysOf(request))) return { refusal: 'mvcc: watcher range is empty' };
@@ -153,49 +183,38 @@ class WatchStream implements ChannelHandler<WatchRequest> {
     const open = this.#open.get(id);
     if (open === undefined) return;
     open.watch.close();
-    this.#forget(id);
     const header = this.#begin().header(this.#newest);
     this.#sender.send({ ...plainAnswer, header, watchId: id, canceled: true });
+    // Only now: until the client hears of the end, progress of the stream counts for this watch, too.
+    this.#forget(id);
   }
 
   #forget(id: string): void {
+    const watcher = this.#open.get(id);
+    if (watcher === undefined) return;
     this.#open.delete(id);
+    this.#notified.delete(watcher);
     this.#ids.release(id);
-    for (const request of this.#progress) this.#hasCome(request, id);
-  }
-
-  /** etcd does not answer if a watch begins in the future, nor on a stream without watches. */
-  #askProgress(): void {
-    const open = [...this.#open];
-    if (open.length === 0 || this.#hasFuture()) return;
-    const request = { waiting: new Set(this.#open.keys()), revision: Number.POSITIVE_INFINITY };
-    this.#progress.add(request);
-    for (const [id, { watcher, watch }] of open) {
-      watch.askProgress((revision) => {
-        watcher.flush();
-        request.revision = Math.min(request.revision, revision);
-        this.#hasCome(request, id);
-      });
-    }
-  }
-
-  /** Answers a request for progress when the last watch has told how far it has come. */
-  #hasCome(request: ProgressRequest, id: string): void {
-    const { waiting, revision } = request;
-    waiting.delete(id);
-    if (waiting.size > 0 || !this.#progress.delete(request)) return;
-    if (!Number.isFinite(revision)) return;
-    this.#newest = Math.max(this.#newest, revision);
-    const header = this.#begin().header(revision);
-    this.#sender.send({ ...plainAnswer, header, watchId: noWatch });
+    this.#progress.ended(watcher);
   }
 }
 
-interface ProgressRequest {
-  /** The ids of the watches that have not answered. */
-  readonly waiting: Set<string>;
-  /** The client has every change through this one, by the answers so far. */
-  revision: number;
+function startOf(
+  request: WatchCreateRequest,
+  revision: number,
+  token: string | undefined,
+): WatchStart {
+  const asked = keysOf(request);
+  return {
+    id: 0,
+    key: asked.key,
+    keys: isOneKey(asked) ? undefined : rangeOf(asked),
+    revision,
+    previous: request.prevKv,
+    noPuts: request.filters.includes(Filter.NOPUT),
+    noDeletions: request.filters.includes(Filter.NODELETE),
+    token,
+  };
 }
 
 function keysOf({ key, rangeEnd }: WatchCreateRequest): AskedKeys {

@@ -1,31 +1,31 @@
-import type { Clock } from '../base/clock.js';
 import type { KeychainError } from '../base/errors.js';
 import type { ResponseHeader } from '../gen/etcdserverpb/header.js';
 import type { WatchCreateRequest, WatchResponse } from '../gen/etcdserverpb/watch.js';
-import type { KeyChange } from '../gen/keychaindb/v1/kv.js';
-import type { WatchReader } from '../retry/watches.js';
+import type { KeyChange, WatchStart } from '../gen/keychaindb/v1/kv.js';
+import type { OpenWatch, Watching, WatchReader } from '../retry/watches.js';
 import { byRevision, bytesOfChange } from '../wire/watch-parts.js';
 import { toEtcdError } from './errors.js';
 import { PastChanges } from './past-changes.js';
+import type { Positioned } from './stream-progress.js';
 import { eventOf, fragmentsOf, plainAnswer } from './watch-events.js';
 import { isAboutUser, refusalText } from './watch-permission.js';
 import type { WatchSender } from './watch-sender.js';
 
-/** Milliseconds after which a watch without changes tells how far it has come, if the client asks for that. */
-const notifyMs = 600_000;
 /** If more revisions come at once, they go out in few answers, as etcd sends them to a client that lags behind. */
 const revisionsAloneMax = 100;
 
 export interface WatcherOptions {
   readonly id: string;
-  readonly request: Pick<WatchCreateRequest, 'fragment' | 'progressNotify'>;
-  /** The first revision that the client wants. */
-  readonly first: number;
+  readonly request: Pick<WatchCreateRequest, 'fragment'>;
+  readonly watches: Watching;
+  /** Names the first revision that the client wants. */
+  readonly start: WatchStart;
   /** The newest revision when the watch began. */
   readonly newest: number;
-  readonly clock: Pick<Clock, 'monotonic'>;
   readonly sender: WatchSender;
   header(revision: number): ResponseHeader;
+  /** The client may resume the watch behind this revision. */
+  sent(revision: number): void;
   /** The watch is over. */
   ended(): void;
   /** This process serves no watches any more. */
@@ -37,24 +37,44 @@ function reasonOf(error: KeychainError): string {
 }
 
 /** Tells a client of the changes for one watch. */
-export class Watcher implements WatchReader {
+export class Watcher implements WatchReader, Positioned {
+  readonly first: number;
+  position: number;
+  readonly watch: Pick<OpenWatch, 'askProgress' | 'close'>;
   readonly #options: WatcherOptions;
+  readonly #open: OpenWatch;
   readonly #past = new PastChanges();
-  /** When the client last heard from this watch. */
-  #toldAt: number;
+  /** Events were sent since the last call of `notify`. */
+  #isBusy = false;
+  #isNotifying = false;
+  #awaitsPresent = false;
 
   constructor(options: WatcherOptions) {
     this.#options = options;
-    this.#toldAt = options.clock.monotonic();
+    this.first = options.start.revision;
+    this.position = this.first - 1;
+    const open = options.watches.open(options.start, this);
+    this.#open = open;
+    this.watch = {
+      askProgress: (told) =>
+        open.askProgress((revision) => {
+          this.#reach(revision);
+          told(revision);
+        }),
+      close: () => open.close(),
+    };
   }
 
-  /** Does the watch begin later than with the next revision? */
-  isInFuture(newest: number): boolean {
-    return this.#options.first > newest + 1;
+  /** A message without changes only moves the position, so it never pauses the watch. */
+  isFull(changes?: readonly KeyChange[]): boolean {
+    if (changes === undefined || changes.length === 0) return false;
+    const bytes = changes.reduce((sum, change) => sum + bytesOfChange(change), 0);
+    return !this.#options.sender.admits(this, bytes);
   }
 
-  isFull(): boolean {
-    return this.#options.sender.isFull;
+  /** The client has caught up. */
+  resume(): void {
+    this.#open.resume();
   }
 
   /** Changes from before the watch come together; after them, each revision has an answer of its own, unless very many come at once. */
@@ -64,10 +84,19 @@ export class Watcher implements WatchReader {
     for (const past of this.#past.add(live < 0 ? changes : changes.slice(0, live))) {
       this.#send(past, newest);
     }
-    if (revision < newest) return;
-    this.flush();
+    if (revision < newest) {
+      if (!this.#past.isEmpty) this.#awaitPresent();
+      return;
+    }
+    this.#reach(revision);
     if (live >= 0) this.#sendLive(changes.slice(live));
-    if (changes.length === 0) this.#notify(revision);
+  }
+
+  /** The changes of the past wait for the end of the replay. A node skips its marks on a full stream, but never an answer. */
+  #awaitPresent(): void {
+    if (this.#awaitsPresent) return;
+    this.#awaitsPresent = true;
+    this.watch.askProgress(() => undefined);
   }
 
   #sendLive(changes: readonly KeyChange[]): void {
@@ -78,17 +107,18 @@ export class Watcher implements WatchReader {
     for (const answer of answers) this.#send(answer, answer.at(-1)?.revision ?? 0);
   }
 
-  /** Sends the changes that wait for others. */
-  flush(): void {
+  /** No more changes through this revision will come, so none waits for others any longer. */
+  #reach(revision: number): void {
     if (!this.#past.isEmpty) this.#send(this.#past.take(), this.#options.newest);
+    this.position = Math.max(this.position, revision);
   }
 
   /** The changes that the client wants may not be there any more. Then the answer names the first revision that is. */
   refuse(error: KeychainError): void {
     const { id, header, sender, ended, lost } = this.#options;
-    // After the end of its stream a client logs in again.
-    const isOld = error.status === 'UNAUTHENTICATED' && error.reason !== 'LOGIN_NEEDED';
-    if (error.status === 'UNAVAILABLE' || isOld) {
+    // A void token ends all watches of the stream alike, and after the end of its stream a client logs in again.
+    const isVoid = error.reason === 'TOKEN_REVOKED' || error.reason === 'TOKEN_INVALID';
+    if (error.status === 'UNAVAILABLE' || isVoid) {
       lost(error);
       return;
     }
@@ -101,16 +131,24 @@ export class Watcher implements WatchReader {
     ended();
   }
 
-  #notify(revision: number): void {
-    const { id, request, header, sender, clock } = this.#options;
-    if (!request.progressNotify || clock.monotonic() - this.#toldAt < notifyMs) return;
-    this.#toldAt = clock.monotonic();
-    sender.send({ ...plainAnswer, header: header(revision), watchId: id });
+  /** Tells the client how far the watch has come, unless it had events since the last call. */
+  notify(): void {
+    const { id, header, sender, sent } = this.#options;
+    const isQuiet = !this.#isBusy && !this.#isNotifying;
+    this.#isBusy = false;
+    if (!isQuiet) return;
+    this.#isNotifying = true;
+    this.watch.askProgress((revision) => {
+      this.#isNotifying = false;
+      sent(revision);
+      sender.send({ ...plainAnswer, header: header(revision), watchId: id });
+    });
   }
 
   #send(changes: readonly KeyChange[], revision: number): void {
-    const { id, request, header, sender, clock } = this.#options;
-    this.#toldAt = clock.monotonic();
+    const { id, request, header, sender, sent } = this.#options;
+    this.#isBusy = true;
+    sent(changes.at(-1)?.revision ?? 0);
     const answer: WatchResponse = { ...plainAnswer, header: header(revision), watchId: id };
     const bytes = changes.reduce((sum, change) => sum + bytesOfChange(change), 0);
     if (!request.fragment) sender.send({ ...answer, events: changes.map(eventOf) }, bytes);

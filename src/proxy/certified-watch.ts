@@ -44,8 +44,8 @@ export class CertifiedWatch implements OpenWatch, WatchReader {
     this.#begin(options.users.tokenOf(options.user));
   }
 
-  isFull(): boolean {
-    return this.#reader.isFull();
+  isFull(changes?: WatchResponse['changes']): boolean {
+    return this.#reader.isFull(changes);
   }
 
   tell(changes: WatchResponse['changes'], revision: number): void {

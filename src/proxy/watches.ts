@@ -92,7 +92,7 @@ export class ProxyWatches implements Watching {
     }
     const { users, clock, telemetry } = this.#options;
     const audited: WatchReader = {
-      isFull: () => reader.isFull(),
+      isFull: (changes) => reader.isFull(changes),
       tell: (changes, revision) => reader.tell(changes, revision),
       refuse: (error) => {
         telemetry?.audit?.watchEnded(start.token, error.reason);

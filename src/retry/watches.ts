@@ -8,8 +8,11 @@ import { type WatchPart, WholeRevisions } from '../wire/watch-parts.js';
 
 /** What one watch tells its reader. */
 export interface WatchReader {
-  /** The reader doesn't keep up: it gets nothing more until `resume` is called. */
-  isFull(): boolean;
+  /**
+   * The reader doesn't keep up: it gets nothing more until `resume` is called.
+   * @param changes those that it would get now; absent: the watch is about to begin again
+   */
+  isFull(changes?: WatchResponse['changes']): boolean;
   /** Every change through this revision; only whole revisions come. */
   tell(changes: WatchResponse['changes'], revision: number): void;
   /** The watch is over. */
@@ -58,7 +61,7 @@ interface Watch {
 
 type Told = (revision: number) => void;
 
-/** Watches that begin with one message, and watches that end. */
+/** Watches that begin with one message, and watches that end. Requests for progress all go in one, so that they get one answer. */
 const askedMax = 256;
 /** Milliseconds before a lost stream is dialed again, at most; doubles up to the longest. */
 const redialMsFirst = 50;
@@ -74,6 +77,8 @@ export class LastingWatches implements Watching {
   readonly #byId = new Map<number, Watch>();
   /** These are to begin on the present stream. */
   readonly #starts = new Set<Watch>();
+  /** These were resumed in this turn. */
+  readonly #resumed = new Set<Watch>();
   /** Watches on the present stream that are to tell their progress. */
   readonly #progress = new Set<Watch>();
   /** Ids on the present stream that are to end. */
@@ -115,7 +120,9 @@ export class LastingWatches implements Watching {
     }
     return {
       resume: () => {
-        if (this.#watches.has(watch) && watch.id === 0) this.#begin([watch]);
+        if (!this.#watches.has(watch) || watch.id !== 0) return;
+        if (this.#resumed.size === 0) queueMicrotask(() => this.#beginResumed());
+        this.#resumed.add(watch);
       },
       askProgress: (told) => {
         watch.toAsk.push(told);
@@ -161,6 +168,13 @@ export class LastingWatches implements Watching {
     this.#watches.clear();
     this.#hangUp(error.message);
     for (const { reader } of watches) reader.refuse(error);
+  }
+
+  /** The watch that lacks the oldest change comes first, so the watches of a slow reader take turns. */
+  #beginResumed(): void {
+    const paused = [...this.#resumed].filter((watch) => this.#watches.has(watch) && watch.id === 0);
+    this.#resumed.clear();
+    this.#begin(paused.sort((a, b) => a.next - b.next));
   }
 
   #begin(watches: readonly Watch[]): void {
@@ -219,14 +233,13 @@ export class LastingWatches implements Watching {
   /** One request of a watch is on its way at a time: so its answer is clear. */
   #askProgress(watch: Watch): void {
     if (watch.id === 0 || watch.asked.length > 0 || watch.toAsk.length === 0) return;
+    if (this.#progress.size === 0) queueMicrotask(() => this.#ask());
     this.#progress.add(watch);
-    this.#ask();
   }
 
   #nextProgress(): readonly number[] {
     const ids: number[] = [];
     for (const watch of this.#progress) {
-      if (ids.length === askedMax) break;
       this.#progress.delete(watch);
       [watch.asked, watch.toAsk] = [watch.toAsk, []];
       ids.push(watch.id);
@@ -274,9 +287,10 @@ export class LastingWatches implements Watching {
     const { reader, parts } = watch;
     const next = part.revision + 1;
     this.#redialMs = redialMsFirst;
-    if (reader.isFull()) {
-      // The first message of a watch has no changes: it says when "now" is.
-      watch.next ||= next;
+    if (reader.isFull(part.changes)) {
+      // The watch lacks nothing before these changes, so a compaction up to there does not end it.
+      // A reader may wait for a message without changes, though: it comes again if the watch stays where it was.
+      watch.next = part.changes[0]?.revision ?? (watch.next || next);
       this.#leave(watch);
       return;
     }

@@ -26,6 +26,7 @@ interface Opened {
 /** A stream of a client; the test is the node behind it. */
 class Stream {
   readonly opened: Opened[] = [];
+  readonly clock = new ManualClock();
   readonly channel: FakeChannel<WatchResponse, WatchRequest>;
   readonly #handler: ReturnType<ReturnType<typeof acceptWatches>>;
 
@@ -42,7 +43,7 @@ class Stream {
         return { resume: () => undefined, askProgress, close: () => undefined };
       },
     };
-    const accept = acceptWatches({ watches, clock: new ManualClock(), begin: () => call });
+    const accept = acceptWatches({ watches, clock: this.clock, begin: () => call });
     this.#handler = accept(this.channel);
   }
 
@@ -51,9 +52,9 @@ class Stream {
     await new Promise((resolve) => setImmediate(resolve));
   }
 
-  watch(startRevision = 0): Promise<void> {
+  watch(startRevision = 0, progressNotify = false): Promise<void> {
     const value = {
-      ...{ key: Buffer.from('a'), rangeEnd: noBytes, startRevision, progressNotify: false },
+      ...{ key: Buffer.from('a'), rangeEnd: noBytes, startRevision, progressNotify },
       ...{ filters: [], prevKv: false, watchId: '0', fragment: false },
     };
     return this.send({ $case: 'createRequest', value });
@@ -168,8 +169,8 @@ t.test('a watch that ends holds no progress up', async (t) => {
   stream.opened[0]?.asked[0]?.(12);
   await stream.send({ $case: 'cancelRequest', value: { watchId: '1' } });
   t.same(stream.told.slice(2), [
+    ['canceled', '1', newest],
     ['told', '-1', 12],
-    ['canceled', '1', 12],
   ]);
 });
 
@@ -183,4 +184,57 @@ t.test('compacted changes end a watch, and a server that stops ends the stream',
   t.notOk(stream.channel.isClosed);
   stream.opened[1]?.reader.refuse(new KeychainError('SHUTTING_DOWN', 'this proxy stops'));
   t.ok(stream.channel.isClosed, 'the client goes on at another server');
+});
+
+t.test('R30: progress waits for the events of a watch that began after the request', async (t) => {
+  const stream = new Stream();
+  await stream.watch();
+  await stream.send({ $case: 'progressRequest', value: {} });
+  await stream.watch(2);
+  const [quiet, late] = stream.opened;
+  quiet?.asked.shift()?.(newest);
+  t.same(stream.told.slice(2), []);
+  late?.reader.tell([change(3)], 3);
+  for (const each of stream.opened) for (const told of each.asked.splice(0)) told(newest);
+  t.same(stream.told, [
+    ['told', '1', newest, 3],
+    ['told', '-1', newest],
+  ]);
+});
+
+t.test('R30: progress names no revision below an event that was sent', async (t) => {
+  const stream = new Stream();
+  await stream.watch();
+  await stream.watch();
+  await stream.send({ $case: 'progressRequest', value: {} });
+  const [quiet, busy] = stream.opened;
+  quiet?.asked.shift()?.(8);
+  busy?.reader.tell([change(9)], 9);
+  busy?.asked.shift()?.(9);
+  for (const each of stream.opened) each.asked.shift()?.(10);
+  t.same(stream.told.slice(2), [
+    ['told', '1', 9, 9],
+    ['told', '-1', 10],
+  ]);
+});
+
+t.test('on a full stream a busy watch pauses, and a quiet one goes on', async (t) => {
+  const stream = new Stream();
+  await stream.watch();
+  await stream.watch();
+  stream.channel.isSlow = true;
+  const [quiet, busy] = stream.opened;
+  const large = (revision: number) => [{ ...change(revision), value: Buffer.alloc(2 << 20) }];
+  busy?.reader.tell(large(8), 8);
+  t.equal(busy?.reader.isFull(large(9)), true);
+  t.equal(quiet?.reader.isFull([change(10)]), false);
+});
+
+t.test('a quiet watch that asks for it hears of its progress every five seconds', async (t) => {
+  const stream = new Stream();
+  await stream.watch(0, true);
+  await stream.watch();
+  await stream.clock.pass(5_000);
+  for (const each of stream.opened) each.asked.shift()?.(12);
+  t.same(stream.told.slice(2), [['told', '0', 12]]);
 });

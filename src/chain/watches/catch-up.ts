@@ -47,6 +47,8 @@ export class CatchUp {
   async #run(): Promise<void> {
     if (this.#isRunning) return;
     this.#isRunning = true;
+    // Watches that come in one turn share the first feed: else the first of them would fill the stream again and again.
+    await Promise.resolve();
     while (this.#late.size > 0) {
       const feed = await this.#nextFeed();
       if (feed === undefined) continue;
