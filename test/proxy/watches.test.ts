@@ -130,6 +130,7 @@ t.test('a request for progress that is lost with a node goes to the next one', a
   client.start(8, 0);
   const a = nodes.to('a:1');
   client.ask(7, 8, 9);
+  await settled();
   t.same(progressOf(a).flat(), [1, 2]);
   await tell(a, [1, 2], [], 5);
   t.same(client.answers(), [], 'a mark may be older than the request');
@@ -293,6 +294,7 @@ t.test('a watch that gathers begins at once, and gets changes in one message', a
 t.test('neither progress nor an error overtakes gathered changes', async (t) => {
   const { client, node, messages } = await startGathering(t);
   client.ask(7);
+  await settled();
   await answer(node, [1], 5);
   await tell(node, [1], [6], 6);
   const error = toOperationError(new KeychainError('COMPACTED', ''));
