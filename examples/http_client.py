@@ -1,8 +1,4 @@
-# Python
-
-This program needs no packages. It talks HTTP and JSON; bytes are base64.
-
-```python
+"""A client over HTTP with retries and a watch, without packages. Each thread needs a CLIENT of its own."""
 import base64, http.client, itertools, json, os, time, urllib.error, urllib.parse, urllib.request
 
 SERVERS = ["http://127.0.0.1:7400"]  # name all of them
@@ -53,6 +49,3 @@ print(base64.b64decode(call("GET", "/v1/keys/colour")["value"]).decode())
 for change in watch("colour", int(written["revision"])):
     print("revision", change["revision"] == written["revision"])
     break
-```
-
-Each thread needs a `CLIENT` of its own. Clients of etcd for Python work, too: [moving from etcd](../moving-from-etcd.md).

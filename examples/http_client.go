@@ -1,9 +1,4 @@
-# Go
-
-The official client of etcd, `go.etcd.io/etcd/client/v3`, works with KeychainDB and brings retries and watches: [moving from etcd](../moving-from-etcd.md). For code of
-your own, `protoc` or `buf` makes [a gRPC client](grpc.md). This program needs only the standard library:
-
-```go
+// A client over HTTP with retries and a watch. Each goroutine that writes needs a client id of its own.
 package main
 
 import (
@@ -100,6 +95,3 @@ func main() {
 		panic(err)
 	}
 }
-```
-
-Each goroutine that writes needs a `client` of its own.
