@@ -17,7 +17,7 @@ import { spanIdOf, traceIdNamed, writeTraceId } from './span-ids.js';
 
 /*
  * Makes the spans of a write at one node from the write's envelope and the hop record of its block; nothing else is stored.
- * Names and attributes: docs/tracing.md.
+ * Names and attributes: docs/monitoring.md.
  */
 
 export interface WriteSpanOptions {

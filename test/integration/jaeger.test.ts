@@ -18,7 +18,7 @@ const [traceId, caller] = ['0af7651916cd43dd8448eb211c80319c', 'b7ad6b7169203331
 const { env } = process;
 const skip =
   (await findJaeger(env)) === undefined &&
-  'no jaeger on the PATH or in JAEGER_BIN: docs/tracing.md';
+  'no jaeger on the PATH or in JAEGER_BIN: docs/monitoring.md';
 
 async function spansAt(page: string): Promise<readonly Span[]> {
   const { result } = (await (await fetch(`${page}/api/v3/traces/${traceId}`)).json()) as Found;

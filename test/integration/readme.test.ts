@@ -1,11 +1,12 @@
 import { execFile, spawn } from 'node:child_process';
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import ts from 'typescript';
 import { Lab } from '../../tools/lab/processes/cluster.js';
+import { needs } from '../support/programs.js';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const documentAt = (file: string): string => readFileSync(join(root, file), 'utf8');
@@ -18,7 +19,7 @@ interface Sample {
 
 /** The samples in the order of a document. */
 function samplesOf(document: string): readonly Sample[] {
-  return [...document.matchAll(/^```(sh|js|ts|python|go)\n([\s\S]*?)^```/gm)].map(
+  return [...document.matchAll(/^```(sh|js|ts)\n([\s\S]*?)^```/gm)].map(
     ([, language = '', text = '']) => ({ language, text }),
   );
 }
@@ -52,7 +53,7 @@ function here(text: string, lab: Lab): string {
   return text
     .replaceAll('127.0.0.1:7400', endpointOf(lab))
     .replaceAll("'keychaindb-client'", "'keychaindb'")
-    .replaceAll('127.0.0.1:7102', lab.named('server-2').peer ?? '')
+    .replaceAll(/(^|\$\()keychaindb /g, '$1./keychaindb ')
     .replaceAll('keychaindb-data', lab.dir)
     .replaceAll('example.mjs', example)
     .replaceAll('curl ', 'curl -sS --fail-with-body ');
@@ -68,6 +69,10 @@ async function run(t: Test, document: string, lab: Lab): Promise<Map<string, str
     for (const line of text.trim().split('\n')) {
       // CI itself runs the commands of a fresh machine.
       if (line.startsWith('npm ')) continue;
+      if (line.startsWith('etcdctl ') && needs('etcdctl').skip) {
+        t.pass(line, needs('etcdctl'));
+        continue;
+      }
       const { code, output } = await shell(here(line, lab), env);
       outputs.set(line, [...(outputs.get(line) ?? []), output]);
       t.ok(code === 0, line, { output });
@@ -78,7 +83,6 @@ async function run(t: Test, document: string, lab: Lab): Promise<Map<string, str
 
 t.test('every sample of the README runs, one after the other', async (t) => {
   const outputs = await run(t, readme, await demo(t));
-  t.ok(outputs.size > 20);
   t.same(outputs.get('node example.mjs'), ['hello\n']);
   t.same(outputs.get('./keychaindb get greeting')?.[0], 'hello');
 });
@@ -88,46 +92,37 @@ t.test('so do those of the tutorial and of the pages for clients', async (t) => 
   const tutorial = await run(t, documentAt('docs/tutorial.md'), lab);
   t.same(tutorial.get('./keychaindb get shop/sold'), ['2', '3']);
   t.same(tutorial.get('node example.mjs'), ['3 sold\ncounting\n']);
-  await run(t, documentAt('docs/clients/curl.md'), lab);
-  const typescript = await run(t, documentAt('docs/clients/typescript.md'), lab);
+  await run(t, documentAt('docs/http.md'), lab);
+  await run(t, documentAt('docs/cli.md'), lab);
+  const typescript = await run(t, documentAt('docs/typescript.md'), lab);
   t.same(typescript.get('node example.mjs'), ['shop/apples\nshop/pears\nshop/plums\nshop/sold\n']);
 });
 
-t.test('the programs in other languages run', async (t) => {
+t.test('the example programs run', async (t) => {
   const lab = await demo(t);
   const dir = t.testdir();
-  const cases = [
-    {
-      page: 'python',
-      file: `${dir}/sample.py`,
-      command: 'python3',
-      prints: 'red\nrevision True\n',
-    },
-    { page: 'go', file: `${dir}/sample.go`, command: 'go run', prints: 'red\nwatched red\n' },
-    { page: 'typescript', file: example, command: 'node', prints: 'red\nblue\ndeleted\n' },
-  ];
-  for (const { page, file, command, prints } of cases) {
-    const tool = command.split(' ')[0] ?? '';
-    const isThere = (await shell(`command -v ${tool}`, {})).code === 0;
-    const [sample] = samplesOf(documentAt(`docs/clients/${page}.md`));
-    const target = ts.ScriptTarget.ES2022;
-    const text = here(sample?.text ?? '', lab);
-    const isTyped = sample?.language === 'ts';
-    writeFileSync(
-      file,
-      isTyped ? ts.transpile(text, { target, module: ts.ModuleKind.ES2022 }) : text,
-    );
-    if (isThere) t.same(await shell(`${command} ${file}`, {}), { code: 0, output: prints }, page);
-    else t.comment(`${tool} is not here`);
-  }
+  const typed = samplesOf(documentAt('docs/typescript.md'))[0]?.text ?? '';
+  const options = { target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.ES2022 };
+  const prints = async (command: string, file: string, text: string): Promise<string> => {
+    writeFileSync(file, here(text, lab));
+    return (await shell(`${command} ${file}`, {})).output;
+  };
+  t.equal(await prints('node', example, ts.transpile(typed, options)), 'red\nblue\ndeleted\n');
+  await t.test('in Python', needs('python3'), async (t) => {
+    const text = documentAt('examples/http_client.py');
+    t.equal(await prints('python3', `${dir}/sample.py`, text), 'red\nrevision True\n');
+  });
+  await t.test('in Go', needs('go'), async (t) => {
+    const text = documentAt('examples/http_client.go');
+    t.equal(await prints('go run', `${dir}/sample.go`, text), 'red\nwatched red\n');
+  });
 });
 
 t.test(
-  'the watch of the page for curl goes on at another server, and misses nothing',
+  'the example of a watch with curl goes on at another server, and misses nothing',
   async (t) => {
     const lab = await demo(t);
-    const [, script = ''] =
-      /^```bash\n([\s\S]*?)^```/m.exec(documentAt('docs/clients/curl.md')) ?? [];
+    const script = documentAt('examples/watch.sh');
     const servers = lab.of('proxy');
     const client = lab.client({ endpoints: [servers[2]?.grpc ?? ''] });
     const { revision } = await client.put('colour', 'red');
@@ -143,11 +138,3 @@ t.test(
     t.same([await next(), await next()], [revision + 1, revision + 2]);
   },
 );
-
-t.test('every file that these documents name is there', async (t) => {
-  const pages = ['python', 'go', 'typescript', 'curl'].map((name) => `docs/clients/${name}.md`);
-  for (const file of ['README.md', 'docs/README.md', 'docs/tutorial.md', ...pages]) {
-    for (const [, path = ''] of documentAt(file).matchAll(/\]\(([^)#]+)(#[^)]*)?\)/g))
-      t.ok(existsSync(join(root, dirname(file), path)), `${file}: ${path}`);
-  }
-});

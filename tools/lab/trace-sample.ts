@@ -1,6 +1,6 @@
 /*
  * Writes to a chain of five through HTTP, with a caller's traceparent, and prints the trace as `keychaindb trace` draws
- * it: the example of docs/tracing.md.
+ * it: the example of docs/monitoring.md.
  * node dist/tools/lab/trace-sample.js [--jaeger http://127.0.0.1:16686]
  * With --jaeger it also takes docs/pictures/jaeger-write.png from the page of that Jaeger. This needs Chromium.
  */

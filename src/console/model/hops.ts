@@ -1,4 +1,4 @@
-/* The way of one write, from the spans that the processes remember (docs/tracing.md). */
+/* The way of one write, from the spans that the processes remember (docs/monitoring.md). */
 
 /** A span, as GET /v1/traces/{id} shows it. */
 export interface TraceSpan {

@@ -5,7 +5,7 @@ import { parseTraceId } from '../../wire/trace-context.js';
 import { badRequest } from './http-fields.js';
 import { type HttpReply, type HttpRequest, json, type Route, type RouteContext } from './route.js';
 
-/** Traces (docs/tracing.md). */
+/** Traces (docs/monitoring.md). */
 export const traceRoutes: readonly Route[] = [
   { method: 'GET', path: '/v1/traces', call: TelemetryService.getTrace, run: getNoted },
   { method: 'GET', path: '/v1/traces/', call: TelemetryService.getTrace, run: getTrace },
