@@ -8,6 +8,7 @@ import { statusJson } from '../proxy/http/json.js';
 import { type ClusterVerbs, clusterVerbs as connectTo } from '../retry/cluster-verbs.js';
 import { client, verb } from './client-command.js';
 import { decodeSnapshot, encodeSnapshot, saveNew } from './cluster-snapshot.js';
+import { type ConfirmFlags, confirm, yesFlag } from './confirm.js';
 import { flag, hostPort, processId } from './options.js';
 import { failed } from './process.js';
 import type { RestoreFlags } from './restore.js';
@@ -29,6 +30,7 @@ export function cluster(): Command {
   command.addCommand(
     client('remove', 'remove a coordinator; its id is never used again')
       .argument('<id>')
+      .addOption(yesFlag())
       .action(verb(remove)),
   );
   command.addCommand(
@@ -93,8 +95,12 @@ function add(id: string, address: string, flags: ClientFlags): Promise<number> {
   });
 }
 
-function remove(id: string, flags: ClientFlags): Promise<number> {
+function remove(id: string, flags: ClientFlags & ConfirmFlags): Promise<number> {
   return withVerbs(flags, async (verbs) => {
+    await confirm(
+      `Once ${id} is removed, it can never start again with its data directory. If it is only down, start it instead.`,
+      flags,
+    );
     await verbs.removeFromCluster(id, flags.timeout);
     if (flags.output === 'json') print('{}');
     else say(`${id} was removed`);

@@ -10,6 +10,7 @@ import { client, patientVerb, verb } from './client-command.js';
 import { cluster } from './cluster-verbs.js';
 import { completion, type ShellName, shellNames } from './completion.js';
 import { applyConfigFile } from './config-file.js';
+import { type ConfirmFlags, confirm, yesFlag } from './confirm.js';
 import type { CoordinatorFlags } from './coordinator-flags.js';
 import type { DemoFlags } from './demo-plan.js';
 import { exportVerb } from './export-verb.js';
@@ -117,6 +118,9 @@ export function program(): Command {
   root.addCommand(
     client('status', 'the chain, the coordinators, what is wrong and what mends it')
       .addOption(flag('--watch', 'look again every second').default(false))
+      .addOption(
+        flag('--wide', 'at a terminal: all columns of nodes and coordinators').default(false),
+      )
       .action(verb(status)),
   );
   root.addCommand(
@@ -431,7 +435,8 @@ function chain(): Command {
     change('recover', 'lossy: go on with what one waiting node has, as no serving one comes back')
       .argument('<id>')
       .addOption(flag('--lose <id,…>', 'every serving node that is given up').argParser(list))
-      .action(verb(verbs.recover)),
+      .addOption(yesFlag())
+      .action(verb(recover)),
   );
   command.addCommand(
     change('length', 'fill the chain up to so many nodes with spares; 0: spares wait')
@@ -444,6 +449,14 @@ function chain(): Command {
       .action(verb(verbs.reorder)),
   );
   return command;
+}
+
+function recover(
+  id: string,
+  flags: Parameters<typeof verbs.recover>[1] & ConfirmFlags,
+): Promise<number> {
+  const consequence = `Every write that ${id} lacks will be lost, even if it was acknowledged.`;
+  return confirm(consequence, flags).then(() => verbs.recover(id, flags), failed);
 }
 
 function certs(): Command {

@@ -7,12 +7,14 @@ import { clusterVerbs } from '../retry/cluster-verbs.js';
 import { coordinatorsTable } from './cluster-verbs.js';
 import { failed } from './process.js';
 import { shellCall } from './shell-call.js';
+import { statusScreen } from './status-screen.js';
 import { table } from './table.js';
 import { connectorOf } from './untrusted-cluster.js';
 import type { ClientFlags } from './verbs.js';
 
 export interface StatusFlags extends ClientFlags {
   readonly watch?: boolean;
+  readonly wide?: boolean;
 }
 
 export interface WaitFlags extends ClientFlags {
@@ -50,7 +52,7 @@ async function looking(
         verbs.chainStatus(timeoutMs),
         verbs.status(timeoutMs),
       ]);
-      const report = statusReport(chain, cluster);
+      const report = statusReport(chain, cluster, connectionFlags(flags));
       return { report, table: `${nodesTable(report)}\n${coordinatorsTable(cluster.coordinators)}` };
     });
   } catch (error) {
@@ -58,6 +60,20 @@ async function looking(
   } finally {
     verbs.close();
   }
+}
+
+/** The flags that lead to this cluster, so that a command from the advice reaches it too. */
+function connectionFlags(flags: ClientFlags): readonly string[] {
+  const { endpoints, cacert, cert, key, user, passwordFile } = flags;
+  const all = {
+    endpoints: endpoints.join(),
+    cacert,
+    cert,
+    key,
+    user,
+    'password-file': passwordFile,
+  };
+  return Object.entries(all).flatMap(([name, value]) => (value ? [`--${name}=${value}`] : []));
 }
 
 /** Exit code 6 if there is a problem. */
@@ -77,11 +93,15 @@ export function status(flags: StatusFlags): Promise<number> {
   });
 }
 
-function print({ report, table: text }: Seen, { watch, output }: StatusFlags): void {
+function print({ report, table: text }: Seen, { watch, wide, output }: StatusFlags): void {
   // Move to the top and clear the screen below: unchanged lines don't flicker.
   if (watch === true && process.stdout.isTTY) process.stdout.write('\u001b[H\u001b[J');
   if (output === 'json') {
     process.stdout.write(`${JSON.stringify(report)}\n`);
+    return;
+  }
+  if (process.stdout.isTTY) {
+    process.stdout.write(statusScreen(report, wide === true ? text : undefined));
     return;
   }
   process.stdout.write(`${headline(report)}\n\n${text}`);

@@ -12,7 +12,8 @@ const from = new URL('./', import.meta.url);
 const root = new URL('../../', from);
 const to = new URL('dist/src/console/page/', root);
 
-const { outputFiles } = await build({
+const { outputFiles, metafile } = await build({
+  metafile: true,
   entryPoints: ['main.tsx', 'icon.svg'].map((name) => fileURLToPath(new URL(`page/${name}`, from))),
   outdir: fileURLToPath(to),
   entryNames: '[name]-[hash]',
@@ -45,7 +46,8 @@ for (const [name, contents] of files) {
 
 /** The licences of everything that ends up in the bundle. */
 async function licences() {
-  const packages = ['preact', '@preact/signals', '@preact/signals-core', 'uplot'];
+  const inputs = Object.keys(metafile.inputs).join('\n');
+  const packages = [...new Set(inputs.match(/(?<=node_modules\/)(@[^/]+\/)?[^/]+/g))].sort();
   const texts = packages.map((name) =>
     readFile(new URL(`node_modules/${name}/LICENSE`, root), 'utf8'),
   );

@@ -45,7 +45,9 @@ export class Locks implements LockClient {
   }
 
   async acquire(name: Key, options: AcquireOptions = {}): Promise<Lock> {
-    return lockOf(await this.#takeTurn(name, '', options));
+    const { holders = 1 } = options;
+    // Nothing else records the limit, and the console needs it to tell holders from waiters.
+    return lockOf(await this.#takeTurn(name, holders > 1 ? `semaphore:${holders}` : '', options));
   }
 
   async elect(name: Key, value: Key, options: EnterLockOptions = {}): Promise<Leadership> {

@@ -1,9 +1,8 @@
 import t from 'tap';
-import { adviceIn } from '../../src/console/model/advice.js';
 import { type TraceSpan, wayOf } from '../../src/console/model/hops.js';
-import { locksAmong } from '../../src/console/model/locks.js';
+import { holdersIn, queuesAmong } from '../../src/console/model/locks.js';
 import { countsIn, ratesBetween } from '../../src/console/model/request-rates.js';
-import { readableRows } from '../../src/console/model/rights.js';
+import { readableRanges } from '../../src/console/model/rights.js';
 import { Metrics } from '../../src/telemetry/metrics.js';
 import { RequestMeter } from '../../src/telemetry/request-meter.js';
 import { Traces } from '../../src/telemetry/traces.js';
@@ -72,39 +71,24 @@ t.test(
 
 t.test('the oldest place in a queue holds the lock', async (t) => {
   const keyOf = (key: string, createRevision: number, lease: string) => ({
-    ...{ key, createRevision, lease },
-    value: '',
+    key,
+    createRevision,
+    lease,
   });
-  const locks = locksAmong([
+  const locks = queuesAmong([
     keyOf('jobs/b', 9, '11'),
     keyOf('jobs/a', 4, '10'),
     keyOf('sessions/1', 2, '10'),
     keyOf('other/-1', 3, String(2n ** 64n - 1n)),
   ]);
   t.same(
-    locks.map(({ name, holder, waiting }) => [name, holder.key, waiting.map(({ key }) => key)]),
+    locks.map(({ name, contenders }) => [name, ...contenders.map(({ key }) => key)]),
     [
-      ['jobs', 'jobs/a', ['jobs/b']],
-      ['other', 'other/-1', []],
+      ['jobs', 'jobs/a', 'jobs/b'],
+      ['other', 'other/-1'],
     ],
   );
-});
-
-t.test('a command is found within advice, and ends where the sentence goes on', async (t) => {
-  const commandIn = (text: string): string => adviceIn(text).command;
-  t.equal(commandIn('wait'), '');
-  t.equal(
-    commandIn('start it, or keychaindb cluster remove c-1 and add another one'),
-    'keychaindb cluster remove c-1',
-  );
-  t.equal(
-    commandIn('keychaindb chain add ID HOST:PORT: when another one serves'),
-    'keychaindb chain add ID HOST:PORT',
-  );
-  t.equal(
-    commandIn('start a; if not: keychaindb chain recover b --lose a,c (lossy; of those)'),
-    'keychaindb chain recover b --lose a,c',
-  );
+  t.same(['', 'host-1', 'semaphore:5'].map(holdersIn), [1, 1, 5]);
 });
 
 t.test('a user begins with the keys and prefixes that its roles let it read', async (t) => {
@@ -126,12 +110,10 @@ t.test('a user begins with the keys and prefixes that its roles let it read', as
       { name: 'other', permissions: [range('read', 'secret', 'secret\0')] },
     ],
   };
-  t.same(readableRows(ann), [
-    { isFolder: false, path: 'greeting', name: 'greeting' },
-    { isFolder: true, path: 'settings/', name: 'settings/' },
-  ]);
-  t.equal(readableRows({ ...ann, isRoot: true }), undefined);
-  t.equal(readableRows({ ...ann, enabled: false }), undefined);
-  const all = [{ name: 'app', permissions: [range('read', '', '')] }];
-  t.equal(readableRows({ ...ann, roles: all }), undefined);
+  const shown = (answer: typeof ann) =>
+    readableRanges(answer).map(({ from, to }) => `${Buffer.from(from)}..${Buffer.from(to ?? [])}`);
+  t.same(shown(ann), ['greeting..greeting\0', 'settings/..settings0']);
+  t.same(shown({ ...ann, isRoot: true }), ['..']);
+  const overlapping = [range('read', 'c', 'x'), range('read', 'a', 'm'), range('read', 'd', 'e')];
+  t.same(shown({ ...ann, roles: [{ name: 'app', permissions: overlapping }] }), ['a..x']);
 });

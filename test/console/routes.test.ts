@@ -27,6 +27,8 @@ t.test('the page is at / alone: other paths are unknown as before', async (t) =>
   t.match(await ask(fake, 'GET', '/nowhere'), { status: 404 });
   t.match(await ask(fake, 'POST', '/nowhere'), { status: 404 });
   t.match(await ask(fake, 'POST', '/'), { status: 405, headers: { allow: 'GET' } });
-  const foreign = await ask(fake, 'GET', '/', { headers: { host: 'evil.com' } });
+  const foreign = await ask(fake, 'GET', '/', {
+    headers: { host: 'evil.com', 'user-agent': 'Mozilla/5.0' },
+  });
   t.match(foreign, { status: 403 });
 });

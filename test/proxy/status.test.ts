@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import t from 'tap';
+import { statusScreen } from '../../src/cmd/status-screen.js';
 import {
   type CoordinatorStatus,
   type Member,
@@ -7,6 +8,7 @@ import {
   type NodeStatus,
   type RefusedProcess,
 } from '../../src/gen/keychaindb/v1/coordinator.js';
+import { problemKinds } from '../../src/proxy/problems.js';
 import { type StatusReport, statusReport } from '../../src/proxy/status.js';
 import { memberOf, viewOf } from '../support/views.js';
 
@@ -137,8 +139,8 @@ t.test(
       problems.map(({ kind, id }) => `${kind} ${id}`),
       ['last-serving a', 'last-serving b', 'node-waiting c'],
     );
-    t.match(problems[0]?.command, 'start a; ');
-    t.match(problems[0]?.command, 'keychaindb chain recover ID --lose a,b');
+    t.match(problems[0]?.command, /^start a again/);
+    t.match(problems[0]?.command, 'if the data of a and b is lost for good');
   },
 );
 
@@ -166,7 +168,10 @@ t.test('the copies that wait are named, with how much they have', async (t) => {
   const waiting = ['b', 'c', 'd'].map((id) => memberOf(id, MemberState.WAITING));
   const heard = [node('b'), node('c'), node('d', { index: 3 })];
   const { problems } = reportOf([memberOf('a', MemberState.LASTSRV), ...waiting], heard);
-  t.match(problems[0]?.command, /recover b --lose a \(lossy; .* b and c got furthest, entry 12\)/);
+  t.match(
+    problems[0]?.command,
+    /revision 12 \(cannot be undone\): keychaindb chain recover --lose a b$/,
+  );
 });
 
 t.test('of a process that is not heard nothing is claimed', async (t) => {
@@ -187,9 +192,7 @@ t.test('every field and kind stands in docs/cli.md', async (t) => {
     for (const field of Object.keys(each ?? {}))
       t.match(section, new RegExp(`\\b${field}\\b`), field);
   }
-  const source = readFileSync(new URL('../../../src/proxy/status.ts', import.meta.url), 'utf8');
-  const [kinds = ''] = /readonly kind:[^;]*;/.exec(source) ?? [];
-  for (const [, kind = ''] of kinds.matchAll(/'([a-z-]+)'/g)) t.ok(section.includes(kind), kind);
+  for (const kind of problemKinds) t.ok(section.includes(kind), kind);
 });
 
 t.test('a damaged store is shown, with what becomes of it', async (t) => {
@@ -199,7 +202,7 @@ t.test('a damaged store is shown, with what becomes of it', async (t) => {
   t.match(one.problems, [{ kind: 'store-damaged', id: 'a', passing: true, command: /^wait/ }]);
   const last = reportOf(serving.slice(0, 1), [node('a', { damage })]);
   t.match(last.problems, [{ kind: 'store-damaged', id: 'a', passing: false }]);
-  t.match(last.problems[0]?.command, /chain add/);
+  t.match(last.problems[0]?.command, /keychaindb node --join/);
 });
 
 t.test(
@@ -212,3 +215,35 @@ t.test(
     t.match(report.nodes, [{ comparedIndex: '9' }, { outlier: 'a' }, {}]);
   },
 );
+
+t.test('a dead server is one problem, with the harmless remedy first', async (t) => {
+  const server = (id: string, state: MemberState) => ({
+    ...memberOf(id, state),
+    address: `${id}:1`,
+  });
+  const report = reportOf(
+    [
+      server('a', MemberState.SERVING),
+      server('b', MemberState.SERVING),
+      server('-h', MemberState.OFFLINE),
+    ],
+    [node('a', { silentPeers: ['-h'] }), node('b')],
+    [coordinator('a'), coordinator('b'), coordinator('h 2', { address: '-h:1', answered: false })],
+    'a',
+  );
+  t.same(problemsOf(report), ['node-silent -h']);
+  t.same(
+    report.problems[0]?.steps.map(({ command, irreversible }) => [command, irreversible]),
+    [
+      ['', false],
+      ['keychaindb server --replace=-h …', true],
+      ["keychaindb cluster remove 'h 2' && keychaindb chain remove -- -h", true],
+    ],
+  );
+  const screen = statusScreen(report);
+  t.match(screen, /^1 problem: 2 of 3 servers serve/);
+  t.same(
+    screen.split('\n').filter((line) => line.length > 80),
+    [],
+  );
+});

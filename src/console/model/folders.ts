@@ -51,7 +51,7 @@ function afterFolder(path: string): Uint8Array {
   return bytes;
 }
 
-function afterKey(key: Uint8Array): Uint8Array {
+export function afterKey(key: Uint8Array): Uint8Array {
   return Uint8Array.from([...key, 0]);
 }
 

@@ -7,7 +7,10 @@ const encoder = new TextEncoder();
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 export function fromBase64(text: string): Uint8Array {
-  return Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
+  const characters = atob(text);
+  const bytes = new Uint8Array(characters.length);
+  for (let at = 0; at < bytes.length; at += 1) bytes[at] = characters.charCodeAt(at);
+  return bytes;
 }
 
 export function toBase64(bytes: Uint8Array): string {
@@ -25,8 +28,8 @@ export function textIn(bytes: Uint8Array): string | undefined {
   }
 }
 
-/** Characters that nobody sees in a line. */
-const control = /\p{Cc}/u;
+/** Characters that are invisible, or that reorder the text around them: two different keys would look the same. */
+const control = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}\u200b\u2060\ufeff]/u;
 
 export function keyText(key: Uint8Array): string {
   const text = textIn(key);

@@ -6,28 +6,31 @@ export interface LeasedKey {
   readonly createRevision: number;
   /** The id of the lease, a decimal number. */
   readonly lease: string;
-  readonly value: string;
 }
 
-export interface Lock {
+export interface Queue {
   readonly name: string;
-  readonly holder: LeasedKey;
-  /** In their order. */
-  readonly waiting: readonly LeasedKey[];
+  /** The oldest comes first. */
+  readonly contenders: readonly LeasedKey[];
 }
 
-export function locksAmong(keys: readonly LeasedKey[]): readonly Lock[] {
+export function queuesAmong(keys: readonly LeasedKey[]): readonly Queue[] {
   const queues = new Map<string, LeasedKey[]>();
   for (const key of keys) {
     const name = lockNameOf(key);
-    if (name !== undefined) queues.set(name, [...(queues.get(name) ?? []), key]);
+    if (name !== undefined && queues.get(name)?.push(key) === undefined) queues.set(name, [key]);
   }
   return [...queues]
     .sort(([a], [b]) => (a < b ? -1 : 1))
-    .flatMap(([name, queue]) => {
-      const [holder, ...waiting] = queue.sort((a, b) => a.createRevision - b.createRevision);
-      return holder === undefined ? [] : [{ name, holder, waiting }];
-    });
+    .map(([name, queue]) => ({
+      name,
+      contenders: queue.sort((a, b) => a.createRevision - b.createRevision),
+    }));
+}
+
+/** How many may hold a lock, according to the value of a contender. The contenders of a semaphore state the number (src/locks). */
+export function holdersIn(value: string): number {
+  return Number(/^semaphore:(\d+)$/.exec(value)?.[1] ?? 1);
 }
 
 /** Undefined: the key does not end in the id of its lease. */

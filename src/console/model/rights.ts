@@ -1,7 +1,14 @@
-import { endOfPrefix, type Row } from './folders.js';
-import { fromBase64, keyText } from './key-text.js';
+import { fromBase64 } from './key-text.js';
 
-/** The parts of GET /v1/auth that tell what the caller may read. */
+/* A user may read some ranges of keys. The console lists, counts and searches within them, so that no request is refused. */
+
+export interface KeyRange {
+  readonly from: Uint8Array;
+  /** The first key after the range; undefined: it reaches through the last key. */
+  readonly to: Uint8Array | undefined;
+}
+
+/** The parts of GET /v1/auth that say what the caller may read. */
 export interface AuthAnswer {
   readonly enabled: boolean;
   /** '' if the request came without a user. */
@@ -22,29 +29,42 @@ interface Permission {
   readonly to: string;
 }
 
-/** The places where the caller may begin to read; undefined: everywhere. */
-export function readableRows(answer: AuthAnswer): readonly Row[] | undefined {
+/** The ranges that the caller may read: sorted, and without overlaps. */
+export function readableRanges(answer: AuthAnswer): readonly KeyRange[] {
   const { enabled, caller, isRoot, users, roles } = answer;
-  if (!enabled || isRoot) return undefined;
+  if (!enabled || isRoot) return [{ from: new Uint8Array(0), to: undefined }];
   const own = users.find(({ name }) => name === caller)?.roles ?? [];
-  const readable = roles
+  const ranges = roles
     .filter(({ name }) => own.includes(name))
-    .flatMap(({ permissions }) => permissions.filter(({ access }) => access !== 'write'));
-  if (readable.some(({ from, to }) => from === '' && to === '')) return undefined;
-  const rows = new Map(readable.flatMap(rowsOf).map((row) => [row.path, row]));
-  return [...rows.values()].sort((a, b) => (a.path < b.path ? -1 : 1));
+    .flatMap(({ permissions }) => permissions.filter(({ access }) => access !== 'write'))
+    .map(({ from, to }) => ({ from: fromBase64(from), to: to === '' ? undefined : fromBase64(to) }))
+    .sort((a, b) => compareKeys(a.from, b.from));
+  const merged: KeyRange[] = [];
+  for (const range of ranges) {
+    const last = merged.at(-1);
+    if (last === undefined || compareKeys(last.to, range.from) < 0) merged.push(range);
+    else if (compareKeys(last.to, range.to) < 0) merged.splice(-1, 1, { ...last, to: range.to });
+  }
+  return merged;
 }
 
-/** A range that is neither one key nor a prefix has no folder of its own. */
-function rowsOf({ from, to }: Permission): readonly Row[] {
-  const first = fromBase64(from);
-  const path = keyText(first);
-  const end = fromBase64(to);
-  const isPrefix = isSame(end, endOfPrefix(first) ?? new Uint8Array(0));
-  const isKey = isSame(end, Uint8Array.from([...first, 0]));
-  return isPrefix || isKey ? [{ isFolder: isPrefix, path, name: path }] : [];
+export function isEverything([first]: readonly KeyRange[]): boolean {
+  return first?.from.byteLength === 0 && first.to === undefined;
 }
 
-function isSame(a: Uint8Array, b: Uint8Array): boolean {
-  return a.length === b.length && a.every((byte, index) => byte === b[index]);
+/** The parts of the ranges that lie within the bounds. */
+export function rangesWithin(ranges: readonly KeyRange[], bounds: KeyRange): readonly KeyRange[] {
+  return ranges
+    .map(({ from, to }) => ({
+      from: compareKeys(from, bounds.from) > 0 ? from : bounds.from,
+      to: compareKeys(to, bounds.to) < 0 ? to : bounds.to,
+    }))
+    .filter(({ from, to }) => compareKeys(from, to) < 0);
+}
+
+/** Undefined comes after every key. */
+function compareKeys(a: Uint8Array | undefined, b: Uint8Array | undefined): number {
+  if (a === undefined || b === undefined) return Number(a === undefined) - Number(b === undefined);
+  const at = a.findIndex((byte, index) => byte !== b[index]);
+  return at < 0 ? a.length - b.length : (a[at] ?? 0) - (b[at] ?? -1);
 }

@@ -49,6 +49,14 @@ export function phaseOf({ state, silentMs: silence }: NodeRow): Phase {
   return state === 'JOINING' || state === 'SYNCING' ? 'joins' : 'out';
 }
 
+/** Only the samples just before and after a change: they give the same lanes and events. */
+export function turningPoints(samples: readonly Sample[]): readonly Sample[] {
+  const shapes = samples.map(({ report }) =>
+    report?.nodes.map((node) => [node.id, phaseOf(node), node.role, node.activeEpoch]).join(),
+  );
+  return samples.filter((_, at) => shapes[at] !== shapes[at - 1] || shapes[at] !== shapes[at + 1]);
+}
+
 export function lanesOf(samples: readonly Sample[]): readonly Lane[] {
   const ids = new Set(samples.flatMap(({ report }) => report?.nodes.map(({ id }) => id) ?? []));
   return [...ids].sort().map((id) => ({ id, stretches: stretchesOf(id, samples) }));

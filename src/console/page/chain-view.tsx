@@ -27,8 +27,9 @@ export function ChainView() {
       )}
       <section aria-label="Chain">
         <p class="lead">
-          {countText(serving, 'node')} {serving === 1 ? 'serves' : 'serve'} revision{' '}
-          <b>{numberText(newestRevision(status))}</b> in epoch <b>{numberText(status.epoch)}</b>
+          {countText(serving, status.servers.length > 0 ? 'server' : 'node')}{' '}
+          {serving === 1 ? 'serves' : 'serve'} revision <b>{numberText(newestRevision(status))}</b>{' '}
+          in epoch <b>{numberText(status.epoch)}</b>
         </p>
         <ChainDrawing status={status} isBusy={isBusy} />
       </section>

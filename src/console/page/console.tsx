@@ -1,25 +1,35 @@
 import type { ComponentChild } from 'preact';
 import { ChainView } from './chain-view.js';
 import { KeysView } from './keys-view.js';
+import { LeasesView } from './leases-view.js';
 import { report, trouble } from './live.js';
 import { LocksView } from './locks-view.js';
+import { WithLogin } from './login.js';
 import { linkTo, place, type ViewName, views } from './place.js';
 import { setUser, user } from './request.js';
+import { ServersView } from './servers-view.js';
 import { ThemeButton } from './theme.js';
+import { UsageView } from './usage-view.js';
 import { WritesView } from './writes-view.js';
 
 const titles: Readonly<Record<ViewName, string>> = {
   chain: 'Chain',
+  servers: 'Servers',
   keys: 'Keys',
+  usage: 'Usage',
   writes: 'Writes',
   locks: 'Locks',
+  leases: 'Leases',
 };
 
 const contents: Readonly<Record<ViewName, () => ComponentChild>> = {
   chain: () => <ChainView />,
-  keys: () => <KeysView />,
+  servers: () => <ServersView />,
+  keys: () => <WithLogin view={(readable) => <KeysView readable={readable} />} />,
+  usage: () => <WithLogin view={(readable) => <UsageView readable={readable} />} />,
   writes: () => <WritesView />,
-  locks: () => <LocksView />,
+  locks: () => <WithLogin view={(readable) => <LocksView readable={readable} />} />,
+  leases: () => <LeasesView />,
 };
 
 export function Console() {
@@ -49,7 +59,7 @@ export function Console() {
           <ThemeButton />
         </div>
       </header>
-      <main>
+      <main key={user.value?.name}>
         <h1 class="unseen">{titles[view]}</h1>
         {contents[view]()}
       </main>

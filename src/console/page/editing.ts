@@ -1,100 +1,104 @@
 import { useEffect, useState } from 'preact/hooks';
-import { refusalOf } from './asked.js';
-import type { Refusal } from './request.js';
+import { type Action, useAction } from './asked.js';
 import { type Outcome, remove, type Stored, store } from './stored.js';
-import { editableText } from './value-text.js';
 
-interface Options {
+export interface EditingOptions {
   readonly name: string;
   /** The newest value; undefined: there is no such key now. */
   readonly stored: Stored | undefined;
-  /** A text to begin with, in place of the stored one; it is given once. */
-  readonly takeDraft: () => string | undefined;
+  /** A value to begin with, in place of the stored one; it is given once. */
+  readonly takeDraft: () => Uint8Array | undefined;
   /** Reads the value again. */
   readonly reload: () => void;
 }
 
-interface Edit {
-  readonly text: string;
-  /** The value that the reader began with. */
-  readonly of: Stored | undefined;
-  /** The text is stored, and will be read back in a moment. */
+interface Draft {
+  readonly value: Uint8Array;
+  /** The revision that the user began with; 0: there was no such key. */
+  readonly base: number;
+  /** The value is stored, and will be read back in a moment. */
   readonly isSaved?: true;
 }
 
 export interface Editing {
-  /** Undefined: the value is no text. */
-  readonly text: string | undefined;
+  readonly value: Uint8Array;
   readonly isChanged: boolean;
-  /** Another client has changed the key since the reader began. */
+  /** Another client has changed the key since the user began. */
   readonly isBehind: boolean;
-  readonly isWaiting: boolean;
-  readonly error: Refusal | undefined;
+  readonly action: Action;
   readonly done:
     | { readonly what: string; readonly revision: number; readonly traceId: string }
     | undefined;
   /** Another client was faster: nothing was stored. */
   readonly conflict: { readonly seen: number; readonly theirs: Stored | undefined } | undefined;
-  write(text: string): void;
+  write(value: Uint8Array): void;
   /** Goes back to the stored value. */
   discard(): void;
   save(): void;
-  /** Stores the reader's text in place of the value that was faster. */
+  /** Stores the user's value in place of the one that was faster. */
   insist(): void;
-  remove(): void;
+  /** Deletes the key if it still has this revision. */
+  remove(revision: number): void;
 }
 
-const encoder = new TextEncoder();
+const empty = new Uint8Array(0);
 
-/** Changes a value only if it is still the one that the reader has seen. */
-export function useEditing({ name, stored, takeDraft, reload }: Options): Editing {
-  const [edit, setEdit] = useState<Edit | undefined>(() => {
-    const text = takeDraft();
-    return text === undefined ? undefined : { text, of: stored };
+/** Changes a value only if it is still the one that the user has seen. */
+export function useEditing({ name, stored, takeDraft, reload }: EditingOptions): Editing {
+  const storedRevision = stored?.revision ?? 0;
+  const [draft, setDraft] = useState<Draft | undefined>(() => {
+    const value = takeDraft();
+    return value && { value, base: storedRevision };
   });
   const [conflict, setConflict] = useState<Editing['conflict']>();
-  const [error, setError] = useState<Refusal>();
   const [done, setDone] = useState<Editing['done']>();
-  const [isWaiting, setWaiting] = useState(false);
-  useEffect(() => setEdit((now) => (now?.isSaved ? undefined : now)), [stored]);
+  const action = useAction();
+  useEffect(() => {
+    if (draft?.isSaved && draft.base <= storedRevision) setDraft(undefined);
+  }, [draft, storedRevision]);
 
-  const isChanged = edit !== undefined && edit.isSaved === undefined;
-  const of = isChanged ? edit.of : stored;
-  const text = edit?.text ?? (stored === undefined ? '' : editableText(stored.value));
+  const isChanged = draft !== undefined && draft.isSaved === undefined;
+  const base = draft?.base ?? storedRevision;
+  const value = draft?.value ?? stored?.value ?? empty;
 
-  const run = async (what: string, change: Promise<Outcome>): Promise<void> => {
-    setWaiting(true);
-    setDone(undefined);
-    setError(undefined);
-    try {
-      const outcome = await change;
-      if (outcome.type === 'changed') {
-        setConflict({ seen: of?.revision ?? 0, theirs: outcome.theirs });
-      } else {
-        setConflict(undefined);
-        setEdit((now) => now && { ...now, isSaved: true });
-        setDone({ what, ...outcome });
-        reload();
+  const finish = (what: string, outcome: Outcome): void => {
+    setDone(outcome.type === 'done' ? { what, ...outcome } : undefined);
+    reload();
+  };
+  const saveOver = (revision: number): void =>
+    action.run(async () => {
+      const outcome = await store(name, value, revision);
+      setConflict(outcome.type === 'done' ? undefined : { seen: base, theirs: outcome.theirs });
+      if (outcome.type === 'done') {
+        const saved = { value, base: outcome.revision, isSaved: true } as const;
+        // What the user has typed during the request stays a draft.
+        setDraft((now) => (now?.value === value ? saved : now && { ...now, base: saved.base }));
       }
-    } catch (reason) {
-      setError(refusalOf(reason));
-    }
-    setWaiting(false);
-  };
-  const saveOver = (revision = 0): void => {
-    void run('Saved as', store(name, encoder.encode(text ?? ''), revision));
-  };
+      finish('Saved as', outcome);
+    });
   return {
-    ...{ text, isChanged, isWaiting, error, done, conflict },
-    isBehind: isChanged && edit.of?.revision !== stored?.revision,
-    write: (next) => setEdit({ text: next, of }),
+    value,
+    isChanged,
+    action,
+    done,
+    conflict,
+    isBehind: isChanged && base !== storedRevision,
+    write: (next) => setDraft({ value: next, base }),
     discard: () => {
-      setEdit(undefined);
+      setDraft(undefined);
       setConflict(undefined);
       reload();
     },
-    save: () => saveOver(of?.revision),
-    insist: () => saveOver(conflict?.theirs?.revision),
-    remove: () => void run('Deleted at', remove(name, of?.revision ?? 0)),
+    save: () => {
+      if (isChanged && !action.isWaiting) saveOver(base);
+    },
+    insist: () => saveOver(conflict?.theirs?.revision ?? 0),
+    remove: (revision) =>
+      action.run(async () => {
+        const outcome = await remove(name, revision);
+        finish('Deleted at', outcome);
+        if (outcome.type === 'done') setDraft(undefined);
+        else throw new Error('another client has changed the key meanwhile: nothing was deleted');
+      }),
   };
 }

@@ -1,72 +1,80 @@
-import { useEffect, useState } from 'preact/hooks';
-import { refusalOf, useAsked } from './asked.js';
+import { useMemo, useState } from 'preact/hooks';
+import { valueText } from '../model/value-text.js';
+import { useAsked } from './asked.js';
 import { ErrorNote } from './error-note.js';
 import { goToKeys } from './keys-place.js';
-import { calmRevision } from './live.js';
 import { bytesText, numberText } from './numbers.js';
 import { linkTo } from './place.js';
-import { type Refusal, user } from './request.js';
-import { type History, historyOf, type Version } from './stored.js';
-import { editableText } from './value-text.js';
+import { user } from './request.js';
+import { historyOf, type Version } from './stored.js';
+import { Diff } from './value-view.js';
 
 const pageSize = 12;
 const previewLength = 120;
 
-/** All versions of a key that are kept, newest first. */
-export function KeyHistory({
-  name,
-  at,
-}: {
+interface Props {
   readonly name: string;
   readonly at: number | undefined;
-}) {
-  const [older, setOlder] = useState<readonly History[]>([]);
-  const [olderError, setOlderError] = useState<Refusal>();
-  const { answer } = useAsked(
-    (signal) => historyOf(name, { limit: pageSize, signal }),
-    [name, user.value, calmRevision.value],
+  /** The revision of the value that the page shows: the history is read again when it changes. */
+  readonly changed: number | undefined;
+}
+
+type Pair = Readonly<Record<'before' | 'after', Version>>;
+
+/** The versions of a key that are kept, newest first. */
+export function KeyHistory({ name, at, changed }: Props) {
+  const [pages, setPages] = useState(1);
+  const [pair, setPair] = useState<Pair>();
+  const { answer, error } = useAsked(
+    (signal) => readVersions(name, pages, signal),
+    [pages, user.value],
+    changed,
   );
-  const newest = answer?.versions[0]?.revision;
-  useEffect(() => setOlder([]), [newest]);
-  if (answer === undefined || answer.versions.length === 0) return null;
-  const pages = [answer, ...older];
-  const versions = pages.flatMap((page) => page.versions);
-  const last = versions.at(-1)?.revision;
+  if (answer === undefined || answer.versions.length === 0) return <ErrorNote error={error} />;
+  const { versions, hasMore } = answer;
   const shown = versions.find((version) => version.revision <= (at ?? Number.POSITIVE_INFINITY));
-  const readOn = (): void => {
-    historyOf(name, { limit: pageSize, ...(last !== undefined && { before: last }) }).then(
-      (page) => setOlder([...older, page]),
-      (reason: unknown) => setOlderError(refusalOf(reason)),
-    );
-  };
   return (
     <section class="history">
       <h3>History</h3>
+      {pair && <Comparison versions={versions} pair={pair} setPair={setPair} />}
       <ol>
-        {versions.map((version) => (
-          <li key={version.revision}>
-            <button
-              type="button"
-              aria-current={version === shown ? 'true' : undefined}
-              onClick={() =>
-                goToKeys({ at: version.revision === newest ? undefined : version.revision })
-              }
-            >
-              <span class="revision">{numberText(version.revision)}</span>
-              <span class="preview">{previewOf(version)}</span>
-            </button>
-            <a
-              href={linkTo('writes', { trace: String(version.revision) })}
-              aria-label={`Follow revision ${version.revision}`}
-            >
-              Follow
-            </a>
-          </li>
-        ))}
+        {versions.map((version, index) => {
+          const { revision } = version;
+          const before = versions[index + 1];
+          return (
+            <li key={revision}>
+              <button
+                type="button"
+                class="version"
+                aria-current={version === shown ? 'true' : undefined}
+                onClick={() => goToKeys({ at: index === 0 ? undefined : revision })}
+              >
+                <span class="revision">{numberText(revision)}</span>
+                <Preview version={version} />
+              </button>
+              {before && (
+                <button
+                  type="button"
+                  class="quiet"
+                  aria-label={`Diff of revision ${revision}`}
+                  onClick={() => setPair({ before, after: version })}
+                >
+                  Diff
+                </button>
+              )}
+              <a
+                href={linkTo('writes', { trace: String(revision) })}
+                aria-label={`Follow revision ${revision}`}
+              >
+                Follow
+              </a>
+            </li>
+          );
+        })}
       </ol>
-      <ErrorNote error={olderError} />
-      {pages.at(-1)?.isCut === true && (
-        <button type="button" onClick={readOn}>
+      <ErrorNote error={error} />
+      {hasMore && (
+        <button type="button" onClick={() => setPages(pages + 1)}>
           Show older versions
         </button>
       )}
@@ -74,9 +82,74 @@ export function KeyHistory({
   );
 }
 
-function previewOf({ isDeleted, value }: Version) {
-  if (isDeleted) return <em>deleted</em>;
-  const text = editableText(value);
-  if (text === undefined) return <em>{bytesText(value.byteLength)}, no text</em>;
-  return text === '' ? <em>empty</em> : text.slice(0, previewLength);
+async function readVersions(
+  name: string,
+  pages: number,
+  signal: AbortSignal,
+): Promise<{ readonly versions: readonly Version[]; readonly hasMore: boolean }> {
+  const versions: Version[] = [];
+  let hasMore = true;
+  // A page of large values may hold one version, and a diff needs two.
+  for (let count = 0; hasMore && (count < pages || versions.length <= pages); count += 1) {
+    const page = await historyOf(name, {
+      limit: pageSize,
+      before: versions.at(-1)?.revision,
+      signal,
+    });
+    versions.push(...page.versions);
+    hasMore = page.isCut;
+  }
+  return { versions, hasMore };
+}
+
+function Preview({ version: { isDeleted, value } }: { readonly version: Version }) {
+  const text = useMemo(() => valueText(value)?.slice(0, previewLength), [value]);
+  const kind = text === '' ? 'empty' : `binary, ${bytesText(value.byteLength)}`;
+  return <span class="preview">{text || <em>{isDeleted ? 'deleted' : kind}</em>}</span>;
+}
+
+function Comparison({
+  versions,
+  pair,
+  setPair,
+}: {
+  readonly versions: readonly Version[];
+  readonly pair: Pair;
+  readonly setPair: (pair: Pair | undefined) => void;
+}) {
+  const choice = (side: keyof Pair, label: string) => {
+    // On a busy key the chosen version may have left the newest page.
+    const isListed = versions.some(({ revision }) => revision === pair[side].revision);
+    const options = isListed ? versions : [...versions, pair[side]];
+    return (
+      <label>
+        {label}
+        <select
+          value={pair[side].revision}
+          onChange={(event) =>
+            setPair({ ...pair, [side]: options[event.currentTarget.selectedIndex] })
+          }
+        >
+          {options.map(({ revision, isDeleted }) => (
+            <option key={revision} value={revision}>
+              {numberText(revision)}
+              {isDeleted && ' (deleted)'}
+            </option>
+          ))}
+        </select>
+      </label>
+    );
+  };
+  return (
+    <div class="editor comparison">
+      <div class="buttons">
+        {choice('before', 'From revision')}
+        {choice('after', 'to revision')}
+        <button type="button" class="quiet end" onClick={() => setPair(undefined)}>
+          Close
+        </button>
+      </div>
+      <Diff before={pair.before.value} after={pair.after.value} />
+    </div>
+  );
 }

@@ -1,32 +1,41 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { crumbsOf, type Level, type Row } from '../model/folders.js';
-import { refusalOf, useAsked } from './asked.js';
+import { crumbsOf, type Row } from '../model/folders.js';
+import { useAction, useAsked } from './asked.js';
 import { ErrorNote } from './error-note.js';
 import { goToKeys } from './keys-place.js';
-import { calmRevision } from './live.js';
+import { calmRevision, tick } from './live.js';
 import { countText, numberText } from './numbers.js';
-import { linkTo } from './place.js';
-import { type Refusal, user } from './request.js';
-import { countBelow, levelBelow, search } from './stored.js';
+import { linkTo, type ViewName } from './place.js';
+import { Question } from './question.js';
+import { user } from './request.js';
+import {
+  countKeys,
+  type KeyCount,
+  listFolder,
+  removePrefix,
+  type Scope,
+  search,
+} from './stored.js';
 
 interface Props {
-  readonly prefix: string;
+  readonly scope: Scope;
   readonly chosen: string;
   readonly at: number | undefined;
 }
 
-interface ListProps extends Props {
-  /** Shown in place of the first level, to a user that may not read all of it. */
-  readonly entries: readonly Row[] | undefined;
-}
+/** Rows that a folder shows at first, and that "Show more" adds. */
+const pageRows = 100;
+/** A search begins when the user has not typed for so long. */
+const typingMs = 200;
 
-export function KeyList({ prefix, chosen, at, entries }: ListProps) {
+/** One folder. Its parent gives it the prefix as its key, so that another folder begins with a new state. */
+export function KeyList({ scope, chosen, at }: Props) {
+  const { prefix } = scope;
   const [text, setText] = useState('');
   const field = useRef<HTMLInputElement>(null);
-  useEffect(() => setText(''), [prefix]);
   useEffect(() => {
     const find = (event: KeyboardEvent): void => {
-      const isTyping = event.target instanceof Element && event.target.matches('input, textarea');
+      const isTyping = event.target instanceof Element && event.target.matches('input, .code');
       if (event.key !== '/' || isTyping) return;
       event.preventDefault();
       field.current?.focus();
@@ -40,7 +49,6 @@ export function KeyList({ prefix, chosen, at, entries }: ListProps) {
         <input
           ref={field}
           title="Press / to search"
-          disabled={entries !== undefined}
           type="search"
           aria-label={prefix === '' ? 'Search keys' : `Search keys below ${prefix}`}
           placeholder={prefix === '' ? 'Search keys' : `Search in ${prefix}`}
@@ -55,78 +63,122 @@ export function KeyList({ prefix, chosen, at, entries }: ListProps) {
           New key
         </button>
       </div>
-      <Crumbs prefix={prefix} at={at} isCounted={entries === undefined} />
-      {entries !== undefined ? (
-        <Rows rows={entries} chosen={chosen} at={at} prefix={prefix} />
-      ) : text === '' ? (
-        <Folder prefix={prefix} chosen={chosen} at={at} />
+      <Crumbs view="keys" prefix={prefix} at={at} />
+      <Summary scope={scope} at={at} />
+      {text === '' ? (
+        <Folder scope={scope} chosen={chosen} at={at} />
       ) : (
-        <Results prefix={prefix} text={text} chosen={chosen} at={at} />
+        <Results key={text} scope={scope} text={text} chosen={chosen} at={at} />
       )}
     </section>
   );
 }
 
-function Crumbs({
+export function Crumbs({
+  view,
   prefix,
   at,
-  isCounted,
-}: Pick<Props, 'prefix' | 'at'> & { readonly isCounted: boolean }) {
-  const { answer: count } = useAsked(
-    async (signal) => (isCounted ? countBelow(prefix, { at, signal }) : undefined),
-    // The servers look at each key to count them.
-    [prefix, at, user.value],
-  );
-  const state = at?.toString();
+}: {
+  readonly view: ViewName;
+  readonly prefix: string;
+  readonly at?: number | undefined;
+}) {
+  const folders = crumbsOf(prefix);
+  const rest = prefix.slice(folders.at(-1)?.path.length ?? 0);
   return (
-    <nav class="crumbs" aria-label="Folders">
-      <a href={linkTo('keys', { at: state })}>All keys</a>
-      {crumbsOf(prefix).map(({ path, name }) => (
-        <a key={path} href={linkTo('keys', { prefix: path, at: state })}>
+    <nav class="crumbs" aria-label="Prefix">
+      {[{ path: '', name: 'All keys' }, ...folders].map(({ path, name }) => (
+        <a key={path} href={linkTo(view, { prefix: path, at: at?.toString() })}>
           {name}
         </a>
       ))}
-      {count !== undefined && <small>{countText(count, 'key')}</small>}
+      {rest}
     </nav>
   );
 }
 
-/** What stands below one prefix; further pages come when they are asked for. */
-function Folder({ prefix, chosen, at }: Props) {
-  const [more, setMore] = useState<readonly Level[]>([]);
-  const [moreError, setMoreError] = useState<Refusal>();
-  useEffect(() => setMore([]), [prefix, at]);
-  const { answer, error, isWaiting } = useAsked(
-    async (signal) => ({ prefix, level: await levelBelow(prefix, undefined, { at, signal }) }),
-    [prefix, at, user.value, at ?? calmRevision.value],
+/** The number of keys in a folder, and the way to delete them. */
+function Summary({ scope: { prefix, ranges }, at }: Omit<Props, 'chosen'>) {
+  const [asked, setAsked] = useState<KeyCount & { readonly isBusy: boolean }>();
+  const [deleted, setDeleted] = useState<number>();
+  const action = useAction();
+  // A count is work for the server in proportion to the keys, so a large one is repeated only now and then.
+  const known = useRef(0);
+  const { answer } = useAsked(
+    (signal) => countKeys(ranges, { at, signal }),
+    [at, user.value, deleted],
+    at ?? (known.current > 10_000 ? Math.floor(tick.value / 15) : calmRevision.value),
   );
-  if (error !== undefined) return <ErrorNote error={error} />;
-  // The rows of another folder would be links to the wrong place.
-  if (answer === undefined || answer.prefix !== prefix)
-    return <p class="hint">{isWaiting ? 'Reading…' : ''}</p>;
-  const levels = [answer.level, ...more];
-  const rows = levels.flatMap((level) => level.rows);
-  const next = levels.at(-1)?.next;
-  const readOn = (): void => {
-    levelBelow(prefix, next, { at }).then(
-      (level) => setMore([...more, level]),
-      (reason: unknown) => setMoreError(refusalOf(reason)),
-    );
+  known.current = answer?.count ?? 0;
+  const askFirst = async (isBusy: boolean): Promise<void> => {
+    setDeleted(undefined);
+    setAsked({ ...(await countKeys(ranges, { at: undefined })), isBusy });
   };
-  if (rows.length === 0)
-    return (
-      <p class="hint">
-        {at === undefined
-          ? 'There are no keys here yet.'
-          : 'There were no keys here at that revision.'}
-      </p>
+  const remove = async ({ revision, isBusy }: NonNullable<typeof asked>): Promise<void> => {
+    const count = await removePrefix(prefix, isBusy ? undefined : revision).finally(() =>
+      setAsked(undefined),
     );
+    if (count === undefined) await askFirst(true);
+    else setDeleted(count);
+  };
   return (
     <>
-      <Rows rows={rows} chosen={chosen} at={at} prefix={prefix} />
-      <ErrorNote error={moreError} />
-      {next !== undefined && (
-        <button type="button" onClick={readOn}>
+      <div class="buttons summary">
+        <small>{answer === undefined ? 'Counting…' : countText(answer.count, 'key')}</small>
+        {prefix !== '' && at === undefined && known.current > 0 && (
+          <button
+            type="button"
+            class="quiet risky end"
+            onClick={() => action.run(() => askFirst(false))}
+          >
+            Delete prefix
+          </button>
+        )}
+      </div>
+      {asked !== undefined && (
+        <Question
+          action={`Delete ${countText(asked.count, 'key')}`}
+          isWaiting={action.isWaiting}
+          confirm={() => action.run(() => remove(asked))}
+          cancel={() => setAsked(undefined)}
+        >
+          {asked.isBusy && <b>A client is writing below this prefix, so nothing was deleted. </b>}
+          Delete all keys that begin with <code>{prefix}</code>
+          {asked.isBusy && ', including those written from now until you confirm'}? This cannot be
+          undone.
+        </Question>
+      )}
+      {deleted !== undefined && (
+        <p class="note" role="status">
+          Deleted {countText(deleted, 'key')}.
+        </p>
+      )}
+      <ErrorNote error={action.error} />
+    </>
+  );
+}
+
+function Folder({ scope, chosen, at }: Props) {
+  const [count, setCount] = useState(pageRows);
+  const { answer, error } = useAsked(
+    (signal) => listFolder(scope, count, { at, signal }),
+    [count, at, user.value],
+    at ?? calmRevision.value,
+  );
+  if (error !== undefined) return <ErrorNote error={error} />;
+  if (answer === undefined) return <p class="hint">Reading…</p>;
+  if (answer.rows.length === 0) {
+    return (
+      <p class="hint">
+        {at === undefined ? 'There are no keys here.' : 'There were no keys here at that revision.'}
+      </p>
+    );
+  }
+  return (
+    <>
+      <Rows rows={answer.rows} chosen={chosen} at={at} prefix={scope.prefix} />
+      {answer.hasMore && (
+        <button type="button" onClick={() => setCount(count + pageRows)}>
           Show more
         </button>
       )}
@@ -134,30 +186,32 @@ function Folder({ prefix, chosen, at }: Props) {
   );
 }
 
-function Results({ prefix, text, chosen, at }: Props & { readonly text: string }) {
-  const { answer, error } = useAsked(
-    (signal) => search(prefix, text, { at, signal }),
-    [prefix, text, at, user.value],
+function Results({ scope, text, chosen, at }: Props & { readonly text: string }) {
+  const [rounds, setRounds] = useState(1);
+  const { answer, error, isWaiting } = useAsked(
+    async (signal) => {
+      await new Promise((resolve) => setTimeout(resolve, typingMs));
+      return search(scope, { text, rounds }, { at, signal });
+    },
+    [rounds, at, user.value],
   );
   if (error !== undefined) return <ErrorNote error={error} />;
   if (answer === undefined) return <p class="hint">Searching…</p>;
-  const rows = answer.keys.map((path) => ({
-    isFolder: false,
-    path,
-    name: path.slice(prefix.length),
-  }));
+  const { rows, hasMore, searched } = answer;
+  const among = hasMore ? ` among the first ${numberText(searched)}` : '';
   return (
     <>
       {rows.length === 0 ? (
-        <p class="hint">No key contains “{text}”.</p>
-      ) : (
-        <Rows rows={rows} chosen={chosen} at={at} prefix={prefix} />
-      )}
-      {!answer.isComplete && (
         <p class="hint">
-          {numberText(answer.seen)} keys were searched, and there are more. Open a folder first, or
-          type how the key begins.
+          No key{among} contains “{text}”.
         </p>
+      ) : (
+        <Rows rows={rows} chosen={chosen} at={at} prefix={scope.prefix} />
+      )}
+      {hasMore && (
+        <button type="button" disabled={isWaiting} onClick={() => setRounds(rounds + 1)}>
+          Search further
+        </button>
       )}
     </>
   );
@@ -168,7 +222,7 @@ function Rows({
   chosen,
   at,
   prefix,
-}: Omit<Props, 'text'> & { readonly rows: readonly Row[] }) {
+}: Pick<Props, 'chosen' | 'at'> & { readonly prefix: string; readonly rows: readonly Row[] }) {
   const state = at?.toString();
   return (
     <ul class="rows" onKeyDown={moveFocus}>
@@ -181,7 +235,7 @@ function Rows({
               href={linkTo('keys', to)}
               aria-current={path === chosen ? 'true' : undefined}
             >
-              {name || '(empty)'}
+              {name || path}
             </a>
           </li>
         );

@@ -2,33 +2,37 @@ import { useRef, useState } from 'preact/hooks';
 import { useAsked } from './asked.js';
 import { CopyButton } from './copy-button.js';
 import { ErrorNote } from './error-note.js';
+import { Facts } from './facts.js';
 import { KeyHistory } from './key-history.js';
 import { goToKeys, keysPlace } from './keys-place.js';
 import { revision } from './live.js';
-import { bytesText, numberText } from './numbers.js';
+import { bytesText, leaseHex, numberText } from './numbers.js';
 import { linkTo } from './place.js';
 import { user } from './request.js';
 import { read, type Stored } from './stored.js';
 import { ValueEditor } from './value-editor.js';
-import { ValueView } from './value-view.js';
+import { DownloadButton, Value } from './value-view.js';
 
 /** One key: its value now or in the past, and its history. */
 export function KeyPanel({ name, at }: { readonly name: string; readonly at: number | undefined }) {
-  /** A value of the past that the reader wants back. */
-  const draft = useRef<string | undefined>(undefined);
-  const [turn, setTurn] = useState(0);
+  /** A value of the past that the user wants back. */
+  const draft = useRef<Uint8Array>(undefined);
+  const known = useRef<Stored>(undefined);
+  const [reloads, setReloads] = useState(0);
   const { answer, error } = useAsked(
-    async (signal) => ({ at, stored: await read(name, { at, signal }) }),
-    [name, at, user.value, at ?? revision.value, turn],
+    async (signal) => ({ at, stored: await read(name, known.current, { at, signal }) }),
+    [at, user.value, reloads],
+    at ?? revision.value,
   );
-  const restore = (text: string): void => {
-    draft.current = text;
+  known.current = answer?.stored;
+  const restore = (value: Uint8Array): void => {
+    draft.current = value;
     goToKeys({ at: undefined });
   };
-  const takeDraft = (): string | undefined => {
-    const text = draft.current;
+  const takeDraft = (): Uint8Array | undefined => {
+    const value = draft.current;
     draft.current = undefined;
-    return text;
+    return value;
   };
   return (
     <section class="panel key" aria-label={`Key ${name}`}>
@@ -40,51 +44,63 @@ export function KeyPanel({ name, at }: { readonly name: string; readonly at: num
         <CopyButton text={name} />
       </header>
       <ErrorNote error={error} />
-      {answer !== undefined && answer.at === at && error === undefined && (
+      {/* The editor stays while a refresh fails: it may hold a draft. */}
+      {answer !== undefined && answer.at === at && (
         <>
-          <Facts stored={answer.stored} />
+          {answer.stored && <KeyFacts stored={answer.stored} />}
           {at === undefined ? (
             <ValueEditor
               name={name}
               stored={answer.stored}
               takeDraft={takeDraft}
-              reload={() => setTurn(turn + 1)}
+              reload={() => setReloads((count) => count + 1)}
             />
           ) : (
-            <ValueView stored={answer.stored} restore={restore} />
+            <PastValue name={name} stored={answer.stored} restore={restore} />
           )}
         </>
       )}
-      <KeyHistory name={name} at={at} />
+      {answer !== undefined && <KeyHistory name={name} at={at} changed={answer.stored?.revision} />}
     </section>
   );
 }
 
-function Facts({ stored }: { readonly stored: Stored | undefined }) {
-  if (stored === undefined) return null;
-  const { revision: changed, createRevision, version, lease, value } = stored;
-  const facts = [
-    ['Revision', numberText(changed)],
-    ['Created at', numberText(createRevision)],
-    ['Version', numberText(version)],
-    ['Size', bytesText(value.byteLength)],
-  ];
+function KeyFacts({ stored }: { readonly stored: Stored }) {
+  const { lease } = stored;
   return (
-    <dl class="facts">
-      {facts.map(([name, text]) => (
-        <div key={name}>
-          <dt>{name}</dt>
-          <dd>{text}</dd>
-        </div>
-      ))}
-      {lease !== undefined && (
-        <div>
-          <dt>Lease</dt>
-          <dd>
-            <a href={linkTo('locks', { lease })}>{lease}</a>
-          </dd>
-        </div>
-      )}
-    </dl>
+    <Facts
+      of={{
+        'Mod revision': numberText(stored.revision),
+        'Create revision': numberText(stored.createRevision),
+        Version: numberText(stored.version),
+        Size: bytesText(stored.value.byteLength),
+        Lease: lease && <a href={linkTo('leases', { lease })}>{leaseHex(lease)}</a>,
+      }}
+    />
+  );
+}
+
+function PastValue({
+  name,
+  stored,
+  restore,
+}: {
+  readonly name: string;
+  readonly stored: Stored | undefined;
+  readonly restore: (value: Uint8Array) => void;
+}) {
+  if (stored === undefined) return <p class="note">At this revision there was no such key.</p>;
+  return (
+    <div class="editor">
+      <Value value={stored.value} />
+      <div class="buttons">
+        <button type="button" onClick={() => restore(stored.value)}>
+          Use this value again
+        </button>
+        <span class="end">
+          <DownloadButton name={name} value={stored.value} />
+        </span>
+      </div>
+    </div>
   );
 }

@@ -1,60 +1,44 @@
-import { type AuthAnswer, readableRows } from '../model/rights.js';
+import { keyText } from '../model/key-text.js';
+import { isEverything, type KeyRange } from '../model/rights.js';
 import { useAsked } from './asked.js';
-import { ErrorNote } from './error-note.js';
 import { KeyList } from './key-list.js';
 import { KeyPanel } from './key-panel.js';
 import { keysPlace } from './keys-place.js';
 import { calmRevision, revision } from './live.js';
-import { Login } from './login.js';
 import { NewKey } from './new-key.js';
 import { place } from './place.js';
-import { ask, user } from './request.js';
 import { StateSlider } from './state-slider.js';
-import { historyOf } from './stored.js';
+import { historyOf, rangesBelow } from './stored.js';
 
-export function KeysView() {
-  const { answer, error } = useAsked(
-    (signal) => ask<AuthAnswer>('/v1/auth', { signal }),
-    [user.value],
-  );
-  if (error !== undefined) return <ErrorNote error={error} />;
-  if (answer === undefined) return null;
-  if (answer.enabled && answer.caller === '') return <Login why="" />;
-  return <Keys entries={readableRows(answer)} />;
-}
-
-/** @param entries where a user with few rights may begin to read */
-function Keys({ entries }: { readonly entries: ReturnType<typeof readableRows> }) {
+export function KeysView({ readable }: { readonly readable: readonly KeyRange[] }) {
   const { prefix, key, at } = keysPlace();
   const isNew = place.value.fields['new'] === '1';
-  // Each key tells where history begins, also one that does not exist.
-  const some = key || prefix || entries?.[0]?.path || '-';
+  // The history of any readable key says where history begins. No version is older than revision 1, so no value is sent.
+  const someKey = keyText(readable[0]?.from ?? new Uint8Array(0)) || '\\x00';
   const { answer: history } = useAsked(
-    (signal) => historyOf(some, { limit: 1, signal }),
-    [some, calmRevision.value],
+    (signal) => historyOf(someKey, { limit: 1, before: 1, signal }),
+    [someKey],
+    calmRevision.value,
   );
+  const scope = { prefix, ranges: rangesBelow(prefix, readable) };
   return (
     <>
-      {history !== undefined && (
-        <StateSlider
-          from={history.historyFrom}
-          newest={Math.max(history.revision, revision.value)}
-          at={at}
-        />
-      )}
-      <div class={key !== '' || isNew ? 'keys open' : 'keys'}>
-        <KeyList
-          prefix={prefix}
-          chosen={key}
-          at={at}
-          entries={prefix === '' ? entries : undefined}
-        />
+      <StateSlider
+        from={history?.historyFrom ?? revision.value}
+        newest={Math.max(history?.revision ?? 0, revision.value)}
+        at={at}
+      />
+      <div class={key !== '' || isNew ? 'split open' : 'split'}>
+        <KeyList key={`list ${prefix}`} scope={scope} chosen={key} at={at} />
         {isNew ? (
           <NewKey prefix={prefix} />
         ) : key === '' ? (
-          <p class="empty">Choose a key to read it, change it, or see what it was before.</p>
+          <p class="empty">
+            Choose a key to read it, change it, or compare its versions.
+            {!isEverything(readable) && ' The list has only the keys that you may read.'}
+          </p>
         ) : (
-          <KeyPanel key={key} name={key} at={at} />
+          <KeyPanel key={`key ${key}`} name={key} at={at} />
         )}
       </div>
     </>

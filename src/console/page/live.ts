@@ -1,7 +1,7 @@
 import { computed, signal } from '@preact/signals';
 import type { StatusReport } from '../../proxy/status.js';
 import { type Counts, countsIn, type Rates, ratesBetween } from '../model/request-rates.js';
-import type { Sample } from '../model/time-line.js';
+import { type Sample, turningPoints } from '../model/time-line.js';
 import { ask, askText } from './request.js';
 
 /** Time that the console remembers. */
@@ -10,8 +10,19 @@ const keptMs = 5 * 60_000;
 const statusMs = 500;
 const metricsMs = 2_000;
 
+const savedAs = 'keychaindb-samples';
+const savedMax = 100;
+
 /** The answers of the last minutes. */
-export const samples = signal<readonly Sample[]>([]);
+export const samples = signal<readonly Sample[]>(
+  JSON.parse(sessionStorage.getItem(savedAs) ?? '[]'),
+);
+
+/** The samples outlive a reload. The time in between is a sample without an answer. */
+addEventListener('pagehide', () => {
+  const kept = turningPoints(samples.value).slice(-savedMax);
+  sessionStorage.setItem(savedAs, JSON.stringify([...kept, { at: Date.now() }]));
+});
 /** The newest answer, also while the server is silent. */
 export const report = signal<StatusReport | undefined>(undefined);
 /** Why there is no newer answer; '' if there is one. */
@@ -21,6 +32,9 @@ export const revision = computed(() => newestRevision(report.value));
 
 /** The newest revision of every other second: busy clusters are not asked for long lists more often. */
 export const calmRevision = signal(0);
+
+/** Grows every other second while the page is visible: for lists that change without a new revision. */
+export const tick = signal(0);
 
 export function newestRevision(status: StatusReport | undefined): number {
   return Math.max(0, ...(status?.nodes ?? []).map((node) => Number(node.revision ?? 0)));
@@ -53,6 +67,7 @@ async function lookAtChain(): Promise<void> {
 
 async function lookAtTraffic(): Promise<void> {
   calmRevision.value = revision.value;
+  tick.value += 1;
   const text = await askText('/metrics').catch(() => undefined);
   const now = text === undefined ? undefined : countsIn(text, Date.now());
   const before = counts.value;

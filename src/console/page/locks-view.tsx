@@ -1,128 +1,135 @@
-import { useEffect, useState } from 'preact/hooks';
-import type { TraceSpan } from '../model/hops.js';
-import { type LeasedKey, type Lock, locksAmong } from '../model/locks.js';
+import { useState } from 'preact/hooks';
+import { textIn } from '../model/key-text.js';
+import { holdersIn, type LeasedKey, type Queue, queuesAmong } from '../model/locks.js';
+import type { KeyRange } from '../model/rights.js';
 import { useAsked } from './asked.js';
 import { ErrorNote } from './error-note.js';
-import { type Lease, leased, leasesMax } from './leased.js';
-import { counts } from './live.js';
-import { clockText, countText, numberText } from './numbers.js';
-import { linkTo, place } from './place.js';
-import { ask, user } from './request.js';
+import { calmRevision, counts, tick } from './live.js';
+import { countText, leaseHex, numberText } from './numbers.js';
+import { linkTo } from './place.js';
+import { read, scan } from './stored.js';
 
-const lookMs = 2_000;
+const pageCards = 24;
+/** Pages of 10,000 keys that are searched until the user asks for all. */
+const unaskedPagesMax = 20;
 
-/** Locks and their holders, the leases behind them, and the watches of this server. */
-export function LocksView() {
-  const [turn, setTurn] = useState(0);
-  const { answer, error } = useAsked(leased, [turn, user.value]);
-  const isRefused = error?.status === 401 || error?.status === 403;
-  useEffect(() => {
-    if (isRefused) return;
-    const timer = setInterval(() => setTurn((last) => last + 1), lookMs);
-    return () => clearInterval(timer);
-  }, [isRefused]);
-  const locks = locksAmong(answer?.keys ?? []);
+interface Search {
+  readonly queues: readonly Queue[];
+  readonly pages: number;
+  readonly isComplete: boolean;
+}
+
+/** Any key may belong to a lock, so all readable keys are searched. */
+async function findQueues(
+  readable: readonly KeyRange[],
+  pagesMax: number,
+  signal: AbortSignal,
+): Promise<Search> {
+  const keys: LeasedKey[] = [];
+  let pages = 0;
+  for await (const entries of scan(readable, { wanted: 'leased keys', signal })) {
+    for (const { key, createRevision, lease = '' } of entries)
+      keys.push({ key, createRevision, lease });
+    pages += 1;
+    if (pages > pagesMax + readable.length) {
+      // A queue that the last page has cut could show a waiter as its holder.
+      const last = keys.at(-1)?.key ?? '';
+      const whole = queuesAmong(keys).filter(({ name }) => !last.startsWith(`${name}/`));
+      return { queues: whole, pages, isComplete: false };
+    }
+  }
+  return { queues: queuesAmong(keys), pages, isComplete: true };
+}
+
+export function LocksView({ readable }: { readonly readable: readonly KeyRange[] }) {
+  const [pagesMax, setPagesMax] = useState(unaskedPagesMax);
+  const [cards, setCards] = useState(pageCards);
+  const [pages, setPages] = useState(1);
+  const { answer, error } = useAsked(
+    async (signal) => {
+      const found = await findQueues(readable, pagesMax, signal);
+      setPages(found.pages);
+      return found;
+    },
+    [pagesMax],
+    // The more keys there are, the rarer is the search.
+    pages <= 1 ? calmRevision.value : Math.floor(tick.value / pages),
+  );
+  const queues = answer?.queues ?? [];
   return (
     <>
-      <ErrorNote error={error} />
-      {answer !== undefined && (
-        <>
-          <section>
-            <h2>Locks and elections</h2>
-            {locks.length === 0 ? (
-              <p class="hint">
-                Nobody holds a lock now. <code>keychaindb lock NAME</code> takes one.
-              </p>
-            ) : (
-              <ul class="cards">
-                {locks.map((lock) => (
-                  <LockCard key={lock.name} lock={lock} />
-                ))}
-              </ul>
-            )}
-          </section>
-          <Leases leases={answer.leases} keys={answer.keys} />
-        </>
-      )}
+      <section class="stack">
+        <h2>Locks and elections</h2>
+        <ErrorNote error={error} />
+        {answer === undefined && error === undefined && <p class="hint">Searching…</p>}
+        {answer?.isComplete === false && (
+          <p class="note">
+            Only the first keys were searched: there may be more locks.{' '}
+            <button
+              type="button"
+              class="quiet"
+              onClick={() => setPagesMax(Number.POSITIVE_INFINITY)}
+            >
+              Search all keys
+            </button>
+          </p>
+        )}
+        {answer?.isComplete && queues.length === 0 && (
+          <p class="hint">
+            Nobody holds a lock now. <code>keychaindb lock NAME</code> takes one.
+          </p>
+        )}
+        <ul class="cards">
+          {queues.slice(0, cards).map((queue) => (
+            <LockCard key={queue.name} queue={queue} />
+          ))}
+        </ul>
+        {queues.length > cards && (
+          <button type="button" onClick={() => setCards(cards + pageCards)}>
+            Show more of {countText(queues.length, 'lock')}
+          </button>
+        )}
+      </section>
       <Watches />
     </>
   );
 }
 
-function LockCard({ lock: { name, holder, waiting } }: { readonly lock: Lock }) {
-  const since = useSince(holder.createRevision);
+function LockCard({ queue: { name, contenders } }: { readonly queue: Queue }) {
+  const key = contenders[0]?.key ?? '';
+  const { answer } = useAsked(
+    async (signal) => {
+      const stored = await read(key, undefined, { at: undefined, signal });
+      return { key, value: (stored && textIn(stored.value)) ?? '' };
+    },
+    [key],
+    calmRevision.value,
+  );
+  if (answer?.key !== key) return null;
+  const limit = holdersIn(answer.value);
+  const waiting = Math.max(0, contenders.length - limit);
   return (
     <li class="panel">
       <h3>
-        <a href={linkTo('keys', { prefix: `${name}/`, key: holder.key })}>{name}</a>
+        <a href={linkTo('keys', { prefix: `${name}/`, key })}>{name}</a>
       </h3>
-      <p>
-        Held by <b>{holder.value || `lease ${holder.lease}`}</b>
-      </p>
+      {contenders.slice(0, limit).map(({ lease, createRevision }) => (
+        <p key={lease}>
+          Held by{' '}
+          {limit === 1 && answer.value !== '' && (
+            <>
+              <b>{answer.value.slice(0, 200)}</b>,{' '}
+            </>
+          )}
+          lease <a href={linkTo('leases', { lease })}>{leaseHex(lease)}</a>{' '}
+          <small>since revision {numberText(createRevision)}</small>
+        </p>
+      ))}
       <p class="hint">
-        since{' '}
-        {since === undefined ? `revision ${numberText(holder.createRevision)}` : clockText(since)}
-        {waiting.length > 0 &&
-          `, and ${countText(waiting.length, 'client')} ${waiting.length === 1 ? 'waits' : 'wait'}`}
+        {limit > 1 && `A semaphore for ${limit} holders. `}
+        {countText(waiting, 'client waits', 'clients wait')}.
       </p>
     </li>
-  );
-}
-
-/** When a revision was made, in milliseconds; undefined: the nodes do not remember. */
-function useSince(revision: number): number | undefined {
-  const { answer } = useAsked(
-    (signal) => ask<{ readonly spans: readonly TraceSpan[] }>(`/v1/traces/${revision}`, { signal }),
-    [revision],
-  );
-  const startUs = answer?.spans[0]?.startUs;
-  return startUs === undefined ? undefined : startUs / 1_000;
-}
-
-function Leases({
-  leases,
-  keys,
-}: {
-  readonly leases: readonly Lease[];
-  readonly keys: readonly LeasedKey[];
-}) {
-  const chosen = place.value.fields['lease'];
-  if (leases.length === 0) return null;
-  return (
-    <section>
-      <h2>Leases</h2>
-      <ul class="leases">
-        {leases.slice(0, leasesMax).map((lease) => (
-          <li key={lease.id} aria-current={lease.id === chosen ? 'true' : undefined}>
-            <code>{lease.id}</code>
-            <meter
-              aria-label={`Time that lease ${lease.id} has left`}
-              min={0}
-              max={lease.ttlSeconds * 1_000}
-              value={lease.leftMs}
-            />
-            <span>
-              {Math.ceil(lease.leftMs / 1_000)} of {lease.ttlSeconds} s left
-            </span>
-            <span class="held">
-              {keys
-                .filter((key) => key.lease === lease.id)
-                .map(({ key }) => (
-                  <a key={key} href={linkTo('keys', { key })}>
-                    {key}
-                  </a>
-                ))}
-              {lease.keyCount === 0 && <small>no keys</small>}
-            </span>
-          </li>
-        ))}
-      </ul>
-      {leases.length > leasesMax && (
-        <p class="hint">
-          {numberText(leases.length - leasesMax)} more: <code>keychaindb lease ls</code> shows all.
-        </p>
-      )}
-    </section>
   );
 }
 

@@ -1,7 +1,38 @@
-import { useState } from 'preact/hooks';
-import { refusalOf } from './asked.js';
+import type { ComponentChild } from 'preact';
+import { useRef, useState } from 'preact/hooks';
+import { type AuthAnswer, type KeyRange, readableRanges } from '../model/rights.js';
+import { refusalOf, useAsked } from './asked.js';
+import { tick } from './live.js';
 import { Message } from './message.js';
-import { ask, setUser } from './request.js';
+import { ask, setUser, user } from './request.js';
+
+/** Shows a view with data, after a login if the cluster needs one. */
+export function WithLogin({
+  view,
+}: {
+  readonly view: (readable: readonly KeyRange[]) => ComponentChild;
+}) {
+  const failed = useRef(false);
+  const { answer, error } = useAsked(
+    (signal) => ask<AuthAnswer>('/v1/auth', { signal }),
+    [user.value],
+    failed.current && tick.value,
+  );
+  failed.current = error !== undefined;
+  if (error?.status === 401)
+    return <Login why={error.reason === 'LOGIN_NEEDED' ? '' : error.message} />;
+  if (answer === undefined) {
+    return (
+      error && (
+        <p class="note bad" role="alert">
+          <Message text={error.message} />
+        </p>
+      )
+    );
+  }
+  if (answer.enabled && answer.caller === '') return <Login why="" />;
+  return <>{view(readableRanges(answer))}</>;
+}
 
 /** Shown in place of what needs a user. */
 export function Login({ why }: { readonly why: string }) {

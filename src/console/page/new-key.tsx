@@ -1,24 +1,24 @@
 import { useState } from 'preact/hooks';
-import { refusalOf } from './asked.js';
+import { useAction } from './asked.js';
 import { ErrorNote } from './error-note.js';
 import { goToKeys } from './keys-place.js';
-import type { Refusal } from './request.js';
 import { create } from './stored.js';
+import { FormatButton } from './value-editor.js';
+import { UploadButton, Value } from './value-view.js';
 
 export function NewKey({ prefix }: { readonly prefix: string }) {
-  const [error, setError] = useState<Refusal>();
+  const [value, setValue] = useState<Uint8Array>(new Uint8Array(0));
   const [taken, setTaken] = useState('');
-  const submit = async (event: SubmitEvent): Promise<void> => {
+  const action = useAction();
+  const submit = (event: SubmitEvent): void => {
     event.preventDefault();
     const fields = new FormData(event.target as HTMLFormElement);
-    const [key, value] = [String(fields.get('key')), String(fields.get('value'))];
-    // A form sends the end of a line as two characters.
-    const bytes = new TextEncoder().encode(value.replaceAll('\r\n', '\n'));
-    const seconds = Number(fields.get('seconds')) || undefined;
-    await create(key, bytes, seconds).then(
-      ({ type }) => (type === 'done' ? goToKeys({ key }) : setTaken(key)),
-      (reason: unknown) => setError(refusalOf(reason)),
-    );
+    const key = String(fields.get('key'));
+    action.run(async () => {
+      const { type } = await create(key, value, Number(fields.get('seconds')) || undefined);
+      if (type === 'done') goToKeys({ key });
+      else setTaken(key);
+    });
   };
   return (
     <form class="panel editor" onSubmit={submit}>
@@ -27,30 +27,34 @@ export function NewKey({ prefix }: { readonly prefix: string }) {
         Key
         <input name="key" defaultValue={prefix} required autocomplete="off" spellcheck={false} />
       </label>
-      <label>
+      <div class="field">
         Value
-        <textarea name="value" rows={6} spellcheck={false} />
-      </label>
+        <Value value={value} onChange={setValue} />
+      </div>
       <label>
-        Delete it after, in seconds
-        <input name="seconds" type="number" min="1" placeholder="Never" class="short" />
+        TTL in seconds
+        <input name="seconds" type="number" min="1" placeholder="None" class="short" />
       </label>
       {taken !== '' && (
         <p class="note" role="alert">
-          There is a key {taken} already: nothing was changed.{' '}
+          The key {taken} exists already: nothing was changed.{' '}
           <button type="button" class="quiet" onClick={() => goToKeys({ key: taken })}>
             Open it
           </button>
         </p>
       )}
-      <ErrorNote error={error} />
+      <ErrorNote error={action.error} />
       <div class="buttons">
-        <button type="submit" class="main">
+        <button type="submit" class="main" disabled={action.isWaiting}>
           Create
         </button>
         <button type="button" onClick={() => goToKeys({ key: '' })}>
           Cancel
         </button>
+        <FormatButton value={value} onChange={setValue} />
+        <span class="end">
+          <UploadButton action={action} onChange={setValue} />
+        </span>
       </div>
     </form>
   );

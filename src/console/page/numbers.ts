@@ -21,9 +21,29 @@ export function clockText(at: number): string {
 
 export function bytesText(bytes: number): string {
   if (bytes < 1_024) return `${bytes} ${bytes === 1 ? 'byte' : 'bytes'}`;
-  return bytes < 1 << 20
-    ? `${few.format(bytes / 1_024)} KiB`
-    : `${few.format(bytes / (1 << 20))} MiB`;
+  const power = Math.min(4, Math.floor(Math.log2(bytes) / 10));
+  return `${roughText(bytes / 1_024 ** power)} ${' KMGT'[power]}iB`;
+}
+
+/** The two largest units: `42 s`, `5 min 3 s`, `2 d 7 h`. */
+export function durationText(milliseconds: number): string {
+  const seconds = Math.round(milliseconds / 1_000);
+  const parts = [
+    [Math.floor(seconds / 86_400), 'd'],
+    [Math.floor(seconds / 3_600) % 24, 'h'],
+    [Math.floor(seconds / 60) % 60, 'min'],
+    [seconds % 60, 's'],
+  ] as const;
+  const first = parts.findIndex(([count]) => count > 0);
+  const shown = parts.slice(first, first + 2).filter(([count]) => count > 0);
+  return shown.map(([count, unit]) => `${whole.format(count)} ${unit}`).join(' ') || '0 s';
+}
+
+/** A lease id as etcdctl prints it. */
+export function leaseHex(id: string): string {
+  return BigInt.asIntN(64, BigInt(id))
+    .toString(16)
+    .replace(/\w+/, (digits) => digits.padStart(16, '0'));
 }
 
 export function countText(count: number, name: string, plural = `${name}s`): string {

@@ -2,7 +2,7 @@ import { signal } from '@preact/signals';
 
 /* The part of the address after the `#` says what is shown, so that a link leads there, and the browser's buttons work. */
 
-export const views = ['chain', 'keys', 'writes', 'locks'] as const;
+export const views = ['chain', 'servers', 'keys', 'usage', 'writes', 'locks', 'leases'] as const;
 export type ViewName = (typeof views)[number];
 
 export interface Place {
@@ -11,7 +11,7 @@ export interface Place {
 }
 
 function placeIn(hash: string): Place {
-  const [name = '', query = ''] = hash.replace(/^#\/?/, '').split('?');
+  const [name = '', query = ''] = hash.replace(/^#\/?/, '').split(/\?(.*)/s);
   const view = views.find((each) => each === name) ?? 'chain';
   return { view, fields: Object.fromEntries(new URLSearchParams(query)) };
 }

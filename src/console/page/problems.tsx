@@ -1,6 +1,6 @@
-import type { Problem } from '../../proxy/status.js';
-import { adviceIn } from '../model/advice.js';
+import type { Problem } from '../../proxy/problems.js';
 import { CopyButton } from './copy-button.js';
+import { Message } from './message.js';
 
 export function Problems({ problems }: { readonly problems: readonly Problem[] }) {
   if (problems.length === 0) return null;
@@ -8,33 +8,25 @@ export function Problems({ problems }: { readonly problems: readonly Problem[] }
     <section class="problems">
       <h2>What to repair</h2>
       <ul>
-        {problems.map(({ kind, id, message, command, passing }) => (
+        {problems.map(({ kind, id, message, steps, passing }) => (
           <li key={`${kind} ${id}`} class={passing ? 'passing' : ''}>
-            <p>{message.startsWith(id) ? message : sentence(message)}</p>
-            <Advice text={command} />
+            <p>
+              {id !== '' && message.startsWith(`${id} `) ? message : <Message text={message} />}
+            </p>
+            {steps.map(({ text, command, irreversible }) => (
+              <div key={text} class="step">
+                <Message text={text} /> {irreversible && <b>This cannot be undone.</b>}
+                {command !== '' && (
+                  <div class="command">
+                    <code>{command}</code>
+                    <CopyButton text={command} />
+                  </div>
+                )}
+              </div>
+            ))}
           </li>
         ))}
       </ul>
     </section>
   );
-}
-
-function Advice({ text }: { readonly text: string }) {
-  const { before, command, after } = adviceIn(text);
-  return (
-    <p class="advice">
-      {sentence(before)}
-      {command !== '' && (
-        <span class="command">
-          <code>{command}</code>
-          <CopyButton text={command} />
-        </span>
-      )}
-      {after}
-    </p>
-  );
-}
-
-function sentence(text: string): string {
-  return text.charAt(0).toUpperCase() + text.slice(1);
 }

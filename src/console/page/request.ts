@@ -40,14 +40,14 @@ export interface Sent {
 }
 
 /** Longer than the 5 s in which the server answers. */
-const patienceMs = 8_000;
+const timeoutMs = 8_000;
 
 async function respond(
   path: string,
   { method = 'GET', body, headers, signal }: Sent,
 ): Promise<Response> {
   const token = user.peek()?.token;
-  const late = AbortSignal.timeout(patienceMs);
+  const late = AbortSignal.timeout(timeoutMs);
   const response = await fetch(path, {
     ...{ method, headers: { ...headers, ...(token && { authorization: `Bearer ${token}` }) } },
     signal: signal === undefined ? late : AbortSignal.any([signal, late]),
@@ -57,7 +57,7 @@ async function respond(
     const outcome =
       method === 'GET'
         ? ''
-        : ' It is not known whether the change was made: look before you repeat it.';
+        : ' It is not known whether the change was made: check before you repeat it.';
     throw new Refusal(0, 'NO_ANSWER', `This server does not answer.${outcome}`);
   });
   if (response.ok) return response;
@@ -73,6 +73,14 @@ async function refusalIn(response: Response): Promise<Refusal> {
 
 export async function ask<Answer>(path: string, sent: Sent = {}): Promise<Answer> {
   return (await respond(path, sent)).json();
+}
+
+/** A query string of the fields that are set. The caller has percent-encoded them. */
+export function query(
+  fields: Readonly<Record<string, string | number | boolean | undefined>>,
+): string {
+  const set = Object.entries(fields).filter(([, value]) => value !== undefined && value !== '');
+  return set.map(([name, value]) => `${name}=${value}`).join('&');
 }
 
 export async function askText(path: string): Promise<string> {

@@ -1,6 +1,7 @@
-import { endOfPrefix, type Level, levelOf, type Row } from '../model/folders.js';
+import { afterKey, endOfPrefix, type KeysPage, levelOf, type Row } from '../model/folders.js';
 import { fromBase64, keyOf, keyText, percentEncoded, toBase64 } from '../model/key-text.js';
-import { ask, askTraced, Refusal } from './request.js';
+import { type KeyRange, rangesWithin } from '../model/rights.js';
+import { ask, askTraced, query } from './request.js';
 
 /* Keys and their values, over the public API. Keys are texts as `key-text.ts` writes them. */
 
@@ -43,114 +44,169 @@ interface Wanted {
   readonly signal?: AbortSignal;
 }
 
-function query(fields: Readonly<Record<string, string | number | boolean | undefined>>): string {
-  const set = Object.entries(fields).filter(([, value]) => value !== undefined && value !== '');
-  return set.map(([name, value]) => `${name}=${value}`).join('&');
+/** The readable keys that begin with a prefix. */
+export function rangesBelow(prefix: string, readable: readonly KeyRange[]): readonly KeyRange[] {
+  const from = keyOf(prefix);
+  return rangesWithin(readable, { from, to: endOfPrefix(from) });
 }
 
-/** Keys that one request reads. */
-const pageSize = 500;
-
-/** Rows that one call looks for, and requests that it makes at most. */
-const rowsWanted = 100;
-const requestsMax = 10;
-
-/** The folders and keys right below a prefix. @param from where the level before has ended */
-export async function levelBelow(
-  prefix: string,
-  from: Uint8Array | undefined,
-  wanted: Wanted,
-): Promise<Level> {
-  const rows: Row[] = [];
-  let next = from;
-  for (let count = 0; count < requestsMax; count += 1) {
-    const level = await onePage(prefix, next, wanted);
-    rows.push(...level.rows);
-    next = level.next;
-    if (next === undefined || rows.length >= rowsWanted) break;
-  }
-  return { rows, next };
+function rangeQuery({ from, to }: KeyRange): { from: string; to: string | undefined } {
+  return { from: percentEncoded(from), to: to && percentEncoded(to) };
 }
 
-async function onePage(
-  prefix: string,
-  from: Uint8Array | undefined,
+function readRange(
+  range: KeyRange,
+  options: { readonly limit: number; readonly keysOnly?: boolean; readonly count?: boolean },
   { at, signal }: Wanted,
-): Promise<Level> {
-  const bytes = keyOf(prefix);
-  const to = endOfPrefix(bytes);
-  const range =
-    from === undefined
-      ? { prefix: percentEncoded(bytes) }
-      : { from: percentEncoded(from), to: to && percentEncoded(to) };
-  const path = `/v1/keys?${query({ ...range, limit: pageSize, keysOnly: true, revision: at })}`;
-  const { entries, page } = await ask<RangeJson>(path, { signal });
-  return levelOf(prefix, { keys: entries.map(({ key }) => fromBase64(key)), isCut: page !== '' });
+): Promise<RangeJson> {
+  const fields = { ...rangeQuery(range), ...options, revision: at };
+  return ask<RangeJson>(`/v1/keys?${query(fields)}`, { signal });
 }
 
-export async function countBelow(prefix: string, { at, signal }: Wanted): Promise<number> {
-  const asked = {
-    prefix: percentEncoded(keyOf(prefix)),
-    limit: 1,
-    keysOnly: true,
-    count: true,
-    revision: at,
-  };
-  return Number((await ask<RangeJson>(`/v1/keys?${query(asked)}`, { signal })).count);
+/** One page of the keys of some ranges, from a key on. */
+async function keysFrom(
+  ranges: readonly KeyRange[],
+  { from, limit }: { readonly from: Uint8Array; readonly limit: number },
+  wanted: Wanted,
+): Promise<KeysPage> {
+  const left = rangesWithin(ranges, { from, to: undefined });
+  for (const range of left) {
+    const { entries, page } = await readRange(range, { limit, keysOnly: true }, wanted);
+    const isCut = page !== '' || range !== left.at(-1);
+    if (entries.length > 0) return { keys: entries.map(({ key }) => fromBase64(key)), isCut };
+  }
+  return { keys: [], isCut: false };
 }
 
-export interface Found {
-  readonly keys: readonly string[];
-  /** Keys that were looked at. */
-  readonly seen: number;
-  readonly isComplete: boolean;
+export interface Entry extends Stored {
+  readonly key: string;
 }
 
-const searchPage = 2_000;
-const searchPages = 10;
-const foundMax = 200;
-const typingMs = 200;
-
-/** The keys below a prefix that contain a text: first those that begin with it, however many other keys there are. */
-export async function search(prefix: string, text: string, { at, signal }: Wanted): Promise<Found> {
-  // The reader may still be typing.
-  await new Promise((resolve) => setTimeout(resolve, typingMs));
-  signal?.throwIfAborted();
-  const first = await levelBelow(prefix + text, undefined, { at, ...(signal && { signal }) });
-  const keys = new Set(first.rows.filter(({ isFolder }) => !isFolder).map(({ path }) => path));
-  const wanted = text.toLowerCase();
-  let [page, seen, count] = ['', 0, 0];
-  do {
-    const asked = {
-      prefix: percentEncoded(keyOf(prefix)),
-      limit: searchPage,
-      keysOnly: true,
-      revision: at,
-      page: encodeURIComponent(page),
-    };
-    const answer = await ask<RangeJson>(`/v1/keys?${query(asked)}`, { signal });
-    for (const { key } of answer.entries) {
-      const shown = keyText(fromBase64(key));
-      if (shown.slice(prefix.length).toLowerCase().includes(wanted)) keys.add(shown);
+/** The entries of some ranges, page by page, all at one revision. */
+export async function* scan(
+  ranges: readonly KeyRange[],
+  { wanted, signal }: { readonly wanted: 'values' | 'leased keys'; readonly signal: AbortSignal },
+): AsyncGenerator<readonly Entry[]> {
+  const keysOnly = wanted === 'leased keys';
+  let at: number | undefined;
+  for (const { from: first, to } of ranges) {
+    for (let from: Uint8Array | undefined = first; from !== undefined; ) {
+      const answer: RangeJson = await readRange(
+        { from, to },
+        { limit: 10_000, keysOnly },
+        { at, signal },
+      );
+      at = Number(answer.revision);
+      const entries = keysOnly ? answer.entries.filter(({ lease }) => lease) : answer.entries;
+      yield entries.map((entry) => ({ ...storedOf(entry), key: keyText(fromBase64(entry.key)) }));
+      const last = answer.entries.at(-1);
+      from = answer.page !== '' && last ? afterKey(fromBase64(last.key)) : undefined;
     }
-    seen += answer.entries.length;
-    count += 1;
-    page = answer.page;
-  } while (page !== '' && count < searchPages && keys.size < foundMax);
-  return {
-    keys: [...keys].slice(0, foundMax),
-    seen,
-    isComplete: page === '' && keys.size <= foundMax,
-  };
+  }
 }
 
-/** Undefined: there is no such key in this state. */
-export async function read(key: string, { at, signal }: Wanted): Promise<Stored | undefined> {
-  const path = `/v1/keys/${percentEncoded(keyOf(key))}?${query({ revision: at })}`;
-  return ask<ObjectJson>(path, { signal }).then(storedOf, (error: unknown) => {
-    if (error instanceof Refusal && error.reason === 'KEY_NOT_FOUND') return undefined;
-    throw error;
-  });
+/** An open folder, and the keys in it that the user may read. */
+export interface Scope {
+  readonly prefix: string;
+  readonly ranges: readonly KeyRange[];
+}
+
+export interface Listing {
+  readonly rows: readonly Row[];
+  readonly hasMore: boolean;
+}
+
+/** The first `count` folders and keys right below a prefix. */
+export async function listFolder(
+  { prefix, ranges }: Scope,
+  count: number,
+  wanted: Wanted,
+): Promise<Listing> {
+  const rows: Row[] = [];
+  let from: Uint8Array | undefined = new Uint8Array(0);
+  let limit = count + 1;
+  while (from !== undefined && rows.length <= count) {
+    const level = levelOf(prefix, await keysFrom(ranges, { from, limit }, wanted));
+    rows.push(...level.rows);
+    from = level.next;
+    // Among large folders a page yields one row, however long the page is.
+    limit = level.rows.length === 1 ? 20 : Math.min(4 * limit, 1_000);
+  }
+  return { rows: rows.slice(0, count), hasMore: rows.length > count };
+}
+
+export interface KeyCount {
+  readonly count: number;
+  /** The state that was counted. */
+  readonly revision: number;
+}
+
+export async function countKeys(ranges: readonly KeyRange[], wanted: Wanted): Promise<KeyCount> {
+  let [count, at] = [0, wanted.at];
+  for (const range of ranges) {
+    const options = { limit: 1, keysOnly: true, count: true };
+    const answer = await readRange(range, options, { ...wanted, at });
+    count += Number(answer.count);
+    at = Number(answer.revision);
+  }
+  return { count, revision: at ?? 0 };
+}
+
+export interface Found extends Listing {
+  /** The number of keys that were searched. */
+  readonly searched: number;
+}
+
+/** Each round of a search reads at most so many keys, and shows at most so many more. */
+const searchRound = { keys: 100_000, rows: 200, page: 10_000 };
+
+/** The keys of a folder that contain a text. Those that begin with it come first, and are found among any number of keys. */
+export async function search(
+  { prefix, ranges }: Scope,
+  { text, rounds }: { readonly text: string; readonly rounds: number },
+  wanted: Wanted,
+): Promise<Found> {
+  const rowsMax = rounds * searchRound.rows;
+  const beginning = { from: new Uint8Array(0), limit: rowsMax + 1 };
+  const first = await keysFrom(rangesBelow(prefix + text, ranges), beginning, wanted);
+  const paths = new Set(first.keys.map(keyText));
+  const lowerText = text.toLowerCase();
+  let from: Uint8Array | undefined = beginning.from;
+  let searched = 0;
+  while (from !== undefined && paths.size <= rowsMax && searched < rounds * searchRound.keys) {
+    const page: KeysPage = await keysFrom(ranges, { from, limit: searchRound.page }, wanted);
+    for (const path of page.keys.map(keyText)) {
+      if (path.slice(prefix.length).toLowerCase().includes(lowerText)) paths.add(path);
+    }
+    searched += page.keys.length;
+    const last = page.keys.at(-1);
+    from = page.isCut && last !== undefined ? afterKey(last) : undefined;
+  }
+  const rows = [...paths].map((path) => ({
+    isFolder: false,
+    path,
+    name: path.slice(prefix.length),
+  }));
+  const hasMore = from !== undefined || rows.length > rowsMax;
+  return { rows: rows.slice(0, rowsMax), hasMore, searched };
+}
+
+/**
+ * Undefined: there is no such key in this state. It is read as a range, because a browser removes the keys `.` and `..` from a path.
+ * @param known an earlier answer: its value is not transferred again
+ */
+export async function read(
+  key: string,
+  known: Stored | undefined,
+  wanted: Wanted,
+): Promise<Stored | undefined> {
+  const range = { from: keyOf(key), to: afterKey(keyOf(key)) };
+  if (known !== undefined) {
+    const [entry] = (await readRange(range, { limit: 1, keysOnly: true }, wanted)).entries;
+    if (Number(entry?.revision) === known.revision) return known;
+  }
+  const [entry] = (await readRange(range, { limit: 1 }, wanted)).entries;
+  return entry && storedOf(entry);
 }
 
 export interface Version extends Stored {
@@ -173,7 +229,11 @@ export async function historyOf(
     before,
     limit,
     signal,
-  }: { readonly before?: number; readonly limit: number; readonly signal?: AbortSignal },
+  }: {
+    readonly before?: number | undefined;
+    readonly limit: number;
+    readonly signal?: AbortSignal;
+  },
 ): Promise<History> {
   interface HistoryJson {
     readonly versions: readonly (ObjectJson & { readonly deleted: boolean })[];
@@ -197,7 +257,7 @@ export type Outcome =
 interface TxnJson {
   readonly succeeded: boolean;
   readonly revision: string;
-  readonly results: readonly { readonly object: ObjectJson | null }[];
+  readonly results: readonly { readonly object: ObjectJson | null; readonly deleted: string }[];
 }
 
 async function changeIf(key: string, expected: number, change: object): Promise<Outcome> {
@@ -225,7 +285,9 @@ export async function create(
     body: { ttlSeconds: seconds },
   });
   const put = { keyBase64: toBase64(keyOf(key)), value: toBase64(value), lease: lease.id };
-  return changeIf(key, 0, { put });
+  const outcome = await changeIf(key, 0, { put });
+  if (outcome.type === 'changed') await ask(`/v1/leases/${lease.id}`, { method: 'DELETE' });
+  return outcome;
 }
 
 /** Stores a value if the key still has the expected revision; 0: if there is no such key. A lease stays. */
@@ -236,4 +298,19 @@ export function store(key: string, value: Uint8Array, expected: number): Promise
 
 export function remove(key: string, expected: number): Promise<Outcome> {
   return changeIf(key, expected, { delete: { keyBase64: toBase64(keyOf(key)) } });
+}
+
+/**
+ * Deletes all keys with a prefix, and resolves with their number.
+ * @param counted the revision at which the user saw the count. If a key was written since, nothing is deleted: the result is undefined.
+ */
+export async function removePrefix(
+  prefix: string,
+  counted: number | undefined,
+): Promise<number | undefined> {
+  const keys = { prefixBase64: toBase64(keyOf(prefix)) };
+  const compare = counted === undefined ? [] : [{ keys, is: '<', revision: counted + 1 }];
+  const body = { compare, success: [{ deleteRange: keys }] };
+  const { succeeded, results } = await ask<TxnJson>('/v1/txn', { method: 'POST', body });
+  return succeeded ? Number(results[0]?.deleted) : undefined;
 }

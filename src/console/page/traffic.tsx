@@ -23,7 +23,7 @@ export function Traffic({
       <h2>Traffic</h2>
       <div class="charts">
         <Chart
-          title="Requests a second at this server"
+          title="Requests per second at this server"
           times={times}
           textOf={roughText}
           lines={[
@@ -32,16 +32,16 @@ export function Traffic({
           ]}
         />
         <Chart
-          title="Latency of writes at this server"
+          title="Write latency at this server"
           times={times}
           textOf={millisecondsText}
           lines={[
-            { name: 'Half within', colour: 'soft', values: valuesOf((rate) => rate.writeP50) },
-            { name: '99 % within', colour: 'accent', values: valuesOf((rate) => rate.writeP99) },
+            { name: 'p50', colour: 'soft', values: valuesOf((rate) => rate.writeP50) },
+            { name: 'p99', colour: 'accent', values: valuesOf((rate) => rate.writeP99) },
           ]}
         />
         <Chart
-          title="Lag of the slowest node"
+          title="Replication lag"
           times={lags.map(({ at }) => at)}
           textOf={roughText}
           lines={[{ name: 'Entries', colour: 'accent', values: lags.map(lagIn) }]}

@@ -1,140 +1,145 @@
-import { useRef, useState } from 'preact/hooks';
-import { Conflict } from './conflict.js';
-import { type Editing, useEditing } from './editing.js';
+import { useMemo, useState } from 'preact/hooks';
+import { formatJson, valueText } from '../model/value-text.js';
+import { type Editing, type EditingOptions, useEditing } from './editing.js';
 import { ErrorNote } from './error-note.js';
 import { numberText } from './numbers.js';
 import { linkTo } from './place.js';
-import type { Stored } from './stored.js';
-import { formattedJson, hexText } from './value-text.js';
-import { ShownValue } from './value-view.js';
+import { Question } from './question.js';
+import { Diff, DownloadButton, UploadButton, Value } from './value-view.js';
 
-interface Props {
-  readonly name: string;
-  readonly stored: Stored | undefined;
-  readonly takeDraft: () => string | undefined;
-  readonly reload: () => void;
-}
-
-export function ValueEditor(props: Props) {
-  const editing = useEditing(props);
+/** The present value of a key, with the buttons that change it. */
+export function ValueEditor(props: EditingOptions) {
   const { name, stored } = props;
-  const { text, conflict, error, isWaiting } = editing;
-  if (conflict !== undefined) {
-    return (
-      <>
-        <ErrorNote error={error} />
-        <Conflict
-          mine={text ?? ''}
-          {...{ ...conflict, isWaiting }}
-          storeMine={editing.insist}
-          keepTheirs={editing.discard}
-        />
-      </>
-    );
-  }
-  if (text !== undefined || stored === undefined) {
-    return <TextEditor name={name} isNew={stored === undefined} editing={editing} />;
-  }
+  const editing = useEditing(props);
+  const { value, isChanged, isBehind, action, conflict, done } = editing;
+  const [isReviewed, setReviewed] = useState(false);
+  /** The revision that the user is asked to delete. */
+  const [doomed, setDoomed] = useState<number>();
+  if (conflict !== undefined) return <Conflict editing={editing} {...conflict} />;
   return (
-    <>
-      <p class="hint">
-        This value is no text. The command <code>keychaindb put</code> replaces it.
-      </p>
-      <ShownValue text={hexText(stored.value)} />
-      <ErrorNote error={error} />
-      <DeleteButton name={name} editing={editing} />
-    </>
-  );
-}
-
-interface TextProps {
-  readonly name: string;
-  readonly isNew: boolean;
-  readonly editing: Editing;
-}
-
-function TextEditor({ name, isNew, editing }: TextProps) {
-  const { text = '', isChanged, isBehind, error } = editing;
-  const form = useRef<HTMLFormElement>(null);
-  return (
-    <form
-      ref={form}
-      class="editor"
-      onSubmit={(event) => {
-        event.preventDefault();
-        editing.save();
-      }}
-    >
-      {isNew && <p class="hint">There is no such key now. Saving creates it.</p>}
-      <textarea
-        aria-label="Value"
-        spellcheck={false}
-        rows={Math.min(18, Math.max(3, text.split('\n').length + 1))}
-        value={text}
-        onInput={(event) => editing.write(event.currentTarget.value)}
-        onKeyDown={(event) => {
-          if (event.key === 'Enter' && (event.ctrlKey || event.metaKey) && isChanged)
-            editing.save();
-        }}
-      />
+    <div class="editor">
+      {stored === undefined && <p class="hint">There is no such key now. Saving creates it.</p>}
+      <Value value={value} onChange={editing.write} onSave={editing.save} />
       {isBehind && <p class="note">Another client has changed this key since you began.</p>}
-      <ErrorNote error={error} />
-      <Buttons name={name} isNew={isNew} editing={editing} />
-    </form>
-  );
-}
-
-function Buttons({ name, isNew, editing }: TextProps) {
-  const { text = '', isChanged, isWaiting, done } = editing;
-  const json = formattedJson(text);
-  return (
-    <div class="buttons">
-      <button type="submit" class="main" disabled={!isChanged || isWaiting} title="Ctrl+Enter">
-        Save
-      </button>
-      {isChanged && (
-        <button type="button" onClick={editing.discard}>
-          Discard changes
+      <ErrorNote error={action.error} />
+      <div class="buttons">
+        <button
+          type="button"
+          class="main"
+          title="Ctrl+Enter"
+          disabled={!isChanged || action.isWaiting}
+          onClick={editing.save}
+        >
+          Save
         </button>
-      )}
-      {json !== undefined && (
-        <button type="button" onClick={() => editing.write(json)}>
-          Format JSON
-        </button>
-      )}
+        {isChanged && (
+          <button type="button" onClick={editing.discard}>
+            Discard
+          </button>
+        )}
+        {isChanged && stored !== undefined && (
+          <button type="button" aria-pressed={isReviewed} onClick={() => setReviewed(!isReviewed)}>
+            Show changes
+          </button>
+        )}
+        <FormatButton value={value} onChange={editing.write} />
+        <span class="buttons end">
+          <DownloadButton name={name} value={value} />
+          <UploadButton action={action} onChange={editing.write} />
+          {stored !== undefined && !isChanged && (
+            <button type="button" class="quiet risky" onClick={() => setDoomed(stored.revision)}>
+              Delete
+            </button>
+          )}
+        </span>
+      </div>
       {done !== undefined && !isChanged && (
-        <span role="status">
+        <p role="status">
           {done.what} revision {numberText(done.revision)}.{' '}
           <a href={linkTo('writes', { trace: done.traceId })}>Follow it</a>
-        </span>
+        </p>
       )}
-      {!isNew && !isChanged && <DeleteButton name={name} editing={editing} />}
+      {doomed !== undefined && (
+        <Question
+          action="Delete the key"
+          isWaiting={action.isWaiting}
+          confirm={() => {
+            setDoomed(undefined);
+            editing.remove(doomed);
+          }}
+          cancel={() => setDoomed(undefined)}
+        >
+          Delete <code>{name}</code>? Its versions stay in the history until that is compacted.
+        </Question>
+      )}
+      {isReviewed && isChanged && stored && <Diff before={stored.value} after={value} />}
     </div>
   );
 }
 
-/** Asks in its own place before it deletes. */
-function DeleteButton({ name, editing }: Omit<TextProps, 'isNew'>) {
-  const [isAsked, setAsked] = useState(false);
-  if (!isAsked) {
-    return (
-      <button type="button" class="quiet end" onClick={() => setAsked(true)}>
-        Delete
-      </button>
-    );
-  }
-  const act = (): void => {
-    setAsked(false);
-    editing.remove();
-  };
+/** Shown only if formatting would change the value. */
+export function FormatButton({
+  value,
+  onChange,
+}: {
+  readonly value: Uint8Array;
+  readonly onChange: (value: Uint8Array) => void;
+}) {
+  const formatted = useMemo(() => {
+    const text = valueText(value) ?? '';
+    const result = formatJson(text);
+    return result === text ? undefined : result;
+  }, [value]);
+  if (formatted === undefined) return null;
   return (
-    <span class="buttons end">
-      <button type="button" class="danger" disabled={editing.isWaiting} onClick={act}>
-        Delete {name}
-      </button>
-      <button type="button" onClick={() => setAsked(false)}>
-        Keep it
-      </button>
-    </span>
+    <button
+      type="button"
+      title="Changes only white space"
+      onClick={() => onChange(new TextEncoder().encode(formatted))}
+    >
+      Format JSON
+    </button>
+  );
+}
+
+/** Another client was faster: shows both values, and lets the user decide. */
+function Conflict({
+  editing,
+  seen,
+  theirs,
+}: NonNullable<Editing['conflict']> & { readonly editing: Editing }) {
+  const what =
+    theirs === undefined
+      ? 'deleted this key'
+      : `${seen === 0 ? 'created' : 'changed'} this key at revision ${numberText(theirs.revision)}`;
+  const since = seen === 0 ? 'while you wrote' : `after you had read revision ${numberText(seen)}`;
+  return (
+    <section class="conflict">
+      <p role="alert">
+        <b>Another client was faster.</b> It {what}, {since}. Your value is not stored.
+      </p>
+      <ErrorNote error={editing.action.error} />
+      <div class="both">
+        <figure>
+          <figcaption>Stored now</figcaption>
+          {theirs ? <Value label="Stored now" value={theirs.value} /> : <p>No such key</p>}
+          <button type="button" onClick={editing.discard}>
+            Keep theirs
+          </button>
+        </figure>
+        <figure>
+          <figcaption>Yours</figcaption>
+          <Value label="Yours" value={editing.value} />
+          <button
+            type="button"
+            class="main"
+            disabled={editing.action.isWaiting}
+            onClick={editing.insist}
+          >
+            Store mine
+          </button>
+        </figure>
+      </div>
+    </section>
   );
 }

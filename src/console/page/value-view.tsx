@@ -1,38 +1,106 @@
-import type { Stored } from './stored.js';
-import { editableText, hexText } from './value-text.js';
+import { useMemo } from 'preact/hooks';
+import { comparable, hexBytesMax, hexDump, valueText } from '../model/value-text.js';
+import type { Action } from './asked.js';
+import { Code } from './code.js';
+import { bytesText } from './numbers.js';
 
-/** A value of the past. */
-export function ValueView({
-  stored,
-  restore,
-}: {
-  readonly stored: Stored | undefined;
-  readonly restore: (text: string) => void;
-}) {
-  if (stored === undefined) return <p class="note">At this revision there was no such key.</p>;
-  const text = editableText(stored.value);
+interface ValueProps {
+  readonly value: Uint8Array;
+  readonly label?: string;
+  /** Absent: the value is read-only. A binary value always is. */
+  readonly onChange?: (value: Uint8Array) => void;
+  readonly onSave?: () => void;
+}
+
+const encoder = new TextEncoder();
+
+/** A value as text, or as a hex dump if it is binary. */
+export function Value({ value, label = 'Value', onChange, onSave }: ValueProps) {
+  const text = useMemo(() => valueText(value), [value]);
+  if (text !== undefined) {
+    const change = onChange && ((next: string) => onChange(encoder.encode(next)));
+    return <Code label={label} text={text} onChange={change} onSave={onSave} />;
+  }
   return (
     <>
-      <ShownValue text={text ?? hexText(stored.value)} />
-      {text !== undefined && (
-        <div class="buttons">
-          <button type="button" onClick={() => restore(text)}>
-            Use this value again
-          </button>
-        </div>
+      <Code label={label} text={hexDump(value)} isHex />
+      <p class="hint">
+        A binary value of {bytesText(value.byteLength)}.
+        {value.byteLength > hexBytesMax &&
+          ` The first ${bytesText(hexBytesMax)} are shown: download it to see all.`}
+      </p>
+    </>
+  );
+}
+
+export function Diff({ before, after }: Readonly<Record<'before' | 'after', Uint8Array>>) {
+  const texts = useMemo(() => comparable(before, after), [before, after]);
+  const isEqual = before.length === after.length && before.every((byte, at) => byte === after[at]);
+  if (isEqual) return <p class="note">Both values are equal.</p>;
+  const isHex = texts.form === 'hex';
+  return (
+    <>
+      <Code label="Differences" original={texts.before} text={texts.after} isHex={isHex} />
+      {texts.form === 'formatted' && <p class="hint">Both values are shown as formatted JSON.</p>}
+      {isHex && Math.max(before.length, after.length) > hexBytesMax && (
+        <p class="hint">
+          The values differ. Only their first {bytesText(hexBytesMax)} are compared here.
+        </p>
       )}
     </>
   );
 }
 
-/** A field and no other element: the keyboard scrolls it. */
-export function ShownValue({
-  text,
-  label = 'Value',
+export function DownloadButton({
+  name,
+  value,
 }: {
-  readonly text: string;
-  readonly label?: string;
+  readonly name: string;
+  readonly value: Uint8Array;
 }) {
-  const rows = Math.min(18, Math.max(3, text.split('\n').length + 1));
-  return <textarea aria-label={label} readOnly rows={rows} value={text} />;
+  const download = (): void => {
+    const link = document.createElement('a');
+    link.href = URL.createObjectURL(
+      new Blob([value.slice()], { type: 'application/octet-stream' }),
+    );
+    link.download = name.split('/').findLast((part) => part !== '') ?? 'value';
+    link.click();
+    URL.revokeObjectURL(link.href);
+  };
+  return (
+    <button type="button" class="quiet" onClick={download}>
+      Download
+    </button>
+  );
+}
+
+/** A larger file could exhaust the memory of the tab before the server has refused it. */
+const fileBytesMax = 64 << 20;
+
+/** Reads a file into the draft of a value. It stores nothing. */
+export function UploadButton({
+  action,
+  onChange,
+}: {
+  readonly action: Action;
+  readonly onChange: (value: Uint8Array) => void;
+}) {
+  const take = (input: HTMLInputElement): void =>
+    action.run(async () => {
+      const file = input.files?.[0];
+      // Otherwise the same file could not be chosen again.
+      input.value = '';
+      if (file === undefined) return;
+      if (file.size > fileBytesMax) {
+        const sizes = `${bytesText(file.size)}, and the console reads at most ${bytesText(fileBytesMax)}`;
+        throw new Error(`the file has ${sizes}: choose a smaller one`);
+      }
+      onChange(new Uint8Array(await file.arrayBuffer()));
+    });
+  return (
+    <label class="upload">
+      Upload
+      <input type="file" class="unseen" onChange={({ currentTarget }) => take(currentTarget)} />
+    </label>
+  );
 }

@@ -1,13 +1,14 @@
 import { useState } from 'preact/hooks';
 import { type TraceSpan, timeText, type Way, wayOf } from '../model/hops.js';
-import { keyOf, percentEncoded } from '../model/key-text.js';
 import { notableIn } from '../model/request-rates.js';
-import { refusalOf, useAsked } from './asked.js';
+import { useAction, useAsked } from './asked.js';
 import { ErrorNote } from './error-note.js';
 import { counts, report } from './live.js';
-import { clockText } from './numbers.js';
+import { bytesText, clockText } from './numbers.js';
 import { go, linkTo, place } from './place.js';
-import { ask, askTraced, type Refusal, user } from './request.js';
+import { Question } from './question.js';
+import { ask, user } from './request.js';
+import { type Stored, store } from './stored.js';
 import { WayDrawing } from './way-drawing.js';
 
 interface TraceJson {
@@ -30,23 +31,32 @@ export function WritesView() {
   );
 }
 
+/** A write that waits for the user's consent, because its key exists. */
+interface Overwrite {
+  readonly key: string;
+  readonly value: Uint8Array;
+  readonly theirs: Stored | undefined;
+}
+
 function WriteForm() {
-  const [error, setError] = useState<Refusal>();
-  const submit = async (event: SubmitEvent): Promise<void> => {
+  const [overwrite, setOverwrite] = useState<Overwrite>();
+  const action = useAction();
+  const write = ({ key, value, theirs }: Overwrite): void =>
+    action.run(async () => {
+      setOverwrite(undefined);
+      const outcome = await store(key, value, theirs?.revision ?? 0);
+      if (outcome.type === 'done') go('writes', { trace: outcome.traceId });
+      else setOverwrite({ key, value, theirs: outcome.theirs });
+    });
+  const submit = (event: SubmitEvent): void => {
     event.preventDefault();
     const fields = new FormData(event.target as HTMLFormElement);
-    const path = `/v1/keys/${percentEncoded(keyOf(String(fields.get('key'))))}`;
-    await askTraced(path, { method: 'PUT', body: { valueText: String(fields.get('value')) } }).then(
-      ({ traceId }) => {
-        setError(undefined);
-        go('writes', { trace: traceId });
-      },
-      (reason: unknown) => setError(refusalOf(reason)),
-    );
+    const value = new TextEncoder().encode(String(fields.get('value')));
+    write({ key: String(fields.get('key')), value, theirs: undefined });
   };
   return (
     <>
-      <form class="fields" onSubmit={submit}>
+      <form class="fields" onSubmit={submit} onInput={() => setOverwrite(undefined)}>
         <label>
           Key
           <input name="key" required autocomplete="off" spellcheck={false} />
@@ -55,11 +65,25 @@ function WriteForm() {
           Value
           <input name="value" autocomplete="off" spellcheck={false} />
         </label>
-        <button type="submit" class="main">
+        <button type="submit" class="main" disabled={action.isWaiting}>
           Write and follow
         </button>
       </form>
-      <ErrorNote error={error} />
+      {overwrite !== undefined && (
+        <Question
+          action={overwrite.theirs === undefined ? 'Create it again' : 'Overwrite it'}
+          isWaiting={action.isWaiting}
+          confirm={() => write(overwrite)}
+          cancel={() => setOverwrite(undefined)}
+        >
+          The key <code>{overwrite.key}</code>{' '}
+          {overwrite.theirs === undefined
+            ? 'was deleted meanwhile'
+            : `exists, with a value of ${bytesText(overwrite.theirs.value.byteLength)}`}
+          . Nothing was written yet.
+        </Question>
+      )}
+      <ErrorNote error={action.error} />
     </>
   );
 }
@@ -74,7 +98,7 @@ function TraceForm() {
       }}
     >
       <label>
-        Or a write that was made already
+        Or an earlier write
         <input
           name="trace"
           required
@@ -89,11 +113,11 @@ function TraceForm() {
 }
 
 /** Nodes tell of a write a moment after its answer. */
-const patienceMs = 2_000;
+const spansTimeoutMs = 2_000;
 const pauseMs = 100;
 
 async function wholeWay(trace: string, signal: AbortSignal): Promise<Way | undefined> {
-  const until = Date.now() + patienceMs;
+  const until = Date.now() + spansTimeoutMs;
   const serving = report.peek()?.nodes.filter(({ state }) => state === 'SERVING').length ?? 1;
   for (;;) {
     const { spans } = await ask<TraceJson>(`/v1/traces/${encodeURIComponent(trace)}`, { signal });

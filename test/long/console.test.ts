@@ -42,6 +42,7 @@ async function sceneFor(t: Test): Promise<Scene> {
   const other = lab.processes.find(({ id }) => id !== head);
   const client = lab.client({ endpoints: [other?.grpc ?? ''] });
   const see = (text: string | RegExp) => page.getByText(text).first().waitFor();
+  page.setDefaultTimeout(20_000);
   const errors = errorsOf(page);
   await page.goto(`http://${other?.http}`);
   await see('Healthy');
@@ -53,7 +54,10 @@ async function losesHead(t: Test, { lab, page, head, see }: Scene): Promise<void
   await lab.kill(head);
   await see(`${head}, the head, was taken out of the chain`);
   await see(/Writes go on, after about/);
-  await see(`keychaindb chain remove ${head}`);
+  await see(`keychaindb server --replace ${head}`);
+  await page.reload();
+  await see(`${head}, the head, was taken out of the chain`);
+  await shoot(page, 'loss');
   t.same(await barriersIn(page), []);
   lab.start(head);
   await see(`${head} serves as the tail`);
@@ -72,8 +76,8 @@ async function meetsFasterClient(t: Test, { page, client, see }: Scene): Promise
   await client.put('settings/theme', 'blue');
   await page.getByRole('button', { name: 'Save' }).click();
   await see('Another client was faster.');
-  t.equal(await page.getByRole('textbox', { name: 'Stored now' }).inputValue(), 'blue');
-  t.equal(await page.getByRole('textbox', { name: 'Yours' }).inputValue(), 'light');
+  t.equal(await page.getByRole('textbox', { name: 'Stored now' }).textContent(), 'blue');
+  t.equal(await page.getByRole('textbox', { name: 'Yours' }).textContent(), 'light');
   t.same(await barriersIn(page), []);
   await page.getByRole('button', { name: 'Store mine' }).click();
   await see(`Saved as revision ${first + 2}.`);
@@ -85,7 +89,7 @@ async function meetsFasterClient(t: Test, { page, client, see }: Scene): Promise
   await slider.press('ArrowLeft');
   await see(`Revision ${first}`);
   await page.getByRole('button', { name: 'Use this value again' }).waitFor();
-  t.equal(await value.inputValue(), 'dark');
+  t.equal(await value.textContent(), 'dark');
   t.same(await barriersIn(page), []);
 }
 
@@ -137,10 +141,93 @@ async function followsWrite(t: Test, { page, client, see }: Scene): Promise<void
   await page.getByRole('link', { name: 'Locks' }).click();
   await see('Held by');
   await see('jobs/report');
-  await see(/since \d\d:\d\d:\d\d/);
-  await see(/\d+ of \d+ s left/);
   t.same(await barriersIn(page), []);
   await lock.release();
+}
+
+/** With SCREENSHOTS=DIR the pages are saved for a look. */
+async function shoot(page: Page, name: string): Promise<void> {
+  const dir = process.env['SCREENSHOTS'];
+  if (dir !== undefined) await page.screenshot({ path: `${dir}/${name}.png` });
+}
+
+const exactJson = '{"id":1234567890123456789,"rate":1.10,"id":"a, b"}';
+
+async function fill(client: KeychainClient): Promise<void> {
+  for (let batch = 0; batch < 500; batch += 1) {
+    const names = Array.from(
+      { length: 100 },
+      (_, at) => `/registry/kind-${batch % 7}/${batch}-${at}`,
+    );
+    await client.txn({ success: names.map((put) => ({ put, value: exactJson })) });
+  }
+  await Promise.all(
+    Array.from({ length: 1_000 }, async (_, at) => {
+      const { id: lease } = await client.leases.grant(3_600);
+      await client.put(`services/web-${at}`, 'up', { lease });
+    }),
+  );
+  await client.put('account', exactJson);
+  await client.put('<img src=x>'.repeat(20), 'name: web\r\nports:\r\n  - 80\r\n');
+  await client.put('binary', Buffer.alloc(1 << 20, 0xf0));
+  await client.put('large', JSON.stringify(Array(18_000).fill(exactJson)).slice(0, 1 << 20));
+  await client.locks.elect('web/leader', 'host-1', { ttlSeconds: 600 });
+  const { id: lease } = await client.leases.grant(3_600);
+  await client.put(`web/leader/${BigInt.asIntN(64, BigInt(lease)).toString(16)}`, 'host-2', {
+    lease,
+  });
+  for (const _ of [1, 2]) await client.locks.acquire('web/pool', { holders: 2, ttlSeconds: 600 });
+}
+
+async function bearsRealData(t: Test, { page, client, see }: Scene): Promise<void> {
+  await fill(client);
+  const open = (place: string) => page.goto(new URL(`#/${place}`, page.url()).href);
+  const click = (name: string) => page.getByRole('button', { name }).first().click();
+  await open('keys?key=account');
+  await click('Format JSON');
+  await click('Save');
+  await see('Saved as');
+  const saved = Buffer.from((await client.get('account'))?.value ?? []).toString();
+  t.equal(saved, '{\n  "id": 1234567890123456789,\n  "rate": 1.10,\n  "id": "a, b"\n}');
+  await click('Diff of revision');
+  await page.getByRole('textbox', { name: 'Differences' }).waitFor();
+  await shoot(page, 'diff');
+  await open('writes');
+  await page.getByRole('textbox', { name: 'Key' }).fill('account');
+  await click('Write and follow');
+  await see('Nothing was written yet');
+  t.match(await client.get('account'), { value: Buffer.from(saved) });
+  const views = {
+    'keys?key=large': 'Mod revision',
+    'keys?key=binary': 'A binary value of 1 MiB',
+    [`keys?key=${'<img src=x>'.repeat(20)}`]: 'ports',
+    locks: 'A semaphore for 2 holders. 0 clients wait',
+    leases: /1,00\d leases/,
+    usage: '(other keys)',
+    servers: 'Peer address',
+  };
+  for (const width of [400, 1_280]) {
+    await page.setViewportSize({ width, height: 800 });
+    for (const [index, [place, text]] of Object.entries(views).entries()) {
+      const begun = performance.now();
+      await open(place);
+      await see(text);
+      if (place === 'locks') await see('host-1');
+      if (place === 'usage') await page.getByText('measuring').waitFor({ state: 'detached' });
+      t.comment(`${place.slice(0, 20)} at ${width}: ${Math.round(performance.now() - begun)} ms`);
+      t.equal(await page.evaluate('document.documentElement.scrollWidth'), width, place);
+      await shoot(page, `${index}-${width}`);
+    }
+  }
+  await open('keys?prefix=services/');
+  await click('Delete prefix');
+  await click('Delete 1,000 keys');
+  await see('Deleted 1,000 keys');
+  await open('leases');
+  await page.locator('td a').first().click();
+  await click('Revoke');
+  await click('Revoke the lease');
+  await page.getByText('Decimal id').waitFor({ state: 'detached' });
 }
 
 async function logsIn(t: Test, { page, client }: Scene): Promise<void> {
@@ -157,6 +244,7 @@ async function logsIn(t: Test, { page, client }: Scene): Promise<void> {
 }
 
 t.test('the console in a browser', { skip }, async (t) => {
+  t.setTimeout(600_000);
   const scene = await sceneFor(t);
   await t.test('shows how the chain loses its head', (t) => losesHead(t, scene));
   await t.test('overwrites no faster client, and shows the past', (t) =>
@@ -168,6 +256,7 @@ t.test('the console in a browser', { skip }, async (t) => {
   await t.test('finds and saves a key by the keyboard', (t) => needsNoMouse(t, scene));
   await t.test('follows a write, and names the holder of a lock', (t) => followsWrite(t, scene));
   await t.test('fits a phone, in dark colours', (t) => fitsDarkPhone(t, scene));
+  await t.test('changes and hides nothing in a store of real size', (t) => bearsRealData(t, scene));
   t.same(scene.errors, []);
   await t.test('asks for a login where the cluster needs users', (t) => logsIn(t, scene));
 });

@@ -1,0 +1,380 @@
+import {
+  type ChainStatusResponse,
+  type ClusterStatusResponse,
+  type CoordinatorStatus,
+  MemberState,
+  type NodeStatus,
+} from '../gen/keychaindb/v1/coordinator.js';
+import { isServing, type Participant } from './participants.js';
+
+/*
+ * What is wrong with a cluster, and how to repair it. Three rules hold for all advice:
+ *
+ * - One cause is one problem. A dead server is not also a silent coordinator, a short chain, and a peer that others do not hear.
+ * - The steps of a problem are alternatives. The harmless one comes first, and one that cannot be undone is marked.
+ * - A step is offered only if it can succeed now: without a majority of the coordinators, no member can be replaced or removed.
+ *
+ * test/long/advice.test.ts follows the steps on real clusters.
+ */
+
+export const problemKinds = [
+  'no-leader',
+  'coordinator-silent',
+  'coordinator-learning',
+  'coordinator-behind',
+  'coordinators-few',
+  'no-chain',
+  'chain-short',
+  'last-serving',
+  'node-silent',
+  'node-waiting',
+  'node-joining',
+  'node-idle',
+  'disk-stuck',
+  'peers-apart',
+  'version-unknown',
+  'store-damaged',
+  'state-differs',
+] as const;
+
+export interface Problem {
+  readonly kind: (typeof problemKinds)[number];
+  /** The server or process that has the problem; '' if it is the cluster's. */
+  readonly id: string;
+  readonly message: string;
+  /** All steps in one line. */
+  readonly command: string;
+  readonly steps: readonly Step[];
+  /** It passes by itself. */
+  readonly passing: boolean;
+}
+
+export interface Step {
+  readonly text: string;
+  /** Quoted for a shell; '' if the step has none. `…` stands for the other flags of a process. */
+  readonly command: string;
+  readonly irreversible: boolean;
+}
+
+export interface Situation {
+  readonly chain: ChainStatusResponse;
+  readonly cluster: ClusterStatusResponse;
+  readonly participants: readonly Participant[];
+  /** The flags with which the operator reaches this cluster, such as --endpoints. */
+  readonly connection: readonly string[];
+}
+
+/** A coordinator that lacks up to this many entries is healthy. */
+const lagMax = 1_000;
+/** Milliseconds for which a healthy serving node may miss from the newest view, or wait for its disk. */
+const idleMsMax = 500;
+const stuckMsMax = 2_000;
+
+export function problemsIn(situation: Situation): readonly Problem[] {
+  const { participants, chain, cluster } = situation;
+  const coordinators = cluster.coordinators.filter(
+    (coordinator) => !participants.some((each) => each.coordinator === coordinator),
+  );
+  const own = participants.flatMap((participant) => problemsOf(participant, situation));
+  return [
+    ...own,
+    ...coordinators.flatMap((each) => coordinatorProblem(each, undefined, situation) ?? []),
+    ...groupProblems(situation),
+    ...chainProblems(situation, own),
+    ...chain.refused.map(({ process, message, remedy }) =>
+      lasting('version-unknown', process, message, [step(remedy)]),
+    ),
+  ];
+}
+
+function lasting(kind: Problem['kind'], id: string, message: string, steps: Step[]): Problem {
+  const lines = steps.map(
+    ({ text, command, irreversible }) =>
+      `${text}${irreversible ? ' (cannot be undone)' : ''}${command && `: ${command}`}`,
+  );
+  return { kind, id, message, command: lines.join('; '), steps, passing: false };
+}
+
+function passing(kind: Problem['kind'], id: string, message: string, text = 'wait'): Problem {
+  return { ...lasting(kind, id, message, [step(text)]), passing: true };
+}
+
+function step(text: string, command = ''): Step {
+  return { text, command, irreversible: false };
+}
+
+function irreversible(text: string, command: string): Step {
+  return { text, command, irreversible: true };
+}
+
+/** Operands that begin with a dash follow `--`. */
+function shellCommand(words: readonly string[], operands: readonly string[]): string {
+  const end = operands.some((operand) => operand.startsWith('-')) ? ['--'] : [];
+  return [...words, ...end, ...operands]
+    .map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`))
+    .join(' ');
+}
+
+function clientCommand({ connection }: Situation, words: string[], operands: string[]): string {
+  return shellCommand(['keychaindb', ...words, ...connection], operands);
+}
+
+/** A value that begins with a dash would be read as another flag. */
+function option(name: string, value: string): string[] {
+  return value.startsWith('-') ? [`${name}=${value}`] : [name, value];
+}
+
+function processCommand(...words: string[]): string {
+  return `${shellCommand(['keychaindb', ...words], [])} …`;
+}
+
+function hasServers({ participants }: Situation): boolean {
+  return participants.some(({ isServer }) => isServer);
+}
+
+function hasMajority({ cluster }: Situation): boolean {
+  const voters = cluster.coordinators.filter(({ learner }) => !learner);
+  return cluster.leader !== '' && 2 * voters.filter((c) => c.answered).length > voters.length;
+}
+
+function answering({ cluster }: Situation): string {
+  return cluster.coordinators.flatMap((c) => (c.answered ? [c.address] : [])).join();
+}
+
+/** Starts one more server, or one more process of a role. */
+function addition(role: 'node' | 'coordinator', situation: Situation): Step {
+  const others = answering(situation);
+  if (hasServers(situation)) {
+    const command = processCommand('server', '--join', others);
+    return step('start another server, with a new --id and an empty --data-dir', command);
+  }
+  const flags = role === 'node' ? ['--join', '--coordinators', others] : ['--join', others];
+  const text = `start another ${role}, with a new --id and an empty --data-dir`;
+  return step(text, processCommand(role, ...flags));
+}
+
+function problemsOf(participant: Participant, situation: Situation): readonly Problem[] {
+  const { member, heard, coordinator } = participant;
+  const first =
+    nodeProblem(participant, situation) ??
+    (coordinator && coordinatorProblem(coordinator, member.id, situation));
+  const damage = heard?.damage ? damageProblem(participant, heard, situation) : undefined;
+  return [first, damage].filter((problem) => problem !== undefined);
+}
+
+function nodeProblem(participant: Participant, situation: Situation): Problem | undefined {
+  const { member, heard, coordinator, isDown } = participant;
+  const { id, state, drained, spare, note } = member;
+  if (state === MemberState.LASTSRV) return lastServingProblem(participant, situation);
+  // A drained node was taken out on purpose. But the vote of a stopped server is missed.
+  if (isDown && (!drained || coordinator !== undefined)) return downProblem(participant, situation);
+  if (drained || (spare && state === MemberState.WAITING)) return undefined;
+  if (state === MemberState.WAITING) {
+    const message = note === '' ? `${id} waits for its turn to join` : `${id} waits: ${note}`;
+    return passing('node-waiting', id, message);
+  }
+  if (state === MemberState.SYNCING || state === MemberState.JOINING) {
+    return passing(
+      'node-joining',
+      id,
+      `${id} catches up: ${heard?.lag ?? 'some'} entries are missing`,
+    );
+  }
+  if (heard !== undefined) return servingProblem(heard, situation);
+  return passing(
+    'node-silent',
+    id,
+    `${id} serves, and the coordinator that answers has not heard it yet`,
+  );
+}
+
+function downProblem(participant: Participant, situation: Situation): Problem {
+  const { member, coordinator, isServer } = participant;
+  const { id } = member;
+  const removals = [
+    ...(coordinator ? [clientCommand(situation, ['cluster', 'remove'], [coordinator.id])] : []),
+    clientCommand(situation, ['chain', 'remove'], [id]),
+  ].join(' && ');
+  const steps = [step(`start ${id} again, with its usual command and its data directory`)];
+  if (hasMajority(situation) && isServer) {
+    steps.push(
+      irreversible(
+        `if its disk is lost, start ${id} with an empty --data-dir and its usual flags`,
+        processCommand('server', ...option('--replace', id)),
+      ),
+      irreversible(`if you no longer need ${id}, remove it; it can never start again`, removals),
+    );
+  } else if (hasMajority(situation)) {
+    steps.push(
+      step(`if its disk is lost, start ${id} with an empty --data-dir`),
+      step(`if you no longer need ${id}, remove it`, removals),
+    );
+  }
+  return lasting('node-silent', id, `${isServer ? 'server' : 'node'} ${id} is down`, steps);
+}
+
+function servingProblem(heard: NodeStatus, { participants }: Situation): Problem | undefined {
+  const { id, stuckMs, idleMs, activeEpoch } = heard;
+  if (stuckMs > stuckMsMax) {
+    const message = `for ${Math.floor(stuckMs / 1_000)} s ${id} has synced nothing, or cannot read what its successor needs`;
+    return lasting('disk-stuck', id, message, [
+      step(
+        `check the disk and the log of ${id}, then restart it; it is evicted if another copy is healthy`,
+      ),
+    ]);
+  }
+  const down = participants.flatMap(({ member, isDown }) => (isDown ? [member.id] : []));
+  const silent = heard.silentPeers.filter((peer) => !down.includes(peer));
+  if (silent.length > 0) {
+    const text = 'check the network between them; one of them will be evicted';
+    return passing('peers-apart', id, `${id} does not hear ${silent.join(', ')}`, text);
+  }
+  if (idleMs <= idleMsMax) return undefined;
+  const message = `${id} is still in epoch ${activeEpoch}: read leases that it granted have not expired`;
+  return passing('node-idle', id, message, 'wait: writes continue when they have');
+}
+
+/** The problem passes if another copy serves. */
+function damageProblem(
+  { member }: Participant,
+  { id, damage, outlier }: NodeStatus,
+  situation: Situation,
+): Problem {
+  if (outlier !== '') {
+    const text = `wait: ${outlier} is evicted and resynced; if it happens again, compare the logs with \`keychaindb log diff\``;
+    return passing('state-differs', outlier, `${id} found: ${damage}`, text);
+  }
+  const isCopied = situation.participants.some((p) => p.member !== member && isServing(p.member));
+  if (isCopied || !isServing(member)) {
+    const text = 'wait: it is evicted and resynced';
+    return passing('store-damaged', id, `${id} has a damaged store: ${damage}`, text);
+  }
+  const message = `${id} has a damaged store, and is the last that serves: ${damage}`;
+  return lasting('store-damaged', id, message, [addition('node', situation)]);
+}
+
+/** The chain waits for the store of one of the members that served last. */
+function lastServingProblem({ member, substitute }: Participant, situation: Situation): Problem {
+  const { id } = member;
+  const recovery = hasMajority(situation) ? recoveryStep(situation) : [];
+  if (substitute === undefined) {
+    const message = `${id} is down, and no other copy of the newest data serves`;
+    const start = step(`start ${id} again, with its usual command and its data directory`);
+    return lasting('last-serving', id, message, [start, ...recovery]);
+  }
+  const directory = substitute.index === 0 ? 'an empty --data-dir' : 'another --data-dir';
+  const message = `${id} runs with ${directory}, and the chain waits for the store that ${id} had (is its disk mounted?)`;
+  const mount = step(`stop ${id}, mount its disk, and start it again`);
+  return lasting('last-serving', id, message, [mount, ...recovery]);
+}
+
+/** Goes on with the best copy that is left. */
+function recoveryStep(situation: Situation): Step[] {
+  const { participants } = situation;
+  const lost = participants.flatMap(({ member }) => (isServing(member) ? [member.id] : []));
+  const waiting = participants.flatMap(({ heard, substitute }) => heard ?? substitute ?? []);
+  const [best] = waiting.sort((a, b) => b.index - a.index);
+  const condition = `if the data of ${lost.join(' and ')} is lost for good`;
+  if (best === undefined) {
+    return [step(`${condition}, restore a backup, or start any other member and run status again`)];
+  }
+  const result =
+    best.index === 0
+      ? 'restore a backup, or give up all data and continue with an empty store'
+      : `continue with the copy of ${best.id}, and give up all writes after its revision ${best.revision}`;
+  const words = ['chain', 'recover', ...option('--lose', lost.join())];
+  return [irreversible(`${condition}, ${result}`, clientCommand(situation, words, [best.id]))];
+}
+
+/** @param server the id of the server that the coordinator runs in; its node has no problem */
+function coordinatorProblem(
+  { id: ownId, address, answered, learner, lag }: CoordinatorStatus,
+  server: string | undefined,
+  situation: Situation,
+): Problem | undefined {
+  const id = server ?? ownId;
+  const name = server === undefined ? `coordinator ${id}` : `the coordinator of server ${id}`;
+  if (!answered && server !== undefined) {
+    const text = `check that the other servers can reach ${address}, then restart ${id}`;
+    const message = `server ${id} runs, but does not answer at ${address}`;
+    return lasting('coordinator-silent', id, message, [step(text)]);
+  }
+  if (!answered) {
+    const start = step(`start ${id} again, with its usual command and its data directory`);
+    const remove = irreversible(
+      `if its disk is lost, remove ${id}, and add a coordinator with another id`,
+      clientCommand(situation, ['cluster', 'remove'], [id]),
+    );
+    const steps = hasMajority(situation) ? [start, remove] : [start];
+    return lasting('coordinator-silent', id, `${name} does not answer`, steps);
+  }
+  if (learner)
+    return passing('coordinator-learning', id, `${name} catches up, and has no vote yet`);
+  if (lag <= lagMax) return undefined;
+  const text = `wait; if the number grows, check the disk and the log of ${id}`;
+  return passing('coordinator-behind', id, `${name} lacks ${lag} entries`, text);
+}
+
+function groupProblems(situation: Situation): readonly Problem[] {
+  const { leader, coordinators } = situation.cluster;
+  const what = hasServers(situation) ? 'servers' : 'coordinators';
+  const voters = coordinators.filter(({ learner }) => !learner);
+  const running = voters.filter(({ answered }) => answered);
+  if (2 * running.length <= voters.length && running.length > 0) {
+    const message = `no quorum: ${running.length} of ${voters.length} voting ${what} run. No member can be evicted, so writes wait for any member that is down`;
+    const start = step(`start the ${what} that are down, until ${(voters.length >> 1) + 1} run`);
+    return [lasting('no-leader', '', message, [start, ...restoreStep(running, situation)])];
+  }
+  if (leader === '') {
+    const text = `wait for the election; if it does not end, check the network between the ${what}`;
+    return [
+      lasting('no-leader', '', `the ${what} have no leader: the chain cannot change`, [step(text)]),
+    ];
+  }
+  if (coordinators.length !== 2) return [];
+  const message = `two ${what} tolerate no failure; three tolerate one`;
+  return [lasting('coordinators-few', '', message, [addition('coordinator', situation)])];
+}
+
+/** Founds a new group of coordinators from the log of a survivor. In a server it must be one that has the newest data. */
+function restoreStep(running: readonly CoordinatorStatus[], situation: Situation): Step[] {
+  const server = situation.participants.find(
+    ({ member, coordinator }) => isServing(member) && coordinator?.answered === true,
+  );
+  const survivor = hasServers(situation) ? server?.coordinator : running[0];
+  if (survivor === undefined) return [step('if their disks are lost, restore a backup')];
+  const { address, term } = survivor;
+  const name = server?.member.id ?? survivor.id;
+  const newId = `restored-${term}`;
+  const [all, directory] = server ? ['servers', 'DIR/coordinator'] : ['coordinators', 'DIR'];
+  const restore = ['keychaindb', 'cluster', 'restore', '--from', 'OLD', '--data-dir', directory];
+  const rest = server ? 'replace the other servers' : 'add coordinators';
+  const text =
+    `if their disks are lost, stop all ${all}. At ${name}, whose --data-dir is DIR, move ${directory} to OLD and run this command. ` +
+    `Then start ${name} with ${server ? '' : `--id ${newId} `}--initial-cluster ${newId}=${address}, and ${rest}`;
+  return [
+    irreversible(
+      text,
+      shellCommand([...restore, '--id', newId, '--listen', address, '--lossy'], []),
+    ),
+  ];
+}
+
+/** @param known the problems of single members */
+function chainProblems(situation: Situation, known: readonly Problem[]): readonly Problem[] {
+  const { members = [], length = 0 } = situation.chain.view ?? {};
+  if (members.length === 0) {
+    const steps = hasServers(situation) ? [step('wait')] : [addition('node', situation)];
+    return [lasting('no-chain', '', 'the chain has no member', steps)];
+  }
+  const serving = members.filter(isServing).length;
+  const explained = situation.participants.filter(
+    ({ member, isServer }) =>
+      isServer && !isServing(member) && known.some(({ id }) => id === member.id),
+  );
+  if (serving + explained.length >= length) return [];
+  const message = `${serving} of ${length} ${hasServers(situation) ? 'servers' : 'nodes'} serve`;
+  const shorten = clientCommand(situation, ['chain', 'length'], [String(serving)]);
+  const steps = [addition('node', situation), step('or accept the shorter chain', shorten)];
+  return [lasting('chain-short', '', message, steps)];
+}
