@@ -20,10 +20,13 @@ export class Certified {
   readonly dir: string;
   readonly #authority: Authority;
 
-  static async make(t: Pick<Test, 'teardown'>): Promise<Certified> {
+  static async make(t: Pick<Test, 'teardown'>, authority?: Authority): Promise<Certified> {
     const dir = mkdtempSync(join(tmpdir(), 'keychaindb-certs-'));
     t.teardown(() => rmSync(dir, { recursive: true }));
-    return new Certified(dir, await Authority.make('the CA of a test', lifetimeOf(10)));
+    return new Certified(
+      dir,
+      authority ?? (await Authority.make('the CA of a test', lifetimeOf(10))),
+    );
   }
 
   private constructor(dir: string, authority: Authority) {

@@ -1,8 +1,9 @@
-import { X509Certificate } from 'node:crypto';
+import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { createSecureContext, type SecureContext, type SecureVersion } from 'node:tls';
 import { KeychainError } from '../../base/errors.js';
+import { decodeText, unreadableFile } from '../../base/text-file.js';
 
 /** Paths of files in PEM. */
 export interface CertificateFiles {
@@ -16,13 +17,17 @@ export interface CertificateFiles {
 
 /** The contents, as `node:tls` takes them. */
 interface Contents {
-  readonly cert?: Buffer | undefined;
-  readonly key?: Buffer | undefined;
-  readonly ca?: Buffer | undefined;
+  readonly cert?: string | undefined;
+  readonly key?: string | undefined;
+  readonly ca?: string | undefined;
   readonly minVersion: SecureVersion;
 }
 
 interface Loaded {
+  /** The bytes of the files, in the order of `kinds`. */
+  readonly read: readonly (Buffer | undefined)[];
+  /** The own certificate. */
+  readonly leaf: X509Certificate | undefined;
   readonly contents: Contents;
   readonly context: SecureContext;
   /** Milliseconds since 1970 at which the first of the certificates expires. */
@@ -70,10 +75,13 @@ export class Certificates {
    */
   async look(): Promise<boolean> {
     const read = await Promise.all(kinds.map((kind) => readLater(this.#files[kind])));
-    const { contents } = this.#loaded;
-    const isSame = kinds.every((kind, index) => isEqual(contents[kind], read[index]));
-    if (isSame) return false;
-    this.#loaded = load(this.#files, read);
+    if (read.every((bytes, index) => isEqual(this.#loaded.read[index], bytes))) return false;
+    const loaded = load(this.#files, read);
+    if (isValidNow(this.#loaded.leaf) && !isValidNow(loaded.leaf)) {
+      const validity = `from ${loaded.leaf?.validFrom} to ${loaded.leaf?.validTo}`;
+      throw new KeychainError('BAD_REQUEST', `${this.#files.cert} is valid only ${validity}`);
+    }
+    this.#loaded = loaded;
     for (const then of this.#whenChanged) then();
     return true;
   }
@@ -88,7 +96,7 @@ function readNow(path: string | undefined): Buffer | undefined {
   try {
     return readFileSync(path);
   } catch (error) {
-    throw unreadable(path, error);
+    throw unreadableFile(path, error);
   }
 }
 
@@ -97,46 +105,87 @@ async function readLater(path: string | undefined): Promise<Buffer | undefined> 
   try {
     return await readFile(path);
   } catch (error) {
-    throw unreadable(path, error);
+    throw unreadableFile(path, error);
   }
 }
 
-function unreadable(path: string, error: unknown): KeychainError {
-  const { code } = error as NodeJS.ErrnoException;
-  const why = code === 'ENOENT' ? 'there is no such file' : String(error);
-  return new KeychainError('BAD_REQUEST', `${path} can't be read: ${why}`);
+function isValidNow(certificate: X509Certificate | undefined): boolean {
+  if (certificate === undefined) return true;
+  const now = Date.now();
+  return Date.parse(certificate.validFrom) <= now && now <= Date.parse(certificate.validTo);
 }
 
 function load(files: CertificateFiles, read: readonly (Buffer | undefined)[]): Loaded {
-  const [cert, key, ca] = read;
-  const { minVersion = 'TLSv1.3' } = files;
-  const own = cert === undefined ? [] : certificatesIn(cert, files.cert);
-  const trusted = ca === undefined ? [] : certificatesIn(ca, files.ca);
-  const contents = { cert, key, ca, minVersion };
-  let context: SecureContext;
+  const [certBytes, keyBytes, caBytes] = read;
+  const own = certBytes && certificatesIn(certBytes, files.cert);
+  const trusted = caBytes && certificatesIn(caBytes, files.ca);
+  const key = keyBytes && keyIn(keyBytes, files.key);
+  const leaf = own?.[0];
+  // OpenSSL compares only keys of one type: it takes an RSA certificate with an EC key, and then fails every handshake.
+  if (leaf !== undefined && key !== undefined && !leaf.checkPrivateKey(key)) {
+    const message = `${files.key} is not the key of the first certificate in ${files.cert}`;
+    throw new KeychainError('BAD_REQUEST', message);
+  }
+  const contents = {
+    cert: own?.join(''),
+    key: key?.export({ type: 'pkcs8', format: 'pem' }).toString(),
+    ca: trusted?.map(trustAnchorOf).join(''),
+    minVersion: files.minVersion ?? 'TLSv1.3',
+  };
+  const ends = [own ?? [], trusted ?? []].flat().map(({ validTo }) => Date.parse(validTo));
   try {
-    context = createSecureContext(contents);
+    const context = createSecureContext(contents);
+    return { read, leaf, contents, context, expiresAt: Math.min(...ends) };
   } catch (error) {
-    throw new KeychainError('BAD_REQUEST', whyUseless(files, error));
+    const message = `${files.cert} and ${files.key} can't be used for TLS: ${(error as Error).message}`;
+    throw new KeychainError('BAD_REQUEST', message);
   }
-  const ends = [...own, ...trusted].map(({ validTo }) => Date.parse(validTo));
-  return { contents, context, expiresAt: Math.min(...ends) };
 }
 
-function certificatesIn(pem: Buffer, path = ''): readonly X509Certificate[] {
+function certificatesIn(bytes: Buffer, path = ''): readonly X509Certificate[] {
+  const found = pemIn(bytes, path).match(block) ?? [];
+  if (found.length === 0) {
+    throw new KeychainError('BAD_REQUEST', `${path} holds no certificate in PEM`);
+  }
+  return found.map((pem, index) => {
+    try {
+      return new X509Certificate(pem);
+    } catch (error) {
+      const message = `certificate ${index + 1} in ${path} is damaged: ${(error as Error).message}`;
+      throw new KeychainError('BAD_REQUEST', message);
+    }
+  });
+}
+
+function keyIn(bytes: Buffer, path = ''): KeyObject {
+  const pem = pemIn(bytes, path);
+  if (/^(-----BEGIN |Proc-Type: 4,)ENCRYPTED/m.test(pem)) {
+    const message = `the key in ${path} is encrypted with a passphrase: decrypt it with \`openssl pkey -in FILE -out NEW_FILE\``;
+    throw new KeychainError('BAD_REQUEST', message);
+  }
   try {
-    const found = pem.toString('latin1').match(block) ?? [];
-    if (found.length > 0) return found.map((each) => new X509Certificate(each));
+    return createPrivateKey(pem);
   } catch {
-    // Reported below.
+    throw new KeychainError('BAD_REQUEST', `${path} holds no private key in PEM`);
   }
-  throw new KeychainError('BAD_REQUEST', `${path} holds no certificate in PEM`);
 }
 
-function whyUseless({ cert, key }: CertificateFiles, error: unknown): string {
-  const { code, message } = error as NodeJS.ErrnoException;
-  if (code === 'ERR_OSSL_X509_KEY_VALUES_MISMATCH') {
-    return `${key} is not the key of the certificate ${cert}`;
-  }
-  return `${cert} and ${key} can't be used for TLS: ${message}`;
+/** Text around the PEM blocks may be in any encoding, such as the names that `openssl pkcs12` prints. */
+function pemIn(bytes: Buffer, path: string): string {
+  const isUtf16 = bytes[0] === 0xff || bytes[0] === 0xfe;
+  return isUtf16 ? decodeText(bytes, path) : bytes.toString().replaceAll('\ufeff', '');
+}
+
+/** OpenSSL's trust settings in DER: SEQUENCE { SEQUENCE { serverAuth, clientAuth } }. */
+const trustedForTls = Buffer.from('3016301406082b0601050507030106082b06010505070302', 'hex');
+
+/**
+ * OpenSSL follows a chain up to a self-signed root, unless a certificate is explicitly marked as trusted. Vault and cert-manager
+ * hand out an intermediate CA without its root. Node's `allowPartialTrustChain` is missing before 20.18.
+ */
+function trustAnchorOf(certificate: X509Certificate): string {
+  if (!certificate.ca || certificate.checkIssued(certificate)) return certificate.toString();
+  const base64 = Buffer.concat([certificate.raw, trustedForTls]).toString('base64');
+  const lines = base64.match(/.{1,64}/g)?.join('\n');
+  return `-----BEGIN TRUSTED CERTIFICATE-----\n${lines}\n-----END TRUSTED CERTIFICATE-----\n`;
 }
