@@ -1,10 +1,15 @@
 #!/bin/sh
 # Builds, unless no source has changed since the last build: a restart of the demo does not wait for the compiler, and
-# dist/ stays as it is under running processes.
+# dist/ stays as it is under running processes. npm also runs this when it installs the package from a git URL.
 set -eu
 cd "$(dirname "$0")/.."
 if [ -f dist/built ]; then
   changed="$(find src tools test package-lock.json tsconfig.json -newer dist/built | head -n 1)"
   [ -n "$changed" ] || exit 0
+else
+  echo 'Building KeychainDB. The first build takes about 15 seconds.' >&2
 fi
-exec npm run --silent build
+npm run --silent build && exit 0
+[ -d node_modules/typescript-native ] ||
+  echo 'The build needs the development dependencies. In a checkout run `npm ci`; with --global and a git URL add --install-links.' >&2
+exit 1

@@ -2,12 +2,11 @@
 FROM node:24-bookworm-slim AS build
 WORKDIR /source
 COPY package.json package-lock.json .npmrc ./
-COPY packaging/check-machine.mjs packaging/
-RUN npm ci
+RUN npm ci --ignore-scripts
 COPY . .
 # The packages of RocksDB and LevelDB have their sources, and binaries for other systems. Source maps need the sources.
 RUN npm run build \
-  && npm prune --omit=dev \
+  && npm prune --omit=dev --ignore-scripts \
   && rm -rf node_modules/rocksdb/deps node_modules/classic-level/deps node_modules/*/prebuilds/darwin-* node_modules/*/prebuilds/win32-* \
   && find dist node_modules -name '*.map' -delete
 

@@ -6,4 +6,6 @@ import { buildClient } from './client-folder.js';
 
 const folder = process.argv[2] ?? 'dist/client-package';
 await buildClient(folder);
-process.stdout.write(`${folder} is ready: npm pack ${folder}\n`);
+// npm takes `dist/client-package` for a repository on GitHub.
+const path = /^[./]/.test(folder) ? folder : `./${folder}`;
+process.stdout.write(`${folder} is ready: npm pack ${path}\n`);
