@@ -1,6 +1,6 @@
-import { rmSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { readdir, rename } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
@@ -13,7 +13,7 @@ import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
 import { type Continuation, continued } from './continuation.js';
 import { RestoredNode } from './restored-node.js';
 import { revisionAfterRestore } from './revisions.js';
-import { readSnapshot } from './snapshot-file.js';
+import { readSnapshot, syncFolder } from './snapshot-file.js';
 
 export interface RestoreOptions {
   readonly file: string;
@@ -53,6 +53,7 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
   const { dataDir, id, address, clock, random, fatal } = options;
   checkMember(id, address);
   await refuseFull(dataDir);
+  const existing = nearestExisting(dataDir);
   const place = join(dataDir, unfinished);
   const remove = (): void => rmSync(place, { recursive: true, force: true });
   remove();
@@ -79,11 +80,22 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
     // A node alone knows its cluster, and joins no other one.
     for (const role of ['node', 'coordinator'])
       await rename(join(place, role), join(dataDir, role));
+    await syncDirectories(dataDir, existing);
     return { ...end, newRevision: revision, clusterId };
   } finally {
     remove();
     process.off('exit', remove);
   }
+}
+
+function nearestExisting(dir: string): string {
+  return existsSync(dir) ? resolve(dir) : nearestExisting(dirname(resolve(dir)));
+}
+
+/** A new name survives a power cut only when its parent is synced. Syncs `dir`, and its parents through `last`. */
+async function syncDirectories(dir: string, last: string): Promise<void> {
+  await syncFolder(dir);
+  if (resolve(dir) !== last) await syncDirectories(dirname(resolve(dir)), last);
 }
 
 async function restoreNode(

@@ -50,7 +50,7 @@ function unwritable(file: string, error: unknown): KeychainError {
 }
 
 /** Until then a power cut may take the new name away. */
-async function syncFolder(dir: string): Promise<void> {
+export async function syncFolder(dir: string): Promise<void> {
   const folder = await open(dir, 'r');
   try {
     await folder.sync();

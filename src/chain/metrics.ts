@@ -68,7 +68,7 @@ function logGauges(gauge: StateGauge): void {
   gauge('lag_entries', 'Entries of the log that are not known to be committed.', ({ ledger }) => {
     return ledger.last.index - ledger.watermark.index;
   });
-  // The former names end with `_revision`; they stay for one release.
+  // The names that end with `_revision` are deprecated aliases.
   for (const end of ['index', 'revision']) {
     gauge(`synced_${end}`, 'The newest entry on the disk.', ({ ledger }) => ledger.synced.index);
     gauge(`log_start_${end}`, 'The log begins after this entry.', (s) => s.kept.start.id.index);
@@ -90,7 +90,7 @@ function logGauges(gauge: StateGauge): void {
 }
 
 function readLeaseGauges(gauge: StateGauge, now: () => number): void {
-  // Their former names, without `read_`, stay for one release.
+  // The names without `read_` are deprecated aliases.
   for (const name of ['read_lease_valid', 'lease_valid']) {
     gauge(name, '1 where every peer has promised: reads are answered here.', (s) => {
       return hasReadLease(s, now()) ? 1 : 0;

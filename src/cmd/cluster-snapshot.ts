@@ -13,7 +13,7 @@ export function encodeSnapshot(snapshot: SnapshotClusterResponse): Uint8Array {
 
 /** Writes a new file and syncs it. If that fails, the file is removed. Rejects with BAD_REQUEST. */
 export async function saveNew(file: string, bytes: Uint8Array): Promise<void> {
-  const handle = await open(file, 'wx').catch((error: unknown) => {
+  const handle = await open(file, 'wx', 0o600).catch((error: unknown) => {
     throw new KeychainError('BAD_REQUEST', `${file} can't be made: ${String(error)}`, {}, error);
   });
   try {

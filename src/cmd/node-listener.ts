@@ -22,12 +22,12 @@ import type { ProtocolVersion } from '../wire/protocol-version.js';
 import { startHandshake } from './handshake.js';
 import { startHealthServer } from './health-server.js';
 import type { NodeFlags } from './node-flags.js';
-import { refuseOpenAddress } from './open-address.js';
+import { checkOpenAddress } from './open-address.js';
 import { dialableAddress, limitsOf } from './options.js';
 import { fatal } from './process.js';
 import { startTls } from './process-tls.js';
 import { type RequestMemory, requestMemory } from './request-memory.js';
-import { hasStore, openFolder } from './role-folder.js';
+import { openFolder, warnIfReadable } from './role-folder.js';
 import { type ProcessTelemetry, startTelemetry } from './telemetry.js';
 
 /** A node that has its folder, but listens nowhere yet. */
@@ -54,10 +54,10 @@ export interface ListeningNode extends OpenNode {
 export async function openNode(flags: NodeFlags): Promise<OpenNode> {
   dialableAddress(flags);
   const telemetry = startTelemetry('node', flags.id, flags);
-  const isNew = !(await hasStore(flags.dataDir));
   const { listen, http } = flags;
   const own = { '--listen': listen, '--http': http };
-  refuseOpenAddress({ clients: {}, processes: own }, flags, { isNew, log: telemetry.log });
+  checkOpenAddress({ clients: {}, processes: own }, flags, telemetry);
+  await warnIfReadable(flags.dataDir, telemetry.log);
   const folder = await openFolder('node', flags);
   return { flags, telemetry, folder, meter: new NodeMeter(), fatal: fatal(telemetry.log) };
 }

@@ -7,14 +7,14 @@ import { type TlsFiles, type TlsFlags, tlsFilesOf } from './tls-flags.js';
 type Addresses = Readonly<Record<string, string | undefined>>;
 
 /**
- * Without TLS every program that reaches an address may do everything, so only this machine should reach it. Throws BAD_REQUEST for a new
- * installation. One that has run before starts with a warning, until the next release.
+ * Without TLS every program that reaches an address may do everything, so only this machine should reach it. Warns of any other
+ * address, or throws BAD_REQUEST if `refuses` is set: only a new server is refused, since the other commands always started.
  * @param addresses for clients and for processes, by their flags
  */
-export function refuseOpenAddress(
+export function checkOpenAddress(
   addresses: Readonly<Record<keyof TlsFiles, Addresses>>,
   flags: TlsFlags,
-  { isNew, log }: { readonly isNew: boolean; readonly log: Logger },
+  { refuses = false, log }: { readonly refuses?: boolean; readonly log: Logger },
 ): void {
   if (flags.insecure === true) return;
   const files = tlsFilesOf(flags);
@@ -26,8 +26,8 @@ export function refuseOpenAddress(
     if (address === undefined || isLoopback(addressOf(address).host)) continue;
     const what = `everybody who reaches ${address} (${flag}) may read, change and delete all data`;
     const remedy = 'use TLS (docs/security.md), listen on 127.0.0.1, or accept it with --insecure';
-    if (isNew) throw new KeychainError('BAD_REQUEST', `${what}: ${remedy}`, { flag });
-    log.warn({ flag, address }, `${what}: ${remedy}. The next release starts no more like this`);
+    if (refuses) throw new KeychainError('BAD_REQUEST', `${what}: ${remedy}`, { flag });
+    log.warn({ flag, address }, `INSECURE: ${what}: ${remedy}`);
   }
 }
 

@@ -42,7 +42,7 @@ import { traceIdOf } from '../wire/trace-context.js';
 import { watchedViews } from '../wire/view-streams.js';
 import { etcdApi } from './etcd.js';
 import { startHandshake } from './handshake.js';
-import { refuseOpenAddress } from './open-address.js';
+import { checkOpenAddress } from './open-address.js';
 import { limitsOf, timingOf } from './options.js';
 import { announce, fatal, untilStopped } from './process.js';
 import { type ProcessTls, startTls } from './process-tls.js';
@@ -105,11 +105,10 @@ export function openProxy({ flags, worker, server }: ProxyPlan): OpenProxy {
   });
 }
 
-/** A proxy has no folder that tells whether it is new, so it always starts. */
 function warnOfOpenAddress(flags: ProxyFlags, { log }: ProcessTelemetry): void {
   const { listen, http } = flags;
   const clients = { '--listen': listen, '--http': http };
-  refuseOpenAddress({ clients, processes: {} }, flags, { isNew: false, log });
+  checkOpenAddress({ clients, processes: {} }, flags, { log });
 }
 
 export interface ProxyParts

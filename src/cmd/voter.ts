@@ -18,11 +18,11 @@ import { protocolVersion } from '../wire/protocol-version.js';
 import type { CoordinatorFlags } from './coordinator-flags.js';
 import { startHandshake } from './handshake.js';
 import { admission, type FreshCoordinator, refuseLostFolder, refuseTwin } from './lost-folder.js';
-import { refuseOpenAddress } from './open-address.js';
+import { checkOpenAddress } from './open-address.js';
 import { dialableAddress, timingOf } from './options.js';
 import { fatal } from './process.js';
 import { type ProcessTls, startTls } from './process-tls.js';
-import { hasStore, openFolder } from './role-folder.js';
+import { openFolder, warnIfReadable } from './role-folder.js';
 import { type ProcessTelemetry, startTelemetry } from './telemetry.js';
 
 /** A coordinator that has opened its log, and may vote with it. */
@@ -53,10 +53,10 @@ export async function openCoordinator(flags: CoordinatorFlags): Promise<OpenCoor
   const advertise = founders.get(id) ?? flags.advertise;
   const address = dialableAddress({ listen: flags.listen, advertise });
   const telemetry = startTelemetry('coordinator', id, flags);
-  const isNew = !(await hasStore(flags.dataDir));
   const { listen, http } = flags;
   const own = { '--listen': listen, '--http': http };
-  refuseOpenAddress({ clients: {}, processes: own }, flags, { isNew, log: telemetry.log });
+  checkOpenAddress({ clients: {}, processes: own }, flags, telemetry);
+  await warnIfReadable(flags.dataDir, telemetry.log);
   const folder = await openFolder('coordinator', flags);
   const tls = startTls(flags, telemetry);
   const handshake = startHandshake('coordinator', id, telemetry, protocolVersion, tls);

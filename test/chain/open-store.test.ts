@@ -192,7 +192,7 @@ const whole: Ranges = [
   [9, 7, 8],
 ];
 
-/** The ranges that a start finds in a store with these records, whose log begins after `start`. */
+/** The ranges that a start finds in a store with these records. Its log begins after `start`. */
 async function rangesFound(records: Record<string, Ranges>, start = 0): Promise<Ranges> {
   const { log } = await openLog({ engine: await stored('a b', generations), fatal });
   for (const [name, ranges] of Object.entries(records)) {

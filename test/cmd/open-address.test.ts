@@ -1,10 +1,10 @@
 import t from 'tap';
-import { refuseOpenAddress } from '../../src/cmd/open-address.js';
+import { checkOpenAddress } from '../../src/cmd/open-address.js';
 import type { TlsFlags } from '../../src/cmd/tls-flags.js';
 import type { Logger } from '../../src/telemetry/log.js';
 
 /** `served`, `warned`, or the error. */
-function start(address: string, isNew: boolean, flags: TlsFlags = {}): string {
+function start(address: string, refuses: boolean, flags: TlsFlags = {}): string {
   let answer = 'served';
   const warn = (): void => {
     answer = 'warned';
@@ -12,14 +12,14 @@ function start(address: string, isNew: boolean, flags: TlsFlags = {}): string {
   const log = { warn } as unknown as Logger;
   const addresses = { clients: {}, processes: { '--listen': address } };
   try {
-    refuseOpenAddress(addresses, flags, { isNew, log });
+    checkOpenAddress(addresses, flags, { refuses, log });
   } catch (error) {
     return String(error);
   }
   return answer;
 }
 
-t.test('a new installation without TLS listens on loopback addresses alone', async (t) => {
+t.test('a new server without TLS listens on loopback addresses alone', async (t) => {
   for (const host of ['127.0.0.1', '127.8.0.1', 'localhost', '[::1]'])
     t.equal(start(`${host}:7400`, true), 'served', host);
   for (const host of ['10.0.0.1', '0.0.0.0', '[::]', 'db', '[fe80::1]'])
@@ -31,7 +31,7 @@ t.test('a new installation without TLS listens on loopback addresses alone', asy
   t.match(start('10.0.0.1:7400', true, forClients), /--insecure/, 'processes would have no TLS');
 });
 
-t.test('an installation that has run before starts with a warning', async (t) => {
+t.test('every other process starts with a warning', async (t) => {
   t.equal(start('10.0.0.1:7400', false), 'warned');
   t.equal(start('127.0.0.1:7400', false), 'served');
 });

@@ -190,7 +190,7 @@ async function rememberEpochRanges(log: EventLog, watermark: EntryId): Promise<E
   return ranges;
 }
 
-/** The ranges of the entries that the log has dropped. A follower whose log ends before them gives up its store. */
+/** The ranges of the entries that the log has dropped. A follower with a log that ends before them gives up its store. */
 async function rangesBeforeLog(log: EventLog): Promise<EpochRange[]> {
   const { start } = log;
   if (start.index === 0) return [];
