@@ -3,8 +3,8 @@ import { KeychainError } from '../base/errors.js';
 import type { User } from '../gen/keychaindb/v1/auth.js';
 import type { Users } from './users.js';
 
-/** Milliseconds that a token counts. Clients get the next one by themselves. */
-export const tokenMs = 3_600_000;
+/** Milliseconds for which a token may lie unused. */
+export const tokenTtlMsDefault = 3_600_000;
 /** Characters of the longest token. */
 export const tokenLengthMax = 1_024;
 
@@ -13,7 +13,7 @@ export interface Ticket {
   readonly user: string;
   /** `User.since` at the login. */
   readonly since: number;
-  /** Wall clock, milliseconds. */
+  /** Wall clock, milliseconds. The token stays valid beyond this time while it is in use (R29). */
   readonly expiresAt: number;
 }
 
@@ -76,7 +76,7 @@ export function whyVoid({ users }: Users, { user, since }: Ticket): KeychainErro
   return new KeychainError('TOKEN_REVOKED', message);
 }
 
-export function whyExpired({ expiresAt }: Ticket, wall: number): KeychainError | undefined {
+export function whyExpired({ expiresAt }: Pick<Ticket, 'expiresAt'>, wall: number): KeychainError | undefined {
   if (wall < expiresAt) return undefined;
   const at = new Date(expiresAt).toISOString();
   return new KeychainError('TOKEN_EXPIRED', `the token expired at ${at}: log in again`);

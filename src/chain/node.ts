@@ -63,6 +63,8 @@ export interface NodeOptions {
   readonly compare?: ComparePace;
   /** Milliseconds of silence after which a client's session ends; by default an hour. */
   readonly sessionSilenceMs?: number;
+  /** Milliseconds for which a token may lie unused; by default an hour. */
+  readonly tokenTtlMs?: number;
   /** Bytes of objects that are kept in memory; 0: none. */
   readonly objectCacheBytes?: number;
   /** How long the log may grow, and how slowly the node shortens it. */

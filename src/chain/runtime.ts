@@ -1,4 +1,6 @@
 import type { Observable, Subscription } from 'rxjs';
+import { Tickets } from '../auth/tickets.js';
+import { tokenTtlMsDefault } from '../auth/token.js';
 import { noBytes } from '../base/bytes.js';
 import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
@@ -75,6 +77,7 @@ class NodeRuntime implements NodeHandle {
   readonly #changes: CommitChanges;
   readonly #pending: PendingOperations;
   readonly #writeAnswers: WriteAnswers;
+  readonly #tickets: Tickets;
   readonly #requests: Requests;
   readonly #states: StateReads;
   readonly watches: Watches;
@@ -102,7 +105,7 @@ class NodeRuntime implements NodeHandle {
   readonly acceptWatch: NodeHandle['acceptWatch'];
 
   constructor(options: NodeOptions, remembered: Remembered) {
-    const { identity, chainId, clock, log, timing } = options;
+    const { identity, chainId, clock, log, timing, tokenTtlMs = tokenTtlMsDefault } = options;
     const compaction = { ...compactionDefault, ...options.compaction };
     this.#options = options;
     this.#clock = clock;
@@ -127,6 +130,7 @@ class NodeRuntime implements NodeHandle {
       this.tracing.answered(answered, result),
     );
     const history = new History(log);
+    this.#tickets = new Tickets(() => this.state.ledger, clock, tokenTtlMs);
     this.#states = this.#newStateReads(history);
     this.watches = this.#newWatches(history);
     this.#writeAnswers = new WriteAnswers(this.#pending, this.#states.past, this.state.limits);
@@ -179,6 +183,7 @@ class NodeRuntime implements NodeHandle {
       give: (input) => this.#loop.give(input),
       now: () => clock.monotonic(),
       wall: () => clock.wall(),
+      tokenTtlMs: this.#tickets.ttlMs,
     });
   }
 
@@ -186,12 +191,13 @@ class NodeRuntime implements NodeHandle {
     const { log, clock } = this.#options;
     const { state, tracing: traces } = this;
     const damaged = (what: string): void => this.damaged(what);
-    return new Watches({ state, log, history, clock, damaged, traces });
+    return new Watches({ state, log, history, clock, damaged, traces, tickets: this.#tickets });
   }
 
   #newRequests(): Requests {
     const options: RequestsOptions = {
       ...this.#options,
+      tickets: this.#tickets,
       takeState: (read) => this.#states.take(read),
     };
     const give = (input: ChainInput): void => this.#giveRequests(input);
@@ -368,6 +374,8 @@ class NodeRuntime implements NodeHandle {
     this.#diskWait.look(this.#log, now);
     this.#changes.look(now);
     this.#loop.give({ type: 'Ticked', now, wall: this.#clock.wall() });
+    const uses = this.#tickets.report(now);
+    if (uses.length > 0) this.#loop.give({ type: 'TokensUsed', uses, now });
     this.#pending.expire(now);
     this.#states.expire(now);
     this.watches.look();

@@ -1,6 +1,6 @@
 import { authIsOff } from '../auth/faults.js';
 import { whyNoLogin } from '../auth/password.js';
-import { tokenMs, tokenOf } from '../auth/token.js';
+import { tokenOf } from '../auth/token.js';
 import { KeychainError } from '../base/errors.js';
 import { KVService, LoginRequest, LoginResponse, type Operation } from '../gen/keychaindb/v1/kv.js';
 import { nameFault } from './change-auth.js';
@@ -23,13 +23,13 @@ export const login: ReadOperation<'login'> = {
   isLocal: ({ local }) => local,
   ofState: ({ user: name, password, key, certified }) => ({
     revision: 0,
-    answer: async ({ revision, auth: { users, wall } }, served) => {
+    answer: async ({ revision, auth: { users, wall, tokenTtlMs } }, served) => {
       if (!users.enabled) return authIsOff();
       if (password !== '') return onlyAtProxies();
       const user = users.users.get(name);
       const error = certified === true ? undefined : whyNoLogin(users, name, key);
       if (error !== undefined || user === undefined) return error ?? noSuchLogin(name);
-      const expiresAt = wall + tokenMs;
+      const expiresAt = wall + tokenTtlMs;
       const token = tokenOf(users, user, expiresAt);
       return { $case: 'login', value: { token, expiresAt, revision, served } } satisfies Answer;
     },

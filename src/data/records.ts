@@ -79,6 +79,20 @@ const kinds: {
     writes: ({ keys }) => keys,
     details: ({ id: lease, expired }) => ({ lease, expired }),
   },
+  leasesCheckpointed: {
+    type: 'leases-checkpointed',
+    level: 2,
+    writes: () => noWrites,
+    details: ({ leases }) => ({
+      leases: leases.map(({ id, leftMs }) => `${id}:${leftMs ?? 'cleared'}`),
+    }),
+  },
+  tokensProlonged: {
+    type: 'tokens-prolonged',
+    level: 2,
+    writes: () => noWrites,
+    details: ({ tokens, expired }) => ({ prolonged: tokens.length, expired: expired.length }),
+  },
   authChanged: {
     type: 'auth-changed',
     level: 1,
@@ -135,8 +149,8 @@ export function leapRecord(revision: number): LogRecord {
   return { $case: 'compacted', value: { revision: revision + leap, isLeap: true } };
 }
 
-export function levelOf(record: LogRecord): number {
-  return kindOf(record).level;
+export function levelOf({ $case }: Pick<LogRecord, '$case'>): number {
+  return kinds[$case].level;
 }
 
 /** The part of the outcome that only the record tells (`Outcome` in log.proto). */

@@ -23,6 +23,8 @@ export interface AuthView {
   readonly caller: string | undefined;
   /** Wall clock, milliseconds. */
   readonly wall: number;
+  /** Milliseconds for which a token may lie unused. */
+  readonly tokenTtlMs: number;
 }
 
 /** One state of the data, which does not change while it is read. */

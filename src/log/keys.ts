@@ -8,6 +8,7 @@ import { EntryId } from '../gen/keychaindb/v1/log.js';
  *   l last index of the block      blocks, 8 bytes big-endian
  *   o key                          newest committed object
  *   p                              users and roles
+ *   q token id                     token that was prolonged
  *   r lease id [, key]             lease, 8 bytes big-endian; key that belongs to it
  *   s client id [, seq]            session; outcome of a request
  *   b number                       marker of a batch that carried no block, or a cut
@@ -20,8 +21,9 @@ const prefix = (letter: string): Uint8Array => new TextEncoder().encode(letter);
 export const metaPrefix = prefix('m');
 export const blockPrefix = prefix('l');
 export const objectPrefix = prefix('o');
-/** Between objects and sessions, so that one scan reads all of them; the same holds for leases. */
+/** Between objects and sessions, so that one scan reads all of them; the same holds for tokens and leases. */
 export const usersKey = prefix('p');
+export const tokenPrefix = prefix('q');
 export const leasePrefix = prefix('r');
 export const sessionPrefix = prefix('s');
 export const markerPrefix = prefix('b');
@@ -49,6 +51,10 @@ export function blockIndexOf(key: Uint8Array): number {
 
 export function objectKey(key: Uint8Array): Uint8Array {
   return join(objectPrefix, key);
+}
+
+export function tokenRecordKey(id: string): Uint8Array {
+  return join(tokenPrefix, Buffer.from(id));
 }
 
 /** The record of a lease, or of a key that belongs to it. */

@@ -1,4 +1,5 @@
 import t from 'tap';
+import { recordLevelKnown } from '../../src/base/record-level.js';
 import {
   leaseKeyBytesMax,
   leaseLookMs,
@@ -14,8 +15,8 @@ import { view } from '../support/views.js';
 /** Time in which the head surely notices that a lease is over. */
 const lateMs = 2 * leaseLookMs;
 
-function viewOf(epoch: number, members: string) {
-  return { ...view(epoch, members), records: 1 };
+function viewOf(epoch: number, members: string, records = recordLevelKnown) {
+  return { ...view(epoch, members), records };
 }
 
 function chainOf(members: string): PureCluster {
@@ -261,4 +262,77 @@ t.test('a lease takes no more keys than the entry that ends it can name', async 
   t.ok(accepted * 4_000 > leaseKeyBytesMax * 0.9 && accepted * 4_000 <= leaseKeyBytesMax);
   t.match(c.writeOf(c.write('a', put(long, '8'))), /committed/);
   t.match(c.writeOf(c.write('a', revoke('7'))), /committed/);
+});
+
+function checkpointAt(c: PureCluster, node: string): number | undefined {
+  return c.node(node).state.ledger.leases.granted.get('7')?.checkpointMs;
+}
+
+t.test('R26: a lease without keepalives ends, however often the head changes', async (t) => {
+  const c = chainOf('a b');
+  grantWithKey(c, 'a', 20);
+  const began = c.now;
+  for (let epoch = 2; c.readOf(c.get('a', 'x')) === '1' && epoch < 100; epoch += 1) {
+    c.show(viewOf(epoch, epoch % 2 === 0 ? 'b a' : 'a b'), 'a', 'b');
+    c.pass(2_000);
+  }
+  t.ok(c.now - began >= 20_000 && c.now - began <= 30_000, `after ${c.now - began} ms`);
+});
+
+t.test('R26: a keepalive waits until the checkpoint of its lease is cleared', async (t) => {
+  const c = chainOf('a b');
+  grantWithKey(c, 'a', 10);
+  c.pass(8_000);
+  t.ok((checkpointAt(c, 'b') ?? 10_000) < 5_000);
+  c.hold = ({ text }) => text === 'ack';
+  const keepalive = c.askLease('a', '7', true);
+  c.pass(100);
+  t.equal(c.leaseOf(keepalive), 'waits');
+  c.release();
+  c.pass(10);
+  t.equal(c.leaseOf(keepalive), 'lasts');
+  c.show(viewOf(2, 'b a'), 'a', 'b');
+  c.pass(10_000);
+  t.equal(c.readOf(c.get('a', 'x')), '1');
+});
+
+t.test('R26: a lease that is renewed in time costs no entry', async (t) => {
+  const c = chainOf('a b');
+  grantWithKey(c, 'a', 9);
+  const { last } = c.node('a').state.ledger;
+  for (let i = 0; i < 5; i += 1) {
+    c.pass(3_000);
+    t.equal(renew(c, 'a'), 'lasts');
+  }
+  t.same(c.node('a').state.ledger.last, last);
+});
+
+t.test('R26: time in which the head can answer no keepalive does not count', async (t) => {
+  const c = chainOf('a b');
+  grantWithKey(c, 'a', 3);
+  c.hold = ({ text }) => text.startsWith('promise');
+  c.pass(5_000);
+  c.release();
+  c.pass(1_500);
+  t.equal(c.readOf(c.get('a', 'x')), '1');
+  c.pass(1_500 + lateMs);
+  t.equal(c.readOf(c.get('a', 'x')), 'absent');
+});
+
+t.test('R26: no checkpoint is written while a member could not read it', async (t) => {
+  const c = new PureCluster();
+  c.serve(viewOf(1, 'a b', 1));
+  grantWithKey(c, 'a', 10);
+  c.pass(8_000);
+  t.equal(checkpointAt(c, 'a'), undefined);
+  t.equal(renew(c, 'a'), 'lasts');
+});
+
+t.test('R27: after a loss of entries every lease has its whole time', async (t) => {
+  const c = chainOf('a');
+  grantWithKey(c, 'a', 10);
+  c.pass(8_000);
+  t.not(checkpointAt(c, 'a'), undefined);
+  c.show({ ...viewOf(2, 'a'), recoveredEpoch: 2 }, 'a');
+  t.equal(checkpointAt(c, 'a'), undefined);
 });

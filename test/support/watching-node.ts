@@ -1,4 +1,6 @@
 import t from 'tap';
+import { Tickets } from '../../src/auth/tickets.js';
+import { tokenTtlMsDefault } from '../../src/auth/token.js';
 import { noBytes } from '../../src/base/bytes.js';
 import { commitThrough, cutSuffix, stageBlock } from '../../src/chain/ledger/fold.js';
 import { startState } from '../../src/chain/protocol/start.js';
@@ -38,7 +40,8 @@ export async function openNode() {
   state.readLeaseUntil = Number.POSITIVE_INFINITY;
   const history = new History(log);
   const damaged = (what: string): void => void t.fail(what);
-  const watches = new Watches({ state, log, history, clock, damaged });
+  const tickets = new Tickets(() => state.ledger, clock, tokenTtlMsDefault);
+  const watches = new Watches({ state, log, history, clock, damaged, tickets });
   const { ledger } = state;
   const objects = new Map<string, KeyValue>();
 

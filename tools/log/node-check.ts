@@ -199,7 +199,10 @@ function compareLeases({ leases }: Ledger, stored: Ledger, found: Findings): voi
 /** Describes each lease, and each key that belongs to a lease. */
 function leaseTexts({ granted, attached }: Leases): ReadonlyMap<string, string> {
   const texts = new Map<string, string>();
-  for (const [id, { ttlSeconds }] of granted) texts.set(`lease ${id}`, `${ttlSeconds} seconds`);
+  for (const [id, { ttlSeconds, checkpointMs }] of granted) {
+    const checkpoint = checkpointMs === undefined ? '' : `, ${checkpointMs} ms left`;
+    texts.set(`lease ${id}`, `${ttlSeconds} seconds${checkpoint}`);
+  }
   for (const [name, { lease, revision }] of attached) {
     const key = `key ${shown(fromMapKey(name), 80)} of a lease`;
     texts.set(key, `lease ${lease}, revision ${revision}`);

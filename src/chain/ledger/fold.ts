@@ -17,6 +17,7 @@ import {
   type Outcome,
   type RequestId,
   type SessionRecord,
+  type TokensProlonged,
 } from '../../gen/keychaindb/v1/log.js';
 import { type LogBlock, origin } from '../../log/event-log.js';
 import { cutAfter, extend, idAt } from './epoch-ranges.js';
@@ -52,6 +53,8 @@ export interface StoreChanges extends LeaseChanges {
   session(clientId: string, record: SessionRecord | undefined): void;
   /** Absent: as for leases. */
   users?(users: Users): void;
+  /** @param expiresAt undefined: the token has expired */
+  token?(id: string, expiresAt: number | undefined): void;
 }
 
 const nowhere: StoreChanges = {
@@ -84,6 +87,7 @@ export function emptyLedger(): Ledger {
     leases: emptyLeases(),
     users: noUsers,
     committedUsers: noUsers,
+    tokens: new Map(),
     lastAt: 0,
   };
 }
@@ -331,6 +335,7 @@ function commitBlock(ledger: Ledger, block: StagedBlock, changes: StoreChanges):
         : afterChange(ledger.committedUsers, record.value);
       changes.users?.(ledger.committedUsers);
     }
+    if (record.$case === 'tokensProlonged') commitTokens(ledger, record.value, changes);
     if (record.$case === 'compacted' && record.value.revision <= revisionOf(envelope)) {
       ledger.historyFrom = Math.max(ledger.historyFrom, record.value.revision);
     }
@@ -352,6 +357,18 @@ function commitBlock(ledger: Ledger, block: StagedBlock, changes: StoreChanges):
   ledger.watermark = block.end;
   ledger.committedRevision = block.revisions.after;
   if (block.end.index % copyEvery < block.entries.length) copyMaps(ledger, touched);
+}
+
+function commitTokens({ tokens }: Ledger, record: TokensProlonged, changes: StoreChanges): void {
+  for (const id of record.expired) {
+    tokens.delete(id);
+    changes.token?.(id, undefined);
+  }
+  for (const { id, expiresAt } of record.tokens) {
+    tokens.delete(id);
+    tokens.set(id, expiresAt);
+    changes.token?.(id, expiresAt);
+  }
 }
 
 /** Changes nothing but the work of the garbage collector. */

@@ -2,8 +2,8 @@ import { assert } from '../../base/assert.js';
 import { fromMapKey } from '../../base/bytes.js';
 import type { FoundLeases } from '../../data/found.js';
 import type { LogRecord } from '../../data/records.js';
-import type { DeleteRecord, Version } from '../../gen/keychaindb/v1/log.js';
-import type { Leases, Ledger, StagedWrite } from './ledger.js';
+import type { DeleteRecord, StoredLease, Version } from '../../gen/keychaindb/v1/log.js';
+import type { LeaseChange, Leases, Ledger, StagedWrite } from './ledger.js';
 
 /*
  * The leases of clients, as the log gives them (R25). A put with a lease attaches its key to the lease. Any other write of the
@@ -15,8 +15,8 @@ import type { Leases, Ledger, StagedWrite } from './ledger.js';
 
 /** The changes that a commit makes in the stored leases. Absent: the caller keeps none in a store. */
 export interface LeaseChanges {
-  /** @param ttlSeconds undefined: the lease has ended */
-  lease?(id: string, ttlSeconds: number | undefined): void;
+  /** @param lease undefined: the lease has ended */
+  lease?(id: string, lease: StoredLease | undefined): void;
   /** @param version the newest one of the key; undefined: the key belongs to this lease no longer */
   attached?(id: string, key: Uint8Array, version: Version | undefined): void;
 }
@@ -48,7 +48,7 @@ export function copyOfLeases({ granted, attached, staged, attaching, bytes }: Le
 /** Is there such a lease after the newest entry? */
 export function hasLease({ granted, staged }: Leases, id: string): boolean {
   const newest = staged.get(id)?.at(-1);
-  return newest === undefined ? granted.has(id) : newest === 'granted';
+  return newest === undefined ? granted.has(id) : newest !== 'ended';
 }
 
 /** The deletions of all keys that belong to a lease after the newest entry. */
@@ -84,40 +84,55 @@ export function foundLeases(ledger: Ledger, epoch: number): FoundLeases {
   };
 }
 
-type Change = 'granted' | 'ended';
+type Changed = readonly [id: string, change: LeaseChange];
 
-/** A record that grants or ends a lease. */
-function changeOf(record: LogRecord): { readonly id: string; readonly change: Change } | undefined {
-  if (record.$case === 'leaseGranted') return { id: record.value.id, change: 'granted' };
-  if (record.$case === 'leaseEnded') return { id: record.value.id, change: 'ended' };
-  return undefined;
+const noChanges: readonly Changed[] = [];
+
+/** The leases that a record grants, checkpoints or ends. */
+export function leaseChangesOf(record: LogRecord): readonly Changed[] {
+  if (record.$case === 'leaseGranted') return [[record.value.id, 'granted']];
+  if (record.$case === 'leaseEnded') return [[record.value.id, 'ended']];
+  if (record.$case !== 'leasesCheckpointed') return noChanges;
+  return record.value.leases.map(({ id }) => [id, 'checkpointed']);
 }
 
 export function stageLease({ staged }: Leases, record: LogRecord): void {
-  const changed = changeOf(record);
-  if (changed !== undefined) push(staged, changed.id, changed.change);
+  for (const [id, change] of leaseChangesOf(record)) push(staged, id, change);
 }
 
 /** The record is cut: it is the newest one. */
 export function unstageLease({ staged }: Leases, record: LogRecord): void {
-  const changed = changeOf(record);
-  if (changed !== undefined) take(staged, changed.id, changed.change, 'newest');
+  for (const [id, change] of leaseChangesOf(record)) take(staged, id, change, 'newest');
 }
 
 /** The record is committed, and its writes are. */
 export function commitLease(leases: Leases, record: LogRecord, changes: LeaseChanges): void {
-  const changed = changeOf(record);
-  if (changed === undefined) return;
-  const { id, change } = changed;
-  take(leases.staged, id, change, 'oldest');
+  for (const [id, change] of leaseChangesOf(record)) take(leases.staged, id, change, 'oldest');
   if (record.$case === 'leaseGranted') {
-    const { ttlSeconds } = record.value;
+    const { id, ttlSeconds } = record.value;
     leases.granted.set(id, { ttlSeconds, keys: new Set() });
-    changes.lease?.(id, ttlSeconds);
-  } else {
-    leases.granted.delete(id);
-    changes.lease?.(id, undefined);
+    changes.lease?.(id, { ttlSeconds });
+  } else if (record.$case === 'leaseEnded') {
+    leases.granted.delete(record.value.id);
+    changes.lease?.(record.value.id, undefined);
+  } else if (record.$case === 'leasesCheckpointed') {
+    for (const { id, leftMs } of record.value.leases) setCheckpoint(leases, id, leftMs, changes);
+  } else if (record.$case === 'compacted' && record.value.isLeap === true) {
+    // The entries that cleared these checkpoints may be lost (R27).
+    for (const id of leases.granted.keys()) setCheckpoint(leases, id, undefined, changes);
   }
+}
+
+function setCheckpoint(
+  { granted }: Leases,
+  id: string,
+  checkpointMs: number | undefined,
+  changes: LeaseChanges,
+): void {
+  const lease = granted.get(id);
+  if (lease === undefined || lease.checkpointMs === checkpointMs) return;
+  lease.checkpointMs = checkpointMs;
+  changes.lease?.(id, { ttlSeconds: lease.ttlSeconds, checkpointMs });
 }
 
 export function stageAttachment(leases: Leases, { lease, mapKey }: StagedWrite): void {

@@ -65,17 +65,21 @@ export interface Session {
 /** A lease of a client. Leases are told apart by their object: the same id may be granted again. */
 export interface Lease {
   readonly ttlSeconds: number;
+  /** Milliseconds that a new head gives it; undefined: its whole TTL (R26). */
+  checkpointMs?: number | undefined;
   /** The keys that belong to it, as in `Ledger.dirty`. */
   readonly keys: Set<string>;
 }
+
+export type LeaseChange = 'granted' | 'checkpointed' | 'ended';
 
 /** Leases by id. Changed by `leases.ts` alone. */
 export interface Leases {
   readonly granted: Map<string, Lease>;
   /** By key: the lease that a committed version belongs to, and the version. */
   readonly attached: Map<string, Version & { readonly lease: string }>;
-  /** Staged grants and ends of each lease, oldest first. */
-  readonly staged: Map<string, ('granted' | 'ended')[]>;
+  /** Staged changes of each lease, oldest first. */
+  readonly staged: Map<string, LeaseChange[]>;
   /** Keys that staged puts attach to each lease, oldest first. */
   readonly attaching: Map<string, string[]>;
   /** Bytes that the end of each lease would take in an entry, at most. */
@@ -116,6 +120,8 @@ export interface Ledger {
   /** The users after the newest entry: they decide what a request may do. */
   users: Users;
   committedUsers: Users;
+  /** When each prolonged token expires, in wall milliseconds, by id; the least recently prolonged first (R29). */
+  readonly tokens: Map<string, number>;
   /** The newest time of an entry in the log, so that times never go back. */
   lastAt: number;
 }

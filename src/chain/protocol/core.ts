@@ -22,7 +22,7 @@ import { expireSessions } from './expiry.js';
 import { headerTo, isForMe } from './header.js';
 import { compactHistory } from './history.js';
 import type { ChainEffect, ChainInput } from './inputs.js';
-import { answerLeases, endLeases, onLeasesAsked } from './leases.js';
+import { onLeasesAsked, tickLeases } from './leases.js';
 import { clockMarginMs } from './limits.js';
 import { askForPromises, isRoundDue, onPromiseGrant, onPromiseRequest } from './promise.js';
 import {
@@ -37,6 +37,7 @@ import {
 import { onBaseWritten, onChunksStored, onInstalled } from './snapshot.js';
 import type { ClockReading, NodeState } from './state.js';
 import { onStatesAsked, showStates } from './states.js';
+import { prolongTokens, reportTokens } from './tokens.js';
 import { Turn } from './turn.js';
 import {
   dialPredecessor,
@@ -78,6 +79,9 @@ export function step(state: NodeState, input: ChainInput, changes?: StoreChanges
       break;
     case 'LeasesAsked':
       onLeasesAsked(turn, input.asked, input.now);
+      break;
+    case 'TokensUsed':
+      reportTokens(turn, input.uses);
       break;
     case 'PeerSaid':
       onPeerSaid(turn, input.message, input.now);
@@ -141,9 +145,7 @@ function onTick(turn: Turn, now: number, wall: number): void {
   showStates(turn, now);
   repeatLateQuery(turn, now);
   askTail(turn, now);
-  // Keepalives that waited come first.
-  answerLeases(turn, now);
-  endLeases(turn, now, wall);
+  tickLeases(turn, now, wall);
   expireSessions(turn, now, wall);
   compactHistory(turn, now, wall);
   compareOnTick(turn, now);
@@ -206,6 +208,9 @@ function onPeerSaid(turn: Turn, message: PeerMessage, now: number): void {
       return;
     case 'stateAnswer':
       onStateAnswer(turn, from, header.epoch, message.message.value, now);
+      return;
+    case 'tokensUsed':
+      prolongTokens(turn, message.message.value.uses);
       return;
     case 'view': // The shell persists the view first and hands it over as ViewPersisted.
     case undefined:

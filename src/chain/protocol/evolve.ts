@@ -282,6 +282,7 @@ function activate(state: NodeState, view: View, now: number): void {
     silence.found.length = 0;
     // R26: another head may have renewed the leases.
     leaseTimes.ends = new WeakMap();
+    leaseTimes.hasTakenOver = false;
   }
   state.active = view;
   state.up = undefined;

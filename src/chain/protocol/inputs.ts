@@ -1,4 +1,4 @@
-import type { FollowDown, FollowUp, PeerMessage } from '../../gen/keychaindb/v1/chain.js';
+import type { FollowDown, FollowUp, PeerMessage, TokenUse } from '../../gen/keychaindb/v1/chain.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { LeaseStatus } from '../../gen/keychaindb/v1/kv.js';
 import type { EntryId, SnapshotChunk } from '../../gen/keychaindb/v1/log.js';
@@ -40,6 +40,8 @@ export type ChainInput =
       readonly asked: readonly LeaseRequest[];
       readonly now: number;
     }
+  /** Uses of tokens at this node that the log does not have yet. */
+  | { readonly type: 'TokensUsed'; readonly uses: readonly TokenUse[]; readonly now: number }
   | { readonly type: 'PeerSaid'; readonly message: PeerMessage; readonly now: number }
   /** From the predecessor, on the stream that this node dialed. */
   | {

@@ -2,6 +2,7 @@ import { assert } from '../../base/assert.js';
 import { toMapKey } from '../../base/bytes.js';
 import { MemberState } from '../../gen/keychaindb/v1/coordinator.js';
 import { idAt } from '../ledger/epoch-ranges.js';
+import { leaseChangesOf } from '../ledger/leases.js';
 import type { Ledger } from '../ledger/ledger.js';
 import type { NodeState } from './state.js';
 import { isTail, memberOf, servesIn } from './views.js';
@@ -90,7 +91,7 @@ function checkLeases({ leases, staged }: Ledger): void {
   let [changes, puts] = [0, 0];
   for (const { entries } of staged) {
     for (const { record, writes } of entries) {
-      if (record.$case === 'leaseGranted' || record.$case === 'leaseEnded') changes += 1;
+      changes += leaseChangesOf(record).length;
       for (const { lease } of writes) if (lease !== undefined) puts += 1;
     }
   }

@@ -2,12 +2,16 @@ import { fromMapKey } from '../../base/bytes.js';
 import { promiseMs } from '../../base/timing.js';
 import type { LeaseRead } from '../../data/lease-read.js';
 import type { Answer } from '../../data/operation.js';
-import { type LogRecord, writesOf } from '../../data/records.js';
+import { type LogRecord, levelOf, writesOf } from '../../data/records.js';
 import type { LeaseStatus } from '../../gen/keychaindb/v1/kv.js';
+import type { LeaseCheckpoint } from '../../gen/keychaindb/v1/log.js';
 import { deletionsOf } from '../ledger/leases.js';
 import type { Lease, Ledger } from '../ledger/ledger.js';
 import {
   blockBytesMax,
+  checkpointMsMax,
+  checkpointMsMin,
+  checkpointsInEntryMax,
   leaseKeyBytesMax,
   leaseLookMs,
   leasesInBlockMax,
@@ -18,7 +22,7 @@ import type { LeaseRequest, Refusal, Token } from './messages.js';
 import { appendOwn } from './own-entry.js';
 import { whyNotPermitted } from './permission.js';
 import { hasReadLease } from './read-lease.js';
-import type { NodeState } from './state.js';
+import type { LeaseTime, NodeState } from './state.js';
 import type { Turn } from './turn.js';
 import { isHead } from './views.js';
 
@@ -26,7 +30,12 @@ import { isHead } from './views.js';
  * Clients' leases (R25, R26). Only the head knows when a lease ends: it keeps the times in memory, by its monotonic clock. So a
  * keepalive writes nothing. The entry that ends a lease names the keys that go with it.
  *
- * While the head can't answer keepalives, it ends no lease either.
+ * While the head can't answer keepalives, it ends no lease either, and that time does not count.
+ *
+ * A new head can't know when the last keepalive came. So that a lease ends however often the head changes, the head writes the
+ * remaining time of a silent lease to the log, and the next head counts from this checkpoint. A keepalive makes the checkpoint too
+ * short, so it is answered only after an entry that clears the checkpoint is committed. A lease that is renewed within half of its
+ * TTL gets no checkpoint, except just after a change of the head.
  */
 
 export function onLeasesAsked(turn: Turn, asked: readonly LeaseRequest[], now: number): void {
@@ -39,7 +48,7 @@ export function onLeasesAsked(turn: Turn, asked: readonly LeaseRequest[], now: n
 }
 
 /** Answers the requests that need not wait any longer. */
-export function answerLeases(turn: Turn, now: number): void {
+function answerLeases(turn: Turn, now: number): void {
   const { waiting } = turn.state;
   if (waiting.leases.length === 0) return;
   const asked = waiting.leases;
@@ -69,14 +78,19 @@ function isAnswered(turn: Turn, { token, read, claim }: LeaseRequest, now: numbe
     show(turn, token, read, all);
     return true;
   }
-  // If the lease is about to end, a client must not be told that it lasts. But the entry may still be cut.
+  // If the lease is about to end, a client must not be told that it lasts. But the entry may still be cut. The same holds
+  // for a checkpoint.
   if (staged.has(id)) return false;
   const lease = granted.get(id);
   if (lease === undefined) {
     refuse(turn, token, 'LEASE_NOT_FOUND', `there is no lease ${id}: it has ended, or never began`);
     return true;
   }
-  if (read.renews) state.leaseTimes.ends.set(lease, now + lastsMs(state, lease));
+  if (read.renews) {
+    count(state, lease, now, 'renewed');
+    // The next tick clears the checkpoint.
+    if (lease.checkpointMs !== undefined) return false;
+  }
   show(turn, token, read, [statusOf(state, id, lease, now)], read.withKeys ? lease.keys : []);
   return true;
 }
@@ -94,9 +108,30 @@ function lastsMs({ timing }: NodeState, { ttlSeconds }: Lease): number {
   return promiseMs(ttlSeconds * 1_000, timing.drift);
 }
 
+function servingTime({ leaseTimes }: NodeState, now: number): number {
+  return now - leaseTimes.stalledMs;
+}
+
+/**
+ * Begins to count the time of a lease. A checkpoint has the margin for drift in it already. A lease that is taken over gets its next
+ * checkpoint soon: this head may not last either.
+ */
+function count(state: NodeState, lease: Lease, now: number, why: 'renewed' | 'seen'): LeaseTime {
+  const { leaseTimes } = state;
+  const since = servingTime(state, now);
+  const wholeMs = lastsMs(state, lease);
+  const leftMs = why === 'renewed' ? wholeMs : (lease.checkpointMs ?? wholeMs);
+  const isTakenOver = why === 'seen' && !leaseTimes.hasTakenOver;
+  const silenceMs = isTakenOver ? checkpointMsMin : Math.min(wholeMs / 2, checkpointMsMax);
+  const time = { since, end: since + leftMs, checkpointAt: since + silenceMs };
+  leaseTimes.ends.set(lease, time);
+  return time;
+}
+
 function statusOf(state: NodeState, id: string, lease: Lease, now: number): LeaseStatus {
   const { ttlSeconds, keys } = lease;
-  const leftMs = (state.leaseTimes.ends.get(lease) ?? Number.POSITIVE_INFINITY) - now;
+  const time = state.leaseTimes.ends.get(lease) ?? count(state, lease, now, 'seen');
+  const leftMs = time.end - servingTime(state, now);
   const shownMs = Math.round(Math.max(0, Math.min(leftMs, ttlSeconds * 1_000)));
   return { id, ttlSeconds, leftMs: shownMs, keyCount: keys.size };
 }
@@ -124,41 +159,78 @@ function refuse(turn: Turn, token: Token, reason: Refusal['reason'], message: st
   turn.effect({ type: 'answerRead', token, answer: { type: 'refused', reason, message } });
 }
 
-/** The head ends the leases that have run out. Called at every tick. */
-export function endLeases(turn: Turn, now: number, wall: number): void {
+/** Answers the keepalives that waited, then ends and checkpoints leases. Called at every tick. */
+export function tickLeases(turn: Turn, now: number, wall: number): void {
   const { state } = turn;
   const { active, ledger, leaseTimes } = state;
+  const isServing = knowsLeases(state, now);
+  if (!isServing) leaseTimes.stalledMs += Math.max(0, now - leaseTimes.tickedAt);
+  leaseTimes.tickedAt = now;
+  answerLeases(turn, now);
   if (state.removed || active === undefined || !isHead(active, state.self)) return;
-  if (ledger.leases.granted.size === 0 && state.waiting.leases.length === 0) return;
+  if (ledger.leases.granted.size === 0 && state.waiting.leases.length === 0) {
+    leaseTimes.hasTakenOver ||= ledger.leases.staged.size === 0;
+    return;
+  }
   const at = Math.max(ledger.lastAt, wall);
   if (ledger.last.generation !== active.epoch) {
     // Leases wait for the first commit in this epoch, and perhaps no client writes.
     appendOwn(turn, active, [{ $case: 'nothing', value: {} }], at);
   }
-  if (now < leaseTimes.lookAt || !knowsLeases(state, now)) return;
+  if (!isServing) return;
+  const checkpoint = (leases: readonly LeaseCheckpoint[]): void => {
+    const record = { $case: 'leasesCheckpointed', value: { leases } } as const;
+    if (leases.length > 0 && levelOf(record) <= active.records) appendOwn(turn, active, [record], at);
+  };
+  checkpoint(findCleared(state));
+  if (now < leaseTimes.lookAt) return;
   leaseTimes.lookAt = now + leaseLookMs;
-  const ended = findEnded(state, now);
-  if (ended.length === 0) return;
+  const { ended, checkpoints } = findDue(state, now);
+  leaseTimes.hasTakenOver = true;
   state.counters.leasesExpired += ended.length;
-  appendOwn(turn, active, ended, at);
+  if (ended.length > 0) appendOwn(turn, active, ended, at);
+  checkpoint(checkpoints);
 }
 
-/** Finds leases that have run out, as many as fit into a block. A lease that the head has not seen before begins now. */
-function findEnded(state: NodeState, now: number): readonly LogRecord[] {
+/** Finds the checkpoints that keepalives wait for. */
+function findCleared({ waiting, ledger }: NodeState): readonly LeaseCheckpoint[] {
+  const { granted, staged } = ledger.leases;
+  const ids = new Set<string>();
+  for (const { read } of waiting.leases) {
+    const { id, renews } = read;
+    if (!renews || id === undefined || staged.has(id)) continue;
+    if (granted.get(id)?.checkpointMs !== undefined) ids.add(id);
+  }
+  return Array.from(ids, (id) => ({ id }));
+}
+
+/** Finds leases that have run out, and those that need a checkpoint: as many of each as fit into a block. */
+function findDue(
+  state: NodeState,
+  now: number,
+): { readonly ended: readonly LogRecord[]; readonly checkpoints: readonly LeaseCheckpoint[] } {
   const { ledger, leaseTimes } = state;
   const { granted, staged, bytes } = ledger.leases;
+  const served = servingTime(state, now);
   const ended: LogRecord[] = [];
+  const checkpoints: LeaseCheckpoint[] = [];
   let size = 0;
   for (const [id, lease] of granted) {
-    const end = leaseTimes.ends.get(lease);
-    if (end === undefined) leaseTimes.ends.set(lease, now + lastsMs(state, lease));
-    if (end === undefined || end > now || staged.has(id)) continue;
-    if (ended.length >= leasesInBlockMax || size >= blockBytesMax) continue;
-    const keys = deletionsOf(ledger, id);
-    ended.push({ $case: 'leaseEnded', value: { id, expired: true, keys, fingerprint: 0 } });
-    size += bytes.get(id) ?? 0;
+    const { since, end, checkpointAt } = leaseTimes.ends.get(lease) ?? count(state, lease, now, 'seen');
+    if (Math.min(end, checkpointAt) > served || staged.has(id)) continue;
+    if (end > served) {
+      if (checkpoints.length >= checkpointsInEntryMax) continue;
+      checkpoints.push({ id, leftMs: Math.ceil(end - served) });
+      // A change of the head loses at most a fifth of the silence so far.
+      const nextMs = Math.min(Math.max((served - since) / 4, checkpointMsMin), checkpointMsMax);
+      leaseTimes.ends.set(lease, { since, end, checkpointAt: served + nextMs });
+    } else if (ended.length < leasesInBlockMax && size < blockBytesMax) {
+      const keys = deletionsOf(ledger, id);
+      ended.push({ $case: 'leaseEnded', value: { id, expired: true, keys, fingerprint: 0 } });
+      size += bytes.get(id) ?? 0;
+    }
   }
-  return ended;
+  return { ended, checkpoints };
 }
 
 /** Says why there is no room for this lease, or for these keys of leases. */

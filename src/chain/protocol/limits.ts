@@ -31,6 +31,14 @@ export const leaseKeyBytesMax = 4 << 20;
 /** The head looks for leases that are over every so many milliseconds, and ends so many of them: 1,000 a second. */
 export const leaseLookMs = 256;
 export const leasesInBlockMax = 256;
+/** Milliseconds between two checkpoints of a lease that gets no keepalives, and checkpoints in one entry. */
+export const checkpointMsMin = 500;
+export const checkpointMsMax = 300_000;
+export const checkpointsInEntryMax = 4_096;
+/** Prolonged tokens, about 150 bytes each. Further ones stay valid only at the nodes at which they are used. */
+export const tokensMax = 500_000;
+/** Tokens that one entry prolongs. */
+export const tokensInEntryMax = 1_024;
 /** Entries that a SYNCING member may lag behind the tail when it is made JOINING. */
 export const joinLagEntriesMax = 1_024;
 /** Milliseconds that wall and monotonic clock may part between two ticks before all read leases are dropped. */

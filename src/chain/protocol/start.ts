@@ -85,7 +85,7 @@ export function startState(
     lastPromiseRound: Number.NEGATIVE_INFINITY,
     historyMarks: [],
     silence: { afterMs: silenceMs, marks: [], lookAt: now, found: [], through: 0 },
-    leaseTimes: { ends: new WeakMap(), lookAt: now },
+    leaseTimes: { ends: new WeakMap(), hasTakenOver: false, stalledMs: 0, tickedAt: now, lookAt: now },
   };
 }
 

@@ -47,11 +47,25 @@ export interface Silence {
   through: number;
 }
 
-/** How long leases last, on the head's monotonic clock (R25). */
+/** The time of one lease, in milliseconds of the head's serving time. */
+export interface LeaseTime {
+  /** When the head began to count: at the newest keepalive, or when it first saw the lease. */
+  readonly since: number;
+  /** When the lease ends, and when it gets its next checkpoint, if no keepalive comes. */
+  readonly end: number;
+  readonly checkpointAt: number;
+}
+
+/** How long leases last (R25). Serving time is the head's monotonic clock, less the time in which it could answer no keepalive. */
 export interface LeaseTimes {
-  /** When each lease ends if no keepalive comes. A lease without a time has all of it left. */
-  ends: WeakMap<Lease, number>;
-  /** From when on the head looks for leases that have run out. */
+  /** The head has not begun to count for a lease without a time. */
+  ends: WeakMap<Lease, LeaseTime>;
+  /** The head has begun to count for the leases that it took over. */
+  hasTakenOver: boolean;
+  /** Milliseconds by which serving time is behind the monotonic clock. */
+  stalledMs: number;
+  /** Monotonic milliseconds: the last tick, and the next search for leases that have run out. */
+  tickedAt: number;
   lookAt: number;
 }
 

@@ -1,5 +1,5 @@
 import type { Claim } from '../../auth/claim.js';
-import { Tickets } from '../../auth/tickets.js';
+import type { Tickets } from '../../auth/tickets.js';
 import { noBytes } from '../../base/bytes.js';
 import type { Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
@@ -68,6 +68,7 @@ interface Write extends ArrivedWrite {
 
 export interface RequestsOptions {
   readonly random: Random;
+  readonly tickets: Tickets;
   readonly notice?: (text: string) => void;
   /** Takes reads of whole states. */
   readonly takeState: StateReads['take'];
@@ -112,7 +113,7 @@ export class Requests {
     this.#give = give;
     this.#minted = new MintedIds(options.random);
     this.#takeState = options.takeState;
-    this.#tickets = new Tickets(() => state.ledger.users, clock);
+    this.#tickets = options.tickets;
     this.#notice = new RareNotice(options.notice);
   }
 

@@ -41,6 +41,7 @@ export interface StateReadsOptions {
   readonly give: (input: ChainInput) => void;
   readonly now: () => number;
   readonly wall: () => number;
+  readonly tokenTtlMs: number;
 }
 
 /** Reads of whole states: the core names the revision, and the history of the store has the state. */
@@ -131,7 +132,7 @@ export class StateReads {
   };
 
   #viewOf(token: Token, revision: number, claim: Claim | undefined): StateView {
-    const { history, log, state, wall } = this.#options;
+    const { history, log, state, wall, tokenTtlMs } = this.#options;
     const historyFrom = (): number => state.ledger.historyFrom;
     const check = (): void => this.#refuseLate(token);
     const range: StateView['range'] = (keys, options) =>
@@ -139,7 +140,7 @@ export class StateReads {
     return {
       revision,
       clusterId: state.seen?.clusterId ?? new Uint8Array(0),
-      auth: { users: state.ledger.committedUsers, caller: callerOf(claim), wall: wall() },
+      auth: { users: state.ledger.committedUsers, caller: callerOf(claim), wall: wall(), tokenTtlMs },
       objectAt: (key) => history.objectAt(key, revision),
       range,
       count: async (keys) => {

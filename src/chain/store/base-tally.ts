@@ -1,5 +1,5 @@
 import type { EntryId, SnapshotRecord } from '../../gen/keychaindb/v1/log.js';
-import { leasePrefix, objectPrefix, sessionPrefix, usersKey } from '../../log/keys.js';
+import { leasePrefix, objectPrefix, sessionPrefix, tokenPrefix, usersKey } from '../../log/keys.js';
 import { emptyLedger } from '../ledger/fold.js';
 import { rememberRecord } from './node-store.js';
 import { decodeObject } from './objects.js';
@@ -18,7 +18,7 @@ export class BaseTally {
       this.objects += 1;
       return true;
     }
-    const isOther = [usersKey, leasePrefix, sessionPrefix].some(([first]) => first === key[0]);
+    const isOther = [usersKey, tokenPrefix, leasePrefix, sessionPrefix].some(([first]) => first === key[0]);
     if (!isOther) return false;
     rememberRecord(this.#ledger, key, value);
     return true;

@@ -5,12 +5,13 @@ import { AuthState } from '../../gen/keychaindb/v1/auth.js';
 import {
   type EntryId,
   Outcome,
+  ProlongedToken,
   SessionRecord,
   StoredLease,
   Version,
 } from '../../gen/keychaindb/v1/log.js';
 import type { WriteOp } from '../../log/engine.js';
-import { landmarkKey, leaseKey, outcomeKey, sessionKey, usersKey } from '../../log/keys.js';
+import { landmarkKey, leaseKey, outcomeKey, sessionKey, tokenRecordKey, usersKey } from '../../log/keys.js';
 import { objectOf, type StoreChanges } from '../ledger/fold.js';
 import type { Ledger, StagedVersion } from '../ledger/ledger.js';
 import { isLandmark } from './landmarks.js';
@@ -40,8 +41,8 @@ export class CommitChanges implements StoreChanges {
   readonly #objects: Objects;
   #outcomes = new Map<string, OutcomeChanges>();
   readonly #sessions = new Map<string, SessionRecord | undefined>();
-  /** Of leases and their keys, by the record's key. */
-  readonly #leases = new Map<string, WriteOp>();
+  /** Of tokens, leases and keys of leases, by the record's key. */
+  readonly #records = new Map<string, WriteOp>();
   #users: Users | undefined;
   #through: EntryId | undefined;
   #historyFrom = 0;
@@ -86,22 +87,26 @@ export class CommitChanges implements StoreChanges {
     this.#sessions.set(clientId, record);
   }
 
-  lease(id: string, ttlSeconds: number | undefined): void {
-    const value = ttlSeconds === undefined ? undefined : encoded(StoredLease, { ttlSeconds });
-    this.#changeLease(leaseKey(id), value);
+  lease(id: string, lease: StoredLease | undefined): void {
+    this.#change(leaseKey(id), lease && encoded(StoredLease, lease));
+  }
+
+  token(id: string, expiresAt: number | undefined): void {
+    const value = expiresAt === undefined ? undefined : encoded(ProlongedToken, { id, expiresAt });
+    this.#change(tokenRecordKey(id), value);
   }
 
   attached(id: string, key: Uint8Array, version: Version | undefined): void {
-    this.#changeLease(leaseKey(id, key), version && encoded(Version, version));
+    this.#change(leaseKey(id, key), version && encoded(Version, version));
   }
 
   users(users: Users): void {
     this.#users = users;
   }
 
-  #changeLease(key: Uint8Array, value: Uint8Array | undefined): void {
+  #change(key: Uint8Array, value: Uint8Array | undefined): void {
     const op: WriteOp = value === undefined ? { type: 'del', key } : { type: 'put', key, value };
-    this.#leases.set(toMapKey(key), op);
+    this.#records.set(toMapKey(key), op);
   }
 
   /** The changes since the last call are committed: everything through the watermark. */
@@ -146,13 +151,12 @@ export class CommitChanges implements StoreChanges {
       return { type: 'put', key, value: encoded(SessionRecord, record) };
     });
     const mark = recordWatermark(this.#through, this.#historyFrom, this.#revision);
-    const leases = this.#leases.values();
     const users = this.#users && encoded(AuthState, toState(this.#users));
     this.#objects.store([
       ...outcomes,
       ...forgotten,
       ...sessions,
-      ...leases,
+      ...this.#records.values(),
       ...this.#landmarks,
       ...(users === undefined ? [] : [{ type: 'put', key: usersKey, value: users } as const]),
       mark,
@@ -176,7 +180,7 @@ export class CommitChanges implements StoreChanges {
     // A cleared map would keep its former entries alive (decision 62).
     this.#outcomes = new Map();
     this.#sessions.clear();
-    this.#leases.clear();
+    this.#records.clear();
     this.#users = undefined;
     this.#landmarks = [];
     this.#through = undefined;

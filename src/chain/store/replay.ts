@@ -83,6 +83,7 @@ export class Replay {
       dirty: new Map(),
       expiring: new Set(),
       leases: copyOfLeases(this.ledger.leases),
+      tokens: new Map(this.ledger.tokens),
     };
     Object.assign(copy.ledger, rest, own);
     for (const [client, session] of sessions) {

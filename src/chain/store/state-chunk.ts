@@ -8,6 +8,7 @@ import {
   objectPrefix,
   ownerOf,
   sessionPrefix,
+  tokenRecordKey,
   usersKey,
 } from '../../log/keys.js';
 import {
@@ -140,7 +141,10 @@ export class StateChunk {
     for (const digest of objects.values()) hash.add(digest);
     const leases = { ...ledger.leases, granted };
     const committedUsers = covers(noBytes, usersKey) ? ledger.committedUsers : noUsers;
-    return { at, to, hash: hash.with({ watermark: at, sessions, leases, committedUsers }) };
+    const tokens = new Map(
+      [...ledger.tokens].filter(([id]) => covers(noBytes, tokenRecordKey(id))),
+    );
+    return { at, to, hash: hash.with({ watermark: at, sessions, leases, committedUsers, tokens }) };
   }
 
   /** Leases and sessions as they were at the base, or later: without the outcomes that these blocks record. */

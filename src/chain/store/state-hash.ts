@@ -30,7 +30,7 @@ export function objectDigest(
 }
 
 /** The part of a ledger that is hashed. */
-export type HashedLedger = Pick<Ledger, 'watermark' | 'sessions' | 'leases' | 'committedUsers'>;
+export type HashedLedger = Pick<Ledger, 'watermark' | 'sessions' | 'leases' | 'committedUsers' | 'tokens'>;
 
 const lanes = 8;
 
@@ -62,14 +62,15 @@ export class StateHash {
     });
   }
 
-  /** Hex, of the objects that were added and the ledger's watermark, leases, sessions and users. */
-  with({ watermark, sessions, leases, committedUsers }: HashedLedger): string {
+  /** Hex, of the objects that were added and the ledger's watermark, leases, sessions, users and tokens. */
+  with({ watermark, sessions, leases, committedUsers, tokens }: HashedLedger): string {
     const hash = createHash('sha256');
     for (const word of this.#sum) hash.update(`${word} `);
     hash.update(`w ${watermark.generation} ${watermark.index} `);
     for (const id of [...leases.granted.keys()].sort()) {
-      const { ttlSeconds = 0, keys = [] } = leases.granted.get(id) ?? {};
+      const { ttlSeconds = 0, checkpointMs, keys = [] } = leases.granted.get(id) ?? {};
       hash.update(`r ${id} ${ttlSeconds} `);
+      if (checkpointMs !== undefined) hash.update(`checkpoint ${checkpointMs} `);
       for (const name of [...keys].sort()) {
         hash.update(`${name.length} `).update(fromMapKey(name));
         hash.update(` ${leases.attached.get(name)?.revision} `);
@@ -92,6 +93,7 @@ export class StateHash {
     if (committedUsers !== noUsers) {
       hash.update('p ').update(encoded(AuthState, toState(committedUsers)));
     }
+    for (const id of [...tokens.keys()].sort()) hash.update(`q ${id} ${tokens.get(id)} `);
     return hash.digest('hex');
   }
 }

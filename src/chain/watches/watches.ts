@@ -1,6 +1,6 @@
 import type { Claim } from '../../auth/claim.js';
 import type { Need } from '../../auth/need.js';
-import { Tickets } from '../../auth/tickets.js';
+import type { Tickets } from '../../auth/tickets.js';
 import type { Users } from '../../auth/users.js';
 import { assert } from '../../base/assert.js';
 import type { Clock } from '../../base/clock.js';
@@ -20,7 +20,7 @@ import { hasReadLease } from '../protocol/read-lease.js';
 import type { NodeState } from '../protocol/state.js';
 import { CatchUp } from './catch-up.js';
 import { type ClientWatch, Feed, type FeedOptions, type Reader, type WatchMeter } from './feed.js';
-import { markMs, nearRevisions, watchesMax } from './limits.js';
+import { keepTokensMsMax, markMs, nearRevisions, watchesMax } from './limits.js';
 import { ProgressRequests } from './progress.js';
 import { WatchStream } from './watch-stream.js';
 
@@ -31,6 +31,7 @@ export interface WatchesOptions extends Omit<FeedOptions, 'meter'> {
   readonly state: NodeState;
   readonly log: EventLog;
   readonly clock: Clock;
+  readonly tickets: Tickets;
   /** The store is damaged; `what` is for people. */
   damaged(what: string): void;
 }
@@ -61,6 +62,7 @@ export class Watches {
   #isClosed = false;
   #wake: () => void = () => undefined;
   #markAt = 0;
+  #keepTokensAt = 0;
   #markedRevision = 0;
   /** When this node last had a read lease. */
   #leasedAt = Number.NEGATIVE_INFINITY;
@@ -69,7 +71,7 @@ export class Watches {
     this.#options = options;
     const { clock, state } = options;
     this.#progress = new ProgressRequests(state, clock);
-    this.#tickets = new Tickets(() => state.ledger.users, clock);
+    this.#tickets = options.tickets;
     this.#near = this.#newCatchUp();
     this.#far = this.#newCatchUp();
     const { heartbeatMs: everyMs, detectionMs: silenceMs } = state.timing;
@@ -169,12 +171,20 @@ export class Watches {
   look(): void {
     const { state, clock } = this.#options;
     const now = clock.monotonic();
+    if (now >= this.#keepTokensAt) this.#keepTokens(now);
     // A watch that began now would take the next revisions for those that follow its own (R27).
     if (hasReadLease(state, now) && !awaitsLossEntry(state)) this.#leasedAt = now;
     if (now - this.#leasedAt > state.timing.readLeaseMs) {
       const message = `${state.self.id} does not serve in the chain: watch at another node`;
       this.#endAll(new KeychainError('NOT_SERVING', message));
     } else if (now >= this.#markAt || !this.#progress.isEmpty) this.#wake();
+  }
+
+  /** An open watch counts as use of its token (R29). */
+  #keepTokens(now: number): void {
+    this.#keepTokensAt = now + Math.min(this.#tickets.ttlMs / 8, keepTokensMsMax);
+    const tokens = new Set(Array.from(this.#claims.keys(), ({ token }) => token));
+    for (const token of tokens) if (token !== undefined) this.#tickets.keep(token);
   }
 
   close(): void {

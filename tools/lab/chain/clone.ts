@@ -1,6 +1,6 @@
 import { copyOfLeases } from '../../../src/chain/ledger/leases.js';
 import type { Lease, Ledger, Session } from '../../../src/chain/ledger/ledger.js';
-import type { NodeState } from '../../../src/chain/protocol/state.js';
+import type { LeaseTime, NodeState } from '../../../src/chain/protocol/state.js';
 
 /*
  * Copies of a node's state, for a search that goes on from one state in several ways. Copies share the parts that the
@@ -17,6 +17,7 @@ export function cloneLedger(ledger: Ledger): Ledger {
     expired: new Map(ledger.expired),
     expiring: new Set(ledger.expiring),
     leases: copyOfLeases(ledger.leases),
+    tokens: new Map(ledger.tokens),
   };
 }
 
@@ -29,8 +30,8 @@ function cloneSession(session: Session): Session {
 }
 
 /** Leases are told apart by their object, and the copy has objects of its own. */
-function cloneEnds({ ledger, leaseTimes }: NodeState, copy: Ledger): WeakMap<Lease, number> {
-  const ends = new WeakMap<Lease, number>();
+function cloneEnds({ ledger, leaseTimes }: NodeState, copy: Ledger): WeakMap<Lease, LeaseTime> {
+  const ends = new WeakMap<Lease, LeaseTime>();
   for (const [id, lease] of ledger.leases.granted) {
     const [end, own] = [leaseTimes.ends.get(lease), copy.leases.granted.get(id)];
     if (end !== undefined && own !== undefined) ends.set(own, end);

@@ -13,6 +13,10 @@ export interface Budget {
   readonly range?: number;
   /** A read that asks for the newest revision (R21). */
   readonly newest?: number;
+  /** Of the lease that the action `grant` has made (R25, R26). */
+  readonly keepalive?: number;
+  /** Enough ticks for a checkpoint of this lease. */
+  readonly wait?: number;
   readonly evict?: number;
   readonly reorder?: number;
   readonly tick?: number;
@@ -50,12 +54,14 @@ export function actionsOf(
   const may = (what: keyof Budget): boolean => (world.spent.get(what) ?? 0) < (budget[what] ?? 0);
   const live = [...world.processes].filter(([, { alive }]) => alive).map(([id]) => id);
   if (may('tick')) actions.push('tick');
+  if (may('wait')) actions.push('wait');
   for (const id of live) {
     const { state } = world.process(id);
     if (state.active === undefined || state.removed) continue;
     const serving = servingOf(state.active).map((m) => m.id);
     if (may('write') && serving[0] === id) actions.push(`write ${id}`);
     if (may('retry') && serving[0] === id && world.ghost.seq > 1) actions.push(`retry ${id}`);
+    if (may('keepalive') && serving[0] === id) actions.push(`keepalive ${id}`);
     if (may('read') && serving.includes(id)) actions.push(`read ${id}`);
     if (may('range') && serving.includes(id)) actions.push(`range ${id}`);
     if (may('newest') && serving.includes(id)) actions.push(`newest ${id}`);
@@ -136,6 +142,9 @@ function channelsOf(world: World): readonly string[] {
 /** What each action does. */
 const verbs: Readonly<Record<string, (world: World, what: string) => void>> = {
   tick: (world) => world.tick(),
+  wait: (world) => world.wait(),
+  grant: (world, id) => world.grant(id),
+  keepalive: (world, id) => world.keepalive(id),
   write: (world, id) => world.write(id),
   retry: (world, id) => world.write(id, true),
   read: (world, id) => world.read(id),

@@ -34,6 +34,10 @@ export class Ghost {
   readonly refused: Set<number>;
   /** The results of each transaction that a client was told. */
   readonly #results: Map<number, string>;
+  /** Until when the client relies on its lease, and would by each keepalive that has no answer yet. */
+  leaseUntil: number;
+  readonly keepalives: Map<number, number>;
+  #hasLease: boolean;
   #token: number;
   /** The number of the newest request. */
   seq: number;
@@ -47,6 +51,9 @@ export class Ghost {
     this.#results = new Map(from === undefined ? [] : from.#results);
     this.#token = from === undefined ? 1 : from.#token;
     this.seq = from?.seq ?? 1;
+    this.leaseUntil = from?.leaseUntil ?? 0;
+    this.keepalives = new Map(from?.keepalives);
+    this.#hasLease = from === undefined ? false : from.#hasLease;
   }
 
   /** The token of a new attempt at this request. */
@@ -63,7 +70,13 @@ export class Ghost {
     return token;
   }
 
-  commits(node: PureNode, through: EntryId): void {
+  keepaliveUntil(until: number): number {
+    const token = this.#token++;
+    this.keepalives.set(token, until);
+    return token;
+  }
+
+  commits(node: PureNode, through: EntryId, now: number): void {
     const { id } = node.state.self;
     const { committed } = this;
     const entries = entriesOf(node);
@@ -79,8 +92,13 @@ export class Ghost {
     if (through.index === known) return;
     this.committed = [...committed, ...entries.slice(known, through.index)];
     this.revision = node.state.ledger.committedRevision;
-    const unique = new Set(this.committed.map(seqOf));
-    check(unique.size === this.committed.length, 'invariant 13', 'a request is committed once', {
+    const hadLease = this.#hasLease;
+    this.#hasLease = node.state.ledger.leases.granted.size > 0;
+    const isEarly = hadLease && !this.#hasLease && now < this.leaseUntil;
+    check(!isEarly, 'R26', 'no lease ends early', { id, now, until: this.leaseUntil });
+    // The head's own entries belong to no request.
+    const requests = this.committed.map(seqOf).filter((seq) => seq > 0);
+    check(new Set(requests).size === requests.length, 'invariant 13', 'a request is committed once', {
       committed: this.committed,
     });
     this.#checkRefused();
@@ -91,6 +109,13 @@ export class Ghost {
     if (answer.type === 'answerWrite') this.#wrote(id, answer);
     else if (answer.type === 'answerRead') this.#read(id, answer);
     else if (answer.type === 'showState') this.#showed(id, answer);
+    else this.#renewed(id, answer);
+  }
+
+  #renewed(id: string, { token }: AnswerOf<'showLeases'>): void {
+    check(this.#hasLease, 'R25', 'a lease that has ended is not renewed', { id });
+    this.leaseUntil = Math.max(this.leaseUntil, this.keepalives.get(token) ?? 0);
+    this.keepalives.delete(token);
   }
 
   #wrote(id: string, { token, answer }: AnswerOf<'answerWrite'>): void {
@@ -125,6 +150,7 @@ export class Ghost {
   #read(id: string, { token, answer }: AnswerOf<'answerRead'>): void {
     const waiting = this.reads.get(token);
     this.reads.delete(token);
+    this.keepalives.delete(token);
     if (waiting === undefined || answer.type === 'refused') return;
     const { found, revision } = answer;
     if (revision === undefined) this.#isFresh(id, found[0]?.index ?? 0, waiting);

@@ -125,6 +125,15 @@ export const scenarios: readonly Scenario[] = [
     depth: 9,
   },
   {
+    name: 'a lease with a checkpoint is renewed while the head changes',
+    members: ['a', 'b'],
+    waiting: [],
+    first: ['grant a', 'wait'],
+    channels: ['view a', 'data a>b', 'ack b>a'],
+    budget: { hold: 1, release: 1, keepalive: 1, reorder: 1, evict: 1, tick: 1, wait: 3 },
+    depth: 6,
+  },
+  {
     name: 'the chain is reordered while a write is under way',
     members: ['a', 'b', 'c'],
     waiting: [],

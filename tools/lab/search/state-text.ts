@@ -15,6 +15,7 @@ export function textOf({ processes, packets, held, ghost, membership, spent, now
     ghost.committed.join(),
     [...ghost.refused].join(),
     [...ghost.reads.values()].map((r) => `${r.node}${r.floor}`).join(),
+    [ghost.leaseUntil, ...ghost.keepalives.values()].map((at) => Math.max(0, at - now)).join(),
     pending === undefined ? '' : JSON.stringify(pending),
     [...spent].sort().join(';'),
   ].join('\n');
@@ -42,6 +43,7 @@ function nodeText(node: PureNode): string {
     [...state.stopped].join(),
     waiting.awaitingReadLease.length,
     waiting.parked.length,
+    waiting.leases.length,
     waiting.states.map(({ through }) => through).join(),
     waiting.query?.covers.length,
     waiting.queries.map((q) => `${q.from.id}${q.epoch}`).join(),
@@ -50,10 +52,15 @@ function nodeText(node: PureNode): string {
   return parts.join(' ');
 }
 
-/** Milliseconds for which promises and read leases are still valid. */
+/** Milliseconds for which promises, read leases and leases are still valid. */
 function timesOf(state: NodeState, now: number): string {
   const left = (until: number): number => Math.max(0, Math.round(until - now));
   const given = [...state.given].map(([name, { until }]) => `${name}:${left(until)}`).sort();
   const held = [...state.held].map(([name, until]) => `${name}:${left(until)}`).sort();
-  return `${given.join()} ${held.join()} ${left(state.bootWaitUntil)}`;
+  const { ends, stalledMs, lookAt } = state.leaseTimes;
+  const leases = Array.from(state.ledger.leases.granted.values(), (lease) => {
+    const { end = 0, checkpointAt = 0 } = ends.get(lease) ?? {};
+    return [lease.checkpointMs, left(end + stalledMs), left(checkpointAt + stalledMs), left(lookAt)];
+  });
+  return `${given.join()} ${held.join()} ${left(state.bootWaitUntil)} ${leases.join()}`;
 }

@@ -1,10 +1,13 @@
+import { promiseMs } from '../../../src/base/timing.js';
 import { comparePaceDefault } from '../../../src/chain/protocol/comparison.js';
 import type { ChainEvent } from '../../../src/chain/protocol/events.js';
 import type { ChainInput } from '../../../src/chain/protocol/inputs.js';
+import { checkpointMsMin, leaseLookMs } from '../../../src/chain/protocol/limits.js';
 import { joinReport } from '../../../src/chain/protocol/report.js';
 import { startState } from '../../../src/chain/protocol/start.js';
 import type { NodeTiming } from '../../../src/chain/protocol/state.js';
 import { type Name, sameName } from '../../../src/chain/protocol/views.js';
+import { leaseReadOf } from '../../../src/data/lookup.js';
 import { txnRequestOf } from '../../../src/data/transaction.js';
 import type { JoinReport } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import {
@@ -31,6 +34,10 @@ const pace = { ...comparePaceDefault, share: 0 };
 
 /** The one key that is written and read. */
 const key = new TextEncoder().encode('k');
+
+/** The one lease. Its client has the slowest clock, and relies on it for so many milliseconds after it has sent a request. */
+const lease = { id: '7', ttlSeconds: 1 };
+const reliedOnMs = promiseMs(lease.ttlSeconds * 1_000, timing.drift);
 
 /** One state of a chain: real cores, the real registry, messages on channels that can be held. */
 export class World implements Surroundings {
@@ -105,6 +112,14 @@ export class World implements Surroundings {
     this.now += tickMs;
   }
 
+  wait(): void {
+    const until = this.now + checkpointMsMin + leaseLookMs;
+    while (this.now < until) {
+      this.tick();
+      this.settle();
+    }
+  }
+
   crash(id: string): void {
     this.#owned(id).alive = false;
     const { reads } = this.ghost;
@@ -148,6 +163,27 @@ export class World implements Surroundings {
       deadline: Number.POSITIVE_INFINITY,
     });
     this.give(id, { type: 'WritesReceived', writes: [write], now: this.now, wall: 1 });
+  }
+
+  grant(id: string): void {
+    const { ghost } = this;
+    ghost.seq += 1;
+    ghost.leaseUntil = this.now + reliedOnMs;
+    const request = { clientId: new Uint8Array(16), seq: ghost.seq, answeredBelow: 1 };
+    const write = writeAt(this.process(id).disk, {
+      token: ghost.writeOf(ghost.seq),
+      asked: { $case: 'grantLease', value: { ...lease, request } },
+      request,
+      deadline: Number.POSITIVE_INFINITY,
+    });
+    this.give(id, { type: 'WritesReceived', writes: [write], now: this.now, wall: 1 });
+  }
+
+  keepalive(id: string): void {
+    const token = this.ghost.keepaliveUntil(this.now + reliedOnMs);
+    const read = leaseReadOf({ $case: 'keepLeaseAlive', value: lease });
+    const asked = read === undefined ? [] : [{ token, read, deadline: Number.POSITIVE_INFINITY }];
+    this.give(id, { type: 'LeasesAsked', asked, now: this.now });
   }
 
   /** A stale proxy may ask any node at any time. */
@@ -221,7 +257,7 @@ export class World implements Surroundings {
 
   decided(node: PureNode, events: readonly ChainEvent[]): void {
     for (const event of events) {
-      if (event.type === 'Committed') this.ghost.commits(node, event.through);
+      if (event.type === 'Committed') this.ghost.commits(node, event.through, this.now);
     }
   }
 

@@ -119,7 +119,22 @@ export interface PeerMessage {
     | { readonly $case: "stopped"; readonly value: Stopped }
     | { readonly $case: "stateQuery"; readonly value: StateQuery }
     | { readonly $case: "stateAnswer"; readonly value: StateAnswer }
+    | { readonly $case: "tokensUsed"; readonly value: TokensUsed }
     | undefined;
+}
+
+/** Asks the head to prolong tokens. The sender repeats it until its own log has the result (R29). */
+export interface TokensUsed {
+  readonly uses: readonly TokenUse[];
+}
+
+/** Times are those of the sender's wall clock, in milliseconds. */
+export interface TokenUse {
+  /** As in ProlongedToken. */
+  readonly id: string;
+  /** If the token is not valid until this time, it is prolonged until the second one. */
+  readonly neededUntil: number;
+  readonly expiresAt: number;
 }
 
 /** X asks Y not to take part, for W from the grant, in a view in which X does not serve (R4). */
@@ -782,6 +797,9 @@ export const PeerMessage: MessageFns<PeerMessage> = {
       case "stateAnswer":
         StateAnswer.encode(message.message.value, writer.uint32(138).fork()).join();
         break;
+      case "tokensUsed":
+        TokensUsed.encode(message.message.value, writer.uint32(146).fork()).join();
+        break;
     }
     return writer;
   },
@@ -877,6 +895,128 @@ export const PeerMessage: MessageFns<PeerMessage> = {
             }
 
             message.message = { $case: "stateAnswer", value: StateAnswer.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 18: {
+            if (tag !== 146) {
+              break;
+            }
+
+            message.message = { $case: "tokensUsed", value: TokensUsed.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseTokensUsed(): TokensUsed {
+  return { uses: [] };
+}
+
+export const TokensUsed: MessageFns<TokensUsed> = {
+  encode(message: TokensUsed, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.uses) {
+      TokenUse.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TokensUsed {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTokensUsed() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.uses.push(TokenUse.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseTokenUse(): TokenUse {
+  return { id: "", neededUntil: 0, expiresAt: 0 };
+}
+
+export const TokenUse: MessageFns<TokenUse> = {
+  encode(message: TokenUse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.neededUntil !== 0) {
+      writer.uint32(16).uint64(message.neededUntil);
+    }
+    if (message.expiresAt !== 0) {
+      writer.uint32(24).uint64(message.expiresAt);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TokenUse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTokenUse() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.neededUntil = reader.uint64Number();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.expiresAt = reader.uint64Number();
             continue;
           }
         }

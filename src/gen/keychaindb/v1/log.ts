@@ -99,6 +99,8 @@ export interface ChainRecord {
     | { readonly $case: "compacted"; readonly value: Compacted }
     | { readonly $case: "refused"; readonly value: Refused }
     | { readonly $case: "authChanged"; readonly value: AuthChanged }
+    | { readonly $case: "leasesCheckpointed"; readonly value: LeasesCheckpointed }
+    | { readonly $case: "tokensProlonged"; readonly value: TokensProlonged }
     | undefined;
 }
 
@@ -158,6 +160,32 @@ export interface LeaseEnded {
   readonly keys: readonly DeleteRecord[];
   /** Of the request; 0: there was none. */
   readonly fingerprint: number;
+}
+
+/** The time that leases have left, for later heads (R26). */
+export interface LeasesCheckpointed {
+  readonly leases: readonly LeaseCheckpoint[];
+}
+
+export interface LeaseCheckpoint {
+  readonly id: string;
+  /** Absent: the checkpoint is cleared, and a later head gives the lease its whole TTL. */
+  readonly leftMs?: number | undefined;
+}
+
+/** Tokens that are in use stay valid beyond the time that they name (R29). */
+export interface TokensProlonged {
+  readonly tokens: readonly ProlongedToken[];
+  /** Ids of prolonged tokens that have expired. */
+  readonly expired: readonly string[];
+}
+
+/** Also the stored record of such a token. */
+export interface ProlongedToken {
+  /** The content of the token, without its signature. */
+  readonly id: string;
+  /** Wall clock, milliseconds. */
+  readonly expiresAt: number;
 }
 
 /** A write that changed nothing, because its lease did not exist, or existed already. Later copies of the request get the same answer. */
@@ -222,6 +250,8 @@ export interface StoredObject {
 /** A stored lease. Each key that belongs to it has a record of its own: the Version of the key's newest write. */
 export interface StoredLease {
   readonly ttlSeconds: number;
+  /** See LeaseCheckpoint.left_ms. */
+  readonly checkpointMs?: number | undefined;
 }
 
 /** The recorded outcome of a mutating request. */
@@ -931,6 +961,12 @@ export const ChainRecord: MessageFns<ChainRecord> = {
       case "authChanged":
         AuthChanged.encode(message.record.value, writer.uint32(82).fork()).join();
         break;
+      case "leasesCheckpointed":
+        LeasesCheckpointed.encode(message.record.value, writer.uint32(90).fork()).join();
+        break;
+      case "tokensProlonged":
+        TokensProlonged.encode(message.record.value, writer.uint32(98).fork()).join();
+        break;
     }
     return writer;
   },
@@ -1026,6 +1062,22 @@ export const ChainRecord: MessageFns<ChainRecord> = {
             }
 
             message.record = { $case: "authChanged", value: AuthChanged.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.record = { $case: "leasesCheckpointed", value: LeasesCheckpointed.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.record = { $case: "tokensProlonged", value: TokensProlonged.decode(reader, reader.uint32()) };
             continue;
           }
         }
@@ -1533,6 +1585,223 @@ export const LeaseEnded: MessageFns<LeaseEnded> = {
             }
 
             message.fingerprint = reader.fixed32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLeasesCheckpointed(): LeasesCheckpointed {
+  return { leases: [] };
+}
+
+export const LeasesCheckpointed: MessageFns<LeasesCheckpointed> = {
+  encode(message: LeasesCheckpointed, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.leases) {
+      LeaseCheckpoint.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LeasesCheckpointed {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLeasesCheckpointed() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.leases.push(LeaseCheckpoint.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLeaseCheckpoint(): LeaseCheckpoint {
+  return { id: "0", leftMs: undefined };
+}
+
+export const LeaseCheckpoint: MessageFns<LeaseCheckpoint> = {
+  encode(message: LeaseCheckpoint, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "0") {
+      writer.uint32(8).uint64(message.id);
+    }
+    if (message.leftMs !== undefined) {
+      writer.uint32(16).uint64(message.leftMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LeaseCheckpoint {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLeaseCheckpoint() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.uint64().toString();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.leftMs = reader.uint64Number();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseTokensProlonged(): TokensProlonged {
+  return { tokens: [], expired: [] };
+}
+
+export const TokensProlonged: MessageFns<TokensProlonged> = {
+  encode(message: TokensProlonged, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.tokens) {
+      ProlongedToken.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.expired) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TokensProlonged {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTokensProlonged() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.tokens.push(ProlongedToken.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.expired.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseProlongedToken(): ProlongedToken {
+  return { id: "", expiresAt: 0 };
+}
+
+export const ProlongedToken: MessageFns<ProlongedToken> = {
+  encode(message: ProlongedToken, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.expiresAt !== 0) {
+      writer.uint32(16).uint64(message.expiresAt);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProlongedToken {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProlongedToken() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.expiresAt = reader.uint64Number();
             continue;
           }
         }
@@ -2064,13 +2333,16 @@ export const StoredObject: MessageFns<StoredObject> = {
 };
 
 function createBaseStoredLease(): StoredLease {
-  return { ttlSeconds: 0 };
+  return { ttlSeconds: 0, checkpointMs: undefined };
 }
 
 export const StoredLease: MessageFns<StoredLease> = {
   encode(message: StoredLease, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ttlSeconds !== 0) {
       writer.uint32(8).uint64(message.ttlSeconds);
+    }
+    if (message.checkpointMs !== undefined) {
+      writer.uint32(16).uint64(message.checkpointMs);
     }
     return writer;
   },
@@ -2094,6 +2366,14 @@ export const StoredLease: MessageFns<StoredLease> = {
             }
 
             message.ttlSeconds = reader.uint64Number();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.checkpointMs = reader.uint64Number();
             continue;
           }
         }

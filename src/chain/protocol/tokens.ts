@@ -1,0 +1,60 @@
+import { levelOf } from '../../data/records.js';
+import type { TokenUse } from '../../gen/keychaindb/v1/chain.js';
+import type { Ledger } from '../ledger/ledger.js';
+import { headerTo } from './header.js';
+import { tokensInEntryMax, tokensMax } from './limits.js';
+import { appendOwn } from './own-entry.js';
+import type { Turn } from './turn.js';
+import { isHead, servingOf } from './views.js';
+
+/*
+ * A token that is in use stays valid (R29). A node reports such tokens to the head, and the head prolongs them by an entry. Nothing
+ * here waits or remembers: the node repeats a report until its own log has the result (`auth/tickets.ts`).
+ */
+
+const level = levelOf({ $case: 'tokensProlonged' });
+
+export function reportTokens(turn: Turn, all: readonly TokenUse[]): void {
+  const { state } = turn;
+  const { active, self } = state;
+  if (active === undefined || active.records < level) return;
+  const uses = all.slice(0, tokensInEntryMax);
+  const [to] = servingOf(active);
+  if (isHead(active, self)) prolongTokens(turn, uses);
+  else if (to !== undefined) {
+    const message = { $case: 'tokensUsed', value: { uses } } as const;
+    turn.effect({ type: 'say', to, message: { header: headerTo(state, to), message } });
+  }
+}
+
+export function prolongTokens(turn: Turn, uses: readonly TokenUse[]): void {
+  const { active, self, ledger, removed, lastTick } = turn.state;
+  if (removed || active === undefined || !isHead(active, self) || active.records < level) return;
+  // One entry at a time: the next one would name the same tokens.
+  if (isProlonging(ledger)) return;
+  const isFull = ledger.tokens.size >= tokensMax;
+  const tokens = uses.flatMap(({ id, neededUntil, expiresAt }) => {
+    const recorded = ledger.tokens.get(id);
+    const isDue = recorded === undefined ? !isFull : recorded < neededUntil;
+    return isDue ? { id, expiresAt } : [];
+  });
+  const wall = lastTick?.wall ?? 0;
+  const expired = findExpired(ledger, wall);
+  if (tokens.length === 0 && expired.length === 0) return;
+  const at = Math.max(ledger.lastAt, wall);
+  appendOwn(turn, active, [{ $case: 'tokensProlonged', value: { tokens, expired } }], at);
+}
+
+function isProlonging({ staged }: Ledger): boolean {
+  return staged.some(({ entries }) => entries[0]?.record.$case === 'tokensProlonged');
+}
+
+/** An entry can remove more tokens than it adds, so expired ones do not pile up. */
+function findExpired({ tokens }: Ledger, wall: number): readonly string[] {
+  const expired: string[] = [];
+  for (const [id, expiresAt] of tokens) {
+    if (expiresAt > wall || expired.length >= 2 * tokensInEntryMax) break;
+    expired.push(id);
+  }
+  return expired;
+}
