@@ -74,7 +74,7 @@ t.test('a state that a snapshot replaces while it is read is not shown', async (
   const answers: string[] = [];
   const history = new History(log);
   const stored = (): Promise<void> => Promise.resolve();
-  const clock = { now: () => 0, wall: () => 0 };
+  const clock = { now: () => 0, wall: () => 0, tokenTtlMs: 1 };
   const reads = new StateReads({ state, log, history, pending, stored, give() {}, ...clock });
   const show = async (meanwhile: () => void): Promise<void> => {
     const token = pending.add(getOf('k'), 0, (result) => answers.push(wordOf(result)));

@@ -1,4 +1,5 @@
 import t from 'tap';
+import { Tickets } from '../../src/auth/tickets.js';
 import { toHex } from '../../src/base/bytes.js';
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
@@ -34,7 +35,7 @@ async function requestsOfB(get?: (key: Uint8Array) => Promise<Uint8Array | undef
     objects,
     pending,
     systemClock,
-    { takeState: () => undefined, random: systemRandom, notice: (text) => void notices.push(text) },
+    { tickets: new Tickets(() => state.ledger, systemClock, 1), takeState: () => undefined, random: systemRandom, notice: (text) => void notices.push(text) },
     (input) => given.push(requests.current(input)),
   );
   /** Takes operations that came together. Returns the reasons of their answers. */

@@ -149,6 +149,10 @@ class LeaseModel {
       this.#keys.set(id, new Set());
       return { $case: 'leaseGranted', value: { id, ttlSeconds: 9, fingerprint } };
     }
+    if (this.#random.chance(0.5)) {
+      const leftMs = this.#random.chance(0.7) ? 1 + this.#random.int(9_000) : undefined;
+      return { $case: 'leasesCheckpointed', value: { leases: [{ id, leftMs }] } };
+    }
     this.#keys.delete(id);
     const keys = [...names].map((name) => ({
       ...{ key: Buffer.from(name), existed: true, replaced: undefined },
@@ -169,6 +173,11 @@ class UsersModel {
   change(): ChainRecord['record'] {
     if (this.#random.chance(0.8)) return undefined;
     const name = `name-${this.#random.int(3)}`;
+    if (this.#random.chance(0.3)) {
+      const tokens = [{ id: name, expiresAt: this.#random.int(9_000) }];
+      const expired = [`name-${this.#random.int(3)}`];
+      return { $case: 'tokensProlonged', value: { tokens, expired } };
+    }
     const role = `role-${this.#random.int(2)}`;
     const changes: readonly Change[] = [
       addUser(name),

@@ -10,7 +10,7 @@ const all = Array.from({ length: 25 }, (_, i) => Buffer.from(`k${String(i).padSt
 
 /** A state with 25 keys, which notes how many keys it has counted. */
 class State implements StateView {
-  readonly auth = { users: noUsers, caller: undefined, wall: 0 };
+  readonly auth = { users: noUsers, caller: undefined, wall: 0, tokenTtlMs: 1 };
   readonly revision = 7;
   readonly clusterId = new Uint8Array(16);
   counted = 0;
