@@ -46,7 +46,10 @@ function grantWithKey(c: PureCluster, head: string, ttlSeconds: number): void {
 
 /** Sends a keepalive: 'lasts', the reason of a refusal, or 'waits'. */
 function renew(c: PureCluster, node: string): string {
-  return c.leaseOf(c.askLease(node, '7', true));
+  const token = c.askLease(node, '7', true);
+  // One tick clears a checkpoint, and the next one answers.
+  if (c.leaseOf(token) === 'waits') c.pass(20);
+  return c.leaseOf(token);
 }
 
 const isOf =
