@@ -76,7 +76,10 @@ export function whyVoid({ users }: Users, { user, since }: Ticket): KeychainErro
   return new KeychainError('TOKEN_REVOKED', message);
 }
 
-export function whyExpired({ expiresAt }: Pick<Ticket, 'expiresAt'>, wall: number): KeychainError | undefined {
+export function whyExpired(
+  { expiresAt }: Pick<Ticket, 'expiresAt'>,
+  wall: number,
+): KeychainError | undefined {
   if (wall < expiresAt) return undefined;
   const at = new Date(expiresAt).toISOString();
   return new KeychainError('TOKEN_EXPIRED', `the token expired at ${at}: log in again`);

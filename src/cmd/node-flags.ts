@@ -4,6 +4,7 @@ import type {
   CompareFlags,
   LimitFlags,
   TimingFlags,
+  TokenFlags,
 } from './options.js';
 import type { TelemetryFlags } from './telemetry-flags.js';
 import type { TlsFlags } from './tls-flags.js';
@@ -12,6 +13,7 @@ export interface NodeFlags
   extends TimingFlags,
     LimitFlags,
     CacheFlags,
+    TokenFlags,
     CompactionFlags,
     CompareFlags,
     TelemetryFlags,

@@ -338,6 +338,31 @@ export function addCacheFlags(command: Command): Command {
   );
 }
 
+export interface TokenFlags {
+  /** Milliseconds. */
+  readonly authTokenTtl?: number;
+}
+
+const tokenTtl = durationTo(365 * 86_400_000, '365d');
+
+export function addTokenFlags(command: Command): Command {
+  return command.addOption(
+    flag(
+      '--auth-token-ttl <duration>',
+      'how long a token may lie unused; a bare number is seconds, as in etcd (default: 1h)',
+    ).argParser((text) => tokenTtl(isBareNumber(text) ? `${text}s` : text)),
+  );
+}
+
+export function addWatchFlags(command: Command): Command {
+  return command.addOption(
+    flag(
+      '--watch-progress-notify-interval <duration>',
+      'how often a quiet etcd watch with progress_notify is told the revision (default: 5s)',
+    ).argParser(durationTo(86_400_000, '24h', 100)),
+  );
+}
+
 /** The same on every node and proxy of a cluster. */
 export function addLimitFlags(command: Command): Command {
   return command

@@ -36,7 +36,7 @@ export interface WatchesOptions {
 }
 
 /** Watches of one proxy. */
-const watchesMax = 100_000;
+const watchesMax = 250_000;
 
 /** The watches of all clients of this proxy, at one node: if it dies, leaves the chain or falls silent, at another one. */
 export class ProxyWatches implements Watching {

@@ -53,6 +53,8 @@ interface Watch {
   next: number;
   /** The id on the present stream; 0: the watch isn't there. */
   id: number;
+  /** A process has accepted the watch. */
+  isAccepted: boolean;
   parts: WholeRevisions;
   /** Requests for progress: on their way on the present stream, and those that wait for an answer to the former. */
   asked: Told[];
@@ -111,6 +113,7 @@ export class LastingWatches implements Watching {
     const watch: Watch = {
       ...{ start, reader, next: start.revision, id: 0, parts: new WholeRevisions() },
       ...{ asked: [], toAsk: [] },
+      isAccepted: false,
     };
     const closed = this.#closed;
     if (closed !== undefined) queueMicrotask(() => reader.refuse(closed));
@@ -224,7 +227,9 @@ export class LastingWatches implements Watching {
       watch.parts = new WholeRevisions();
       this.#byId.set(watch.id, watch);
       const token = this.#options.token?.() ?? watch.start.token;
-      starts.push({ ...watch.start, id: watch.id, revision: watch.next, token });
+      // Whatever the caller of `open` says: a client can't mark its own watch as resumed through a proxy.
+      const resumed = watch.isAccepted || undefined;
+      starts.push({ ...watch.start, id: watch.id, revision: watch.next, token, resumed });
       if (watch.toAsk.length > 0) this.#progress.add(watch);
     }
     return starts;
@@ -287,6 +292,7 @@ export class LastingWatches implements Watching {
     const { reader, parts } = watch;
     const next = part.revision + 1;
     this.#redialMs = redialMsFirst;
+    watch.isAccepted = true;
     if (reader.isFull(part.changes)) {
       // The watch lacks nothing before these changes, so a compaction up to there does not end it.
       // A reader may wait for a message without changes, though: it comes again if the watch stays where it was.

@@ -239,6 +239,10 @@ class WatchedStream<Out, In> implements Watched, Channel<Out>, ChannelHandler<In
     this.#heardAt = options.now;
   }
 
+  get isOfProxy(): boolean {
+    return this.channel?.isOfProxy === true || this.channel?.isWithinProcess === true;
+  }
+
   get token(): string | undefined {
     return this.channel?.token;
   }

@@ -35,7 +35,12 @@ async function requestsOfB(get?: (key: Uint8Array) => Promise<Uint8Array | undef
     objects,
     pending,
     systemClock,
-    { tickets: new Tickets(() => state.ledger, systemClock, 1), takeState: () => undefined, random: systemRandom, notice: (text) => void notices.push(text) },
+    {
+      tickets: new Tickets(() => state.ledger, systemClock, 1),
+      takeState: () => undefined,
+      random: systemRandom,
+      notice: (text) => void notices.push(text),
+    },
     (input) => given.push(requests.current(input)),
   );
   /** Takes operations that came together. Returns the reasons of their answers. */

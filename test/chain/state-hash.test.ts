@@ -47,7 +47,8 @@ function hashOf(
     watermark: at,
     sessions: new Map(sessions),
     leases: granted,
-    committedUsers: noUsers, tokens: new Map(),
+    committedUsers: noUsers,
+    tokens: new Map(),
   });
 }
 
@@ -67,8 +68,14 @@ t.test('the order in which objects came doesn’t matter, nor what came and went
   hash.remove(gone);
   const copy = new StateHash();
   copy.addAll(hash);
-  t.equal(hash.with({ watermark, sessions: none, leases, committedUsers: noUsers, tokens: new Map() }), hashOf([a]));
-  t.equal(copy.with({ watermark, sessions: none, leases, committedUsers: noUsers, tokens: new Map() }), hashOf([a]));
+  t.equal(
+    hash.with({ watermark, sessions: none, leases, committedUsers: noUsers, tokens: new Map() }),
+    hashOf([a]),
+  );
+  t.equal(
+    copy.with({ watermark, sessions: none, leases, committedUsers: noUsers, tokens: new Map() }),
+    hashOf([a]),
+  );
 });
 
 t.test('anything that differs shows', async (t) => {

@@ -110,7 +110,7 @@ export function commitLease(leases: Leases, record: LogRecord, changes: LeaseCha
   for (const [id, change] of leaseChangesOf(record)) take(leases.staged, id, change, 'oldest');
   if (record.$case === 'leaseGranted') {
     const { id, ttlSeconds } = record.value;
-    leases.granted.set(id, { ttlSeconds, keys: new Set() });
+    leases.granted.set(id, { ttlSeconds, checkpointMs: undefined, keys: new Set() });
     changes.lease?.(id, { ttlSeconds });
   } else if (record.$case === 'leaseEnded') {
     leases.granted.delete(record.value.id);

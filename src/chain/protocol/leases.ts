@@ -180,7 +180,8 @@ export function tickLeases(turn: Turn, now: number, wall: number): void {
   if (!isServing) return;
   const checkpoint = (leases: readonly LeaseCheckpoint[]): void => {
     const record = { $case: 'leasesCheckpointed', value: { leases } } as const;
-    if (leases.length > 0 && levelOf(record) <= active.records) appendOwn(turn, active, [record], at);
+    if (leases.length > 0 && levelOf(record) <= active.records)
+      appendOwn(turn, active, [record], at);
   };
   checkpoint(findCleared(state));
   if (now < leaseTimes.lookAt) return;
@@ -216,7 +217,8 @@ function findDue(
   const checkpoints: LeaseCheckpoint[] = [];
   let size = 0;
   for (const [id, lease] of granted) {
-    const { since, end, checkpointAt } = leaseTimes.ends.get(lease) ?? count(state, lease, now, 'seen');
+    const { since, end, checkpointAt } =
+      leaseTimes.ends.get(lease) ?? count(state, lease, now, 'seen');
     if (Math.min(end, checkpointAt) > served || staged.has(id)) continue;
     if (end > served) {
       if (checkpoints.length >= checkpointsInEntryMax) continue;

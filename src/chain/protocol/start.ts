@@ -85,7 +85,13 @@ export function startState(
     lastPromiseRound: Number.NEGATIVE_INFINITY,
     historyMarks: [],
     silence: { afterMs: silenceMs, marks: [], lookAt: now, found: [], through: 0 },
-    leaseTimes: { ends: new WeakMap(), hasTakenOver: false, stalledMs: 0, tickedAt: now, lookAt: now },
+    leaseTimes: {
+      ends: new WeakMap(),
+      hasTakenOver: false,
+      stalledMs: 0,
+      tickedAt: now,
+      lookAt: now,
+    },
   };
 }
 

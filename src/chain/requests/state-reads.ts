@@ -140,7 +140,12 @@ export class StateReads {
     return {
       revision,
       clusterId: state.seen?.clusterId ?? new Uint8Array(0),
-      auth: { users: state.ledger.committedUsers, caller: callerOf(claim), wall: wall(), tokenTtlMs },
+      auth: {
+        users: state.ledger.committedUsers,
+        caller: callerOf(claim),
+        wall: wall(),
+        tokenTtlMs,
+      },
       objectAt: (key) => history.objectAt(key, revision),
       range,
       count: async (keys) => {

@@ -18,7 +18,9 @@ export class BaseTally {
       this.objects += 1;
       return true;
     }
-    const isOther = [usersKey, tokenPrefix, leasePrefix, sessionPrefix].some(([first]) => first === key[0]);
+    const isOther = [usersKey, tokenPrefix, leasePrefix, sessionPrefix].some(
+      ([first]) => first === key[0],
+    );
     if (!isOther) return false;
     rememberRecord(this.#ledger, key, value);
     return true;

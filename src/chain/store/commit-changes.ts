@@ -11,7 +11,14 @@ import {
   Version,
 } from '../../gen/keychaindb/v1/log.js';
 import type { WriteOp } from '../../log/engine.js';
-import { landmarkKey, leaseKey, outcomeKey, sessionKey, tokenRecordKey, usersKey } from '../../log/keys.js';
+import {
+  landmarkKey,
+  leaseKey,
+  outcomeKey,
+  sessionKey,
+  tokenRecordKey,
+  usersKey,
+} from '../../log/keys.js';
 import { objectOf, type StoreChanges } from '../ledger/fold.js';
 import type { Ledger, StagedVersion } from '../ledger/ledger.js';
 import { isLandmark } from './landmarks.js';

@@ -30,7 +30,10 @@ export function objectDigest(
 }
 
 /** The part of a ledger that is hashed. */
-export type HashedLedger = Pick<Ledger, 'watermark' | 'sessions' | 'leases' | 'committedUsers' | 'tokens'>;
+export type HashedLedger = Pick<
+  Ledger,
+  'watermark' | 'sessions' | 'leases' | 'committedUsers' | 'tokens'
+>;
 
 const lanes = 8;
 

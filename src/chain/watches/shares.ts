@@ -15,6 +15,8 @@ export interface Watch<Reader = object> {
   readonly noDeletions: boolean;
   /** Names the user; absent: nobody has logged in. */
   readonly token?: string | undefined;
+  /** A proxy says that it began at a node before. */
+  readonly isResumed?: boolean;
   /** The first revision that the client may lack. */
   next: number;
   /** The client was told where the watch begins. */

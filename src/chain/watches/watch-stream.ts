@@ -9,6 +9,8 @@ import type { ClientWatch, Reader } from './feed.js';
 
 export interface WatchStreamOptions {
   readonly limits: OperationLimits;
+  /** The other end is known to be a proxy of this cluster. */
+  readonly isOfProxy: boolean;
   /** Of all streams of the node. */
   readonly memory: SharedMemory;
   /** Why one more watch can't be taken. Undefined: it can be, and is counted until `forget` is called for it. */
@@ -108,7 +110,8 @@ export class WatchStream implements ChannelHandler<WatchRequest>, Reader {
       return;
     }
     const keys = watchedKeys(start);
-    const wanted = { keys, previous, noPuts, noDeletions, token };
+    const isResumed = start.resumed === true && this.#options.isOfProxy;
+    const wanted = { keys, previous, noPuts, noDeletions, token, isResumed };
     const watch = { id, reader: this, ...wanted, next, hasBegun: false };
     this.#watches.set(id, watch);
     // Each watch that begins is answered.

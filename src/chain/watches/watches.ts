@@ -64,6 +64,8 @@ export class Watches {
   #markAt = 0;
   #keepTokensAt = 0;
   #markedRevision = 0;
+  /** Where history began at the last mark. */
+  #markedHistory = emptyRevision;
   /** When this node last had a read lease. */
   #leasedAt = Number.NEGATIVE_INFINITY;
 
@@ -94,6 +96,7 @@ export class Watches {
   #accept(channel: Channel<WatchResponse>): WatchStream {
     const stream = new WatchStream(channel, {
       limits: this.#options.state.limits,
+      isOfProxy: channel.isOfProxy === true,
       memory: this.#memory,
       open: () => this.#open(),
       begin: (watch) => this.#begin(watch),
@@ -155,7 +158,8 @@ export class Watches {
     const { state } = this.#options;
     if (!state.ledger.users.enabled) return undefined;
     const needs = (): readonly Need[] => [needOfWatch(watch.keys)];
-    const claim = this.#claims.get(watch) ?? this.#tickets.claimOf(watch.token, needs);
+    const { token, isResumed } = watch;
+    const claim = this.#claims.get(watch) ?? this.#tickets.claimOf(token, needs, isResumed);
     if (claim !== undefined) this.#claims.set(watch, claim);
     const refusal = whyNotPermitted(state, claim);
     return refusal && new KeychainError(refusal.reason, refusal.message);
@@ -177,7 +181,7 @@ export class Watches {
     if (now - this.#leasedAt > state.timing.readLeaseMs) {
       const message = `${state.self.id} does not serve in the chain: watch at another node`;
       this.#endAll(new KeychainError('NOT_SERVING', message));
-    } else if (now >= this.#markAt || !this.#progress.isEmpty) this.#wake();
+    } else if (this.#isMarkDue(now) || !this.#progress.isEmpty) this.#wake();
   }
 
   /** An open watch counts as use of its token (R29). */
@@ -267,7 +271,7 @@ export class Watches {
     live.isLive = true;
     while (this.#live === live && live.watches.all.size > 0) {
       this.#progress.answer(live);
-      if (this.#options.clock.monotonic() >= this.#markAt) this.#mark(live);
+      if (this.#isMarkDue(this.#options.clock.monotonic())) this.#mark(live);
       else if (live.isBehind) await this.#advance(live);
       else {
         await new Promise<void>((resolve) => {
@@ -278,7 +282,15 @@ export class Watches {
     if (this.#live === live) this.#live = undefined;
   }
 
+  /** After a compaction, quiet watches hear at once how far they have come: they could not go on elsewhere from the last mark. */
+  #isMarkDue(now: number): boolean {
+    const { historyFrom } = this.#options.state.ledger;
+    const isCompacted = historyFrom > this.#markedHistory;
+    return now >= this.#markAt || (isCompacted && (this.#live?.revision ?? 0) >= historyFrom);
+  }
+
   #mark(live: Feed): void {
+    this.#markedHistory = this.#options.state.ledger.historyFrom;
     this.#markAt = this.#options.clock.monotonic() + markMs;
     if (live.revision === this.#markedRevision) return;
     this.#markedRevision = live.revision;

@@ -98,9 +98,14 @@ export class Ghost {
     check(!isEarly, 'R26', 'no lease ends early', { id, now, until: this.leaseUntil });
     // The head's own entries belong to no request.
     const requests = this.committed.map(seqOf).filter((seq) => seq > 0);
-    check(new Set(requests).size === requests.length, 'invariant 13', 'a request is committed once', {
-      committed: this.committed,
-    });
+    check(
+      new Set(requests).size === requests.length,
+      'invariant 13',
+      'a request is committed once',
+      {
+        committed: this.committed,
+      },
+    );
     this.#checkRefused();
   }
 

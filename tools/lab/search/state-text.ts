@@ -60,7 +60,12 @@ function timesOf(state: NodeState, now: number): string {
   const { ends, stalledMs, lookAt } = state.leaseTimes;
   const leases = Array.from(state.ledger.leases.granted.values(), (lease) => {
     const { end = 0, checkpointAt = 0 } = ends.get(lease) ?? {};
-    return [lease.checkpointMs, left(end + stalledMs), left(checkpointAt + stalledMs), left(lookAt)];
+    return [
+      lease.checkpointMs,
+      left(end + stalledMs),
+      left(checkpointAt + stalledMs),
+      left(lookAt),
+    ];
   });
   return `${given.join()} ${held.join()} ${left(state.bootWaitUntil)} ${leases.join()}`;
 }

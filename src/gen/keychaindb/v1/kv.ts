@@ -377,7 +377,11 @@ export interface WatchStart {
     | string
     | undefined;
   /** The client is in no hurry: a proxy may hold changes for 100 ms, and send them in one message. */
-  readonly gather?: boolean | undefined;
+  readonly gather?:
+    | boolean
+    | undefined;
+  /** A node has accepted this watch before, so the age of its token does not matter. Nodes believe only proxies. */
+  readonly resumed?: boolean | undefined;
 }
 
 export interface WatchResponse {
@@ -3316,6 +3320,7 @@ function createBaseWatchStart(): WatchStart {
     noDeletions: false,
     token: undefined,
     gather: undefined,
+    resumed: undefined,
   };
 }
 
@@ -3347,6 +3352,9 @@ export const WatchStart: MessageFns<WatchStart> = {
     }
     if (message.gather !== undefined) {
       writer.uint32(72).bool(message.gather);
+    }
+    if (message.resumed !== undefined) {
+      writer.uint32(80).bool(message.resumed);
     }
     return writer;
   },
@@ -3434,6 +3442,14 @@ export const WatchStart: MessageFns<WatchStart> = {
             }
 
             message.gather = reader.bool();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.resumed = reader.bool();
             continue;
           }
         }
