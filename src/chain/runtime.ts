@@ -1,6 +1,4 @@
 import type { Observable, Subscription } from 'rxjs';
-import { Tickets } from '../auth/tickets.js';
-import { tokenTtlMsDefault } from '../auth/token.js';
 import { noBytes } from '../base/bytes.js';
 import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
@@ -32,7 +30,7 @@ import { everyoneIn, mayPeerShow } from './protocol/views.js';
 import { type Queue, queuesOf } from './queues.js';
 import { acceptOperationStreams } from './requests/operation-streams.js';
 import { PendingOperations } from './requests/pending-operations.js';
-import { Requests, type RequestsOptions, type Taken } from './requests/requests.js';
+import { Requests, type RequestsOptions, type Taken, ticketsOf } from './requests/requests.js';
 import { StateReads } from './requests/state-reads.js';
 import { WriteAnswers } from './requests/write-answers.js';
 import { stateAtStart } from './state-at-start.js';
@@ -77,7 +75,7 @@ class NodeRuntime implements NodeHandle {
   readonly #changes: CommitChanges;
   readonly #pending: PendingOperations;
   readonly #writeAnswers: WriteAnswers;
-  readonly #tickets: Tickets;
+  readonly #tickets: RequestsOptions['tickets'];
   readonly #requests: Requests;
   readonly #states: StateReads;
   readonly watches: Watches;
@@ -105,7 +103,7 @@ class NodeRuntime implements NodeHandle {
   readonly acceptWatch: NodeHandle['acceptWatch'];
 
   constructor(options: NodeOptions, remembered: Remembered) {
-    const { identity, chainId, clock, log, timing, tokenTtlMs = tokenTtlMsDefault } = options;
+    const { identity, chainId, clock, log, timing } = options;
     const compaction = { ...compactionDefault, ...options.compaction };
     this.#options = options;
     this.#clock = clock;
@@ -130,7 +128,7 @@ class NodeRuntime implements NodeHandle {
       this.tracing.answered(answered, result),
     );
     const history = new History(log);
-    this.#tickets = new Tickets(() => this.state.ledger, clock, tokenTtlMs);
+    this.#tickets = ticketsOf(this.state, clock, options.tokenTtlMs);
     this.#states = this.#newStateReads(history);
     this.watches = this.#newWatches(history);
     this.#writeAnswers = new WriteAnswers(this.#pending, this.#states.past, this.state.limits);

@@ -1,5 +1,6 @@
 import type { Claim } from '../../auth/claim.js';
-import type { Tickets } from '../../auth/tickets.js';
+import { Tickets } from '../../auth/tickets.js';
+import { tokenTtlMsDefault } from '../../auth/token.js';
 import { noBytes } from '../../base/bytes.js';
 import type { Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
@@ -64,6 +65,11 @@ interface Write extends ArrivedWrite {
   /** Ends the time in which commits are remembered for the objects that were loaded. */
   readonly end: () => void;
   readonly bytes: number;
+}
+
+/** Requests and watches of a node share one reader of tokens. */
+export function ticketsOf(state: NodeState, clock: Clock, ttlMs = tokenTtlMsDefault): Tickets {
+  return new Tickets(() => state.ledger, clock, ttlMs);
 }
 
 export interface RequestsOptions {
