@@ -1,0 +1,66 @@
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import t from 'tap';
+import { Lab } from '../../tools/lab/processes/cluster.js';
+import { needs, programPath } from '../support/programs.js';
+
+/*
+ * etcd's Go client keeps 50 watches on one stream through cuts, kills, pauses and compactions (R29, R30). KEYCHAINDB_WATCH_SECONDS sets
+ * the duration. With KEYCHAINDB_WATCH_FAULTS=0 the servers are left alone, and the test prints their memory in place of each fault.
+ */
+
+const seconds = Number(process.env['KEYCHAINDB_WATCH_SECONDS'] ?? 300);
+const hasFaults = process.env['KEYCHAINDB_WATCH_FAULTS'] !== '0';
+const source = fileURLToPath(new URL('../../../tools/lab/clients/clientv3/', import.meta.url));
+const timeout = (seconds + 300) * 1_000;
+t.setTimeout(timeout);
+
+/** Pauses a server in even rounds, and kills one in odd rounds. */
+async function injectFault(lab: Lab, round: number): Promise<void> {
+  const ids = lab.of('proxy').map(({ id }) => id);
+  const id = ids[round % ids.length] ?? '';
+  if (round % 2 === 0) {
+    lab.signal(id, 'SIGSTOP');
+    await sleep(2_000);
+    lab.signal(id, 'SIGCONT');
+  } else {
+    await lab.kill(id);
+    lab.start(id);
+  }
+  await lab.serving(ids, 60_000);
+}
+
+function residentKib(lab: Lab): string {
+  const pids = lab.of('proxy').map(({ pid }) => pid);
+  return String(execFileSync('ps', ['-o', 'rss=', '-p', pids.join()])).replace(/\s+/g, ' ');
+}
+
+t.test('no event is lost or repeated', { ...needs('go'), timeout }, async (t) => {
+  const lab = await Lab.start({ servers: 3, env: { KEYCHAINDB_AUTH_TOKEN_TTL: '10s' } });
+  t.teardown(() => lab.stop());
+  const program = join(lab.dir, 'watches');
+  execFileSync(programPath('go'), ['build', '-o', program, './watches'], { cwd: source });
+  const endpoints = lab.of('proxy').map(({ grpc }) => grpc);
+  const client = spawn(program, [`${seconds}`, ...endpoints]);
+  t.teardown(() => void client.kill());
+  let output = '';
+  for (const stream of [client.stdout, client.stderr]) {
+    stream.on('data', (chunk) => {
+      output += chunk;
+    });
+  }
+  const closed = once(client, 'close');
+  await Promise.race([once(client.stdout, 'data'), closed]);
+  const until = performance.now() + seconds * 1_000 - 8_000;
+  for (let round = 0; performance.now() < until && client.exitCode === null; round += 1) {
+    await Promise.race([sleep(hasFaults ? 4_000 : 30_000), closed]);
+    if (hasFaults) await injectFault(lab, round);
+    else t.comment(`resident KiB:${residentKib(lab)}`);
+  }
+  const [code] = await closed;
+  t.equal(code, 0, output.replaceAll('\n', '; '));
+  t.match(output, /^[1-9]\d+ events$/m);
+});
