@@ -1260,6 +1260,27 @@ const chain: readonly Mutant[] = [
 
 const wire: readonly Mutant[] = [
   one(
+    'progress of a stream overtakes the events of a watch that began after the request',
+    'R30',
+    'etcd/stream-progress.ts',
+    'highest = Math.min(highest, position);',
+    'highest = Math.min(highest, Math.max(position, round.newest));',
+  ),
+  one(
+    'progress of a stream names a revision below an event that was sent',
+    'R30',
+    'etcd/stream-progress.ts',
+    'Math.max(round.newest, this.#sent)',
+    'Math.max(round.newest, 0 * this.#sent)',
+  ),
+  one(
+    'a quiet watch waits behind the busy ones of its stream',
+    'R30',
+    'etcd/watch-sender.ts',
+    'if (wanted <= reserveBytes /',
+    'if (wanted <= 0 * reserveBytes /',
+  ),
+  one(
     'a message that ends within a revision counts the revision as whole',
     'R24',
     'wire/watch-parts.ts',
