@@ -44,6 +44,7 @@ export function startIncarnation(
     },
     compare: comparePaceOf(flags),
     objectCacheBytes: flags.objectCacheBytes,
+    ...(flags.authTokenTtl !== undefined && { tokenTtlMs: flags.authTokenTtl }),
     fatal,
     notice: (text) => {
       if (text !== '') telemetry.log.warn(text);

@@ -9,6 +9,7 @@ import {
   type EpochRange,
   EpochRanges,
   Outcome,
+  ProlongedToken,
   SessionRecord,
   type SnapshotBase,
   StoredLease,
@@ -26,6 +27,7 @@ import {
   parseLeaseKey,
   parseOutcomeKey,
   sessionPrefix,
+  tokenPrefix,
   usersKey,
 } from '../../log/keys.js';
 import { missingRecord } from '../../log/record.js';
@@ -215,12 +217,15 @@ async function readEpochRanges(
   }));
 }
 
-/** Takes a stored record that is part of the ledger: of a lease or a session. */
+/** Takes a stored record that is part of the ledger: of the users, a token, a lease or a session. */
 export function rememberRecord(ledger: Ledger, key: Uint8Array, value: Uint8Array): void {
   if (key[0] === leasePrefix[0]) rememberLease(ledger, key, value);
   else if (key[0] === usersKey[0]) {
     ledger.committedUsers = fromState(AuthState.decode(value));
     ledger.users = ledger.committedUsers;
+  } else if (key[0] === tokenPrefix[0]) {
+    const { id, expiresAt } = ProlongedToken.decode(value);
+    ledger.tokens.set(id, expiresAt);
   } else rememberSession(ledger, key, value);
 }
 
@@ -230,8 +235,8 @@ function rememberLease({ leases }: Ledger, record: Uint8Array, value: Uint8Array
     attachStored(leases, toMapKey(key), { ...Version.decode(value), lease: id });
     return;
   }
-  const { ttlSeconds } = StoredLease.decode(value);
-  leases.granted.set(id, { ttlSeconds, keys: new Set() });
+  const { ttlSeconds, checkpointMs } = StoredLease.decode(value);
+  leases.granted.set(id, { ttlSeconds, checkpointMs, keys: new Set() });
 }
 
 /** Takes one stored record of a session, or of one of its outcomes. */
