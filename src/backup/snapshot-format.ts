@@ -12,13 +12,16 @@ const kind = 'keychaindb-snapshot ';
 const format = 1;
 const firstLine = Buffer.from(`${kind}${format}\n`);
 const headBytes = 8;
+/** Bounds the memory that a damaged length can ask for, if the size of the source is unknown. */
+const pipedPartMax = 2 ** 30;
 
 type Part = NonNullable<SnapshotPart['part']>;
 
 /** Bytes to read. */
 export interface Source {
   readonly name: string;
-  readonly size: number;
+  /** Absent for a pipe. */
+  readonly size?: number;
   /** Fewer bytes come only at the end. */
   read(bytes: number): Promise<Uint8Array>;
 }
@@ -54,9 +57,11 @@ export async function* partsOf(source: Source): AsyncIterable<Part> {
   while (last !== 'end') {
     const head = Buffer.from(await source.read(headBytes));
     const length = head.byteLength < headBytes ? 0 : head.readUInt32BE(0);
-    if (head.byteLength < headBytes || at + headBytes + length > size) throw cut(name, size);
+    if (head.byteLength < headBytes || at + headBytes + length > (size ?? at + pipedPartMax)) {
+      throw cut(name, size ?? at + head.byteLength);
+    }
     const bytes = await source.read(length);
-    if (bytes.byteLength < length) throw cut(name, size);
+    if (bytes.byteLength < length) throw cut(name, at + headBytes + bytes.byteLength);
     sum = crc32(bytes, crc32(head.subarray(0, 4), sum));
     if (sum !== head.readUInt32BE(4)) throw changed(name, `the part at byte ${at}`);
     const { part } = SnapshotPart.decode(bytes);
@@ -67,7 +72,11 @@ export async function* partsOf(source: Source): AsyncIterable<Part> {
     last = part.$case;
     at += headBytes + length;
   }
-  if (at < size) throw changed(name, `${size - at} bytes stand after its end`);
+  if (size === undefined && (await source.read(1)).byteLength > 0) {
+    throw changed(name, 'bytes follow its end');
+  }
+  if (size !== undefined && at < size)
+    throw changed(name, `${size - at} bytes stand after its end`);
 }
 
 async function readFirstLine({ name, read }: Source): Promise<void> {

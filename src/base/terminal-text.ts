@@ -1,24 +1,25 @@
+import stringWidth from 'fast-string-width';
+
 /** The text on one line and without control characters, which could steer a terminal: keys, names and errors come from outside. */
 export function plain(text: string): string {
   return text.replace(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]+/gu, ' ');
 }
 
-const wide =
-  /[\p{Script=Han}\p{Script=Hangul}\p{Script=Hiragana}\p{Script=Katakana}\p{Emoji_Presentation}\u3000-\u303e\uff01-\uff60\uffe0-\uffe6]/u;
-const zeroWidth = /[\p{Mn}\p{Me}\p{Cf}]/u;
+const controls = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu;
 
-/** Columns that a character takes in a terminal: East Asian characters take two, combining marks none. */
-function columnsOfChar(char: string): number {
-  if (char <= '\u{7e}') return 1;
-  if (zeroWidth.test(char)) return 0;
-  return wide.test(char) ? 2 : 1;
+/** Control characters written as in JSON, such as \u001b. JSON stays valid, and means the same. */
+export function escaped(text: string): string {
+  return text.replace(controls, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
-/** Columns that a text takes in a terminal. */
+/** For a terminal, control characters other than line breaks and tabs are escaped. A pipe or a file gets the text unchanged. */
+export function textFor({ isTTY }: { readonly isTTY?: boolean }, text: string): string {
+  return isTTY === true ? text.replace(/[^\n\t]+/g, escaped) : text;
+}
+
+/** Columns that a text takes in a terminal: East Asian characters take two, combining marks none. */
 export function columnsIn(text: string): number {
-  let columns = 0;
-  for (const char of text) columns += columnsOfChar(char);
-  return columns;
+  return stringWidth(text);
 }
 
 /** The text, cut or filled up to exactly `width` columns. */
@@ -33,15 +34,24 @@ export function cut(text: string, width: number): string {
   let kept = '';
   let columns = 0;
   for (const char of text) {
-    columns += columnsOfChar(char);
+    columns += columnsIn(char);
     if (columns > width - 1) break;
     kept += char;
   }
   return `${kept}…`;
 }
 
+let clearLine: (() => void) | undefined;
+
+/** A progress bar occupies the last line of the terminal, and gives it up for the next message. */
+export function beforeNextMessage(clear: () => void): void {
+  clearLine = clear;
+}
+
 /** Writes a message for people. If the message can't be written, e.g. to a file on a full disk, it is lost: this never ends the process. */
 export function say(text: string): void {
   if (process.stderr.listenerCount('error') === 0) process.stderr.on('error', () => undefined);
-  process.stderr.write(`${text}\n`);
+  clearLine?.();
+  clearLine = undefined;
+  process.stderr.write(`${textFor(process.stderr, text)}\n`);
 }

@@ -1,5 +1,4 @@
 import { Command } from 'commander';
-import { shown } from '../../tools/log/text.js';
 import { keyAlone } from '../auth/need.js';
 import { equalBytes, noBytes } from '../base/bytes.js';
 import { exitCodes } from '../base/exit-codes.js';
@@ -11,7 +10,7 @@ import { client, verb } from './client-command.js';
 import { explicitFlag, flag } from './options.js';
 import { passwordFrom } from './password.js';
 import { table } from './table.js';
-import { type ClientFlags, print, withClient } from './verbs.js';
+import { type ClientFlags, cell, print, withClient } from './verbs.js';
 
 interface NewPasswordFlags extends ClientFlags {
   readonly newPasswordFile?: string;
@@ -47,6 +46,7 @@ function users(): Command {
   );
   command.addCommand(
     client('remove', 'remove a user, whose tokens are void at once')
+      .alias('delete')
       .argument('<name>')
       .action(verb((name: string, flags: ClientFlags) => change(flags, (a) => a.removeUser(name)))),
   );
@@ -73,7 +73,9 @@ function users(): Command {
         ),
       ),
   );
-  command.addCommand(client('ls', 'print all users and their roles').action(verb(listUsers)));
+  command.addCommand(
+    client('ls', 'print all users and their roles').alias('list').action(verb(listUsers)),
+  );
   return command;
 }
 
@@ -86,6 +88,7 @@ function roles(): Command {
   );
   command.addCommand(
     client('remove', 'remove a role, also from its users')
+      .alias('delete')
       .argument('<name>')
       .action(verb((name: string, flags: ClientFlags) => change(flags, (a) => a.removeRole(name)))),
   );
@@ -107,7 +110,9 @@ function roles(): Command {
       ),
     ),
   );
-  command.addCommand(client('ls', 'print all roles and their permissions').action(verb(listRoles)));
+  command.addCommand(
+    client('ls', 'print all roles and their permissions').alias('list').action(verb(listRoles)),
+  );
   return command;
 }
 
@@ -229,7 +234,7 @@ const accessNames = { [Access.READ]: 'read', [Access.WRITE]: 'write', [Access.RE
 
 function textOf({ access, from, to }: Permission): string {
   const name = access === Access.UNSPECIFIED ? '' : accessNames[access];
-  const key = (bytes: Uint8Array): string => shown(bytes, 80);
+  const key = (bytes: Uint8Array): string => cell(bytes, 80);
   if (to === undefined)
     return from.byteLength === 0 ? `${name} all keys` : `${name} from ${key(from)} on`;
   if (equalBytes(to, keyAlone(from).to ?? noBytes)) return `${name} ${key(from)}`;

@@ -13,10 +13,21 @@ const configVariable = 'KEYCHAINDB_CONFIG';
 
 /** Applies the config file to the command that `argv` (without node and script) names. Throws KeychainError BAD_REQUEST. */
 export function applyConfigFile(root: Command, argv: readonly string[]): void {
-  const file = fileIn(argv) ?? process.env[configVariable];
+  const typed = fileIn(argv);
+  const file = typed ?? process.env[configVariable];
   if (file === undefined || file === '') return;
   const command = commandIn(root, argv);
-  for (const [key, value] of Object.entries(objectIn(file))) give(command, key, value, file);
+  for (const [key, value] of Object.entries(objectIn(file))) {
+    if (typed !== undefined || !isForOthers(root, command, key)) give(command, key, value, file);
+  }
+}
+
+/** The variable may name the file of a server in the same container. Its settings must not reach, or stop, a client command. */
+function isForOthers(root: Command, command: Command, key: string): boolean {
+  const takes = ({ options }: Command): boolean =>
+    options.some(({ long, envVar }) => long === `--${key}` && envVar !== undefined);
+  const isKnown = (each: Command): boolean => takes(each) || each.commands.some(isKnown);
+  return !takes(command) && isKnown(root);
 }
 
 function fileIn(all: readonly string[]): string | undefined {

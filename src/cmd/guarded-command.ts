@@ -57,7 +57,7 @@ function passSignals(child: ChildProcess): () => void {
 }
 
 /** As in a shell: 128 and the number of the signal that ended the command. */
-function exitCodeOf(child: ChildProcess, program: string): Promise<number> {
+export function exitCodeOf(child: ChildProcess, program: string): Promise<number> {
   return new Promise((resolve, reject) => {
     child.once('error', ({ message }) => {
       reject(new KeychainError('BAD_REQUEST', `${program} can't be run: ${message}`));

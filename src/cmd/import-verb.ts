@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs';
+import { type ReadStream, readFileSync, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import type { Command } from 'commander';
 import { shown } from '../../tools/log/text.js';
@@ -61,7 +61,12 @@ function runLines(file: string, flags: ImportFlags): Promise<number> {
   return withClient(flags, async (client) => {
     const input = isStdin(file) ? claimStdin('the file to import') : await streamOf(file);
     const lines = decodeLines(input, name);
-    const progress = ({ written, equal }: Imported): void => steps.progress(written + equal);
+    const size = isStdin(file) ? 0 : statSync(file).size;
+    const progress = ({ written, equal }: Imported): void => {
+      const done = written + equal;
+      // The total is an estimate, from the share of the file that was read.
+      steps.progress(done, size > 0 ? Math.ceil((done * size) / input.bytesRead) : undefined);
+    };
     const options = { name, lines, client, overwrite: flags.overwrite, progress };
     const imported = await importLines(options);
     if (flags.output === 'json') print(JSON.stringify(imported));
@@ -74,7 +79,7 @@ function runLines(file: string, flags: ImportFlags): Promise<number> {
   });
 }
 
-async function streamOf(file: string): Promise<AsyncIterable<Buffer>> {
+async function streamOf(file: string): Promise<ReadStream> {
   const handle = await open(file).catch((error: unknown) => {
     throw new KeychainError('BAD_REQUEST', `${file} can't be read: ${String(error)}`, {}, error);
   });
@@ -126,7 +131,7 @@ function finish(end: Progress, { output }: ImportFlags): number {
 
 function addressOf(flags: EtcdFlags): EtcdAddress {
   const { fromEtcd, etcdUser: user, etcdCacert: cacert, etcdCert: cert, etcdKey: key } = flags;
-  const isTls = (cacert ?? cert ?? key) !== undefined;
+  const isTls = (cacert ?? cert ?? key) !== undefined || flags.https?.includes('--from-etcd');
   const tls = {
     ...(cacert !== undefined && { ca: readFileSync(cacert) }),
     ...(cert !== undefined && { certificate: readFileSync(cert) }),

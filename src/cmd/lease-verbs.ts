@@ -1,6 +1,6 @@
 import { Command } from 'commander';
-import { shown } from '../../tools/log/text.js';
 import { exitCodes } from '../base/exit-codes.js';
+import { say } from '../base/terminal-text.js';
 import { ttlSecondsMax } from '../data/lease.js';
 import type { LeaseStatus } from '../gen/keychaindb/v1/kv.js';
 import {
@@ -13,7 +13,7 @@ import {
 import { client, verb } from './client-command.js';
 import { explicitFlag, flag, wholeNumber } from './options.js';
 import { table } from './table.js';
-import { type ClientFlags, print, terminalWidth, withClient } from './verbs.js';
+import { type ClientFlags, cell, print, terminalWidth, withClient } from './verbs.js';
 
 /** The verbs of leases. */
 export function lease(): Command {
@@ -24,26 +24,38 @@ export function lease(): Command {
     client('grant', 'grant a lease, and print its id')
       .argument('<ttl>', 'seconds without a keepalive', wholeNumber(1, ttlSecondsMax))
       .addOption(
-        explicitFlag('--id <id>', 'a number of at most 64 bits; else the cluster chooses one'),
+        explicitFlag(
+          '--id <id>',
+          'a number of at most 64 bits; else the cluster chooses one',
+        ).argParser(leaseId),
       )
       .action(verb(grant)),
   );
   command.addCommand(
     client('keep-alive', 'send keepalives until this command ends')
-      .argument('<id>')
+      .argument('<id>', 'decimal; hexadecimal after 0x, or if it has a letter', leaseId)
       .addOption(flag('--once', 'send only one').default(false))
       .action(verb(keepAlive)),
   );
   command.addCommand(
-    client('revoke', 'end a lease, and delete its keys').argument('<id>').action(verb(revoke)),
+    client('revoke', 'end a lease, and delete its keys')
+      .argument('<id>', 'decimal; hexadecimal after 0x, or if it has a letter', leaseId)
+      .action(verb(revoke)),
   );
   command.addCommand(
     client('show', 'print how long a lease lasts, and its keys')
-      .argument('<id>')
+      .alias('timetolive')
+      .argument('<id>', 'decimal; hexadecimal after 0x, or if it has a letter', leaseId)
       .action(verb(show)),
   );
-  command.addCommand(client('ls', 'print all leases').action(verb(list)));
+  command.addCommand(client('ls', 'print all leases').alias('list').action(verb(list)));
   return command;
+}
+
+/** The decimal form of a typed id. etcdctl prints ids in hexadecimal. The client refuses what is no id. */
+export function leaseId(text: string): string {
+  const digits = /^0x([\da-f]+)$/i.exec(text)?.[1] ?? /^\d*[a-f][\da-f]*$/i.exec(text)?.[0];
+  return digits === undefined ? text : BigInt(`0x${digits}`).toString();
 }
 
 function grant(ttl: number, flags: ClientFlags & { readonly id?: string }): Promise<number> {
@@ -81,7 +93,8 @@ function show(id: string, flags: ClientFlags): Promise<number> {
     else {
       const { lease, keys } = response;
       print(tableOf(lease === undefined ? [] : [lease]));
-      for (const key of keys) print(shown(key, terminalWidth()));
+      say(`hexadecimal id, as in etcdctl: 0x${BigInt(id).toString(16).padStart(16, '0')}`);
+      for (const key of keys) print(cell(key, terminalWidth()));
     }
     return exitCodes.ok;
   });

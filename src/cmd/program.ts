@@ -15,6 +15,7 @@ import type { CoordinatorFlags } from './coordinator-flags.js';
 import type { DemoFlags } from './demo-plan.js';
 import { exportVerb } from './export-verb.js';
 import { extendFlags } from './flag-input.js';
+import { arrangeHelp } from './help.js';
 import { importVerb } from './import-verb.js';
 import { lease } from './lease-verbs.js';
 import { locks } from './lock-verbs.js';
@@ -51,6 +52,7 @@ import { addTlsFlags } from './tls-flags.js';
 import * as txnVerbs from './txn-verbs.js';
 import * as verbs from './verbs.js';
 import { watch } from './watch-verb.js';
+import { del, put } from './write-verbs.js';
 
 /** Parses the arguments and runs a verb; sets the exit code (docs/reference/errors.md). */
 export async function run(argv: readonly string[]): Promise<void> {
@@ -133,7 +135,7 @@ export function program(): Command {
       .action(patientVerb(wait)),
   );
   root.addCommand(chain());
-  root.addCommand(cluster());
+  for (const command of [cluster(), ...etcdctlNames()]) root.addCommand(command);
   root.addCommand(trace());
   root.addCommand(logLevel());
   root.addCommand(log());
@@ -154,6 +156,7 @@ export function program(): Command {
       process.stdout.write(completion(root, shell));
     });
   inherit(root);
+  arrangeHelp(root);
   return root;
 }
 
@@ -350,17 +353,16 @@ function demo(): Command {
   });
 }
 
-function put(): Command {
-  return client('put', 'store a value; - reads it from stdin')
-    .argument('<key>')
-    .argument('<value>')
-    .addOption(flag('--lease <id>', 'the key goes when this lease ends'))
-    .addOption(flag('--trace', 'draw the way of this write through the cluster').default(false))
-    .action(verb(verbs.put));
-}
-
-function del(): Command {
-  return client('del', 'delete a key').argument('<key>').action(verb(verbs.del));
+/** etcdctl's names for two commands. */
+function etcdctlNames(): readonly Command[] {
+  return [
+    new Command('member')
+      .description("etcdctl's name for `chain members`")
+      .addCommand(client('list', 'print the members of the chain').action(verb(verbs.members))),
+    new Command('endpoint')
+      .description("etcdctl's name for `status`")
+      .addCommand(client('health', 'print the state of the cluster').action(verb(status))),
+  ];
 }
 
 /** Writes that depend on the value that is there. */

@@ -1,19 +1,30 @@
 import type { Command, Option } from 'commander';
-import { shown } from '../../tools/log/text.js';
 import { exitCodes } from '../base/exit-codes.js';
-import { padded, say } from '../base/terminal-text.js';
+import { escaped, padded, say, textFor } from '../base/terminal-text.js';
 import type { KeychainClient, KeyVersion, RangeOptions, ReadOptions } from '../client/client.js';
 import { getJson, keyVersionJson, rangeEntryJson } from '../proxy/http/json.js';
 import { client, verb } from './client-command.js';
 import { explicitFlag, flag, wholeNumber } from './options.js';
 import { shellCall } from './shell-call.js';
-import { type ClientFlags, output, print, terminalWidth, withClient } from './verbs.js';
+import {
+  type ClientFlags,
+  cell,
+  output,
+  print,
+  rangeOf,
+  terminalWidth,
+  withClient,
+} from './verbs.js';
 
 /** The verbs that read keys. */
 export function reads(): readonly Command[] {
   return [
-    client('get', 'print the value of a key')
+    client('get', 'print the value of a key, or the keys and values of a range')
       .argument('<key>')
+      .argument('[end]', 'print the range from <key> up to this key, which is left out')
+      .addOption(limitFlag())
+      .addOption(explicitFlag('--keys-only', 'print no values').default(false))
+      .addOption(explicitFlag('--count-only', 'print only the number of keys').default(false))
       .addOption(
         explicitFlag('--prefix', 'print all keys that begin so, and their values').default(false),
       )
@@ -23,6 +34,7 @@ export function reads(): readonly Command[] {
       .action(verb(get)),
     client('ls', 'print the keys that begin so')
       .argument('[prefix]')
+      .addOption(limitFlag())
       .addOption(flag('--count', 'print only how many there are').default(false))
       .addOption(revisionFlag())
       .addOption(localFlag())
@@ -41,6 +53,12 @@ function revisionFlag(): Option {
   );
 }
 
+function limitFlag(): Option {
+  return explicitFlag('--limit <count>', 'print at most this many keys; 0: all')
+    .argParser(wholeNumber(0, Number.MAX_SAFE_INTEGER))
+    .default(0);
+}
+
 function nodeFlag(): Option {
   return flag('--node <id>', 'ask this node');
 }
@@ -55,6 +73,16 @@ interface ReadFlags extends ClientFlags {
   readonly revision?: number;
 }
 
+interface ListFlags extends ReadFlags {
+  readonly limit: number;
+}
+
+interface GetFlags extends ListFlags {
+  readonly prefix: boolean;
+  readonly keysOnly: boolean;
+  readonly countOnly: boolean;
+}
+
 function optionsOf({ node, local, revision }: ReadFlags): ReadOptions & { revision?: number } {
   return {
     ...(node !== undefined && { node }),
@@ -63,10 +91,19 @@ function optionsOf({ node, local, revision }: ReadFlags): ReadOptions & { revisi
   };
 }
 
-function get(key: string, flags: ReadFlags & { readonly prefix: boolean }): Promise<number> {
+function get(key: string, end: string | undefined, flags: GetFlags): Promise<number> {
   const options = optionsOf(flags);
+  const { prefix, keysOnly, countOnly } = flags;
+  const isRange = prefix || end !== undefined;
   return withClient(flags, async (client) => {
-    if (flags.prefix) return printRange(client, { ...options, prefix: key }, flags);
+    if (isRange || keysOnly || countOnly) {
+      const keys = isRange ? rangeOf(key, end, prefix) : { from: key, to: `${key}\0` };
+      return (countOnly ? printCount : printRange)(
+        client,
+        { ...options, ...keys, keysOnly },
+        flags,
+      );
+    }
     const response = await client.get(key, options);
     if (response === undefined) {
       say(`KEY_NOT_FOUND: there is no key ${JSON.stringify(key)}`);
@@ -80,34 +117,50 @@ function get(key: string, flags: ReadFlags & { readonly prefix: boolean }): Prom
 
 /** Writes a value into a pipe or a file unchanged; at a terminal and in a shell, adds a line break. */
 function printValue(value: Uint8Array): void {
-  output().write(value);
+  output().write(valueFor(value));
   if (process.stdout.isTTY || shellCall() !== undefined) process.stdout.write('\n');
 }
 
-function list(prefix = '', flags: ReadFlags & { readonly count: boolean }): Promise<number> {
+function valueFor(value: Uint8Array): Uint8Array | string {
+  return output().isTTY ? textFor(output(), Buffer.from(value).toString()) : value;
+}
+
+function list(prefix = '', flags: ListFlags & { readonly count: boolean }): Promise<number> {
   const options = { ...optionsOf(flags), prefix, keysOnly: true };
-  return withClient(flags, async (client) => {
-    if (!flags.count) return printRange(client, options, flags);
-    const { count } = await client.range({ ...options, limit: 1, count: true });
-    print(flags.output === 'json' ? `{"count":"${count}"}` : `${count}`);
-    return exitCodes.ok;
-  });
+  return withClient(flags, (client) =>
+    (flags.count ? printCount : printRange)(client, options, flags),
+  );
+}
+
+async function printCount(
+  client: KeychainClient,
+  options: RangeOptions,
+  { output: format }: ListFlags,
+): Promise<number> {
+  const { count } = await client.range({ ...options, keysOnly: true, limit: 1, count: true });
+  print(format === 'json' ? `{"count":"${count}"}` : `${count}`);
+  return exitCodes.ok;
 }
 
 /** Each key on a line of its own, and its value on the next one; as JSON one object a line. */
 async function printRange(
   client: KeychainClient,
   options: RangeOptions,
-  { output: format }: ClientFlags,
+  { output: format, limit }: ListFlags,
 ): Promise<number> {
-  for await (const entry of client.entries(options)) {
+  const page = limit > 0 ? { limit: Math.min(limit, 1_000) } : {};
+  let count = 0;
+  for await (const entry of client.entries({ ...options, ...page })) {
     if (format === 'json') print(rangeEntryJson(entry));
     else {
-      for (const bytes of options.keysOnly === true ? [entry.key] : [entry.key, entry.value]) {
-        output().write(bytes);
+      const key = output().isTTY ? escaped(Buffer.from(entry.key).toString()) : entry.key;
+      for (const line of options.keysOnly === true ? [key] : [key, valueFor(entry.value)]) {
+        output().write(line);
         output().write('\n');
       }
     }
+    count += 1;
+    if (count === limit) break;
   }
   return exitCodes.ok;
 }
@@ -135,7 +188,7 @@ function history(key: string, flags: ReadFlags): Promise<number> {
 
 function row({ revision, deleted, version, value }: KeyVersion): string {
   if (deleted) return line(`${revision}`, '', 'deleted');
-  return line(`${revision}`, `${version}`, shown(value, terminalWidth() - 22));
+  return line(`${revision}`, `${version}`, cell(value, terminalWidth() - 22));
 }
 
 function line(revision: string, version: string, value: string): string {

@@ -1,11 +1,19 @@
-import { existsSync } from 'node:fs';
+import {
+  createReadStream,
+  createWriteStream,
+  existsSync,
+  lstatSync,
+  readlinkSync,
+  realpathSync,
+} from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { Command } from 'commander';
 import { type Continuation, continuationOf } from '../backup/continuation.js';
-import { copyState, readShareDefault } from '../backup/copy.js';
+import { type CopyOptions, copyState, readShareDefault } from '../backup/copy.js';
 import { restoreSnapshot } from '../backup/restore.js';
 import { statusOf, writeSnapshot } from '../backup/snapshot-file.js';
+import { isStream, sendSnapshot, statusOfStream } from '../backup/snapshot-stream.js';
 import { toHex } from '../base/bytes.js';
 import { systemClock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
@@ -17,8 +25,10 @@ import { client, verb } from './client-command.js';
 import { Steps } from './long-verb.js';
 import { flag, hostPort, part, processId, wholeNumber } from './options.js';
 import { failed } from './process.js';
+import { quoted } from './shell-words.js';
+import { claimStdin, isStdin } from './stdin.js';
 import { table } from './table.js';
-import { type ClientFlags, print, withClient } from './verbs.js';
+import { type ClientFlags, countKeys, print, withClient } from './verbs.js';
 
 /* `keychaindb snapshot …`: a copy of all data in one file (docs/backup.md). */
 
@@ -26,7 +36,7 @@ export function snapshot(): Command {
   const command = new Command('snapshot').description('all data in one file: a backup');
   command.addCommand(
     client('save', 'copy all data of a running cluster, as of one revision, into a file')
-      .argument('<file>', 'an older one is replaced when the new one is whole')
+      .argument('<file>', 'an older one is replaced when the new one is whole; -: stdout')
       .addOption(
         flag('--read-share <part>', 'of the time for reading; less disturbs clients less')
           .argParser(part(0.01, 1))
@@ -37,7 +47,7 @@ export function snapshot(): Command {
   command.addCommand(
     new Command('status')
       .description('check a file, and print what is in it')
-      .argument('<file>')
+      .argument('<file>', '-: stdin')
       .addOption(
         flag('-o, --output <format>', 'table or json').choices(['table', 'json']).default('table'),
       )
@@ -53,24 +63,55 @@ interface SaveFlags extends ClientFlags {
 
 function save(file: string, flags: SaveFlags): Promise<number> {
   const steps = new Steps('keys read');
+  const isStdout = ['-', '/dev/stdout', '/dev/fd/1'].includes(file);
   return withClient(flags, (client) =>
     steps.run(async () => {
+      if (isStdout && process.stdout.isTTY) {
+        throw new KeychainError('BAD_REQUEST', 'a backup is binary: redirect it, or name a file');
+      }
       const options = { client, clock: systemClock, share: flags.readShare };
-      const end = await writeSnapshot(file, (write) =>
-        copyState({ ...options, write, progress: steps.progress }),
-      );
-      const { size } = await stat(file);
-      if (flags.output === 'json') print(JSON.stringify({ file, ...countsOf(end, size) }));
-      else say(`${file}: ${size} bytes, ${end.keys} keys as of revision ${end.revision}`);
+      // The copy itself reports a missing permission, with its remedy.
+      const total = await countKeys(client, '').catch(() => undefined);
+      const progress = (keys: number): void => steps.progress(keys, total);
+      const copy: Copy = (write) => copyState({ ...options, write, progress });
+      const { end, bytes } = await (isStdout
+        ? sendSnapshot(process.stdout, copy)
+        : saveTo(file, copy));
+      if (flags.output === 'table') {
+        say(`${file}: ${bytes} bytes, ${end.keys} keys as of revision ${end.revision}`);
+      } else (isStdout ? say : print)(JSON.stringify({ file, ...countsOf(end, bytes) }));
       return exitCodes.ok;
     }),
   );
 }
 
+type Copy = (write: CopyOptions['write']) => Promise<SnapshotEnd>;
+
+async function saveTo(file: string, copy: Copy): Promise<{ end: SnapshotEnd; bytes: number }> {
+  if (isStream(file)) {
+    const stream = createWriteStream(file);
+    return sendSnapshot(stream, copy).finally(() => stream.end());
+  }
+  const end = await writeSnapshot(targetOf(file), copy);
+  return { end, bytes: (await stat(file)).size };
+}
+
+/** The file that a symbolic link names, even if it does not exist yet. A rename would replace the link itself. */
+function targetOf(file: string): string {
+  if (lstatSync(file, { throwIfNoEntry: false })?.isSymbolicLink() !== true) return file;
+  return targetOf(resolve(realpathSync(dirname(file)), readlinkSync(file)));
+}
+
 async function status(file: string, flags: Pick<ClientFlags, 'output'>): Promise<number> {
   try {
-    const found = await statusOf(file);
-    print(shown(found, (await stat(file)).size, flags.output));
+    const { found, bytes } =
+      isStdin(file) || isStream(file)
+        ? await statusOfStream(
+            isStdin(file) ? claimStdin('the backup') : createReadStream(file),
+            file,
+          )
+        : { found: await statusOf(file), bytes: (await stat(file)).size };
+    print(shown(found, bytes, flags.output));
     return exitCodes.ok;
   } catch (thrown) {
     const code = failed(thrown);
@@ -174,11 +215,11 @@ function makeServerFolder(
       ...{ clock: systemClock, random: systemRandom, progress: steps.progress },
       fatal: (error) => process.exit(failed(error)),
     });
-    const [own, group] = [`--id ${id} --data-dir ${dataDir}`, `${id}=${address}`];
+    const [own, group] = [`--id ${id} --data-dir ${quoted(dataDir)}`, quoted(`${id}=${address}`)];
     for (const line of [
       `${dataDir}: ${keys} keys as of revision ${revision}, in the new cluster ${toHex(clusterId)}`,
       `new revisions begin after ${newRevision}`,
-      `start ${id} now: keychaindb server ${own} --peer-listen ${address} --initial-cluster ${group} --listen HOST:PORT`,
+      `start ${id} now: keychaindb server ${own} --peer-listen ${quoted(address)} --initial-cluster ${group} --listen HOST:PORT`,
       `then start the other servers, each with an empty folder and --join ${address}`,
     ]) {
       say(line);

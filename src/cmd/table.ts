@@ -1,15 +1,9 @@
-/** Columns padded to their widest cell; the last column isn't padded. */
+import textTable from 'text-table';
+import { columnsIn, escaped } from '../base/terminal-text.js';
+
+/** Columns padded to their widest cell. At a terminal, control characters in the cells are escaped. */
 export function table(header: readonly string[], rows: readonly (readonly string[])[]): string {
-  const all = [header, ...rows];
-  const widths = header.map((_, column) =>
-    Math.max(...all.map((row) => (row[column] ?? '').length)),
-  );
-  return `${all
-    .map((row) =>
-      row
-        .map((cell, column) => cell.padEnd(widths[column] ?? 0))
-        .join('  ')
-        .trimEnd(),
-    )
-    .join('\n')}\n`;
+  const cellOf = (cell: string): string => (process.stdout.isTTY ? escaped(cell) : cell);
+  const cells = [header, ...rows].map((row) => row.map(cellOf));
+  return `${textTable(cells, { stringLength: columnsIn })}\n`;
 }

@@ -1,8 +1,9 @@
+import { shown, textOrNot } from '../../tools/log/text.js';
 import { toHex } from '../base/bytes.js';
 import { pause, systemClock } from '../base/clock.js';
 import { exitCodes } from '../base/exit-codes.js';
 import { systemRandom } from '../base/random.js';
-import { say } from '../base/terminal-text.js';
+import { escaped, say, textFor } from '../base/terminal-text.js';
 import {
   type ChangeOptions,
   connect,
@@ -12,6 +13,7 @@ import {
   type Member,
   type View,
 } from '../client/client.js';
+import type { KeysInOrder } from '../data/transaction.js';
 import { MemberState } from '../gen/keychaindb/v1/coordinator.js';
 import { compactJson, deleteJson, membersJson, putJson } from '../proxy/http/json.js';
 import { jaegerJson } from '../telemetry/jaeger-json.js';
@@ -83,11 +85,33 @@ export function output(): NodeJS.WriteStream {
 }
 
 export function print(text: string): void {
-  output().write(text.endsWith('\n') ? text : `${text}\n`);
+  output().write(textFor(output(), text.endsWith('\n') ? text : `${text}\n`));
+}
+
+/** A key or value as a cell of a line: text, or hexadecimal after 0x. Only a terminal gets it escaped, and cut to `columns`. */
+export function cell(bytes: Uint8Array, columns: number): string {
+  const text = textOrNot(bytes);
+  if (!output().isTTY) return text ?? `0x${toHex(bytes)}`;
+  return shown(text === undefined ? bytes : Buffer.from(escaped(text)), columns);
+}
+
+/** The keys of `KEY --prefix`, or of `KEY END`. Throws BAD_REQUEST. */
+export function rangeOf(key: string, end: string | undefined, isPrefix: boolean): KeysInOrder {
+  if (end === undefined) return { prefix: key };
+  if (!isPrefix) return { from: key, to: end };
+  throw new KeychainError('BAD_REQUEST', '--prefix takes one key, not the end of a range');
+}
+
+/** The total of a progress bar. */
+export async function countKeys(client: KeychainClient, prefix: string): Promise<number> {
+  const options = { prefix, limit: 1, keysOnly: true, count: true, timeoutMs: 60_000 };
+  return (await client.range(options)).count;
 }
 
 interface PutFlags {
   readonly lease?: string;
+  /** Seconds. */
+  readonly ttl?: number;
 }
 
 function leaseIn({ lease }: PutFlags): PutFlags {
@@ -101,8 +125,10 @@ export function put(
 ): Promise<number> {
   return withClient(flags, async (client) => {
     const bytes = value === '-' ? await stdin() : value;
-    if (flags.trace === true) return putTraced(client, key, bytes, flags);
-    const response = await client.put(key, bytes, leaseIn(flags));
+    const own = flags.ttl === undefined ? undefined : await client.leases.grant(flags.ttl);
+    const leased = own === undefined ? flags : { ...flags, lease: own.id };
+    if (flags.trace === true) return putTraced(client, key, bytes, leased);
+    const response = await client.put(key, bytes, leaseIn(leased));
     print(flags.output === 'json' ? putJson(response) : `revision ${response.revision}`);
     return exitCodes.ok;
   });

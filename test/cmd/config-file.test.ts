@@ -76,7 +76,7 @@ t.test('a key that there is not is refused, with the one that was meant', async 
 });
 
 t.test('what a flag would not take a file may not say', async (t) => {
-  await t.rejects(valuesOf('node', { ...node, 'heartbeat-ms': 'often' }), /whole number/);
+  await t.rejects(valuesOf('node', { ...node, 'heartbeat-ms': 'often' }), /a duration is wanted/);
   await t.rejects(valuesOf('node', { ...node, listen: 'nowhere' }), /HOST:PORT/);
   await t.rejects(valuesOf('node', { ...node, join: 'yes' }), /true or false/);
   await t.rejects(valuesOf('node', { ...node, id: { name: 'n1' } }), /a text, a number/);

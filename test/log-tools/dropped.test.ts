@@ -58,8 +58,8 @@ t.test('export says where the log begins', async (t) => {
 
 t.test('replay counts only the entries that it replayed', async (t) => {
   const said: string[] = [];
-  const progress = (total: number, from?: number) =>
-    new Progress((text) => said.push(text), total, from);
+  const progress = (total: number) =>
+    new Progress({ unit: 'entries', total, say: (text) => said.push(text) });
   const flags = { step: false, state: false, output: 'json' } as const;
   await replay(dir, flags, { ...new KeptOutput().io, progress });
   t.match(said.at(-1), /^80 entries in /);

@@ -26,7 +26,8 @@ export async function runVerb(verb: (io: LogIo) => Promise<number>): Promise<nev
   const io: LogIo = {
     out,
     say,
-    progress: (total, from) => new Progress(say, total, from),
+    progress: (total, from) =>
+      new Progress({ unit: 'entries', total, from: from ?? 0, printsData: true }),
     damaged: (describe) => (damage) => {
       skipped += 1;
       say(`skipped: ${describe(damage)}`);

@@ -2,8 +2,8 @@ import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { builtinModules } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { generateDtsBundle } from 'dts-bundle-generator';
 import { type BuildOptions, build, type Plugin } from 'esbuild';
-import { flatTypes } from './flat-types.js';
 import { noticesOf } from './notices.js';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
@@ -68,7 +68,10 @@ export async function buildClient(folder: string): Promise<void> {
     'client.js',
     "import client from './client.cjs';\n\nexport const { connect, KeychainError } = client;\n",
   );
-  const types = flatTypes(entry.replace(/\.js$/, '.d.ts'));
+  const output = { noBanner: true, exportReferencedTypes: false };
+  const [types = ''] = generateDtsBundle([{ filePath: entry.replace(/\.js$/, '.d.ts'), output }], {
+    preferredConfigPath: join(root, 'tsconfig.json'),
+  });
   for (const file of ['client.d.ts', 'client.d.cts']) write(file, types);
   write('NOTICES.md', `# Packages in this one\n\n${noticesOf(Object.keys(metafile.inputs))}`);
   write('package.json', `${JSON.stringify(manifest(), undefined, 2)}\n`);

@@ -25,7 +25,7 @@ export class KeptOutput {
     this.io = {
       out: new Output(stream),
       say,
-      progress: (total, from) => new Progress(() => undefined, total, from),
+      progress: (total) => new Progress({ unit: 'entries', total, say: () => undefined }),
       damaged: (describe) => (damage) => {
         this.skipped += 1;
         say(`skipped: ${describe(damage)}`);

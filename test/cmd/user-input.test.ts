@@ -1,0 +1,83 @@
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { lstatSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import t from 'tap';
+import { progressText } from '../../src/base/progress.js';
+import { textFor } from '../../src/base/terminal-text.js';
+import { connect } from '../../src/client/client.js';
+import { leaseId } from '../../src/cmd/lease-verbs.js';
+import { passwordFrom } from '../../src/cmd/password.js';
+import { Lab } from '../../tools/lab/processes/cluster.js';
+
+const main = fileURLToPath(new URL('../../src/cmd/main.js', import.meta.url));
+
+t.test('a password file means its first line in every encoding, and is never empty', async (t) => {
+  const files = {
+    bom: '\ufeffexample\r\n',
+    utf16: Buffer.from('\ufeffexample\r\n', 'utf16le'),
+    empty: '',
+  };
+  const dir = t.testdir(files);
+  const read = (name: string) => passwordFrom(join(dir, name), '--password-file', 'u');
+  t.same([await read('bom'), await read('utf16')], ['example', 'example']);
+  await t.rejects(read('empty'), /the file is empty/);
+});
+
+t.test('control characters are escaped for a terminal alone', async (t) => {
+  t.equal(textFor({ isTTY: true }, 'a\x1b\x9b\r\n\tö'), 'a\\u001b\\u009b\\u000d\n\tö');
+  t.equal(textFor({}, 'a\x1b\r'), 'a\x1b\r');
+});
+
+t.test('progress has total, rate and time left; lease ids may be hexadecimal', async (t) => {
+  const text = progressText({ unit: 'keys', count: 2_000, total: 8_000, elapsedMs: 5_000 });
+  t.equal(text, '2,000 of 8,000 keys, 25 %, 400/s, 15 s left');
+  t.same(['10', '0x10', '1f'].map(leaseId), ['10', '16', '31']);
+});
+
+t.test('commands against a server', async (t) => {
+  const lab = await Lab.start({ servers: 1 });
+  const url = `http://${lab.of('proxy')[0]?.grpc}/`;
+  const client = connect({ endpoints: [url] });
+  t.teardown(() => {
+    client.close();
+    return lab.stop();
+  });
+  const cwd = t.testdir({
+    'server.json': '{"id": "s1", "listen": "127.0.0.1:1"}',
+    old: '',
+    link: t.fixture('symlink', 'old'),
+  });
+  const env = { ...process.env, KEYCHAINDB_ENDPOINTS: url, KEYCHAINDB_CONFIG: 'server.json' };
+  const run = (line: string, input: string | Buffer = '') =>
+    spawnSync(process.execPath, [main, ...line.split(' ')], { env, cwd, input });
+  const printed = (line: string): string => run(line).stdout.toString();
+  const long = `b/${'k'.repeat(200)}\x1b`;
+  for (const key of ['a/1', 'a/2', 'a/3']) await client.put(key, 'v');
+  const { revision } = await client.put(long, 'w');
+
+  t.equal(printed('get a/2 b --keys-only'), 'a/2\na/3\n');
+  t.equal(printed('get a/ --prefix --limit 1'), 'a/1\nv\n');
+  t.equal(printed('get a/ --prefix --count-only'), '3\n');
+  t.equal(printed('lease grant 60 --id 0x10'), '16\n');
+  t.match(printed('lease grant 60'), /^\d+\n$/, "the server's id is not that of the lease");
+  t.equal(run('put t v --ttl 1h').status, 0);
+  t.match(printed('lease list'), / 3600 +\d+ +1\n/);
+  t.match(run('put k - --user u --password-file -', 'p\n').stderr.toString(), /cannot both come/);
+  t.equal(run('del  --prefix').status, 2);
+  t.match(printed('delete a/ --prefix'), /^3 deleted/);
+
+  const script = 'echo "$ETCD_WATCH_EVENT_TYPE $(cat)"; kill $PPID';
+  const words = ['watch', 'b/', '--prefix', '--revision', `${revision}`, '--', 'sh', '-c', script];
+  const watch = spawn(process.execPath, [main, ...words], { env, cwd });
+  const [output] = await Promise.all([watch.stdout.toArray(), once(watch, 'close')]);
+  t.match(output.join(''), `  ${long}  w\nPUT w\n`);
+
+  const backup = run('snapshot save -').stdout;
+  t.match(JSON.parse(run('snapshot status - -o json', backup).stdout.toString()), { keys: 2 });
+  t.equal(run('snapshot status -', backup.subarray(0, -1)).status, 6);
+  t.equal(run('snapshot save link').status, 0);
+  t.ok(lstatSync(join(cwd, 'link')).isSymbolicLink());
+  t.match(readFileSync(join(cwd, 'old'), 'latin1'), /^keychaindb-snapshot/);
+});
