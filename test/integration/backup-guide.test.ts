@@ -21,7 +21,7 @@ mkdirSync(join(dir, 'backup'));
 writeFileSync(join(dir, 'keychaindb'), `#!/bin/sh\nexec "${process.execPath}" "${main}" "$@"\n`);
 chmodSync(join(dir, 'keychaindb'), 0o755);
 
-const ports = [...(await freePorts(5))];
+const ports = [...(await freePorts(7))];
 const addresses = new Map([['10.0.0.1:7400', lab.named('server-1').grpc]]);
 
 function addressOf(written: string): string {
