@@ -14,7 +14,7 @@ import { isServing, type Participant } from './participants.js';
  * - The steps of a problem are alternatives. The harmless one comes first, and one that cannot be undone is marked.
  * - A step is offered only if it can succeed now: without a majority of the coordinators, no member can be replaced or removed.
  *
- * test/long/advice.test.ts follows the steps on real clusters.
+ * test/long/advice.test.ts follows the steps for a dead server on a real cluster.
  */
 
 export const problemKinds = [
