@@ -1,5 +1,6 @@
 import type { Random } from '../base/random.js';
 import { Calls, type CallsOptions } from '../etcd/client-call.js';
+import { type ClusterOptions, clusterCalls } from '../etcd/cluster.js';
 import { grpcServices } from '../etcd/grpc-services.js';
 import { httpRoutes } from '../etcd/http/routes.js';
 import { lockCalls } from '../etcd/lock-calls.js';
@@ -10,6 +11,7 @@ import type { Watching } from '../retry/watches.js';
 import type { GrpcService } from '../wire/grpc-service.js';
 
 interface EtcdOptions extends CallsOptions {
+  readonly cluster: ClusterOptions;
   readonly watches: Watching;
   readonly random: Random;
 }
@@ -21,7 +23,7 @@ export function etcdApi(options: EtcdOptions): {
 } {
   const calls = new Calls(options);
   const served = {
-    unary: [...unaryCalls, ...lockCalls(options.watches)],
+    unary: [...unaryCalls, ...clusterCalls(options.cluster), ...lockCalls(options.watches)],
     streams: streamCalls(calls, options),
   };
   return { services: grpcServices(calls, served, options), routes: httpRoutes(calls, served) };

@@ -8,6 +8,8 @@ export interface ProxyFlags extends TimingFlags, LimitFlags, TelemetryFlags, Tls
   /** One more address for HTTP. */
   readonly http?: string;
   readonly coordinators: readonly string[];
+  /** The URLs that etcd's MemberList names for this process. */
+  readonly advertiseClientUrls?: readonly string[];
   readonly workers?: number;
   /** Origins of web pages that may use the API. */
   readonly cors?: readonly string[];

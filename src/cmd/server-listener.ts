@@ -1,8 +1,14 @@
 import { systemClock } from '../base/clock.js';
 import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
+import {
+  type DescribeResponse,
+  type ServerServer,
+  ServerService,
+} from '../gen/keychaindb/v1/server.js';
 import { TelemetryService } from '../gen/keychaindb/v1/telemetry.js';
 import { coordinatorService } from '../proxy/service.js';
 import { type TelemetrySiblings, telemetryService } from '../telemetry/service.js';
+import { answer } from '../wire/grpc-answer.js';
 import { type GrpcListener, listen } from '../wire/grpc-server.js';
 import type { GrpcService } from '../wire/grpc-service.js';
 import { type Decider, offerOfCoordinator } from './coordinator.js';
@@ -17,6 +23,7 @@ export interface PeerRoles {
   readonly proxy: OpenProxy;
   /** The ids of the roles. */
   readonly names: readonly string[];
+  readonly describe: () => DescribeResponse;
   /** The workers of this server. */
   readonly siblings: TelemetrySiblings | undefined;
 }
@@ -24,7 +31,7 @@ export interface PeerRoles {
 /** Listens for the other servers: Raft, heartbeats, the chain, and the operations that their proxies pass on. */
 export function listenForPeers(
   { flags, telemetry, handshake, tls, memory }: ServerParts,
-  { decider, node, proxy, names, siblings }: PeerRoles,
+  { decider, node, proxy, names, siblings, describe }: PeerRoles,
 ): Promise<GrpcListener> {
   const { id } = flags;
   const { log, traces } = telemetry;
@@ -34,6 +41,9 @@ export function listenForPeers(
     ...{ id, names, log, traces, find },
     ...(siblings && { siblings }),
   });
+  const server: ServerServer = {
+    describe: (_call, callback) => answer(Promise.resolve().then(describe), callback),
+  };
   return listen({
     address: flags.peerListen,
     flag: '--peer-listen',
@@ -42,7 +52,12 @@ export function listenForPeers(
     handshake,
     security: tls.processes,
     cluster: decider === undefined ? proxy.ownCluster : () => decider.folder.clusterId,
-    services: [...group, ...node.services, { definition: TelemetryService, implementation: own }],
+    services: [
+      ...group,
+      ...node.services,
+      { definition: TelemetryService, implementation: own },
+      { definition: ServerService, implementation: server },
+    ],
   });
 }
 

@@ -1,16 +1,182 @@
-import type { MemberListResponse } from '../gen/etcdserverpb/cluster.js';
+import { type Clock, pause } from '../base/clock.js';
+import { KeychainError } from '../base/errors.js';
+import {
+  ClusterService,
+  type Member,
+  type MemberListResponse,
+} from '../gen/etcdserverpb/cluster.js';
+import {
+  type HashKVResponse,
+  MaintenanceService,
+  type MoveLeaderResponse,
+  type StatusResponse,
+} from '../gen/etcdserverpb/maintenance.js';
+import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
+import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
+import type { ClusterVerbs } from '../retry/cluster-verbs.js';
 import type { Call } from './call.js';
-import { needUser } from './callers.js';
+import { needConfirmedRoot, needUser } from './callers.js';
+import { etcdError } from './errors.js';
+import { findKey } from './find-key.js';
 import { memberIdOf } from './header.js';
+import { hashKeys } from './maintenance.js';
+import { newestRevision, newestState } from './revision.js';
+import { type Describe, membersOf, type ServerDirectory } from './servers.js';
+import { type UnaryCall, unary } from './unary-calls.js';
+import { etcdVersion, storageVersion } from './version.js';
+
+/* The calls that describe the cluster and the asked server. Only MoveLeader needs the chain or a coordinator. */
+
+export interface ClusterOptions {
+  readonly clock: Clock;
+  /** The node of the asked server; undefined at a separate proxy. */
+  readonly node: { readonly id: string; readonly address: string } | undefined;
+  /** --advertise-client-urls of the asked process. */
+  readonly advertised: readonly string[] | undefined;
+  readonly describe: Describe;
+  readonly directory: ServerDirectory;
+  readonly coordinators: Pick<ClusterVerbs, 'reorderChain'>;
+}
+
+/** Milliseconds that these calls wait for another server before they answer without it. */
+const waitMs = 500;
+/** Milliseconds that the coordinators may take to reorder the chain. */
+const reorderMs = 5_000;
+
+export function clusterCalls(options: ClusterOptions): readonly UnaryCall[] {
+  return [
+    unary(ClusterService.memberList, (call) => listMembers(call, options)),
+    unary(MaintenanceService.status, (call) => status(call, options)),
+    unary(MaintenanceService.hashKv, (call, { revision }) => hashOwnKeys(call, revision, options)),
+    unary(MaintenanceService.hash, async (call) => {
+      const { header, hash } = await hashOwnKeys(call, 0, options);
+      return { header, hash };
+    }),
+    unary(MaintenanceService.moveLeader, (call, { targetID }) =>
+      moveLeader(call, targetID, options),
+    ),
+  ];
+}
 
 /**
- * Clients that look for members use the addresses in this list from now on. The asked process knows only one address that the
- * client reaches for certain: its own.
+ * Clients replace their endpoints by the URLs in this list. A client that came through a load balancer or a forwarded port may reach
+ * none of the default URLs, so the asked server also lists the address that the client has used.
  */
-export async function listMembers(call: Call): Promise<MemberListResponse> {
+async function listMembers(call: Call, options: ClusterOptions): Promise<MemberListResponse> {
   await needUser(call);
-  const { name, address, hasTls } = call.server;
-  const urls = [`${hasTls === true ? 'https' : 'http'}://${address}`];
-  const member = { ID: memberIdOf(name), name, peerURLs: urls, clientURLs: urls, isLearner: false };
-  return { header: call.header(0), members: [member] };
+  const { node, advertised, directory, clock } = options;
+  const { name, address, hasTls, view } = call.server;
+  const scheme = hasTls === true ? 'https' : 'http';
+  const used = `${scheme}://${address}`;
+  const member = (id: string, peer: string, urls: readonly string[]): Member => ({
+    ID: memberIdOf(id),
+    name: id,
+    peerURLs: [`${scheme}://${peer}`],
+    clientURLs: [...urls],
+    isLearner: false,
+  });
+  const servers = membersOf(view).toSorted((a, b) => (a.id < b.id ? -1 : 1));
+  if (node === undefined || !servers.some(({ id }) => id === node.id)) {
+    const alone = member(name, node?.address ?? address, advertised ?? [used]);
+    return { header: call.header(0), members: [alone] };
+  }
+  await Promise.race([directory.refresh(view), pause(clock, waitMs)]);
+  const listed = servers.flatMap(({ id }) => directory.urlsOf(id));
+  const isListed = listed.includes(used) || listed.includes(used.replace('localhost', '127.0.0.1'));
+  const extra = advertised !== undefined || isListed ? [] : [used];
+  const members = servers.map(({ id, address: peer }) =>
+    id === node.id
+      ? member(name, peer, [...extra, ...directory.urlsOf(id)])
+      : member(id, peer, directory.urlsOf(id)),
+  );
+  return { header: call.header(0), members };
+}
+
+function servingOf(view: View | undefined): View['members'] {
+  return view?.members.filter(({ state }) => state === MemberState.SERVING) ?? [];
+}
+
+type OwnState = Omit<DescribeResponse, 'clientUrls'>;
+
+/** A separate proxy has no store, and answers for the head. */
+async function ownState(call: Call, { node, describe }: ClusterOptions): Promise<OwnState> {
+  if (node !== undefined) return describe(node);
+  const [head] = servingOf(call.server.view);
+  const described = head && (await describe(head).catch(() => undefined));
+  if (described !== undefined) return described;
+  // A separate node does not describe itself. Its sizes are in its metrics.
+  const { revision, watermark } = await newestState(call.renewed(waitMs))
+    .catch(() => findKey(call, Uint8Array.of(0), 0, { local: true, withinMs: waitMs }))
+    .catch(() => ({ revision: 0, watermark: 0 }));
+  const unknown = { historyFrom: 0, hasReadLease: false, storeBytes: 0, liveBytes: 0 };
+  return { ...unknown, revision, watermark, index: watermark };
+}
+
+/** The revision of a strong read; undefined if the chain does not answer in time. */
+function chainRevision(call: Call): Promise<number | undefined> {
+  return newestRevision(call.renewed(waitMs)).catch((thrown: unknown) => {
+    const { status } = KeychainError.from(thrown);
+    if (status === 'UNAVAILABLE' || status === 'DEADLINE_EXCEEDED') return undefined;
+    throw thrown;
+  });
+}
+
+/** etcd's leader takes the writes, and so does the head. */
+async function status(call: Call, options: ClusterOptions): Promise<StatusResponse> {
+  await needUser(call);
+  // The strong read comes first: it lets a serving node commit what was acknowledged before this call.
+  const isAnswered = (await chainRevision(call)) !== undefined;
+  const own = await ownState(call, options);
+  const [head] = isAnswered || own.hasReadLease ? servingOf(call.server.view) : [];
+  const header = call.header(own.revision);
+  return {
+    header,
+    version: etcdVersion,
+    storageVersion,
+    leader: head === undefined ? '0' : memberIdOf(head.id),
+    errors: head === undefined ? [etcdError('noLeader').message] : [],
+    raftIndex: own.index,
+    raftAppliedIndex: own.watermark,
+    raftTerm: header.raftTerm,
+    // `etcdctl endpoint status` divides by the size.
+    dbSize: Math.max(1, own.storeBytes),
+    dbSizeInUse: Math.max(1, own.liveBytes),
+    dbSizeQuota: 0,
+    isLearner: false,
+    downgradeInfo: { enabled: false, targetVersion: '' },
+  };
+}
+
+/** @param asked the revision to hash; 0: the newest one of the server */
+async function hashOwnKeys(
+  call: Call,
+  asked: number,
+  options: ClusterOptions,
+): Promise<HashKVResponse> {
+  await chainRevision(call);
+  const own = await ownState(call, options);
+  if (asked > own.revision) throw etcdError('future');
+  const revision = asked > 0 ? asked : own.revision;
+  return {
+    header: call.header(own.revision),
+    hash: await hashKeys(call, revision, options.node?.id ?? ''),
+    // etcd answers -1 until its first compaction.
+    compactRevision: own.historyFrom > 1 ? own.historyFrom : -1,
+    hashRevision: revision,
+  };
+}
+
+/** Makes a serving member the head. The others keep their order. */
+async function moveLeader(
+  call: Call,
+  target: string,
+  { coordinators }: ClusterOptions,
+): Promise<MoveLeaderResponse> {
+  await needConfirmedRoot(call);
+  const serving = servingOf(call.server.view).map(({ id }) => id);
+  const head = serving.find((id) => memberIdOf(id) === target);
+  if (head === undefined) throw etcdError('badTransferee');
+  const ids = [head, ...serving.filter((id) => id !== head)];
+  await coordinators.reorderChain({ ids, expectedEpoch: 0 }, reorderMs);
+  return { header: call.header(await newestRevision(call)) };
 }

@@ -1,16 +1,14 @@
 import type { MethodDefinition } from '@grpc/grpc-js';
 import { AuthService } from '../gen/etcdserverpb/auth.js';
-import { ClusterService } from '../gen/etcdserverpb/cluster.js';
 import { KVService } from '../gen/etcdserverpb/kv.js';
 import { LeaseService } from '../gen/etcdserverpb/lease.js';
 import { MaintenanceService } from '../gen/etcdserverpb/maintenance.js';
 import { authenticate, authStatus, disableAuth, enableAuth } from './auth.js';
 import type { Call } from './call.js';
-import { listMembers } from './cluster.js';
 import { compact } from './compact.js';
 import { deleteRange } from './delete-range.js';
 import { grantLease, leaseTimeToLive, listLeases, revokeLease } from './lease.js';
-import { alarm, defragment, hash, hashKeys, moveLeader, status } from './maintenance.js';
+import { alarm, defragment } from './maintenance.js';
 import { put } from './put.js';
 import { range } from './range.js';
 import {
@@ -50,7 +48,7 @@ export function unary<Request, Response>(
   };
 }
 
-/** Every such call of KV, Lease, Cluster, Maintenance and Auth that is served. */
+/** The calls that need nothing but our operations. cluster.ts and lock-calls.ts list the others. */
 export const unaryCalls: readonly UnaryCall[] = [
   unary(KVService.range, range),
   unary(KVService.put, put),
@@ -61,13 +59,8 @@ export const unaryCalls: readonly UnaryCall[] = [
   unary(LeaseService.leaseRevoke, revokeLease),
   unary(LeaseService.leaseTimeToLive, leaseTimeToLive),
   unary(LeaseService.leaseLeases, listLeases),
-  unary(ClusterService.memberList, listMembers),
-  unary(MaintenanceService.status, status),
   unary(MaintenanceService.alarm, alarm),
   unary(MaintenanceService.defragment, defragment),
-  unary(MaintenanceService.hash, hash),
-  unary(MaintenanceService.hashKv, hashKeys),
-  unary(MaintenanceService.moveLeader, moveLeader),
   unary(AuthService.authStatus, authStatus),
   unary(AuthService.authenticate, authenticate),
   unary(AuthService.authEnable, enableAuth),

@@ -2,6 +2,7 @@ import type { MethodDefinition } from '@grpc/grpc-js';
 import { Metadata } from '@grpc/grpc-js';
 import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
+import { type DescribeResponse, ServerService } from '../gen/keychaindb/v1/server.js';
 import {
   type GetTraceRequest,
   type GetTraceResponse,
@@ -61,6 +62,11 @@ export class TelemetryPeers implements TelemetryOthers {
       );
     }
     return this.#call(address, TelemetryService.setLogLevel, request);
+  }
+
+  /** @param address of a server, for its peers */
+  describe(address: string): Promise<DescribeResponse> {
+    return this.#call(address, ServerService.describe, {});
   }
 
   #call<In, Out>(address: string, method: MethodDefinition<In, Out>, request: In): Promise<Out> {

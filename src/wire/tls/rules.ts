@@ -3,6 +3,7 @@ import { ChainService } from '../../gen/keychaindb/v1/chain.js';
 import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../../gen/keychaindb/v1/kv.js';
 import { type RaftMessage, RaftService } from '../../gen/keychaindb/v1/raft.js';
+import { ServerService } from '../../gen/keychaindb/v1/server.js';
 import { TelemetryService } from '../../gen/keychaindb/v1/telemetry.js';
 import type { CertifiedRole } from './certified-name.js';
 
@@ -78,6 +79,8 @@ const rules: ReadonlyMap<string, Rule> = new Map([
     answererIn: senderOf,
   }),
   rule(ChainService.inspect, { callers: ['operator'], answerers: ['node'] }),
+
+  rule(ServerService.describe, { callers: ['proxy', 'operator'], answerers: ['node'] }),
 
   rule(RaftService.messages, {
     callers: ['coordinator'],

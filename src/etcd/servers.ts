@@ -1,0 +1,71 @@
+import { isWildcard } from '../base/address.js';
+import type { Member, View } from '../gen/keychaindb/v1/coordinator.js';
+import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
+
+/** Asks the server of a member to describe itself. Rejects if it is down, runs 0.2.0, or is a separate node. */
+export type Describe = (member: Pick<Member, 'id' | 'address'>) => Promise<DescribeResponse>;
+
+/** One entry for each id. While a node restarts, the view names both of its incarnations. */
+export function membersOf(view: View | undefined): readonly Member[] {
+  const all = [...(view?.members ?? []), ...(view?.others ?? [])];
+  return [...new Map(all.map((member) => [member.id, member])).values()];
+}
+
+/**
+ * The client URLs of all servers. Each incarnation is asked until it has answered once, and the answer is kept when the server dies:
+ * a health check must still find a dead server in the member list.
+ */
+export class ServerDirectory {
+  readonly #describe: Describe;
+  readonly #known = new Map<string, { incarnation: number; urls: readonly string[] }>();
+  /** Questions that are under way, by id. */
+  readonly #asking = new Map<string, Promise<void>>();
+
+  constructor(describe: Describe) {
+    this.#describe = describe;
+  }
+
+  /** Empty if the server has not answered since this process started. */
+  urlsOf(id: string): readonly string[] {
+    return this.#known.get(id)?.urls ?? [];
+  }
+
+  /** Asks the servers that are new in the view. Resolves when each has answered or failed to. */
+  async refresh(view: View | undefined): Promise<void> {
+    const members = membersOf(view);
+    for (const id of this.#known.keys()) {
+      if (!members.some((member) => member.id === id)) this.#known.delete(id);
+    }
+    const unknown = members.filter((m) => this.#known.get(m.id)?.incarnation !== m.incarnation);
+    await Promise.all(unknown.map((member) => this.#asking.get(member.id) ?? this.#ask(member)));
+  }
+
+  #ask(member: Member): Promise<void> {
+    const { id, incarnation } = member;
+    const asking = this.#describe(member).then(
+      ({ clientUrls: urls }) => {
+        this.#asking.delete(id);
+        if (urls.length > 0) this.#known.set(id, { incarnation, urls });
+      },
+      // The next refresh asks again.
+      () => void this.#asking.delete(id),
+    );
+    this.#asking.set(id, asking);
+    return asking;
+  }
+}
+
+export interface ClientAddress {
+  /** host:port at which the server listens for clients. */
+  readonly listen: string;
+  /** host:port at which the other servers reach it. */
+  readonly peer: string;
+  readonly hasTls: boolean;
+}
+
+/** The URL of a server without --advertise-client-urls. If it listens on all addresses, the host is the one that its peers dial. */
+export function defaultClientUrl({ listen, peer, hasTls }: ClientAddress): string {
+  const port = listen.slice(listen.lastIndexOf(':'));
+  const address = isWildcard(listen) ? peer.slice(0, peer.lastIndexOf(':')) + port : listen;
+  return `${hasTls ? 'https' : 'http'}://${address}`;
+}
