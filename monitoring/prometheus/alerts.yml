@@ -124,7 +124,7 @@ groups:
           runbook: docs/operations.md#viewchangesoften
       - alert: NodeFlaps
         # A process that restarts counts from 1 again.
-        expr: 'increase(keychaindb_incarnations_total[10m]) + changes(process_start_time_seconds{role="node"}[10m]) > 3'
+        expr: 'increase(keychaindb_incarnations_total[10m]) + ignoring (role) group_left changes(process_start_time_seconds{role=~"node|server"}[10m]) > 3'
         for: 1m
         labels:
           severity: warning
@@ -189,7 +189,8 @@ groups:
           description: "Without one it takes no connection and opens no file."
           runbook: docs/operations.md#descriptorshigh
       - alert: MemoryHigh
-        expr: 'process_resident_memory_bytes{job="keychaindb"} > 4e9'
+        # 90 % of the limit in packaging/kubernetes/keychaindb.yaml. Change both together.
+        expr: 'process_resident_memory_bytes{job="keychaindb"} > 0.9 * 2^30'
         for: 5m
         labels:
           severity: warning
