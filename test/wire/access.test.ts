@@ -162,6 +162,7 @@ const callersOf: Readonly<Record<string, string>> = {
   'Chain/Follow': 'server node',
   'Chain/Peer': 'server node',
   'Chain/Inspect': 'operator',
+  'Server/Describe': forData,
   'Raft/Messages': 'server coordinator',
   'Raft/PrepareRecords': 'server coordinator',
   'Coordinator/Heartbeat': 'server node',
