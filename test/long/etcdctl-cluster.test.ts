@@ -47,5 +47,11 @@ t.test('etcdctl finds all servers from one endpoint', needs('etcdctl'), async (t
   await lab.kill(second.id);
   t.same(await etcdctl('member list'), members, 'the list needs no majority');
   t.equal((await etcdctl('endpoint hashkv'))[0]?.[1], hashes[0]?.[1], 'nor does the hash');
-  t.match((await etcdctl('endpoint status'))[0]?.join(), /etcdserver: no leader/);
+  // The last server believes in the head until its read lease expires.
+  const until = performance.now() + 20_000;
+  let status = '';
+  while (!status.includes('no leader') && performance.now() < until) {
+    status = (await etcdctl('endpoint status')).join();
+  }
+  t.match(status, /etcdserver: no leader/);
 });
