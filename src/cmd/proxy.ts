@@ -4,12 +4,15 @@ import { type Cancel, every, systemClock } from '../base/clock.js';
 import { systemRandom } from '../base/random.js';
 import type { Timing } from '../base/timing.js';
 import { consoleRoutes } from '../console/routes.js';
+import type { ClusterOptions } from '../etcd/cluster.js';
+import { type Describe, ServerDirectory } from '../etcd/servers.js';
 import {
   type ClusterStatusResponse,
   CoordinatorService,
   MemberState,
 } from '../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
+import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
 import { TelemetryService } from '../gen/keychaindb/v1/telemetry.js';
 import { Audit } from '../proxy/audit.js';
 import { type GatewayHandle, startGateway } from '../proxy/http/gateway.js';
@@ -77,6 +80,8 @@ export interface OpenProxy {
   readonly proxy: ProxyHandle;
   /** The id of the node of the same server. */
   readonly node: string | undefined;
+  /** host:port at which other servers reach that node. */
+  readonly nodeAddress: string | undefined;
   readonly watches: ProxyWatches;
   readonly meter: RequestMeter;
   /** The coordinators, for the verbs that the proxy relays. */
@@ -181,7 +186,7 @@ export function openProxyWith(parts: ProxyParts): OpenProxy {
   });
   return {
     ...{ flags, telemetry, handshake, tls, connections, proxy, watches, meter },
-    ...{ cluster, ownCluster, stopLooking, peers, node: near?.node },
+    ...{ cluster, ownCluster, stopLooking, peers, node: near?.node, nodeAddress: near?.address },
   };
 }
 
@@ -227,6 +232,20 @@ export interface ProxySurroundings {
   readonly names?: readonly string[];
   /** Makes the spans of a write that the node in this process took part in. */
   readonly find?: TelemetryServiceOptions['find'];
+  /** Describes the server that runs in this process. */
+  readonly describe?: () => DescribeResponse;
+}
+
+/** What etcd's calls about the cluster need. The directory follows the views from now on. */
+function clusterOf(opened: OpenProxy, { describe: own }: ProxySurroundings): ClusterOptions {
+  const { flags, proxy, peers, cluster, node: id, nodeAddress: address } = opened;
+  const describe: Describe = async (member) =>
+    own !== undefined && member.id === id ? own() : peers.describe(member.address);
+  const directory = new ServerDirectory(describe);
+  const node = id === undefined || address === undefined ? undefined : { id, address };
+  if (node !== undefined) proxy.view$.subscribe((view) => void directory.refresh(view));
+  const advertised = flags.advertiseClientUrls;
+  return { clock: systemClock, node, advertised, describe, directory, coordinators: cluster };
 }
 
 /** Listens for HTTP and gRPC. */
@@ -247,7 +266,7 @@ export async function listenAsProxy(
   const permit: Operators['permit'] = (...caller) => operators.permit(...caller);
   const etcd = etcdApi({
     ...{ name: flags.id, handler: kvHandler(proxy), view: () => proxy.view },
-    ...{ watches, clock, random: systemRandom },
+    ...{ watches, clock, random: systemRandom, cluster: clusterOf(opened, shared) },
   });
   const traced = {
     ...{ id: flags.id, names, log, traces, others: peers },

@@ -1,9 +1,15 @@
 import { distinctUntilChanged, map, of, switchMap } from 'rxjs';
+import { addressOf } from '../base/address.js';
 import { systemClock } from '../base/clock.js';
+import { describeNode } from '../chain/describe.js';
+import type { NodeHandle } from '../chain/node.js';
 import { NodeMeter } from '../chain/telemetry/meter.js';
 import { askStatus } from '../coordinator/status-call.js';
+import { defaultClientUrl } from '../etcd/servers.js';
 import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
+import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
+import { storeBytes } from '../log/store-size.js';
 import type { GrpcListener } from '../wire/grpc-server.js';
 import { beginCoordinator, type Decider, startDecider, stopCoordinator } from './coordinator.js';
 import { NodeRole } from './node.js';
@@ -41,7 +47,9 @@ export async function runServer(flags: ServerFlags): Promise<number> {
   const workers = workersOf(parts, proxy, node.flags.id);
   const siblings = workers?.answerWith(telemetry);
   let peers: GrpcListener | undefined;
+  let listen = flags.listen;
   const role = await NodeRole.listenWith(async (current) => {
+    const describe = (): DescribeResponse => describeServer(parts, node, current(), listen);
     const offer = offerOfNode(node, current, memory);
     parts.local.serve(parts.address, KVService.session, (channel) =>
       offer.started().acceptOperations(channel),
@@ -49,12 +57,13 @@ export async function runServer(flags: ServerFlags): Promise<number> {
     parts.local.serve(parts.address, KVService.watch, (channel) =>
       offer.started().acceptWatch(channel),
     );
-    peers = await listenForPeers(parts, { decider, node: offer, proxy, names, siblings });
+    peers = await listenForPeers(parts, { decider, node: offer, proxy, names, siblings, describe });
     return { ...node, ...connected(parts), ...shared(peers), address: parts.address };
   });
   const find = findSpans(() => role.current);
+  const describe = (): DescribeResponse => describeServer(parts, node, role.current, listen);
   const clients: ServesClients =
-    workers ?? (await ClientsHere.listen(proxy, { memory, names, find }));
+    workers ?? (await ClientsHere.listen(proxy, { memory, names, find, describe }));
   const started = clients.start();
   void untilStopped().then((signal) => {
     clients.leave();
@@ -67,6 +76,7 @@ export async function runServer(flags: ServerFlags): Promise<number> {
   // The node joins the chain while workers are still starting.
   void started.then((addresses) => {
     if (typeof addresses === 'number') process.exit(addresses);
+    listen = addresses.grpc;
     announce(telemetry.log, addresses.grpc, addresses.http);
   });
   await role.run(log);
@@ -77,6 +87,22 @@ export async function runServer(flags: ServerFlags): Promise<number> {
   await peers?.close();
   await telemetry.close();
   return exitCode;
+}
+
+/** @param listen host:port for clients; the port is 0 until the kernel has chosen one */
+function describeServer(
+  { flags, address: peer, tls }: ServerParts,
+  { flags: { dataDir }, folder: { engine } }: OpenNode,
+  current: NodeHandle | undefined,
+  listen: string,
+): DescribeResponse {
+  const hasTls = tls.clients !== undefined;
+  const defaults = addressOf(listen).port === 0 ? [] : [defaultClientUrl({ listen, peer, hasTls })];
+  const now = systemClock.monotonic();
+  return {
+    clientUrls: [...(flags.advertiseClientUrls ?? defaults)],
+    ...describeNode({ state: current?.state, engine, storeBytes: storeBytes(dataDir), now }),
+  };
 }
 
 async function openRoles(parts: ServerParts): Promise<Roles> {
