@@ -9,11 +9,7 @@ import { leaseIdOf } from '../data/lease.js';
 import { contentBytesOf, isLongRead, withRequestId } from '../data/lookup.js';
 import type { AskedRead, AskedWrite, ResponseOf } from '../data/operation.js';
 import { bytesOf, type Key, type Transaction, txnRequestOf, wholeOf } from '../data/transaction.js';
-import type {
-  ChainStatusResponse,
-  ClusterStatusResponse,
-  View,
-} from '../gen/keychaindb/v1/coordinator.js';
+import type { ClusterStatusResponse, View } from '../gen/keychaindb/v1/coordinator.js';
 import type {
   CompactResponse,
   DeleteResponse,
@@ -43,6 +39,7 @@ import { Endpoint } from './endpoint.js';
 import type {
   AddOptions,
   AuthClient,
+  ChainStatusResponse,
   ChangeOptions,
   Changes,
   ConnectOptions,
@@ -71,10 +68,8 @@ export type { Reason } from '../base/errors.js';
 export { KeychainError } from '../base/errors.js';
 export type { Comparison, Key, Transaction, TxnStep } from '../data/transaction.js';
 export type {
-  ChainStatusResponse,
   ClusterStatusResponse,
   Member,
-  NodeStatus,
   View,
 } from '../gen/keychaindb/v1/coordinator.js';
 export type {
@@ -103,6 +98,7 @@ export type { GetTraceResponse, Span } from '../gen/keychaindb/v1/telemetry.js';
 export type * from '../locks/lock-client.js';
 export type { WaitOptions } from '../locks/patience.js';
 export type * from './keychain-client.js';
+export type { ChainStatusResponse, NodeStatus } from './keychain-client.js';
 
 /** Connects when the first operation needs it. */
 export function connect(options: ConnectOptions): KeychainClient {
@@ -330,8 +326,12 @@ class Client implements KeychainClient {
     return this.#cluster.status(this.#timeoutOf(options));
   }
 
-  chainStatus(options: OperationOptions = {}): Promise<ChainStatusResponse> {
-    return this.#cluster.chainStatus(this.#timeoutOf(options));
+  async chainStatus(options: OperationOptions = {}): Promise<ChainStatusResponse> {
+    const status = await this.#cluster.chainStatus(this.#timeoutOf(options));
+    const nodes = status.nodes.map((node) => {
+      return { ...node, leaseMs: node.readLeaseMs, comparedRevision: node.comparedIndex };
+    });
+    return { ...status, nodes };
   }
 
   members(options: MembersOptions = {}): Promise<View> {

@@ -2,8 +2,9 @@ import type { Clock } from '../base/clock.js';
 import type { Random } from '../base/random.js';
 import type { Key, KeysInOrder, Transaction } from '../data/transaction.js';
 import type {
-  ChainStatusResponse,
+  ChainStatusResponse as ChainStatusMessage,
   ClusterStatusResponse,
+  NodeStatus as NodeStatusMessage,
   View,
 } from '../gen/keychaindb/v1/coordinator.js';
 import type {
@@ -48,6 +49,17 @@ export interface ConnectOptions {
   readonly password?: string;
   readonly clock?: Clock;
   readonly random?: Random;
+}
+
+export interface NodeStatus extends NodeStatusMessage {
+  /** @deprecated Use `readLeaseMs`. */
+  readonly leaseMs: number;
+  /** @deprecated Use `comparedIndex`. */
+  readonly comparedRevision: number;
+}
+
+export interface ChainStatusResponse extends ChainStatusMessage {
+  readonly nodes: readonly NodeStatus[];
 }
 
 export interface OperationOptions {

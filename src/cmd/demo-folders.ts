@@ -17,7 +17,7 @@ export async function adoptFolders(servers: number, dir: string): Promise<void> 
 async function adopt(old: string, server: string, role: string): Promise<void> {
   if (!(await exists(join(old, 'store'))) || (await exists(join(server, role)))) return;
   await refuseHeldFolder(old);
-  await mkdir(server, { recursive: true });
+  await mkdir(server, { recursive: true, mode: 0o700 });
   await rename(old, join(server, role));
 }
 

@@ -1,9 +1,8 @@
-import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { pause, systemClock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { cut, plain } from '../base/terminal-text.js';
-import type { DemoProcess } from './demo-plan.js';
+import { type DemoProcess, isFree } from './demo-plan.js';
 import {
   folderHolder,
   type LocalProcess,
@@ -27,14 +26,19 @@ const commandColumns = 120;
 export async function startedByHand(
   planned: readonly DemoProcess[],
 ): Promise<readonly (LocalProcess & { readonly id: string })[]> {
-  const ids = new Map(planned.map(({ id, argv }) => [argv.join('\0'), id]));
+  const ids = new Map(planned.map(({ id, argv }) => [lineOf(argv), id]));
   const found = [];
   for (const process_ of await localProcesses()) {
-    const id = ids.get(process_.argv.join('\0'));
+    const id = ids.get(lineOf(process_.argv));
     if (id === undefined || (await demoOf(process_)) !== undefined) continue;
     found.push({ ...process_, id });
   }
   return found;
+}
+
+/** Without `--http`, which a plan has only if the port is free. */
+function lineOf(argv: readonly string[]): string {
+  return argv.filter((word, at) => word !== '--http' && argv[at - 1] !== '--http').join('\0');
 }
 
 /** The demo that started a process, if a demo did. */
@@ -90,14 +94,6 @@ async function refusePort(address: string, flag: string): Promise<void> {
   if (await isFree(port)) return;
   const message = `${address} is in use by ${await named(await portHolder(port))}: end it, or choose another port with ${flag}`;
   throw new KeychainError('ADDRESS_IN_USE', message, { address, flag });
-}
-
-function isFree(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const server = createServer();
-    server.once('error', (error: NodeJS.ErrnoException) => resolve(error.code !== 'EADDRINUSE'));
-    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
-  });
 }
 
 async function named(holder: LocalProcess | undefined): Promise<string> {

@@ -1,14 +1,19 @@
 import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { Command } from 'commander';
 import { groupFlags } from './demo-group.js';
 import { tlsArgs } from './demo-tls.js';
 import {
+  addCacheFlags,
+  addCompactionFlags,
+  addLimitFlags,
+  addTimingFlags,
+  addWorkersFlag,
   type CacheFlags,
   type CompactionFlags,
   type LimitFlags,
   type TimingFlags,
-  timingOf,
 } from './options.js';
 import { type TelemetryFlags, telemetryArgs } from './telemetry-flags.js';
 
@@ -68,13 +73,15 @@ export function hasServers({ coordinators, nodes, proxies }: DemoFlags): boolean
 }
 
 async function planServers(flags: DemoFlags, dir: string): Promise<readonly DemoProcess[]> {
-  const { servers, workers, basePort, grpcPort, httpPort } = flags;
+  const { servers, basePort, grpcPort } = flags;
   const port = await portsFrom(servers * 3);
-  const places = Array.from({ length: servers }, (_, index) => {
-    const grpc = port(grpcPort, index);
-    const http = httpPort === undefined ? grpc : port(httpPort, index);
-    return { id: `server-${index + 1}`, grpc, http, peer: port(basePort, peerStep * index) };
-  });
+  const places = await Promise.all(
+    Array.from({ length: servers }, async (_, index) => {
+      const grpc = port(grpcPort, index);
+      const http = (await httpForClients(flags, index, port)) ?? grpc;
+      return { id: `server-${index + 1}`, grpc, http, peer: port(basePort, peerStep * index) };
+    }),
+  );
   const groups = await groupFlags(places, dir);
   return places.map((place, index) => {
     const { id, peer } = place;
@@ -83,9 +90,7 @@ async function planServers(flags: DemoFlags, dir: string): Promise<readonly Demo
     const argv = [
       ...[process.execPath, main, 'server', '--id', id, ...addresses, '--data-dir', dataDir],
       ...(groups[index] ?? []),
-      ...(workers === undefined ? [] : ['--workers', `${workers}`]),
-      ...[...timingArgs(flags), ...telemetryArgs(flags), ...limitArgs(flags)],
-      ...[...compactionArgs(flags), '--object-cache-bytes', `${flags.objectCacheBytes}`],
+      ...sharedArgs('server', flags),
       ...(flags.secure ? tlsArgs(id, dir) : []),
     ];
     return { role: 'server', ...place, pid: 0, dataDir, argv };
@@ -93,20 +98,23 @@ async function planServers(flags: DemoFlags, dir: string): Promise<readonly Demo
 }
 
 async function planRoles(flags: DemoFlags, dir: string): Promise<readonly DemoProcess[]> {
-  const { coordinators = 3, nodes = 3, proxies = 1, workers = 1 } = flags;
-  const { basePort, grpcPort, httpPort } = flags;
+  const { coordinators = 3, nodes = 3, proxies = 1, basePort, grpcPort } = flags;
   const port = await portsFrom(coordinators + nodes + proxies * 2);
   const roles = [
     ...names('coordinator', coordinators),
     ...names('node', nodes),
     ...names('proxy', proxies),
   ];
-  const placed = roles.map(({ role, id }, place) => {
-    const index = place - coordinators - nodes;
-    const grpc = index < 0 ? port(basePort, peerStep * place) : port(grpcPort, index);
-    const http = index < 0 || httpPort === undefined ? grpc : port(httpPort, index);
-    return { role, id, grpc, http };
-  });
+  const placed = await Promise.all(
+    roles.map(async ({ role, id }, place) => {
+      const index = place - coordinators - nodes;
+      const grpc = index < 0 ? port(basePort, peerStep * place) : port(grpcPort, index);
+      const http = await (index < 0
+        ? ifFree(basePort, peerStep * place + 1)
+        : httpForClients(flags, index, port));
+      return { role, id, grpc, http: http ?? grpc };
+    }),
+  );
   const group = placed.filter(({ role }) => role === 'coordinator');
   const initialCluster = group.map(({ id, grpc }) => `${id}=${grpc}`).join(',');
   const addresses = group.map(({ grpc }) => grpc).join(',');
@@ -117,11 +125,7 @@ async function planRoles(flags: DemoFlags, dir: string): Promise<readonly DemoPr
     if (dataDir !== '') argv.push('--data-dir', dataDir);
     if (role === 'coordinator') argv.push('--initial-cluster', initialCluster);
     else argv.push('--coordinators', addresses);
-    argv.push(...timingArgs(flags), ...telemetryArgs(flags));
-    if (role !== 'coordinator') argv.push(...limitArgs(flags));
-    if (role === 'proxy') argv.push('--workers', `${workers}`);
-    if (role === 'node') argv.push(...compactionArgs(flags));
-    if (role === 'node') argv.push('--object-cache-bytes', `${flags.objectCacheBytes}`);
+    argv.push(...sharedArgs(role, flags));
     if (flags.secure) argv.push(...tlsArgs(id, dir));
     return { ...process_, pid: 0, dataDir, argv };
   });
@@ -133,11 +137,39 @@ function names(role: Role, count: number): readonly { readonly role: Role; reado
   return Array.from({ length: count }, (_, index) => ({ role, id: `${role}-${index + 1}` }));
 }
 
-/** Between the ports of two coordinators. A process of release 0.1.0 had a second port, and the others know the first one. */
+/** Between the ports of two coordinators or nodes: the port between them is for HTTP alone. */
 const peerStep = 2;
 
-/** Gives each process its address: a port at a distance from the first one; free ones if the first is 0. */
-async function portsFrom(count: number): Promise<(first: number, distance: number) => string> {
+/** Programs that were written for the demo of 0.1.0 expect HTTP at this port. */
+const usualHttpPort = 7480;
+
+/** An address with a port at a distance from the first one; a free one if the first is 0. */
+type Ports = (first: number, distance: number) => string;
+
+async function httpForClients(
+  { httpPort, grpcPort }: DemoFlags,
+  index: number,
+  port: Ports,
+): Promise<string | undefined> {
+  if (httpPort !== undefined) return port(httpPort, index);
+  return grpcPort === 0 ? undefined : ifFree(usualHttpPort, index);
+}
+
+/** A second address for HTTP is optional, since the first one serves HTTP, too. */
+async function ifFree(first: number, distance: number): Promise<string | undefined> {
+  const port = first + distance;
+  return first !== 0 && (await isFree(port)) ? `127.0.0.1:${port}` : undefined;
+}
+
+export function isFree(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const server = createServer();
+    server.once('error', (error: NodeJS.ErrnoException) => resolve(error.code !== 'EADDRINUSE'));
+    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
+  });
+}
+
+async function portsFrom(count: number): Promise<Ports> {
   const free = await freePorts(count);
   return (first, distance) => `127.0.0.1:${first === 0 ? free.pop() : first + distance}`;
 }
@@ -146,30 +178,26 @@ function listenArgs({ grpc, http }: Pick<DemoProcess, 'grpc' | 'http'>): readonl
   return ['--listen', grpc, ...(http === grpc ? [] : ['--http', http])];
 }
 
-function timingArgs(flags: TimingFlags): readonly string[] {
-  const { heartbeatMs, detectionMs, readLeaseMs, drift, electionMs } = timingOf(flags);
-  return [
-    ...['--heartbeat-ms', `${heartbeatMs}`, '--detection-ms', `${detectionMs}`],
-    ...[
-      '--read-lease-ms',
-      `${readLeaseMs}`,
-      '--drift',
-      `${drift}`,
-      '--election-ms',
-      `${electionMs}`,
-    ],
-  ];
-}
+const ofNodes = [addTimingFlags, addLimitFlags, addCompactionFlags, addCacheFlags];
 
-function limitArgs({ keyBytesMax, valueBytesMax }: LimitFlags): readonly string[] {
-  return ['--key-bytes-max', `${keyBytesMax}`, '--value-bytes-max', `${valueBytesMax}`];
-}
+/** The groups of flags that the demo has in common with each role. */
+const flagGroups: Record<DemoProcess['role'], readonly ((command: Command) => Command)[]> = {
+  coordinator: [addTimingFlags],
+  node: ofNodes,
+  proxy: [addTimingFlags, addLimitFlags, addWorkersFlag],
+  server: [...ofNodes, addWorkersFlag],
+};
 
-function compactionArgs(flags: CompactionFlags): readonly string[] {
-  const { logBytesMax, logEntriesMax, compactionShare } = flags;
-  const entries = logEntriesMax === undefined ? [] : ['--log-entries-max', `${logEntriesMax}`];
-  const share = ['--compaction-share', `${compactionShare}`];
-  return ['--log-bytes-max', `${logBytesMax}`, ...entries, ...share];
+/** The demo's value of every flag that the role takes, too. */
+function sharedArgs(role: DemoProcess['role'], flags: DemoFlags): readonly string[] {
+  const values = new Map(Object.entries(flags));
+  const options = flagGroups[role].flatMap((add) => add(new Command()).options);
+  const args = options.flatMap((option) => {
+    const value: unknown = values.get(option.attributeName());
+    const unit = /<(time|duration)>/.test(option.flags) ? 'ms' : '';
+    return value === undefined ? [] : [`--${option.name()}`, `${value}${unit}`];
+  });
+  return [...args, ...telemetryArgs(flags)];
 }
 
 /** Ports that were free a moment ago, all different. */

@@ -35,7 +35,7 @@ const fewArenas = { MALLOC_ARENA_MAX: '2' } as const;
 /** Runs a whole cluster on this machine until it is told to stop. */
 export async function runDemo(flags: DemoFlags): Promise<void> {
   const dir = resolve(flags.dataDir);
-  await mkdir(dir, { recursive: true });
+  await mkdir(dir, { recursive: true, mode: 0o700 });
   const stopped = untilStopped();
   const jaeger = flags.jaeger ? await startDemoJaeger(flags, dir) : undefined;
   let demo: Demo | undefined;
@@ -375,15 +375,15 @@ function welcome(
   hasUsers: boolean,
 ): string {
   const rows = processes.map((p) => [p.id, p.role, `${p.pid}`, p.grpc, p.peer ?? '']);
-  const { grpc = '', http = '' } = processes.find(isForClients) ?? {};
+  const { grpc = '' } = processes.find(isForClients) ?? {};
   const at = grpc === '127.0.0.1:7400' ? '' : ` --endpoints ${grpc}`;
-  const place = { name: ownName(), at, http };
+  const place = { name: ownName(), at, http: grpc };
   const lines = tls === undefined ? plainLines(place) : secureLines(place, tls, hasUsers);
   return `${table(['ID', 'ROLE', 'PID', 'ADDRESS', 'PEERS'], rows)}
 The cluster is ready. Try:
 
   ${lines.join('\n  ')}
-${tls === undefined ? `\nThe console, in a browser: http://${http}\n` : ''}
+${tls === undefined ? `\nThe console, in a browser: http://${grpc}\n` : ''}
 Ctrl-C ends it; its data stays.
 `;
 }

@@ -26,11 +26,16 @@ export function nodesHeard(state: DetectorState, view: View, now: number): reado
     readLeaseMs: beat.readLeaseMs,
     bootWaitMs: beat.bootWaitMs,
     silentPeers: beat.silentPeers,
-    version: beat.version,
+    version: releaseOf(beat),
     damage: beat.damage,
     outlier: beat.outlier,
     comparedIndex: beat.comparedIndex,
     stuckMs: beat.stuckMs,
     idleMs: isIdle(beat) ? idleMs : 0,
   }));
+}
+
+/** Release 0.2.0 calls itself 0.1.0, but reports a level of records, which 0.1.0 does not. */
+function releaseOf({ version, records }: NodeHeartbeat): string {
+  return version === '0.1.0' && records > 0 ? '0.2.0' : version;
 }
