@@ -15,6 +15,7 @@ import { leader, registry, serving, timing, waiting } from '../support/detector.
 import { beatOf } from '../support/heartbeats.js';
 
 const now = 100_000;
+const known = recordLevelKnown;
 const chain = registry([serving('a'), serving('b')], [waiting('c')]);
 const raise = (expectedEpoch: number, records = recordLevelKnown): RegistryCommand => ({
   command: { $case: 'raiseRecords', value: { records, expectedEpoch } },
@@ -42,7 +43,7 @@ const ask = {
 } as const;
 
 t.test('the level rises when every node and every coordinator reads the records', async (t) => {
-  const { due, answer } = levels({ a: 1, b: 1, c: 1 });
+  const { due, answer } = levels({ a: known, b: known, c: known });
   t.same(due(), ask, 'every coordinator marks its folder first');
   t.equal(due(), undefined, 'the answers are on their way');
   answer(true);
@@ -51,13 +52,17 @@ t.test('the level rises when every node and every coordinator reads the records'
 
 t.test('one node with an older program holds it', async (t) => {
   for (const old of ['a', 'b', 'c']) {
-    t.equal(levels({ a: 1, b: 1, c: 1, [old]: 0 }).due(), undefined, `${old} is older`);
+    t.equal(levels({ a: known, b: known, c: known, [old]: 0 }).due(), undefined, `${old} is older`);
   }
-  t.same(levels({ a: 1, b: 1 }).due(), ask, 'a silent node outside of the chain holds nobody up');
+  t.same(
+    levels({ a: known, b: known }).due(),
+    ask,
+    'a silent node outside of the chain holds nobody up',
+  );
 });
 
 t.test('a coordinator with an older program holds it, and is asked again', async (t) => {
-  const { due, answer } = levels({ a: 1, b: 1 });
+  const { due, answer } = levels({ a: known, b: known });
   t.same(due(), ask);
   answer(false);
   t.equal(due(now + prepareAgainMs - 1), undefined);
@@ -67,7 +72,7 @@ t.test('a coordinator with an older program holds it, and is asked again', async
 t.test(
   'a pause follows the time-out of a silent coordinator, so that a new chain can begin',
   async (t) => {
-    const { due, answer } = levels({ a: 1, b: 1 });
+    const { due, answer } = levels({ a: known, b: known });
     t.same(due(), ask);
     answer(false, now + prepareAgainMs);
     t.equal(due(now + prepareAgainMs + timing.heartbeatMs), undefined);

@@ -1,4 +1,3 @@
-import type { WatchRequest, WatchResponse } from '../../../src/gen/keychaindb/v1/kv.js';
 import { type Acceptor, type Channel, channelQueueMax } from '../../../src/wire/channel.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import type { Schedule } from './schedule.js';
@@ -8,19 +7,20 @@ const pauseChance = 0.03;
 const pauseMsMax = 400;
 
 /** Now and then the other end of a stream of watches reads nothing for a while: the messages for it fill the queue. */
-export function slowReaders(
-  accept: Acceptor<WatchResponse, WatchRequest>,
+export function slowReaders<Out extends object, In>(
+  accept: Acceptor<Out, In>,
   schedule: Schedule,
   random: SeededRandom,
-  slowed: () => void,
-): Acceptor<WatchResponse, WatchRequest> {
+  slowed?: () => void,
+): Acceptor<Out, In> {
   return (channel) => {
     let pause: Promise<void> | undefined;
-    const slow: Channel<WatchResponse> = {
+    const slow: Channel<Out> = {
       send: (message) => {
         // Signs of life never fill a queue.
-        if (message.ids.length > 0 && pause === undefined && random.chance(pauseChance)) {
-          slowed();
+        const isBeat = 'ids' in message && Array.isArray(message.ids) && message.ids.length === 0;
+        if (!isBeat && pause === undefined && random.chance(pauseChance)) {
+          slowed?.();
           pause = new Promise((resolve) => {
             schedule.after(random.between(0, pauseMsMax), () => {
               pause = undefined;

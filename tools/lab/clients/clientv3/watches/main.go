@@ -111,7 +111,12 @@ func main() {
 
 	events, deadline := int64(0), time.Now().Add(time.Minute)
 	for i := range versions {
-		for _, kv := range must(writer.Get(ctx, keyOf(i))).Kvs {
+		newest, err := writer.Get(ctx, keyOf(i))
+		for err != nil && time.Now().Before(deadline) {
+			time.Sleep(50 * time.Millisecond)
+			newest, err = writer.Get(ctx, keyOf(i))
+		}
+		for _, kv := range must(newest, err).Kvs {
 			for versions[i].Load() < kv.Version {
 				if time.Now().After(deadline) {
 					log.Fatalf("watch %d got %d of %d events", i, versions[i].Load(), kv.Version)
