@@ -14,6 +14,7 @@ interface EtcdOptions extends CallsOptions {
   readonly cluster: ClusterOptions;
   readonly watches: Watching;
   readonly random: Random;
+  readonly progressNotifyMs?: number | undefined;
 }
 
 /** etcd's v3 API over gRPC and over HTTP, for the listeners of a proxy. */

@@ -28,6 +28,8 @@ import {
   addLimitFlags,
   addPageFlags,
   addTimingFlags,
+  addTokenFlags,
+  addWatchFlags,
   addWorkersFlag,
   demoTiming,
   durationTo,
@@ -204,6 +206,7 @@ function server(): Command {
     join: 'servers, at their --peer-listen, of a cluster that takes it in',
     advertise: 'where the other servers reach it, if not at --peer-listen',
   });
+  addWatchFlags(addTokenFlags(command));
   addCompareFlags(
     addCacheFlags(addLimitFlags(addTimingFlags(addWorkersFlag(addPageFlags(command))))),
   );
@@ -276,7 +279,7 @@ function node(): Command {
       flag('--join', 'ask to be a member; else it waits until `chain add` names it').default(false),
     );
   addCompareFlags(addTimingFlags(coordinatorsFlag(command)));
-  const withLimits = addCacheFlags(addLimitFlags(command));
+  const withLimits = addTokenFlags(addCacheFlags(addLimitFlags(command)));
   return addTlsFlags(addTelemetryFlags(addCompactionFlags(withLimits))).action(
     async (flags: NodeFlags) => {
       const { runNode } = await import('./node.js');
@@ -288,7 +291,7 @@ function node(): Command {
 
 function proxy(): Command {
   const command = role('proxy', 'run a proxy');
-  coordinatorsFlag(addWorkersFlag(addPageFlags(command)));
+  addWatchFlags(coordinatorsFlag(addWorkersFlag(addPageFlags(command))));
   return addTlsFlags(addTelemetryFlags(addLimitFlags(addTimingFlags(command)))).action(
     async (flags: ProxyFlags) => {
       if ((flags.workers ?? 1) > 1) {

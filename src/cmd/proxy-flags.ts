@@ -11,6 +11,8 @@ export interface ProxyFlags extends TimingFlags, LimitFlags, TelemetryFlags, Tls
   /** The URLs that etcd's MemberList names for this process. */
   readonly advertiseClientUrls?: readonly string[];
   readonly workers?: number;
+  /** Milliseconds. */
+  readonly watchProgressNotifyInterval?: number;
   /** Origins of web pages that may use the API. */
   readonly cors?: readonly string[];
   /** Further names of the address for clients. */

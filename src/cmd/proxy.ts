@@ -265,6 +265,7 @@ export async function listenAsProxy(
   const operators = new Operators(proxy, security?.access, telemetry.audit);
   const permit: Operators['permit'] = (...caller) => operators.permit(...caller);
   const etcd = etcdApi({
+    progressNotifyMs: flags.watchProgressNotifyInterval,
     ...{ name: flags.id, handler: kvHandler(proxy), view: () => proxy.view },
     ...{ watches, clock, random: systemRandom, cluster: clusterOf(opened, shared) },
   });

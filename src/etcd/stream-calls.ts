@@ -3,13 +3,12 @@ import { noBytes } from '../base/bytes.js';
 import { LeaseService } from '../gen/etcdserverpb/lease.js';
 import { WatchService } from '../gen/etcdserverpb/watch.js';
 import { ElectionService } from '../gen/v3electionpb/election.js';
-import type { Watching } from '../retry/watches.js';
 import type { Acceptor } from '../wire/channel.js';
 import type { Call } from './call.js';
-import type { Calls, CallsOptions } from './client-call.js';
+import type { Calls } from './client-call.js';
 import { acceptObservers } from './election.js';
 import { acceptKeepAlives } from './keep-alive-stream.js';
-import { acceptWatches } from './watch-stream.js';
+import { acceptWatches, type WatchStreamOptions } from './watch-stream.js';
 
 /** A call with any number of requests and answers. */
 export interface StreamCall {
@@ -31,12 +30,12 @@ function stream<Request, Response>(
 /** Every such call that is served. */
 export function streamCalls(
   calls: Calls,
-  { clock, watches }: Pick<CallsOptions, 'clock'> & { readonly watches: Watching },
+  { clock, watches, progressNotifyMs }: Omit<WatchStreamOptions, 'begin'>,
 ): readonly StreamCall[] {
   const begin = (token: string | undefined): Call =>
     calls.begin({ leftMs: undefined, trace: noBytes, token, address: '' });
   return [
-    stream(WatchService.watch, acceptWatches({ watches, clock, begin })),
+    stream(WatchService.watch, acceptWatches({ watches, clock, begin, progressNotifyMs })),
     stream(LeaseService.leaseKeepAlive, acceptKeepAlives(begin)),
     stream(ElectionService.observe, acceptObservers({ watches, begin })),
   ];
