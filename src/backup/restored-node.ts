@@ -3,18 +3,23 @@ import { KeychainError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import { recordLevelKnown } from '../base/record-level.js';
 import { recordBase } from '../chain/store/base.js';
+import { chunkBytesMax } from '../chain/store/limits.js';
 import { epochRangesKey, recordWatermark } from '../chain/store/node-store.js';
-import { encodeObject } from '../chain/store/objects.js';
+import { putObject } from '../chain/store/version-record.js';
 import { AuthState } from '../gen/keychaindb/v1/auth.js';
 import type { SavedKeys, SavedOthers, SnapshotEnd } from '../gen/keychaindb/v1/backup.js';
-import { EpochRanges, StoredLease, Version } from '../gen/keychaindb/v1/log.js';
+import {
+  EpochRanges,
+  type SnapshotRecord,
+  StoredLease,
+  Version,
+} from '../gen/keychaindb/v1/log.js';
 import { DataFolder, formatOfRecords, makeFolder } from '../log/data-folder.js';
 import type { WriteOp } from '../log/engine.js';
 import type { EventLog } from '../log/event-log.js';
-import { leaseKey, objectKey, usersKey } from '../log/keys.js';
+import { leaseKey, rangeOfPrefix, usersKey, versionKey, versionPrefix } from '../log/keys.js';
 import { openLog } from '../log/open-log.js';
 import { RocksEngine } from '../log/rocks-engine.js';
-import { writeBase } from './restored-base.js';
 
 /**
  * The entry that stands for everything in the snapshot: the log of the new chain goes on after it. The generation is lower than
@@ -58,6 +63,7 @@ export class RestoredNode {
     });
     await folder.bindCluster(clusterId);
     await folder.raiseFormat(formatOfRecords(recordLevelKnown));
+    await folder.switchToVersions();
     const { log } = await openLog({ engine: folder.engine, fatal });
     return new RestoredNode(folder, log, random);
   }
@@ -71,13 +77,12 @@ export class RestoredNode {
     const ops: WriteOp[] = [];
     for (const { key, value, revision, createRevision, version, lease } of put) {
       const object = { value, createRevision, modRevision: revision, version, lease };
-      const stored = encodeObject({ ...object, index: restoredEntry.index });
-      ops.push({ type: 'put', key: objectKey(key), value: stored });
+      ops.push(putObject(key, { ...object, index: restoredEntry.index }));
       if (lease === undefined) this.#leased.delete(toMapKey(key));
       else this.#leased.set(toMapKey(key), { key: new Uint8Array(key), lease, revision });
     }
     for (const key of deleted) {
-      ops.push({ type: 'del', key: objectKey(key) });
+      ops.push({ type: 'del', key: versionKey(restoredEntry.index, key, false) });
       this.#leased.delete(toMapKey(key));
     }
     this.#log.record(ops, { sync: false });
@@ -89,17 +94,23 @@ export class RestoredNode {
    * @param revision of the restored data, and where history begins
    */
   async finish(others: SavedOthers, end: SnapshotEnd, revision: number): Promise<void> {
-    this.#log.record([...this.#leases(others), ...this.#users(others)], { sync: false });
-    await this.#log.settled();
-    const base = await writeBase(this.#log, { at: restoredEntry, revision, time: end.at });
-    if (base.objects !== end.keys) {
-      const message = `the snapshot says that it has ${end.keys} keys, and it has ${base.objects}: take another backup`;
+    let keys = 0;
+    for await (const page of this.#log.sealedPages(rangeOfPrefix(versionPrefix)))
+      keys += page.length;
+    if (keys !== end.keys) {
+      const message = `the snapshot says that it has ${end.keys} keys, and it has ${keys}: take another backup`;
       throw new KeychainError('CORRUPT', message);
     }
-    const { epochRanges } = base;
+    const records = [...this.#leases(others), ...this.#users(others)];
+    records.sort((a, b) => Buffer.compare(a.key, b.key));
+    const { generation, index } = restoredEntry;
+    const epochRanges = [{ generation, first: index, last: index }];
+    const figures = { chunks: 0, objects: keys, sessions: 0, stateHash: '' };
+    const base = { ...figures, at: restoredEntry, time: end.at, revision, epochRanges };
     this.#log.record(
       [
-        recordBase(base),
+        ...records.map((record): WriteOp => ({ type: 'put', ...record })),
+        ...recordBase({ base, records }, undefined, chunkBytesMax),
         recordWatermark(restoredEntry, revision, revision),
         { type: 'put', key: epochRangesKey, value: EpochRanges.encode({ epochRanges }).finish() },
       ],
@@ -113,23 +124,23 @@ export class RestoredNode {
     return this.#log.close();
   }
 
-  *#leases({ leases }: SavedOthers): Iterable<WriteOp> {
+  *#leases({ leases }: SavedOthers): Iterable<SnapshotRecord> {
     const ttls = new Map(leases.map(({ id, ttlSeconds }) => [id, ttlSeconds]));
     for (const { lease, key, revision } of this.#leased.values()) {
       if (!ttls.has(lease)) ttls.set(lease, endedLeaseTtlSeconds);
       const value = Version.encode({ revision, index: restoredEntry.index }).finish();
-      yield { type: 'put', key: leaseKey(lease, key), value };
+      yield { key: leaseKey(lease, key), value };
     }
     for (const [id, ttlSeconds] of ttls) {
-      yield { type: 'put', key: leaseKey(id), value: StoredLease.encode({ ttlSeconds }).finish() };
+      yield { key: leaseKey(id), value: StoredLease.encode({ ttlSeconds }).finish() };
     }
   }
 
   /** Tokens of the old cluster don't count in the new one. */
-  *#users({ users }: SavedOthers): Iterable<WriteOp> {
+  *#users({ users }: SavedOthers): Iterable<SnapshotRecord> {
     if (users === undefined || (users.users.length === 0 && users.roles.length === 0)) return;
     const tokenKey = users.enabled ? this.#random.bytes(tokenKeyBytes) : users.tokenKey;
-    yield { type: 'put', key: usersKey, value: AuthState.encode({ ...users, tokenKey }).finish() };
+    yield { key: usersKey, value: AuthState.encode({ ...users, tokenKey }).finish() };
   }
 }
 

@@ -25,7 +25,7 @@ import type { ChainEvent } from './protocol/events.js';
 import type { NodeState } from './protocol/state.js';
 import type { Queue } from './queues.js';
 import type { CompactionOptions } from './store/compaction.js';
-import type { HotObjects } from './store/hot-objects.js';
+import type { VersionStore } from './store/version-store.js';
 import type { ForwardMeter } from './streams/forwarder.js';
 import type { NodeTelemetry, NodeTracing } from './telemetry/tracing.js';
 import type { Watches } from './watches/watches.js';
@@ -65,8 +65,10 @@ export interface NodeOptions {
   readonly sessionSilenceMs?: number;
   /** Milliseconds for which a token may lie unused; by default an hour. */
   readonly tokenTtlMs?: number;
-  /** Bytes of objects that are kept in memory; 0: none. */
+  /** Limit of the value cache, in bytes; 0: no value is kept in memory. */
   readonly objectCacheBytes?: number;
+  /** Keys in a leaf of the index; the simulator takes few. */
+  readonly indexLeafKeys?: number;
   /** How long the log may grow, and how slowly the node shortens it. */
   readonly compaction?: Partial<CompactionOptions>;
   readonly telemetry?: NodeTelemetry;
@@ -100,7 +102,11 @@ export interface NodeHandle {
   /** Messages and entries sent to successors by this incarnation. */
   readonly linkMeter: Readonly<ForwardMeter>;
   readonly watches: Readonly<Pick<Watches, 'count' | 'behind' | 'meter'>>;
-  readonly objectCache: Readonly<Pick<HotObjects, 'bytes' | 'hits' | 'misses'>>;
+  readonly objectCache: Readonly<Pick<VersionStore, 'bytes' | 'hits' | 'misses'>>;
+  /** Bytes of all versions that the store keeps, and of those that the newest state shows. */
+  readonly dataBytes: { readonly kept: number; readonly live: number };
+  /** Frees the disk space of all that history does not need. Resolves when the disk has it back. */
+  reclaim(): Promise<void>;
   /** Every event, after it was applied. */
   readonly events$: Observable<ChainEvent>;
   inspect(hash: boolean): Promise<InspectResponse>;

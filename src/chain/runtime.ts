@@ -11,7 +11,7 @@ import type { Subscribers, Watcher } from '../flow/subscribers.js';
 import type { InspectResponse, PeerMessage } from '../gen/keychaindb/v1/chain.js';
 import type { CoordinatorPush, NodeHeartbeat, View } from '../gen/keychaindb/v1/coordinator.js';
 import type { Operation, OperationResult } from '../gen/keychaindb/v1/kv.js';
-import type { EventLog } from '../log/event-log.js';
+import { type EventLog, origin } from '../log/event-log.js';
 import type { ChannelHandler } from '../wire/channel.js';
 import { emptyMessages } from '../wire/empty-messages.js';
 import { LinkWatch } from '../wire/link-watch.js';
@@ -35,16 +35,15 @@ import { StateReads } from './requests/state-reads.js';
 import { WriteAnswers } from './requests/write-answers.js';
 import { stateAtStart } from './state-at-start.js';
 import { CommitChanges } from './store/commit-changes.js';
-import { Compaction, compactionDefault } from './store/compaction.js';
-import { History } from './store/history.js';
-import type { HotObjects } from './store/hot-objects.js';
+import { Compaction, type CompactionOptions, compactionDefault } from './store/compaction.js';
 import { Installer } from './store/install.js';
 import { NodeLog } from './store/node-log.js';
 import { remember } from './store/node-store.js';
-import { Objects } from './store/objects.js';
 import { SeenViews } from './store/seen-views.js';
 import { StateScan } from './store/state-scan.js';
 import { StoreHasher } from './store/store-hasher.js';
+import { StoredState } from './store/stored-state.js';
+import { VersionStore } from './store/version-store.js';
 import { Links } from './streams/chain-streams.js';
 import type { ForwardMeter } from './streams/forwarder.js';
 import { Heartbeats } from './streams/heartbeats.js';
@@ -57,10 +56,16 @@ import { NodeTracing } from './telemetry/tracing.js';
 import { Ticks } from './ticks.js';
 import { Watches } from './watches/watches.js';
 
-/** Starts a chain node on its log. */
+/** Starts a chain node on its log. Throws KeychainError CORRUPT if records of the store are missing. */
 export async function startNode(options: NodeOptions): Promise<NodeHandle> {
-  const remembered = await remember(options.log);
-  return new NodeRuntime(options, remembered);
+  const { log, objectCacheBytes: cacheBytes = objectCacheBytesDefault } = options;
+  const remembered = await remember(log);
+  const watermark = remembered.ledger?.watermark ?? origin;
+  const versions = new VersionStore(log, { cacheBytes, leafKeys: options.indexLeafKeys });
+  const damage = await versions.open(watermark.index);
+  const node = new NodeRuntime(options, remembered, versions);
+  if (damage !== undefined) node.damaged(damage);
+  return node;
 }
 
 /** One chain node: the loop of its core, and the parts that store events and perform effects. */
@@ -71,7 +76,7 @@ class NodeRuntime implements NodeHandle {
   readonly #log: EventLog;
   readonly #loop: Loop<ChainInput, ChainEvent, ChainEffect>;
   readonly #diskWait = new DiskWait();
-  readonly #objects: Objects;
+  readonly #versions: VersionStore;
   readonly #changes: CommitChanges;
   readonly #pending: PendingOperations;
   readonly #writeAnswers: WriteAnswers;
@@ -102,7 +107,7 @@ class NodeRuntime implements NodeHandle {
   readonly acceptOperations: NodeHandle['acceptOperations'];
   readonly acceptWatch: NodeHandle['acceptWatch'];
 
-  constructor(options: NodeOptions, remembered: Remembered) {
+  constructor(options: NodeOptions, remembered: Remembered, versions: VersionStore) {
     const { identity, chainId, clock, log, timing } = options;
     const compaction = { ...compactionDefault, ...options.compaction };
     this.#options = options;
@@ -113,9 +118,10 @@ class NodeRuntime implements NodeHandle {
       this.#onRemoved = resolve;
     });
     const give = (input: ChainInput): void => this.#loop.give(input);
-    this.#objects = new Objects(log, options.objectCacheBytes ?? objectCacheBytesDefault);
-    this.#changes = new CommitChanges(this.#objects);
-    this.#hasher = new StoreHasher(log, this.#changes);
+    this.#versions = versions;
+    this.#changes = new CommitChanges(log, versions);
+    const stored = (): Promise<void> => this.#changes.stored();
+    this.#hasher = new StoreHasher(log, versions, stored);
     this.#views = new SeenViews(this.state, log, (view) =>
       give({ type: 'ViewPersisted', view, now: clock.monotonic() }),
     );
@@ -127,21 +133,20 @@ class NodeRuntime implements NodeHandle {
     this.#pending = new PendingOperations(identity.id, chainId, (answered, result) =>
       this.tracing.answered(answered, result),
     );
-    const history = new History(log);
     this.#tickets = ticketsOf(this.state, clock, options.tokenTtlMs);
-    this.#states = this.#newStateReads(history);
-    this.watches = this.#newWatches(history);
+    this.#states = this.#newStateReads();
+    this.watches = this.#newWatches();
     this.#writeAnswers = new WriteAnswers(this.#pending, this.#states.past, this.state.limits);
     this.#requests = this.#newRequests();
     const { heartbeatMs, detectionMs } = timing;
     const watch = new LinkWatch({ clock, everyMs: heartbeatMs, silenceMs: detectionMs });
     this.#watch = watch;
     this.#peers = new Peers(watch.dialer(options.peers, emptyMessages.peer));
-    this.#links = this.#newLinks(compaction.share);
-    this.#compaction = new Compaction(this.state, log, clock, compaction, give, (error) =>
-      this.#compactionFailed(error),
-    );
-    this.#installer = this.#newInstaller(() => compaction.raiseFormat?.());
+    this.#links = this.#newLinks(compaction);
+    const failed = (error: unknown): void => this.#compactionFailed(error);
+    const parts = { state: this.state, log, versions, clock, stored, give, failed };
+    this.#compaction = new Compaction(parts, compaction);
+    this.#installer = this.#newInstaller();
     this.#scan = this.#newScan();
     this.#loop = this.#newLoop();
     this.acceptPeer = this.#accepted.acceptor(
@@ -173,11 +178,12 @@ class NodeRuntime implements NodeHandle {
     this.#ticks = new Ticks(this.state, clock, () => this.#tick());
   }
 
-  #newStateReads(history: History): StateReads {
-    const { log, clock } = this.#options;
+  #newStateReads(): StateReads {
+    const { clock } = this.#options;
     return new StateReads({
-      ...{ state: this.state, log, history, pending: this.#pending },
-      stored: () => this.#changes.stored(),
+      state: this.state,
+      versions: this.#versions,
+      pending: this.#pending,
       give: (input) => this.#loop.give(input),
       now: () => clock.monotonic(),
       wall: () => clock.wall(),
@@ -185,11 +191,19 @@ class NodeRuntime implements NodeHandle {
     });
   }
 
-  #newWatches(history: History): Watches {
+  #newWatches(): Watches {
     const { log, clock } = this.#options;
     const { state, tracing: traces } = this;
     const damaged = (what: string): void => this.damaged(what);
-    return new Watches({ state, log, history, clock, damaged, traces, tickets: this.#tickets });
+    return new Watches({
+      state,
+      log,
+      history: this.#versions,
+      clock,
+      damaged,
+      traces,
+      tickets: this.#tickets,
+    });
   }
 
   #newRequests(): Requests {
@@ -199,15 +213,16 @@ class NodeRuntime implements NodeHandle {
       takeState: (read) => this.#states.take(read),
     };
     const give = (input: ChainInput): void => this.#giveRequests(input);
-    return new Requests(this.state, this.#objects, this.#pending, this.#clock, options, give);
+    return new Requests(this.state, this.#versions, this.#pending, this.#clock, options, give);
   }
 
-  #newLinks(catchUpShare: number): Links {
+  #newLinks({ share: catchUpShare, chunkBytes }: CompactionOptions): Links {
     const { log, links, clock, notice } = this.#options;
     const dialer = this.#watch.dialer(links, emptyMessages.follow);
     const give = (input: ChainInput): void => this.#loop.give(input);
     return new Links(this.state, log, dialer, clock, give, this.#hops, {
       catchUpShare,
+      snapshots: { versions: this.#versions, chunkBytes },
       ...(notice === undefined ? undefined : { notice }),
     });
   }
@@ -216,6 +231,7 @@ class NodeRuntime implements NodeHandle {
     const { log, clock, compare = comparePaceDefault } = this.#options;
     const committed = {
       watermark: () => this.state.ledger.watermark,
+      state: () => new StoredState(this.#versions, this.state.ledger.committedRevision),
       stored: () => this.#changes.stored(),
     };
     return new StateScan(log, clock, compare, committed, (input) => this.#loop.give(input));
@@ -256,11 +272,7 @@ class NodeRuntime implements NodeHandle {
   #followers(): Watcher<ChainEvent, ChainInput> {
     return {
       BlockAppended: () => this.watches.appended(),
-      SnapshotInstalled: () => {
-        // Objects that were read meanwhile came from an incomplete store.
-        this.#changes.forgetAll();
-        this.watches.appended();
-      },
+      SnapshotInstalled: () => this.watches.appended(),
       Committed: () => {
         this.#changes.committed(this.state.ledger, this.#clock.monotonic());
         if (this.#changes.isFull) this.#storeSoon();
@@ -301,7 +313,7 @@ class NodeRuntime implements NodeHandle {
       say: ({ to, message }) => this.#peers.say(to.address, message),
       answerRead: ({ token, answer }) => {
         if (answer.type === 'value' && answer.askedTail) tailAnswered(token);
-        this.#pending.answerRead(token, answer);
+        this.#requests.answerRead(token, answer);
         if (answer.type === 'refused') this.#states.forget(token);
       },
       answerWrite: ({ token, answer }) => this.#writeAnswers.answer(token, answer),
@@ -327,13 +339,13 @@ class NodeRuntime implements NodeHandle {
     if (reason === 'CORRUPT') this.damaged(what);
   }
 
-  #newInstaller(raiseFormat: () => void): Installer {
+  #newInstaller(): Installer {
     return new Installer({
       log: this.#log,
       forget: () => this.#changes.forgetAll(),
       give: (input) => this.#loop.give(input),
       now: () => this.#clock.monotonic(),
-      raiseFormat,
+      versions: this.#versions,
       failed: (why) => this.#over({ wipe: true, why, above: 0 }),
     });
   }
@@ -346,8 +358,17 @@ class NodeRuntime implements NodeHandle {
     return this.#links.meter;
   }
 
-  get objectCache(): HotObjects {
-    return this.#objects.hot;
+  get objectCache(): VersionStore {
+    return this.#versions;
+  }
+
+  get dataBytes(): NodeHandle['dataBytes'] {
+    const { bytes: kept, liveBytes: live } = this.#versions.index;
+    return { kept, live };
+  }
+
+  reclaim(): Promise<void> {
+    return this.#compaction.reclaim();
   }
 
   get queues(): readonly Queue[] {

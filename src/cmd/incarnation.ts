@@ -8,7 +8,6 @@ import { sameName } from '../chain/protocol/views.js';
 import { startNode } from '../chain/runtime.js';
 import { ChainService } from '../gen/keychaindb/v1/chain.js';
 import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
-import { formatOfBases } from '../log/data-folder.js';
 import type { EventLog } from '../log/event-log.js';
 import { clusterVerbs } from '../retry/cluster-verbs.js';
 import { dialStream } from '../wire/framed-dialer.js';
@@ -38,10 +37,7 @@ export function startIncarnation(
       dialer: dialStream(connections, 'heartbeats', CoordinatorService.heartbeat),
     },
     limits: limitsOf(flags),
-    compaction: {
-      ...compactionOf(flags),
-      raiseFormat: () => void folder.raiseFormat(formatOfBases).catch(fatal),
-    },
+    compaction: compactionOf(flags),
     compare: comparePaceOf(flags),
     objectCacheBytes: flags.objectCacheBytes,
     ...(flags.authTokenTtl !== undefined && { tokenTtlMs: flags.authTokenTtl }),

@@ -1,8 +1,13 @@
 import { systemClock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import type { NodeHandle, Removal } from '../chain/node.js';
-import { emptyDamaged, type OpenStoreOptions, openStore } from '../chain/store/open-store.js';
-import type { EventLog } from '../log/event-log.js';
+import {
+  emptyDamaged,
+  giveUpStore,
+  type OpenStoreOptions,
+  openStore,
+} from '../chain/store/open-store.js';
+import { type EventLog, isDamage } from '../log/event-log.js';
 import { watchFolder } from '../log/folder-watch.js';
 import { RocksEngine } from '../log/rocks-engine.js';
 import { copiesIn, setAside } from '../log/set-aside.js';
@@ -62,6 +67,12 @@ export class NodeRole {
       fatal,
       notice: (text) => telemetry.log.warn(text),
       emptyAtNextOpen: (keep) => RocksEngine.emptyAtNextOpen(flags.dataDir, keep),
+      beforeConversion: async () => {
+        await RocksEngine.checkRoomForCopy(flags.dataDir);
+        telemetry.log.warn(
+          `converting the store in ${flags.dataDir}; older programs can't open it afterwards`,
+        );
+      },
     };
     this.#left = new Promise((resolve) => {
       this.#onLeft = (leaving) => resolve(leaving);
@@ -92,6 +103,10 @@ export class NodeRole {
     while (!this.#isStopping) {
       const removal = await this.#runIncarnation(log, above);
       if (removal === undefined) break;
+      if (removal instanceof KeychainError) {
+        log = await giveUpStore(log, { kind: 'gap', message: removal.message }, this.#store);
+        continue;
+      }
       // An open store can't be emptied without its files; the next start begins with a new one.
       if (gone !== '') {
         fatal(new KeychainError('CORRUPT', `${gone}: start ${id} again, and it is synced anew`));
@@ -131,15 +146,22 @@ export class NodeRole {
   }
 
   /**
-   * Runs one incarnation until it is out of the chain. Returns undefined if the node stops.
+   * Runs one incarnation until it is out of the chain. Returns undefined if the node stops, and an error if its store lacks records.
    * @param above the new incarnation gets a higher number than this one
    */
-  async #runIncarnation(log: EventLog, above: number): Promise<Removal | undefined> {
+  async #runIncarnation(
+    log: EventLog,
+    above: number,
+  ): Promise<Removal | KeychainError | undefined> {
     const { folder, listener } = this.parts;
     const incarnation = await folder.nextIncarnation(systemClock.wall(), above);
     this.#firstIncarnation ??= incarnation;
     const numbers = { incarnation, process: this.#firstIncarnation };
-    const handle = await startIncarnation(this.parts, log, numbers);
+    const handle = await startIncarnation(this.parts, log, numbers).catch((error: unknown) => {
+      if (!isDamage(error)) throw error;
+      return KeychainError.from(error);
+    });
+    if (handle instanceof KeychainError) return handle;
     this.#current = handle;
     const watching = this.#watcher.watch(handle);
     const removal = await Promise.race([handle.removed, this.#left]);

@@ -1,12 +1,9 @@
+import { totalmem } from 'node:os';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import parseDuration from 'parse-duration';
 import { endpointOf, isWildcard } from '../base/address.js';
 import { KeychainError } from '../base/errors.js';
-import {
-  keyBytesMaxDefault,
-  objectCacheBytesDefault,
-  valueBytesMaxDefault,
-} from '../base/limits.js';
+import { keyBytesMaxDefault, valueBytesMaxDefault } from '../base/limits.js';
 import { type Timing, timingDefault } from '../base/timing.js';
 import { type ComparePace, comparePaceDefault } from '../chain/protocol/comparison.js';
 import { logBoundsDefault } from '../chain/protocol/limits.js';
@@ -330,11 +327,20 @@ export interface CacheFlags {
   readonly objectCacheBytes: number;
 }
 
+function cacheBytesOfMachine(): number {
+  // Without a limit of its container, the process reports 0 or a huge number.
+  const memory = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+  return Math.min(Math.floor(memory / 4), 2 * 2 ** 30);
+}
+
 export function addCacheFlags(command: Command): Command {
   return command.addOption(
-    flag('--object-cache-bytes <bytes>', 'objects that a node keeps in memory; 0: none')
+    flag(
+      '--object-cache-bytes <bytes>',
+      'limit of the value cache, which grows with the live data; 0: no cache',
+    )
       .argParser(size(0, 16 * 2 ** 30))
-      .default(objectCacheBytesDefault),
+      .default(cacheBytesOfMachine(), 'a quarter of the memory, at most 2GiB'),
   );
 }
 

@@ -1,61 +1,58 @@
-import { noBytes, toMapKey } from '../base/bytes.js';
+import { toMapKey } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
-import type { Found } from './found.js';
+import { type Found, noObjects } from './found.js';
 import type { KeyValue } from './key-value.js';
 import { keysOf, operationOf, rangesOf } from './lookup.js';
 import type { AskedWrite } from './operation.js';
-import type { StateView } from './state-read.js';
+import type { KeyRange } from './state-read.js';
 
-/** Keys that the ranges of one write may have, and bytes of all keys and values that decide the write. */
-export const foundKeysMax = 20_000;
+/** Keys that the ranges of one write may have: an entry names about as many short keys. */
+export const foundKeysMax = 120_000;
+/** Bytes of all keys and values that decide a write. */
 const foundBytesMax = 16 << 20;
-/** Each range of a write goes through all objects that were found: so many steps take a tenth of a second. */
-const rangeStepsMax = 200_000;
-/** Bytes that an object needs in memory besides key and value, about. */
-const overheadBytes = 256;
-/** Objects that are loaded at the same time. */
-const loadsAtOnce = 8;
+/** Each range of a write goes through all objects that were found. */
+const rangeStepsMax = 250_000;
+
+/** The keys of one state, by their names (`toMapKey`). */
+export interface KeyState {
+  /** The first keys of a range, in order. */
+  names(range: KeyRange, limit: number): readonly string[];
+  find(name: string, withValue: boolean): KeyValue | undefined;
+  valueBytes(name: string): number;
+}
 
 /**
- * Reads everything that decides a write. Values that the write does not need are left out. Throws REQUEST_TOO_LARGE if the write
- * names more than one step can take.
- * @param took is told of each part, in bytes
+ * Finds everything that decides a write, and counts its bytes. Values that the write does not need are left out. Throws
+ * REQUEST_TOO_LARGE if the write names more than one step can take.
+ * @param staged keys of which the caller has a newer version
  */
-export async function findFor(
+export function findFor(
   asked: AskedWrite,
-  state: Pick<StateView, 'objectAt' | 'range'>,
-  took: (bytes: number) => void = () => undefined,
-): Promise<Found> {
-  const needsValue = operationOf(asked).needsValue?.(asked.value) ?? (() => false);
-  let all = 0;
-  const kept = (key: Uint8Array, found: KeyValue | undefined): KeyValue | undefined => {
-    if (found === undefined) return undefined;
-    const isNeeded = needsValue(toMapKey(key));
-    const bytes = key.byteLength + (isNeeded ? found.value.byteLength : 0);
-    all += bytes;
-    if (all > foundBytesMax) throw tooLarge(`have more than ${foundBytesMax} bytes`);
-    took(bytes + overheadBytes);
-    return isNeeded ? found : { ...found, value: noBytes };
+  state: KeyState,
+  staged?: { has(name: string): boolean },
+): Found & { readonly bytes: number } {
+  const needsValue = operationOf(asked).needsValue?.(asked.value);
+  let bytes = 0;
+  const find = (name: string): KeyValue | undefined => {
+    const withValue = needsValue?.(name) === true && staged?.has(name) !== true;
+    bytes += name.length + (withValue ? state.valueBytes(name) : 0);
+    if (bytes > foundBytesMax) throw tooLarge(`have more than ${foundBytesMax} bytes`);
+    return state.find(name, withValue);
   };
-  const keys = keysOf(asked);
-  const objects: (KeyValue | undefined)[] = [];
-  for (let at = 0; at < keys.length; at += loadsAtOnce) {
-    const some = keys.slice(at, at + loadsAtOnce);
-    const loaded = await Promise.all(some.map(({ key }) => state.objectAt(key)));
-    objects.push(...some.map(({ key }, i) => kept(key, loaded[i])));
-  }
-  const inRanges = new Map<string, KeyValue | undefined>();
+  const objects = keysOf(asked).map(({ key }) => find(toMapKey(key)));
   const ranges = rangesOf(asked);
+  if (ranges.length === 0) return { objects, inRanges: noObjects, bytes };
+  const inRanges = new Map<string, KeyValue | undefined>();
   for (const range of ranges) {
-    for await (const [key, object] of state.range(range)) {
-      inRanges.set(toMapKey(key), kept(key, object));
-      if (inRanges.size > foundKeysMax) throw tooLarge(`have more than ${foundKeysMax} keys`);
-      if (inRanges.size * ranges.length > rangeStepsMax) {
-        throw tooLarge(`are ${ranges.length} over ${inRanges.size} keys and more`);
-      }
+    const names = state.names(range, foundKeysMax + 1).filter((name) => !inRanges.has(name));
+    const size = inRanges.size + names.length;
+    if (size > foundKeysMax) throw tooLarge(`have more than ${foundKeysMax} keys`);
+    if (size * ranges.length > rangeStepsMax) {
+      throw tooLarge(`are ${ranges.length} over ${size} keys and more`);
     }
+    for (const name of names) inRanges.set(name, find(name));
   }
-  return { objects, inRanges };
+  return { objects, inRanges, bytes };
 }
 
 function tooLarge(limit: string): KeychainError {

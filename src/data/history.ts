@@ -10,7 +10,7 @@ import { pageBytesMax, validateMember } from './limits.js';
 import type { Answer, ReadOperation } from './operation.js';
 import type { KeyVersion, StateView } from './state-read.js';
 
-/** Versions in one answer, if the request names no limit, and at most. The node reads an entry of its log for each. */
+/** Versions in one answer, if the request names no limit, and at most. */
 const limitDefault = 100;
 const limitMax = 1_000;
 
@@ -48,16 +48,10 @@ async function pageOf(
 ): Promise<Omit<HistoryResponse, 'served'>> {
   const most = Math.min(limit === 0 ? limitDefault : limit, limitMax);
   const through = before === 0 ? state.revision : Math.min(before - 1, state.revision);
-  const versions: ShownVersion[] = [];
-  let bytes = 0;
-  let more = false;
-  for await (const version of state.versions(key, through)) {
-    more = versions.length >= most || bytes >= pageBytesMax;
-    if (more) break;
-    versions.push(shown(version));
-    bytes += version.object?.value.byteLength ?? 0;
-  }
-  return { versions, revision: state.revision, more, historyFrom: state.historyFrom() };
+  const { revision, historyFrom } = state;
+  const options = { limit: most, bytesMax: pageBytesMax };
+  const { versions, more } = await state.versions(key, { through, historyFrom }, options);
+  return { versions: versions.map(shown), revision, more, historyFrom };
 }
 
 function shown({ revision, object }: KeyVersion): ShownVersion {

@@ -62,7 +62,7 @@ export const range: ReadOperation<'range'> = {
     },
   }),
   answer: () => new KeychainError('INTERNAL', 'a range is answered from one state'),
-  valueBytes: ({ entries }) => bytesOfEntries(entries),
+  valueBytes: ({ entries, encoded }) => encoded?.kvs.length ?? bytesOfEntries(entries),
 };
 
 async function pageAt(
@@ -70,42 +70,31 @@ async function pageAt(
   state: StateView,
   token: PageToken | undefined,
 ): Promise<Omit<RangeResponse, 'served'>> {
-  const { keysOnly, descending } = request;
+  const { keysOnly, descending: reverse, encodedLimit } = request;
+  const keys = rangeOf(request, token?.next);
   const limit = Math.min(request.limit === 0 ? limitDefault : request.limit, limitMax);
-  const entries: RangeEntry[] = [];
-  let bytes = 0;
-  let next: Uint8Array | undefined;
-  // One key more tells that there is a next page.
-  const scan = { reverse: descending, expected: limit + 1 };
-  for await (const [key, object] of state.range(rangeOf(request, token?.next), scan)) {
-    if (entries.length >= limit || bytes >= pageBytesMax) {
-      next = key;
-      break;
-    }
-    const entry = entryOf(key, object, keysOnly);
-    entries.push(entry);
-    bytes += key.byteLength + entry.value.byteLength;
-  }
-  // The page before may have brought the count: the state does not change from one page to the next.
-  let count = token?.count ?? 0;
-  if (request.count && count === 0) {
-    const others = next === undefined ? 0 : await state.count(rangeOf(request, next));
-    count = entries.length + others;
-  }
+  const options = { limit, bytesMax: pageBytesMax, reverse, keysOnly };
   const { revision } = state;
-  const left = Math.max(0, count - entries.length);
-  const page = next && { revision, next, cluster: clusterOf(state), count: left };
-  return {
-    entries,
-    revision,
-    count: request.count ? count : 0,
-    page: page === undefined ? noBytes : PageToken.encode(page).finish(),
+  const count = request.count ? state.count(keys) : 0;
+  const tokenFor = (next: Uint8Array | undefined): Uint8Array => {
+    const page = next && { revision, next, cluster: clusterOf(state), count: 0 };
+    return page === undefined ? noBytes : PageToken.encode(page).finish();
   };
+  if (encodedLimit === undefined || keysOnly) {
+    const { found, next } = await state.page(keys, options);
+    const entries = found.map(([key, object]) => entryOf(key, object));
+    return { entries, revision, count, page: tokenFor(next) };
+  }
+  const totalBytes =
+    encodedLimit === 0 ? 0 : state.encodedBytes(keys, { limit: encodedLimit, reverse });
+  const { found, keys: length, next } = await state.encodedPage(keys, options);
+  const encoded = { kvs: found, keys: length, totalBytes };
+  return { entries: [], encoded, revision, count, page: tokenFor(next) };
 }
 
-function entryOf(key: Uint8Array, object: KeyValue, keysOnly: boolean): RangeEntry {
+function entryOf(key: Uint8Array, object: KeyValue): RangeEntry {
   const { value, modRevision: revision, createRevision, version, lease } = object;
-  return { key, value: keysOnly ? noBytes : value, revision, createRevision, version, lease };
+  return { key, value, revision, createRevision, version, lease };
 }
 
 /** The keys from the page on. */

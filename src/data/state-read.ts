@@ -27,29 +27,49 @@ export interface AuthView {
   readonly tokenTtlMs: number;
 }
 
-/** One state of the data, which does not change while it is read. */
-export interface StateView {
-  readonly revision: number;
+/** One state of the data. Call its methods before any `await`: a compaction may take the state away. */
+export interface StateView extends StateKeys {
   readonly clusterId: Uint8Array;
   readonly auth: AuthView;
-  objectAt(key: Uint8Array): Promise<KeyValue | undefined>;
-  range(
-    range: KeyRange,
-    options?: RangeScan,
-  ): AsyncIterable<readonly [key: Uint8Array, object: KeyValue]>;
-  /** Where history begins by now: older states can't be read any more. */
-  historyFrom(): number;
-  /** The writes of a key through a revision, newest first, as far back as history goes. */
-  versions(key: Uint8Array, through: number): AsyncIterable<KeyVersion>;
-  /** The number of keys in a range. */
-  count(range: KeyRange): Promise<number>;
+  /** Where history begins: older states can't be read any more. */
+  readonly historyFrom: number;
 }
 
-export interface RangeScan {
+export interface StateKeys {
+  readonly revision: number;
+  objectAt(key: Uint8Array): Promise<KeyValue | undefined>;
+  page(
+    range: KeyRange,
+    options: PageOptions,
+  ): Promise<Page<readonly (readonly [key: Uint8Array, object: KeyValue])[]>>;
+  /** A page as the `kvs` of etcd's RangeResponse. */
+  encodedPage(range: KeyRange, options: PageOptions): Promise<Page<Uint8Array>>;
+  /** Bytes of the first keys of a range in encoded pages. */
+  encodedBytes(range: KeyRange, options: Omit<PageOptions, 'bytesMax'>): number;
+  /** The number of keys in a range. */
+  count(range: KeyRange): number;
+  /** The writes of a key through a revision, newest first, as far back as history goes. */
+  versions(
+    key: Uint8Array,
+    range: { readonly through: number; readonly historyFrom: number },
+    options: Pick<PageOptions, 'limit' | 'bytesMax'>,
+  ): Promise<{ readonly versions: readonly KeyVersion[]; readonly more: boolean }>;
+}
+
+export interface PageOptions {
+  /** A page ends after this many keys, or once its keys and values have this many bytes. */
+  readonly limit: number;
+  readonly bytesMax: number;
   /** In the reverse order of the keys. */
   readonly reverse?: boolean;
-  /** About how many keys the caller takes; it may take more. Absent: many. */
-  readonly expected?: number;
+  readonly keysOnly?: boolean;
+}
+
+export interface Page<Found> {
+  readonly found: Found;
+  readonly keys: number;
+  /** The first key of the next page; undefined: this is the last one. */
+  readonly next: Uint8Array | undefined;
 }
 
 /** A read that is answered from one whole state, and not from the newest objects of some keys. */

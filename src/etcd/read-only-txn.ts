@@ -1,12 +1,12 @@
-import { noBytes } from '../base/bytes.js';
+import { noBytes, toMapKey } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import { runTransaction } from '../data/branch.js';
-import { findFor } from '../data/find-for.js';
+import { foundKeysMax } from '../data/find-for.js';
 import { type Found, noObjects } from '../data/found.js';
 import type { KeyValue } from '../data/key-value.js';
 import { keysOf, rangesOf } from '../data/lookup.js';
 import { bytesOfResults } from '../data/results.js';
-import type { KeyRange, StateView } from '../data/state-read.js';
+import type { KeyRange } from '../data/state-read.js';
 import { objectsOf, txnBytesMax } from '../data/txn.js';
 import { partsOf } from '../data/txn-parts.js';
 import type {
@@ -52,7 +52,7 @@ export async function readTransaction(call: Call, request: TxnRequest): Promise<
   for (let attempts = 0; attempts < attemptsMax; attempts += 1) {
     const revision = await newestRevision(call);
     try {
-      return answerTo(request, revision, await findFor(asked, stateAt(call, request, revision)));
+      return answerTo(request, revision, await findAt(call, request, revision));
     } catch (thrown) {
       if (KeychainError.from(thrown).reason !== 'COMPACTED') throw thrown;
     }
@@ -67,19 +67,30 @@ function answerTo(request: TxnRequest, revision: number, found: Found): Told {
   return { succeeded, revision, results };
 }
 
-function stateAt(
-  call: Call,
-  request: TxnRequest,
-  revision: number,
-): Pick<StateView, 'objectAt' | 'range'> {
+/** Bytes of the values that a transaction may compare and show. */
+const foundBytesMax = 16 << 20;
+
+async function findAt(call: Call, request: TxnRequest, revision: number): Promise<Found> {
+  const asked = { $case: 'txn', value: request } as const;
   const keysOnly = partsOf(request).read.ranges.length === 0;
-  return {
-    objectAt: async (key) => {
-      const { object } = await findKey(call, key, revision);
-      return object && keyValueOf(object);
-    },
-    range: (keys) => entriesAt(call, keys, { revision, keysOnly }),
+  const inRanges = new Map<string, KeyValue>();
+  let bytes = 0;
+  const charge = (object: KeyValue): KeyValue => {
+    bytes += object.value.length;
+    if (bytes > foundBytesMax || inRanges.size > foundKeysMax) throw etcdError('tooLarge');
+    return object;
   };
+  const objects: (KeyValue | undefined)[] = [];
+  for (const { key } of keysOf(asked)) {
+    const { object } = await findKey(call, key, revision);
+    objects.push(object && charge(keyValueOf(object)));
+  }
+  for (const range of rangesOf(asked)) {
+    for await (const [key, object] of entriesAt(call, range, { revision, keysOnly })) {
+      inRanges.set(toMapKey(key), charge(object));
+    }
+  }
+  return { objects, inRanges };
 }
 
 async function* entriesAt(

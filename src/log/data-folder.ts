@@ -12,6 +12,8 @@ export const formatVersion = 4;
 const formatAtFirst = 1;
 /** The format of a store with a base, in which the log may begin later than at entry 1. */
 export const formatOfBases = 2;
+/** The format of a node's store with version records. */
+const formatOfVersions = 4;
 
 /** The format of a log that may have records of this level (`View.records`), which is not 0. */
 export function formatOfRecords(records: number): number {
@@ -30,6 +32,8 @@ export interface Identity {
   /** Hex of 16 random bytes, made with the store. */
   readonly storeId: string;
   readonly incarnation: number;
+  /** A node's store keeps its data in version records. Absent: it has the layout of 0.1.0 and 0.2.0. */
+  readonly hasVersions?: true;
 }
 
 const identityKey = metaKey('identity');
@@ -126,6 +130,16 @@ export class DataFolder {
   raiseFormat(format: number): Promise<void> {
     if (this.#identity.format >= format) return Promise.resolve();
     return this.#write({ format });
+  }
+
+  get hasVersions(): boolean {
+    return this.#identity.hasVersions === true;
+  }
+
+  /** From now on the version records hold the data, and older programs refuse the store. */
+  switchToVersions(): Promise<void> {
+    const format = Math.max(this.#identity.format, formatOfVersions);
+    return this.#write({ format, hasVersions: true });
   }
 
   /**

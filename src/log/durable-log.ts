@@ -2,15 +2,16 @@ import { Subject } from 'rxjs';
 import { assert } from '../base/assert.js';
 import { KeychainError } from '../base/errors.js';
 import { EntryId } from '../gen/keychaindb/v1/log.js';
-import { decodeBlock } from './block.js';
-import type { ScanRange, StorageEngine, StoredRecord, WriteOp } from './engine.js';
+import type { Page, ScanRange, StorageEngine, WriteOp } from './engine.js';
 import {
-  BlocksDropped,
   type DurableBatch,
   type EventLog,
+  isDamage,
   type LiveReader,
   type LogBlock,
+  refuseDropped,
   sameEntry,
+  type VersionRecord,
 } from './event-log.js';
 import type { HighWater } from './high-water.js';
 import {
@@ -21,10 +22,14 @@ import {
   endOfPrefix,
   markerKey,
   metaKey,
+  parseVersionKey,
+  versionPrefix,
+  versionsBetween,
 } from './keys.js';
-import { dropBlocksMax, markersMax, readBlocksMax } from './limits.js';
+import { dropBlocksMax, markersMax, readBlocksMax, readBytesMax } from './limits.js';
 import { RecentBlocks } from './recent-blocks.js';
-import { seal, unseal, unsealed } from './record.js';
+import { seal, unseal } from './record.js';
+import { decodeStoredBlock, encodeStoredBlock, versionsIn } from './stored-block.js';
 
 export const cleanCloseKey = metaKey('clean-close');
 /** The end of the newest block that was dropped. */
@@ -41,7 +46,7 @@ export interface LogStart {
 
 /** One atomic write in the making. */
 class Batch {
-  readonly ops: WriteOp[] = [];
+  ops: WriteOp[] = [];
   blocks: LogBlock[] = [];
   /** Blocks on the disk after this entry are deleted; expanded to single deletes when the batch is written. */
   cutAfter: EntryId | undefined;
@@ -110,15 +115,23 @@ export class DurableLog implements EventLog {
     return this.#synced;
   }
 
-  append(blocks: readonly LogBlock[], ops: readonly WriteOp[] = []): void {
+  append(
+    blocks: readonly LogBlock[],
+    ops: readonly WriteOp[] = [],
+    versionsOf?: (block: LogBlock) => readonly VersionRecord[],
+  ): void {
     const batch = this.#batch();
     for (const block of blocks) {
       assert(sameEntry(block.previous, this.#last), 'a block follows the end of the one before', {
         previous: block.previous,
         last: this.#last,
       });
+      const versions = versionsOf?.(block) ?? [];
+      for (const { key, bytes } of versions) {
+        batch.ops.push({ type: 'put', key, value: seal(key, bytes) });
+      }
       const key = blockKey(block.end.index);
-      batch.ops.push({ type: 'put', key, value: seal(key, block.bytes) });
+      batch.ops.push({ type: 'put', key, value: seal(key, encodeStoredBlock(block, versions)) });
       batch.blocks.push(block);
       this.#last = block.end;
       this.#recent.add(block, this.#synced.index);
@@ -143,9 +156,7 @@ export class DurableLog implements EventLog {
     batch.blocks = batch.blocks.filter((block) => block.end.index <= after.index);
     batch.cutAfter =
       batch.cutAfter === undefined || batch.cutAfter.index > after.index ? after : batch.cutAfter;
-    const keep = new Set(batch.blocks.map((block) => blockKey(block.end.index).join()));
-    const ops = batch.ops.filter(({ key }) => key[0] !== blockPrefix[0] || keep.has(key.join()));
-    batch.ops.splice(0, batch.ops.length, ...ops);
+    batch.ops = batch.ops.filter(({ key }) => entryOfRecord(key) <= after.index);
     batch.sync = true;
     batch.end = after;
     this.#last = after;
@@ -175,8 +186,7 @@ export class DurableLog implements EventLog {
 
   reset(to: EntryId): void {
     const batch = this.#batch();
-    const ops = batch.ops.filter(({ key }) => key[0] !== blockPrefix[0]);
-    batch.ops.splice(0, batch.ops.length, ...ops);
+    batch.ops = batch.ops.filter(({ key }) => key[0] !== blockPrefix[0]);
     batch.blocks = [];
     batch.cutAfter = to;
     batch.dropThrough = to;
@@ -220,19 +230,13 @@ export class DurableLog implements EventLog {
   }
 
   async blockEndingAt(index: number): Promise<LogBlock | undefined> {
-    const key = blockKey(index);
-    const sealed = await this.#engine.get(key);
-    return sealed === undefined ? undefined : decodeBlock(unseal(key, sealed));
+    const block = await this.blockOf(index);
+    return block?.end.index === index ? block : undefined;
   }
 
   async blockOf(index: number): Promise<LogBlock | undefined> {
-    if (index <= this.start.index) return undefined;
-    const range = { gte: blockKey(index), lt: endOfPrefix(blockPrefix), limit: 1 };
-    for await (const [key, sealed] of this.#engine.scan(range)) {
-      const block = decodeBlock(unseal(key, sealed));
-      return block.previous.index < index ? block : undefined;
-    }
-    return undefined;
+    const [block] = await this.#readBlocks(index - 1, () => this.#last.index, 1);
+    return block !== undefined && block.previous.index < index ? block : undefined;
   }
 
   async follow(after: EntryId, { signal, ahead, take }: LiveReader): Promise<void> {
@@ -262,25 +266,17 @@ export class DurableLog implements EventLog {
     return sealed === undefined ? undefined : unseal(key, sealed);
   }
 
-  scan(
+  async *scan(
     prefix: Uint8Array,
     through = prefix,
   ): AsyncIterable<readonly [key: Uint8Array, value: Uint8Array]> {
-    return this.records({ gte: prefix, lt: endOfPrefix(through) });
-  }
-
-  async *records(range: ScanRange): AsyncIterable<readonly [key: Uint8Array, value: Uint8Array]> {
-    for await (const page of this.pages(range)) {
-      for (const record of page) yield record;
+    for await (const page of this.sealedPages({ gte: prefix, lt: endOfPrefix(through) })) {
+      for (const [key, sealed] of page) yield [key, unseal(key, sealed)];
     }
   }
 
-  async *pages(range: ScanRange): AsyncIterable<Iterable<StoredRecord>> {
-    for await (const page of this.#engine.pages(range)) yield unsealed(page);
-  }
-
-  count(range: Pick<ScanRange, 'gte' | 'lt'>): Promise<number> {
-    return this.#engine.count(range);
+  sealedPages(range: ScanRange): AsyncIterable<Page> {
+    return this.#engine.pages(range);
   }
 
   async reclaim(range: Pick<ScanRange, 'gte' | 'lt'>): Promise<void> {
@@ -356,9 +352,13 @@ export class DurableLog implements EventLog {
       const marker = batch.blocks.length > 0 ? [] : this.#nextMarker(undefined);
       return [...dropped, ...ops, ...marker];
     }
-    const range = { gte: blockKey(cutAfter.index + 1), lt: endOfPrefix(blockPrefix) };
+    const blocks = { gte: blockKey(cutAfter.index + 1), lt: endOfPrefix(blockPrefix) };
+    // The caller of a reset deletes the versions: they may be too many for one batch.
+    const versions = batch.isReset ? [] : [versionsBetween(cutAfter.index, lastEntry)];
     const dels: WriteOp[] = [];
-    for await (const [key] of this.#engine.scan(range)) dels.push({ type: 'del', key });
+    for (const range of [blocks, ...versions]) {
+      for await (const [key] of this.#engine.scan(range)) dels.push({ type: 'del', key });
+    }
     // The marker names the cut, so that a log that was cut on purpose is not taken for one that has lost data.
     return [...dropped, ...dels, ...ops, ...this.#nextMarker(cutAfter)];
   }
@@ -404,7 +404,7 @@ export class DurableLog implements EventLog {
 
   /** The next blocks of a cursor; undefined if only the disk has them. */
   #fromMemory(cursor: Cursor): Iterable<LogBlock> | undefined {
-    this.#refuseDropped(cursor);
+    refuseDropped(this, cursor.position);
     const recent = this.#recent.between({
       after: cursor.position.index,
       through: this.#endFor(cursor),
@@ -425,7 +425,7 @@ export class DurableLog implements EventLog {
   *#passed(cursor: Cursor, blocks: readonly LogBlock[], cuts: number): Iterable<LogBlock> {
     for (const block of blocks) {
       if (cursor.ended || cuts !== this.#cuts) return;
-      this.#refuseDropped(cursor);
+      refuseDropped(this, cursor.position);
       if (!sameEntry(block.previous, cursor.position)) {
         throw new KeychainError(
           'CORRUPT',
@@ -437,10 +437,6 @@ export class DurableLog implements EventLog {
     }
   }
 
-  #refuseDropped({ position }: Cursor): void {
-    if (position.index < this.#start.index) throw new BlocksDropped(position, this.#start);
-  }
-
   /** The index through which this cursor may read now. */
   #endFor({ ahead }: Cursor): number {
     const through = Math.max(this.#synced.index, ahead?.() ?? 0);
@@ -448,25 +444,61 @@ export class DurableLog implements EventLog {
   }
 
   async #readSome(after: EntryId): Promise<readonly LogBlock[]> {
-    const range = {
-      gte: blockKey(after.index + 1),
-      lt: blockKey(this.#synced.index + 1),
-      limit: readBlocksMax,
-    };
-    const blocks: LogBlock[] = [];
-    for await (const [key, sealed] of this.#engine.scan(range)) {
-      const block = decodeBlock(unseal(key, sealed));
-      assert(block.end.index === blockIndexOf(key), 'a block is stored under its last index', {
-        end: block.end,
-      });
-      blocks.push(block);
-    }
-    if (after.index < this.#start.index) throw new BlocksDropped(after, this.#start);
-    if (blocks.length === 0) {
+    const cuts = this.#cuts;
+    const blocks = await this.#readBlocks(after.index, () => this.#synced.index, readBlocksMax);
+    refuseDropped(this, after);
+    if (blocks.length === 0 && cuts === this.#cuts) {
       throw new KeychainError('CORRUPT', `the log has a gap: nothing follows entry ${after.index}`);
     }
     return blocks;
   }
+
+  /**
+   * The first blocks that end after one entry and through another; none if that entry was dropped. A block and its values are read
+   * one after the other, so a cut or a drop in between looks like damage: then they are read again.
+   */
+  async #readBlocks(
+    after: number,
+    through: () => number,
+    limit: number,
+  ): Promise<readonly LogBlock[]> {
+    while (after >= this.#start.index) {
+      const cuts = this.#cuts;
+      const isCutting = (this.#collecting?.cutAfter ?? this.#inFlight?.cutAfter) !== undefined;
+      try {
+        const range = { gte: blockKey(after + 1), lt: blockKey(through() + 1), limit };
+        return await readStoredBlocks(this.#engine, range);
+      } catch (error) {
+        const isOvertaken = isCutting || cuts !== this.#cuts || after < this.#start.index;
+        if (!isDamage(error) || !isOvertaken) throw error;
+        await this.settled();
+      }
+    }
+    return [];
+  }
+}
+
+const lastEntry = Number.MAX_SAFE_INTEGER - 1;
+
+/** The last entry of a block, or the entry of a version; 0 for any other record. */
+function entryOfRecord(key: Uint8Array): number {
+  if (key[0] === blockPrefix[0]) return blockIndexOf(key);
+  return key[0] === versionPrefix[0] ? parseVersionKey(key).entry : 0;
+}
+
+async function readStoredBlocks(engine: StorageEngine, range: ScanRange): Promise<LogBlock[]> {
+  const blocks: LogBlock[] = [];
+  let bytes = 0;
+  for await (const [key, sealed] of engine.scan(range)) {
+    const block = await decodeStoredBlock(versionsIn(engine), unseal(key, sealed));
+    assert(block.end.index === blockIndexOf(key), 'a block is stored under its last index', {
+      end: block.end,
+    });
+    blocks.push(block);
+    bytes += block.bytes.length;
+    if (bytes >= readBytesMax) break;
+  }
+  return blocks;
 }
 
 /** A reader's place in the log. */

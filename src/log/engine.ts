@@ -15,8 +15,6 @@ export interface ScanRange {
   readonly lt: Uint8Array;
   readonly reverse?: boolean;
   readonly limit?: number;
-  /** About how many records the caller takes, so that few others are read; it may take more. Absent: many. */
-  readonly expected?: number;
 }
 
 /**
@@ -31,8 +29,6 @@ export interface StorageEngine {
   scan(range: ScanRange): AsyncIterable<StoredRecord>;
   /** As `scan`, page by page: waiting for each record costs more than reading the record. */
   pages(range: ScanRange): AsyncIterable<Page>;
-  /** The number of records in a range at the time of the call. Costs a tenth of a scan. */
-  count(range: Pick<ScanRange, 'gte' | 'lt'>): Promise<number>;
   /** Gives the disk back what deleted records of a range need. Until then it stays in the engine's files. */
   reclaim?(range: Pick<ScanRange, 'gte' | 'lt'>): Promise<void>;
   /** A number about the engine, by the engine's own name for it; NaN if the engine doesn't know the name. */

@@ -1,7 +1,7 @@
 import type { Observable } from 'rxjs';
 import { KeychainError } from '../base/errors.js';
 import type { EntryId, Envelope } from '../gen/keychaindb/v1/log.js';
-import type { ScanRange, StoredRecord, WriteOp } from './engine.js';
+import type { Page, ScanRange, WriteOp } from './engine.js';
 
 /** The end of the block before the first one. */
 export const origin: EntryId = { generation: 0, index: 0 };
@@ -19,6 +19,16 @@ export interface LogBlock {
   /** Its last entry. */
   readonly end: EntryId;
   readonly entries: readonly Envelope[];
+}
+
+/** One version of a key. It is stored and cut with the block that writes it, and stays when the block is dropped. */
+export interface VersionRecord {
+  /** From `versionKey`. */
+  readonly key: Uint8Array;
+  readonly bytes: Uint8Array;
+  /** The place of the value in `bytes`: the stored block need not repeat it. */
+  readonly valueStart: number;
+  readonly valueBytes: number;
 }
 
 /** The part of the log that one synced batch made durable, in log order. */
@@ -45,6 +55,11 @@ export class BlocksDropped extends Error {
   }
 }
 
+/** Throws BlocksDropped unless the log has everything after this entry. */
+export function refuseDropped({ start }: Pick<EventLog, 'start'>, after: EntryId): void {
+  if (after.index < start.index) throw new BlocksDropped(after, start);
+}
+
 export interface LogMeter {
   /** Synced batches written since the start, and the entries that they carried. */
   readonly batches: number;
@@ -67,10 +82,14 @@ export interface EventLog {
   readonly durable$: Observable<DurableBatch>;
   /**
    * Adds blocks to the collecting batch. Each must follow the one before: asserted by `previous`.
-   * Records in `ops` go out atomically with them.
+   * Records in `ops` go out atomically with them, and so do the versions of each block.
    */
-  append(blocks: readonly LogBlock[], ops?: readonly WriteOp[]): void;
-  /** Removes every block after `after`, which must be a block's end, in order with the appends. */
+  append(
+    blocks: readonly LogBlock[],
+    ops?: readonly WriteOp[],
+    versionsOf?: (block: LogBlock) => readonly VersionRecord[],
+  ): void;
+  /** Removes every block and version after `after`, which must be a block's end, in order with the appends. */
   cut(after: EntryId): void;
   /**
    * Forgets the blocks through `through`, a block's end that is on the disk. Does nothing if `through` is at or before `start`.
@@ -107,12 +126,8 @@ export interface EventLog {
     prefix: Uint8Array,
     through?: Uint8Array,
   ): AsyncIterable<readonly [key: Uint8Array, value: Uint8Array]>;
-  /** Checked records of a range of keys, as they were when the first one was asked for. */
-  records(range: ScanRange): AsyncIterable<readonly [key: Uint8Array, value: Uint8Array]>;
-  /** As `records`, page by page. Each record is checked when its page gives it. */
-  pages(range: ScanRange): AsyncIterable<Iterable<StoredRecord>>;
-  /** The number of records in a range at the time of the call; they are not checked. */
-  count(range: Pick<ScanRange, 'gte' | 'lt'>): Promise<number>;
+  /** The records of a range, page by page, as they were when the first page was asked for. The caller unseals them. */
+  sealedPages(range: ScanRange): AsyncIterable<Page>;
   /** Gives the disk back what deleted records of a range need. */
   reclaim(range: Pick<ScanRange, 'gte' | 'lt'>): Promise<void>;
   /** Writes everything that was handed over, and ends the log; the engine stays open for its next user. */

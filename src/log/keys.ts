@@ -1,23 +1,31 @@
-import { noBytes } from '../base/bytes.js';
+import { asBuffer, noBytes } from '../base/bytes.js';
 import { EntryId } from '../gen/keychaindb/v1/log.js';
 
 /*
  * The one keyspace (docs/architecture.md, storage): a prefix byte, then the key.
  *
+ *   a entry, kind, key             version of a key; kind 1: a deletion. It sorts before all keys that are rewritten, so that
+ *                                  RocksDB's flushes don't overlap the older versions
+ *   k [number]                     the base, and its chunks
  *   m name                         meta records
  *   l last index of the block      blocks, 8 bytes big-endian
- *   o key                          newest committed object
  *   p                              users and roles
  *   q token id                     token that was prolonged
  *   r lease id [, key]             lease, 8 bytes big-endian; key that belongs to it
  *   s client id [, seq]            session; outcome of a request
  *   b number                       marker of a batch that carried no block, or a cut
  *   h last index of the block      hop record: when a traced block passed
+ *
+ * The layout of 0.1.0 and 0.2.0 (chain/store/old-layout.ts) has these in place of `a` and `k`:
+ *
+ *   o key                          newest committed object; snapshots and comparisons still name objects so
  *   c index, number                chunk of a base; `m base` says which base there is
- *   v key, 0 1, revision           landmark of an old version; a byte 0 in the key is followed by 255
+ *   v key, 0 1, revision           landmark of an old version
  */
 const prefix = (letter: string): Uint8Array => new TextEncoder().encode(letter);
 
+export const versionPrefix = prefix('a');
+export const baseKey = prefix('k');
 export const metaPrefix = prefix('m');
 export const blockPrefix = prefix('l');
 export const objectPrefix = prefix('o');
@@ -28,14 +36,12 @@ export const leasePrefix = prefix('r');
 export const sessionPrefix = prefix('s');
 export const markerPrefix = prefix('b');
 export const hopPrefix = prefix('h');
-/** Outside the range from meta records through sessions, which one scan reads. */
-export const chunkPrefix = prefix('c');
-
-/** Outside the same range: a node that joins makes its own landmarks from the log. */
-export const landmarkPrefix = prefix('v');
+export const oldChunkPrefix = prefix('c');
+export const oldLandmarkPrefix = prefix('v');
 
 const clientIdBytes = 16;
 const leaseKeyBytes = 9;
+const versionHeadBytes = 10;
 
 export function metaKey(name: string): Uint8Array {
   return new TextEncoder().encode(`m${name}`);
@@ -106,49 +112,51 @@ export function hopIndexOf(key: Uint8Array): number {
   return readUint64(key, hopPrefix.length);
 }
 
-/** Every chunk of the base at a revision. */
-export function chunksOf(revision: number): Uint8Array {
-  return join(chunkPrefix, uint64(revision));
+export function chunkKey(sequence: number): Uint8Array {
+  return join(baseKey, uint64(sequence));
 }
 
-export function chunkKey(revision: number, sequence: number): Uint8Array {
-  return join(chunkPrefix, uint64(revision), uint64(sequence));
+/** Every chunk of the base at an entry, in the old layout. */
+export function oldChunksOf(index: number): Uint8Array {
+  return join(oldChunkPrefix, uint64(index));
 }
 
-/** Landmarks stand in the order of keys, then of revisions. */
-export function landmarkKey(key: Uint8Array, revision: number): Uint8Array {
-  return join(landmarksOf(key), uint64(revision));
+/** The objects of a restored backup share one entry, so the entry alone does not name a version. */
+export function versionKey(entry: number, key: Uint8Array, isDeletion: boolean): Uint8Array {
+  const bytes = Buffer.allocUnsafe(versionHeadBytes + key.length);
+  bytes.set(versionPrefix);
+  bytes.writeUInt32BE(Math.floor(entry / 2 ** 32), 1);
+  bytes.writeUInt32BE(entry >>> 0, 5);
+  bytes[9] = Number(isDeletion);
+  bytes.set(key, versionHeadBytes);
+  return bytes;
 }
 
-/** The beginning of every landmark of a key. */
-export function landmarksOf(key: Uint8Array): Uint8Array {
-  return join(landmarkPrefix, escaped(key), Uint8Array.of(0, 1));
+/** `name` is the key as `toMapKey` gives it. */
+export function parseVersionKey(record: Uint8Array): {
+  readonly entry: number;
+  readonly isDeletion: boolean;
+  readonly name: string;
+} {
+  const bytes = asBuffer(record);
+  const entry = bytes.readUInt32BE(1) * 2 ** 32 + bytes.readUInt32BE(5);
+  return { entry, isDeletion: bytes[9] === 1, name: bytes.toString('latin1', versionHeadBytes) };
 }
 
-/** The beginning of the landmarks of all keys from this one on. */
-export function landmarksFrom(key: Uint8Array): Uint8Array {
-  return join(landmarkPrefix, escaped(key));
-}
-
-/** The key of which a landmark is. */
-export function landmarkName(landmark: Uint8Array): Uint8Array {
-  const name = landmark.subarray(landmarkPrefix.length, -10);
-  // Each byte after a 0 was put in.
-  return name.includes(0) ? name.filter((_, at) => name[at - 1] !== 0) : name;
-}
-
-export function landmarkRevision(landmark: Uint8Array): number {
-  return readUint64(landmark, landmark.length - 8);
+/** The versions that were written after one entry, through another. */
+export function versionsBetween(
+  after: number,
+  through: number,
+): { readonly gte: Uint8Array; readonly lt: Uint8Array } {
+  return {
+    gte: join(versionPrefix, uint64(after + 1)),
+    lt: join(versionPrefix, uint64(through + 1)),
+  };
 }
 
 /** The first key after this one. */
 export function afterKey(key: Uint8Array): Uint8Array {
   return join(key, Uint8Array.of(0));
-}
-
-function escaped(key: Uint8Array): Uint8Array {
-  if (!key.includes(0)) return key;
-  return Uint8Array.from([...key].flatMap((byte) => (byte === 0 ? [0, 0xff] : [byte])));
 }
 
 export function markerKey(number: number): Uint8Array {
@@ -168,6 +176,14 @@ export function encodeMarker(cutAfter: EntryId | undefined): Uint8Array {
 
 export function decodeMarker(value: Uint8Array): EntryId | undefined {
   return value.length === 0 ? undefined : EntryId.decode(value.subarray(1));
+}
+
+/** The keys from one prefix through another. */
+export function rangeOfPrefix(
+  from: Uint8Array,
+  through = from,
+): { readonly gte: Uint8Array; readonly lt: Uint8Array } {
+  return { gte: from, lt: endOfPrefix(through) };
 }
 
 /** The first key after every key with this prefix. */

@@ -6,6 +6,8 @@ export const recentBlocksMax = 2_048;
 export const decodedBytesMax = 128 << 10;
 /** Blocks read from the disk at a time by a cursor. */
 export const readBlocksMax = 64;
+/** A cursor reads no further block from the disk once it holds this many bytes. */
+export const readBytesMax = 2 << 20;
 /** Markers that are kept, of batches without a block or with a cut, so that a missing batch is noticed. */
 export const markersMax = 16_384;
 /** Dropped blocks that one batch deletes. */

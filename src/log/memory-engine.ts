@@ -107,12 +107,6 @@ export class MemoryEngine implements StorageEngine {
     }
   }
 
-  count({ gte, lt }: Pick<ScanRange, 'gte' | 'lt'>): Promise<number> {
-    const count = lowerBound(this.#keys, toMapKey(lt)) - lowerBound(this.#keys, toMapKey(gte));
-    // The bounds may be the wrong way round.
-    return this.#unlessCrashed(() => Math.max(0, count));
-  }
-
   async close(): Promise<void> {
     await this.#last;
     this.#makeDurable(this.#madeDurable + this.#unsynced.length);

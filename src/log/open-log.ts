@@ -1,6 +1,5 @@
 import { KeychainError } from '../base/errors.js';
 import { EntryId } from '../gen/keychaindb/v1/log.js';
-import { decodeBlock } from './block.js';
 import { cleanCloseKey, DurableLog, type LogStart, logStartKey } from './durable-log.js';
 import type { StorageEngine } from './engine.js';
 import { type EventLog, type LogBlock, origin, sameEntry } from './event-log.js';
@@ -16,6 +15,7 @@ import {
 } from './keys.js';
 import { markersMax } from './limits.js';
 import { nameOf, unseal } from './record.js';
+import { endsOfStored } from './stored-block.js';
 
 /** Synced data is missing or changed: no node may serve from this store, and no coordinator may vote with it. */
 export interface Damage {
@@ -91,7 +91,7 @@ async function walk(engine: StorageEngine): Promise<Walk> {
     last = await checkedThrough(engine, start);
     const range = { gte: blockKey(last.index + 1), lt: endOfPrefix(blockPrefix) };
     for await (const [key, sealed] of engine.scan(range)) {
-      const block = decodeBlock(unseal(key, sealed));
+      const block = endsOfStored(unseal(key, sealed));
       const gap = gapBefore(block, key, last);
       if (gap !== undefined) throw new Gap(gap);
       last = block.end;
@@ -104,7 +104,11 @@ async function walk(engine: StorageEngine): Promise<Walk> {
 }
 
 /** Why a block can't follow `last` in the log; undefined if it can. */
-export function gapBefore(block: LogBlock, key: Uint8Array, last: EntryId): string | undefined {
+export function gapBefore(
+  block: Pick<LogBlock, 'previous' | 'end'>,
+  key: Uint8Array,
+  last: EntryId,
+): string | undefined {
   const { previous, end } = block;
   if (sameEntry(previous, last) && end.index === blockIndexOf(key)) return undefined;
   return `the block that ends at ${end.index} follows entry ${previous.index} of generation ${previous.generation}; before it stands ${last.index} of ${last.generation}`;
@@ -130,7 +134,7 @@ async function checkedThrough(engine: StorageEngine, start: EntryId): Promise<En
   const key = blockKey(id.index);
   const block = await engine.get(key);
   if (block === undefined) return start;
-  return sameEntry(decodeBlock(unseal(key, block)).end, id) ? id : start;
+  return sameEntry(endsOfStored(unseal(key, block)).end, id) ? id : start;
 }
 
 /** The end of the newest block that was dropped. Throws KeychainError CORRUPT. */

@@ -1,7 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { asBuffer } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
-import type { Page, StoredRecord } from './engine.js';
 
 /*
  * Every value in the store ends in a checksum over its key and itself: the engine hides damage
@@ -35,18 +34,20 @@ export function unseal(key: Uint8Array, sealed: Uint8Array): Uint8Array {
   );
 }
 
-/** Checks each record when it is asked for: a reader may need few of a page. */
-export function* unsealed(page: Page): Iterable<StoredRecord> {
-  for (const [key, sealed] of page) yield [key, unseal(key, sealed)];
-}
-
 /** A record's key for a person: prefix letter, then text or hex. */
 export function nameOf(key: Uint8Array): string {
   const letter = String.fromCharCode(key[0] ?? 0x3f);
   const rest = Buffer.from(key.subarray(1));
   if ('lb'.includes(letter) && rest.length === 8) return `${letter}/${rest.readBigUInt64BE()}`;
-  const text = rest.toString('utf8');
-  return `${letter}/${/^[\x20-\x7e]+$/.test(text) ? text : rest.toString('hex')}`;
+  if (letter === 'a' && rest.length > 9) {
+    return `a/${rest.readBigUInt64BE()}/${textOrHex(rest.subarray(9))}`;
+  }
+  return `${letter}/${textOrHex(rest)}`;
+}
+
+function textOrHex(bytes: Buffer): string {
+  const text = bytes.toString('utf8');
+  return /^[\x20-\x7e]+$/.test(text) ? text : bytes.toString('hex');
 }
 
 /** The damage of a store that lacks a record, although it holds something that is never written without that record. */

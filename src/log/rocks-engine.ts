@@ -1,23 +1,21 @@
 import { closeSync, constants, ftruncateSync, openSync, writeSync } from 'node:fs';
-import { open, readFile, rm } from 'node:fs/promises';
+import { open, readdir, readFile, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { RocksDatabase, RocksIterator } from 'rocksdb';
 import { asBuffer, fromHex, noBytes, toHex } from '../base/bytes.js';
+import { KeychainError } from '../base/errors.js';
 import type { Page, ScanRange, StorageEngine, StoredRecord, WriteOp } from './engine.js';
 import { RocksBatches } from './rocks-batches.js';
 import { databaseAt } from './rocks-binding.js';
 import { isNotFound, openError, readError, writeError } from './rocks-status.js';
 
-/** Bytes: blocks cached, and the memtable. */
-const cacheBytes = 64 << 20;
-const writeBufferBytes = 32 << 20;
+/** Bytes of RocksDB's block cache, which holds little that is read twice: a node caches its values itself. */
+const cacheBytes = 8 << 20;
+const writeBufferBytes = 16 << 20;
+/** Milliseconds between two looks at RocksDB's count of background errors. */
+const backgroundCheckMs = 1_000;
 /** Bytes of records that are read at a time. */
-const pageBytesMax = 64 << 10;
-/** The same for a caller that expects a number of records: in all, and for each. It does not need the rest of its last page. */
-const expectedPageBytesMax = 32 << 10;
-const expectedBytes = 256;
-/** Bytes of keys that are counted at a time; the binding takes at most 1,000 records. */
-const countedBytes = 256 << 10;
+const pageBytesMax = 256 << 10;
 /**
  * A reader beside the process that writes a store opens all tables at once and keeps them open: the writer removes tables that it
  * has merged, and only an open table can still be read. The binding takes -1, all, as an unsigned number.
@@ -38,6 +36,10 @@ export class RocksEngine implements StorageEngine {
   #highWaterBytes: number | undefined;
   /** An iterator has failed: the binding never ends a failed iterator, and never closes a store that has one. */
   #stuck = false;
+  /** Rejects each write that is under way. */
+  readonly #writes = new Set<(error: Error) => void>();
+  #failure: Error | undefined;
+  readonly #poll = setInterval(() => this.#checkBackground(), backgroundCheckMs).unref();
 
   private constructor(db: RocksDatabase, dir: string) {
     this.#db = db;
@@ -87,6 +89,23 @@ export class RocksEngine implements StorageEngine {
     await file.close();
   }
 
+  /** Throws DISK_FULL if the disk has no room for a second copy of the store. */
+  static async checkRoomForCopy(dir: string): Promise<void> {
+    const store = join(dir, 'store');
+    // RocksDB may remove a table meanwhile.
+    const sizeOf = (name: string): Promise<number> =>
+      stat(join(store, name)).then(
+        ({ size }) => size,
+        () => 0,
+      );
+    const sizes = await Promise.all((await readdir(store)).map(sizeOf));
+    const needed = sizes.reduce((sum, size) => sum + size, 0);
+    const { bavail, bsize } = await statfs(dir);
+    if (bavail * bsize >= needed) return;
+    const message = `converting the store in ${dir} needs ${needed} free bytes, and its disk has ${bavail * bsize}: make room, then start again. The older program still opens the store`;
+    throw new KeychainError('DISK_FULL', message, { dir });
+  }
+
   /** A number that RocksDB reports about itself, e.g. `rocksdb.estimate-num-keys`; NaN if it doesn't know the name. */
   property(name: string): number {
     if (this.#closed) return Number.NaN;
@@ -107,8 +126,11 @@ export class RocksEngine implements StorageEngine {
 
   write(ops: readonly WriteOp[], options: { readonly sync: boolean }): Promise<void> {
     return new Promise((resolve, reject) => {
+      if (this.#failure !== undefined) throw this.#failure;
       this.#open += 1;
+      this.#writes.add(reject);
       this.#batches.write(ops, options, (error) => {
+        this.#writes.delete(reject);
         this.#release();
         if (error) reject(writeError(this.#dir, error));
         else resolve();
@@ -130,10 +152,7 @@ export class RocksEngine implements StorageEngine {
       limit: range.limit ?? -1,
       keyAsBuffer: true,
       valueAsBuffer: true,
-      highWaterMark:
-        range.expected === undefined
-          ? pageBytesMax
-          : Math.min(expectedPageBytesMax, range.expected * expectedBytes),
+      highWaterMark: pageBytesMax,
     });
     let left = range.limit ?? Number.POSITIVE_INFINITY;
     for await (const page of this.#pages(iterator)) {
@@ -162,17 +181,6 @@ export class RocksEngine implements StorageEngine {
         this.#release();
       }
     }
-  }
-
-  async count({ gte, lt }: Pick<ScanRange, 'gte' | 'lt'>): Promise<number> {
-    // Strings cost a fifth of buffers. Nobody looks at them.
-    const iterator = this.#db.iterator({
-      ...{ gte: asBuffer(gte), lt: asBuffer(lt), highWaterMark: countedBytes },
-      ...{ values: false, keyAsBuffer: false, valueAsBuffer: false },
-    });
-    let count = 0;
-    for await (const page of this.#pages(iterator)) count += page.length;
-    return count;
   }
 
   reclaim({ gte, lt }: Pick<ScanRange, 'gte' | 'lt'>): Promise<void> {
@@ -219,6 +227,7 @@ export class RocksEngine implements StorageEngine {
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
+    clearInterval(this.#poll);
     if (this.#open > 0) {
       await new Promise<void>((resolve) => {
         this.#idle = resolve;
@@ -229,6 +238,17 @@ export class RocksEngine implements StorageEngine {
     await new Promise<void>((resolve, reject) => {
       this.#db.close((error) => (error ? reject(error) : resolve()));
     });
+  }
+
+  /** The binding hides failed flushes and compactions: RocksDB tries them again for ever, and writes stall. So they fail the writes. */
+  #checkBackground(): void {
+    if (!(this.property('rocksdb.background-errors') > 0)) return;
+    const what = `RocksDB could not write a table of the store in ${this.#dir} in the background`;
+    this.#failure ??= new KeychainError(
+      'INTERNAL',
+      `${what}: look at the disk and its free space, then start this process again`,
+    );
+    for (const reject of this.#writes) reject(this.#failure);
   }
 
   #release(): void {

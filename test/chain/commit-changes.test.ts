@@ -1,9 +1,9 @@
 import t from 'tap';
 import { toMapKey } from '../../src/base/bytes.js';
 import { CommitChanges } from '../../src/chain/store/commit-changes.js';
-import { storeDelayMs, unstoredBytesMax } from '../../src/chain/store/limits.js';
+import { storeDelayMs, unstoredEntriesMax } from '../../src/chain/store/limits.js';
 import { watermarkKey } from '../../src/chain/store/node-store.js';
-import { decodeObject, Objects } from '../../src/chain/store/objects.js';
+import { VersionStore } from '../../src/chain/store/version-store.js';
 import { EntryId } from '../../src/gen/keychaindb/v1/log.js';
 import type { WriteOp } from '../../src/log/engine.js';
 import { MemoryEngine } from '../../src/log/memory-engine.js';
@@ -22,8 +22,7 @@ async function openChanges() {
     return write(ops, options);
   };
   const { log } = await openLog({ engine, fatal: (error) => t.fail(String(error)) });
-  const objects = new Objects(log, 0);
-  const changes = new CommitChanges(objects);
+  const changes = new CommitChanges(log, new VersionStore(log, { cacheBytes: 0 }));
   batches.length = 0;
   let revision = 0;
   const commit = (text: string, now = 0): void => {
@@ -45,13 +44,9 @@ async function openChanges() {
   const stored = async () => {
     await log.settled();
     const mark = await log.get(watermarkKey);
-    const bytes = await log.get(Buffer.concat([Buffer.from('o'), key]));
-    return {
-      watermark: mark === undefined ? 0 : EntryId.decode(mark).index,
-      value: bytes === undefined ? undefined : Buffer.from(decodeObject(bytes).value).toString(),
-    };
+    return mark === undefined ? 0 : EntryId.decode(mark).index;
   };
-  return { log, objects, changes, batches, commit, stored };
+  return { log, changes, batches, commit, stored };
 }
 
 const kinds = (ops: readonly WriteOp[] | undefined): string =>
@@ -60,53 +55,26 @@ const kinds = (ops: readonly WriteOp[] | undefined): string =>
     .sort()
     .join();
 
-t.test(
-  'a commit is visible at once, and stored with its watermark when its time is over',
-  async (t) => {
-    const { objects, changes, batches, commit, stored } = await openChanges();
-    commit('a', 1_000);
-    commit('b', 1_050);
-    t.equal(Buffer.from(objects.peek(key)?.found?.value ?? []).toString(), 'b');
-    t.equal(
-      Buffer.from(objects.fresh(key, undefined)?.value ?? []).toString(),
-      'b',
-      'for a request that has loaded an older one, too',
-    );
-    changes.look(1_000 + storeDelayMs - 1);
-    t.same(await stored(), { watermark: 0, value: undefined });
-    changes.look(1_000 + storeDelayMs);
-    t.same(await stored(), { watermark: 2, value: 'b' });
-    t.equal(batches.length, 1);
-    t.equal(kinds(batches[0]), 'put m,put o', 'one object, however often it was written');
-    changes.look(9_000);
-    await stored();
-    t.equal(batches.length, 1, 'nothing is stored twice');
-  },
-);
-
-t.test('what is committed meanwhile is not lost to what was handed over', async (t) => {
-  const { objects, changes, commit, stored } = await openChanges();
-  commit('a');
-  changes.store();
-  commit('b');
-  t.same(await stored(), { watermark: 1, value: 'a' });
-  t.equal(Buffer.from(objects.peek(key)?.found?.value ?? []).toString(), 'b');
-  changes.store();
-  t.same(await stored(), { watermark: 2, value: 'b' });
+t.test('commits are stored when their time is over, and once', async (t) => {
+  const { changes, batches, commit, stored } = await openChanges();
+  commit('a', 1_000);
+  commit('b', 1_050);
+  changes.look(1_000 + storeDelayMs - 1);
+  t.equal(await stored(), 0);
+  changes.look(1_000 + storeDelayMs);
+  t.equal(await stored(), 2);
+  changes.look(9_000);
+  await stored();
+  t.equal(batches.length, 1);
 });
 
-t.test('changes that fill their memory are stored before their time', async (t) => {
+t.test('many commits are stored before their time', async (t) => {
   const { changes, commit, stored } = await openChanges();
-  const text = 'x'.repeat(unstoredBytesMax / 4);
-  for (let i = 0; i < 3; i += 1) commit(text);
-  changes.look(0);
-  t.equal((await stored()).watermark, 0);
+  for (let i = 1; i < unstoredEntriesMax; i += 1) commit('a');
+  t.notOk(changes.isFull);
   commit('the last');
-  commit(text);
-  t.equal((await stored()).watermark, 0, 'the commit itself stores nothing');
-  t.ok(changes.isFull);
   changes.look(0);
-  t.equal((await stored()).watermark, 5);
+  t.equal(await stored(), unstoredEntriesMax);
   t.notOk(changes.isFull);
 });
 
@@ -122,7 +90,7 @@ t.test('an outcome that is forgotten before it is stored, is not stored', async 
   );
   changes.store();
   await log.settled();
-  t.equal(kinds(batches[0]), 'put m,put s');
+  t.equal(kinds(batches[0]), 'put m,put m,put s');
   changes.outcome(client, 2, undefined);
   changes.committed(
     { watermark: { generation: 1, index: 3 }, historyFrom: 1, committedRevision: 0 },
@@ -130,7 +98,7 @@ t.test('an outcome that is forgotten before it is stored, is not stored', async 
   );
   changes.store();
   await log.settled();
-  t.equal(kinds(batches[1]), 'del s,put m', 'one that is stored is deleted');
+  t.equal(kinds(batches[1]), 'del s,put m,put m', 'one that is stored is deleted');
 });
 
 t.test('an outcome that was forgotten and came again, stays', async (t) => {
@@ -150,13 +118,13 @@ t.test('an outcome that was forgotten and came again, stays', async (t) => {
   );
   changes.store();
   await log.settled();
-  t.equal(kinds(batches.at(-1)?.slice(-2)), 'put m,put s');
+  t.equal(kinds(batches.at(-1)?.slice(-3)), 'put m,put m,put s');
 });
 
 t.test(
   'R17: nothing is stored of what was committed before a snapshot took its place',
   async (t) => {
-    const { objects, changes, commit, stored } = await openChanges();
+    const { changes, commit, stored } = await openChanges();
     commit('a');
     changes.outcome(client, 1, {
       revision: 1,
@@ -166,9 +134,8 @@ t.test(
       fingerprint: 0,
     });
     changes.forgetAll();
-    t.equal(objects.peek(key), undefined);
     changes.store();
     changes.look(9_000);
-    t.same(await stored(), { watermark: 0, value: undefined });
+    t.equal(await stored(), 0);
   },
 );

@@ -2,8 +2,7 @@ import t from 'tap';
 import { CommitChanges } from '../../src/chain/store/commit-changes.js';
 import { Installer } from '../../src/chain/store/install.js';
 import { watermarkKey } from '../../src/chain/store/node-store.js';
-import { Objects } from '../../src/chain/store/objects.js';
-import { objectKey } from '../../src/log/keys.js';
+import { VersionStore } from '../../src/chain/store/version-store.js';
 import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { openLog } from '../../src/log/open-log.js';
 
@@ -13,7 +12,8 @@ const fatal = (error: unknown): void => {
 
 t.test('R17: what was committed before a snapshot comes is not stored over it', async (t) => {
   const { log } = await openLog({ engine: new MemoryEngine(), fatal });
-  const changes = new CommitChanges(new Objects(log, 0));
+  const versions = new VersionStore(log, { cacheBytes: 0 });
+  const changes = new CommitChanges(log, versions);
   const key = Buffer.from('key');
   const version = {
     revision: 1,
@@ -33,7 +33,7 @@ t.test('R17: what was committed before a snapshot comes is not stored over it', 
     forget: () => changes.forgetAll(),
     give: () => undefined,
     now: () => 0,
-    raiseFormat: () => undefined,
+    versions,
     failed: (why) => t.fail(why),
   });
   const at = { generation: 2, index: 9 };
@@ -51,5 +51,5 @@ t.test('R17: what was committed before a snapshot comes is not stored over it', 
   await changes.stored();
   await installer.close();
   t.equal(await log.get(watermarkKey), undefined);
-  t.equal(await log.get(objectKey(key)), undefined);
+  t.equal(versions.index.liveKeys, 0);
 });

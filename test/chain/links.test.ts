@@ -1,6 +1,7 @@
 import t from 'tap';
 import { KeychainError } from '../../src/base/errors.js';
 import type { ChainInput } from '../../src/chain/protocol/inputs.js';
+import { VersionStore } from '../../src/chain/store/version-store.js';
 import { Links } from '../../src/chain/streams/chain-streams.js';
 import { FeedFaults } from '../../src/chain/streams/feed-faults.js';
 import { Hops } from '../../src/chain/telemetry/hops.js';
@@ -18,6 +19,7 @@ const emptyDown: FollowDown = {
   ...{ header: undefined, dial: 0, common: undefined, syncedThrough: undefined },
   ...{ watermark: undefined, items: [], snapshot: undefined },
 };
+const snapshots = { versions: new VersionStore({} as EventLog, { cacheBytes: 0 }), chunkBytes: 1 };
 const hello: FollowUp = { header: undefined, dial: 0, message: undefined };
 
 /** The links of a middle node that has dialed its predecessor. */
@@ -29,7 +31,7 @@ function linked() {
   const dialer = new FakeDialer<FollowUp, FollowDown>();
   const links = new Links(
     ...([state, {} as EventLog, dialer, new ManualClock()] as const),
-    ...([() => undefined, new Hops(() => undefined), { catchUpShare: 1 }] as const),
+    ...([() => undefined, new Hops(() => undefined), { snapshots, catchUpShare: 1 }] as const),
   );
   const dial = () => {
     tell(links.effects, { type: 'dialPredecessor', address: 'a', dial: number, hello });
@@ -91,7 +93,7 @@ function feeder(error: Error, members = 'a b') {
   const links = new Links(
     ...([cluster.node('a').state, log, new FakeDialer(), clock] as const),
     ...([({ type }: ChainInput) => void given.push(type), new Hops(() => undefined)] as const),
-    { catchUpShare: 1, notice: (text) => void notices.push(text) },
+    { snapshots, catchUpShare: 1, notice: (text) => void notices.push(text) },
   );
   const handler = { message: () => undefined, closed: () => undefined };
   let link = 0;

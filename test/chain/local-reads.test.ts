@@ -3,7 +3,7 @@ import { emptyLedger } from '../../src/chain/ledger/fold.js';
 import { startState } from '../../src/chain/protocol/start.js';
 import { PendingOperations } from '../../src/chain/requests/pending-operations.js';
 import { StateReads } from '../../src/chain/requests/state-reads.js';
-import { History } from '../../src/chain/store/history.js';
+import { VersionStore } from '../../src/chain/store/version-store.js';
 import type { Answer } from '../../src/data/operation.js';
 import type { StateView } from '../../src/data/state-read.js';
 import type { Served } from '../../src/gen/keychaindb/v1/kv.js';
@@ -72,10 +72,9 @@ t.test('a state that a snapshot replaces while it is read is not shown', async (
   const state = startState(identityOf('b'), 1, timing, 0);
   const pending = new PendingOperations('b', 1, () => undefined);
   const answers: string[] = [];
-  const history = new History(log);
-  const stored = (): Promise<void> => Promise.resolve();
+  const versions = new VersionStore(log, { cacheBytes: 0 });
   const clock = { now: () => 0, wall: () => 0, tokenTtlMs: 1 };
-  const reads = new StateReads({ state, log, history, pending, stored, give() {}, ...clock });
+  const reads = new StateReads({ state, versions, pending, give() {}, ...clock });
   const show = async (meanwhile: () => void): Promise<void> => {
     const token = pending.add(getOf('k'), 0, (result) => answers.push(wordOf(result)));
     const answer = async (_: StateView, served: Served): Promise<Answer> => {

@@ -203,7 +203,7 @@ async function rangesFound(records: Record<string, Ranges>, start = 0): Promise<
   if (start > 0) {
     const at = { generation: generations[start - 1] ?? 0, index: start };
     const base = { ...SnapshotBase.decode(noBytes), at };
-    log.record([recordBase(base)], { sync: true });
+    log.record(recordBase({ base, records: [] }, undefined, 1), { sync: true });
     log.drop(at);
   }
   await log.settled();

@@ -3,18 +3,19 @@ import { Tickets } from '../../src/auth/tickets.js';
 import { toHex } from '../../src/base/bytes.js';
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
-import { emptyLedger } from '../../src/chain/ledger/fold.js';
 import type { ChainInput } from '../../src/chain/protocol/inputs.js';
 import { crowdedSilenceMs } from '../../src/chain/protocol/limits.js';
 import { startState } from '../../src/chain/protocol/start.js';
 import { loadingReadsMax } from '../../src/chain/requests/limits.js';
 import { PendingOperations } from '../../src/chain/requests/pending-operations.js';
 import { Requests } from '../../src/chain/requests/requests.js';
-import { Objects } from '../../src/chain/store/objects.js';
+import { encodeVersion } from '../../src/chain/store/version-record.js';
+import { VersionStore } from '../../src/chain/store/version-store.js';
 import { txnRequestOf } from '../../src/data/transaction.js';
 import type { Operation } from '../../src/gen/keychaindb/v1/kv.js';
 import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { openLog } from '../../src/log/open-log.js';
+import { seal } from '../../src/log/record.js';
 import { readError } from '../../src/log/rocks-status.js';
 import { identityOf } from '../../tools/lab/chain/pure-node.js';
 import { timing } from '../support/pure-cluster.js';
@@ -29,8 +30,18 @@ async function requestsOfB(get?: (key: Uint8Array) => Promise<Uint8Array | undef
   const given: ChainInput[] = [];
   const notices: string[] = [];
   const pending = new PendingOperations('b', 1, () => undefined);
-  const objects = new Objects(log, 0);
-  const requests = new Requests(
+  // Only the disk has the values of these keys.
+  const objects = new VersionStore(log, { cacheBytes: 0 });
+  const written = {
+    value: Buffer.from('1'),
+    revision: 1,
+    index: 1,
+    createRevision: 1,
+    version: 1,
+    replaced: undefined,
+  };
+  for (const key of ['k', 'slow']) objects.commit(Buffer.from(key), written);
+  const requests: Requests = new Requests(
     state,
     objects,
     pending,
@@ -41,7 +52,19 @@ async function requestsOfB(get?: (key: Uint8Array) => Promise<Uint8Array | undef
       random: systemRandom,
       notice: (text) => void notices.push(text),
     },
-    (input) => given.push(requests.current(input)),
+    (taken) => {
+      const input = requests.current(taken);
+      given.push(input);
+      for (const { token, stored: found } of input.type === 'ReadsReceived' ? input.reads : []) {
+        requests.answerRead(token, {
+          type: 'value',
+          found,
+          askedTail: false,
+          epoch: 1,
+          watermark: 1,
+        });
+      }
+    },
   );
   /** Takes operations that came together. Returns the reasons of their answers. */
   const ask = (...operations: readonly Operation[]): string[] => {
@@ -72,6 +95,14 @@ const get: Operation = {
   ...put,
   operation: { $case: 'get', value: { key: Buffer.from('k'), node: '' } },
 };
+
+/** A write that needs the value of its key. */
+function increment(key: string): Operation {
+  return {
+    ...put,
+    operation: { $case: 'txn', value: txnRequestOf({ success: [{ increment: key }] }) },
+  };
+}
 
 /** Resolves when loads and their effects are over: all of these are microtasks and immediates. */
 const settled = (): Promise<void> =>
@@ -159,19 +190,13 @@ t.test(
     const { state, given, requests } = await requestsOfB((key) =>
       isSlow(key)
         ? new Promise((resolve) => {
-            release = () => resolve(undefined);
+            release = () => resolve(seal(key, encodeVersion(key, 1, { version: 1 })));
           })
         : Promise.resolve(undefined),
     );
     state.active = view(1, 'b');
     state.seen = state.active;
-    const slow: Operation = {
-      ...put,
-      operation: {
-        $case: 'put',
-        value: { key: Buffer.from('slow'), value: Buffer.from('v'), request: undefined },
-      },
-    };
+    const slow = increment('slow');
     requests.take([{ token: 1, operation: slow }], 0);
     requests.take([{ token: 2, operation: put }], 0);
     await settled();
@@ -196,7 +221,7 @@ t.test(
       new Error('IO error: While open a file for random read: /d/000012.sst: Too many open files'),
     );
     const { given, ask, notices } = await requestsOfB(() => Promise.reject(error));
-    const answers = ask(get, put, get);
+    const answers = ask(get, increment('k'), get);
     await settled();
     t.same(answers.sort(), ['INTERNAL', 'INTERNAL', 'NOT_SERVING'], 'no write was applied');
     t.same(
@@ -221,7 +246,7 @@ t.test('a medium that does not give a record back is damage', async (t) => {
   const answers = ask(get);
   await settled();
   t.same(answers, ['CORRUPT']);
-  t.equal(given[0]?.type, 'DamageFound');
+  t.equal(given.at(-1)?.type, 'DamageFound');
 });
 
 t.test('reads that wait for a hung disk are bounded, also past their deadlines', async (t) => {
@@ -237,76 +262,17 @@ t.test('reads that wait for a hung disk are bounded, also past their deadlines',
   t.same(ask(get), ['OVERLOADED']);
 });
 
-t.test(
-  'a disk that hangs keeps commits in memory until the deadline of the waiting operation, no longer',
-  async (t) => {
-    for (const operation of [get, put]) {
-      let release: (bytes: Uint8Array | undefined) => void = () => undefined;
-      const { state, given, requests, objects, pending, log, ask } = await requestsOfB(
-        () =>
-          new Promise((resolve) => {
-            release = resolve;
-          }),
-      );
-      state.active = view(1, 'b');
-      state.seen = state.active;
-      const answers = ask(operation);
-      const other = Buffer.from('other');
-      objects.commit(other, undefined);
-      objects.store([]);
-      await log.settled();
-      await settled();
-      requests.turned({ ...tick, now: 4_999 });
-      t.ok(objects.peek(other), 'the load may have begun before that commit');
-      requests.turned({ ...tick, now: 5_000 });
-      pending.expire(5_000);
-      t.equal(objects.peek(other), undefined);
-      release(undefined);
-      await settled();
-      t.same(answers, ['DEADLINE']);
-      t.same(given, [], 'what was loaded is too old to be used');
-      t.equal(requests.loadingReads + requests.collectingBytes, 0);
-    }
-  },
-);
-
-t.test('a range of a transaction has the commits that came while it was loaded', async (t) => {
-  const { state, given, requests, objects, log } = await requestsOfB();
-  state.active = view(1, 'b');
-  state.seen = state.active;
-  const object = { value: Buffer.from('v'), createRevision: 2, modRevision: 2, version: 1 };
-  for (const key of ['a', 'x1', 'x2']) objects.commit(Buffer.from(key), object);
-  objects.store([]);
-  await log.settled();
-  const value = txnRequestOf({ success: [{ deleteRange: { prefix: 'x' } }] });
-  requests.take([{ token: 1, operation: { ...put, operation: { $case: 'txn', value } } }], 0);
-  objects.commit(Buffer.from('x1'), undefined);
-  objects.commit(Buffer.from('x3'), object);
-  objects.store([]);
-  objects.commit(Buffer.from('x4'), object);
-  objects.commit(Buffer.from('y'), object);
-  while (given.length === 0) await settled();
-  const [input] = given;
-  t.match(input, { type: 'WritesReceived', writes: [{ token: 1 }] });
-  if (input?.type !== 'WritesReceived') return;
-  const stored = input.writes[0]?.stored;
-  const inRanges = stored && 'inRanges' in stored ? [...stored.inRanges] : [];
-  t.same(inRanges.flatMap(([name, found]) => (found === undefined ? [] : name)).sort(), [
-    'x2',
-    'x3',
-    'x4',
-  ]);
-});
-
 t.test('an object that was loaded before a snapshot replaced the data is not used', async (t) => {
   let loaded = (_: undefined): void => undefined;
-  const { state, given, ask } = await requestsOfB(
+  const { objects, ask } = await requestsOfB(
     () => new Promise<undefined>((resolve) => (loaded = resolve)),
   );
   const answers = ask(get);
-  state.ledger = emptyLedger();
-  loaded(undefined);
-  await settled();
+  objects.clear();
+  // The store looks a second time for a record that it does not find.
+  for (const _ of [1, 2]) {
+    loaded(undefined);
+    await settled();
+  }
   t.same(answers, ['NOT_SERVING']);
-  t.same(given, []);
 });

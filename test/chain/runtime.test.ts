@@ -1,7 +1,7 @@
 import t from 'tap';
 import { systemRandom } from '../../src/base/random.js';
 import { startNode } from '../../src/chain/runtime.js';
-import { unstoredWritesMax } from '../../src/chain/store/limits.js';
+import { unstoredEntriesMax } from '../../src/chain/store/limits.js';
 import { watermarkKey } from '../../src/chain/store/node-store.js';
 import { NodeMeter } from '../../src/chain/telemetry/meter.js';
 import type { FollowDown, FollowUp, PeerMessage } from '../../src/gen/keychaindb/v1/chain.js';
@@ -218,7 +218,7 @@ t.test('a node stores many commits without waiting for a tick', async (t) => {
   const before = await log.get(watermarkKey);
   const value = { key: Buffer.from('k'), value: Buffer.from('v'), request: undefined };
   const put = () => node.execute({ ...get, operation: { $case: 'put', value } });
-  await Promise.all(Array.from({ length: unstoredWritesMax }, put));
+  await Promise.all(Array.from({ length: unstoredEntriesMax }, put));
   await settled();
   await log.settled();
   t.notSame(await log.get(watermarkKey), before);

@@ -13,7 +13,10 @@ function shortened(): PureCluster {
   c.base('a');
   c.put('a', 'k5', 'v5');
   c.put('a', 'k1', 'new');
-  c.base('a');
+  // A follower has kept the log from being dropped through the newest base.
+  const { state } = c.node('a');
+  const { watermark: id, bytes, committedRevision: revision } = state.ledger;
+  state.kept = { ...state.kept, base: { id, bytes, revision } };
   c.put('a', 'k7', 'v7');
   c.put('a', 'k8', 'v8');
   return c;
@@ -33,34 +36,30 @@ const marks = (c: PureCluster, id: string): readonly number[] => {
   return [start.id.index, base.id.index];
 };
 
-t.test('R17: the log begins one base before the newest', async (t) => {
+t.test('R17: the log is dropped through the base', async (t) => {
   const c = new PureCluster();
   c.serve(view(1, 'a'));
   for (let i = 1; i <= 4; i += 1) c.put('a', `k${i}`, `v${i}`);
   c.base('a');
-  t.same(marks(c, 'a'), [0, 4], 'the first base drops nothing');
-  c.base('a');
-  t.same(marks(c, 'a'), [0, 4], 'one of the same revision is none');
+  t.same(marks(c, 'a'), [4, 4]);
   c.put('a', 'k5', 'v5');
   c.base('a');
-  t.same(marks(c, 'a'), [4, 5]);
+  t.same(marks(c, 'a'), [5, 5]);
 });
 
-t.test('a base is due when half of what the log may hold has come since the newest', async (t) => {
+t.test('a base is due when enough of the log lies before history', async (t) => {
   const c = new PureCluster();
   c.serve(view(1, 'a'));
-  const { state } = c.node('a');
-  const bounded = (bounds: { bytesMax?: number; entriesMax?: number }): boolean =>
-    isBaseDue({ ...state, bounds: { bytesMax: 1e9, entriesMax: 1e9, ...bounds } });
-  t.notOk(bounded({ entriesMax: 0 }), 'of an empty log there is none');
   for (let i = 1; i <= 4; i += 1) c.put('a', `k${i}`, `v${i}`);
-  t.ok(bounded({ entriesMax: 7 }));
-  t.notOk(bounded({ entriesMax: 8 }));
-  t.ok(bounded({ bytesMax: state.ledger.bytes * 2 - 1 }));
-  t.notOk(bounded({ bytesMax: state.ledger.bytes * 2 }));
-  t.notOk(isBaseDue({ ...state, incomplete: true, bounds: { bytesMax: 0, entriesMax: 0 } }));
-  c.base('a');
-  t.notOk(bounded({ entriesMax: 0 }), 'nothing is committed since');
+  const { state } = c.node('a');
+  const isDue = (historyFrom: number, entriesMax: number, deadBytes = 0): boolean => {
+    const ledger = { ...state.ledger, historyFrom };
+    return isBaseDue({ ...state, ledger, bounds: { bytesMax: 1e9, entriesMax } }, deadBytes);
+  };
+  t.notOk(isDue(1, 4, 1e9), 'history needs everything');
+  t.ok(isDue(3, 8));
+  t.notOk(isDue(3, 12));
+  t.ok(isDue(5, 1e9, 32 << 20), 'a short log may have deleted much');
 });
 
 t.test('the log stays for a follower that needs it, up to twice its bound', async (t) => {
@@ -101,8 +100,8 @@ t.test('R6, R17: how a follower is fed is decided by where its log ends', async 
   });
   t.same(fed([1, 8], [1, 7]), at(1, 8, false), 'from the last common entry');
   t.same(fed([2, 9], [1, 4]), at(1, 4, false), 'the log is kept from there on');
-  t.same(fed([2, 9], [1, 3]), at(1, 4, true), 'from there on it is not: the standing base');
-  t.same(fed([0, 0]), at(1, 4, true), 'a follower without entries');
+  t.same(fed([2, 9], [1, 3]), at(1, 6, true), 'from there on it is not: the base');
+  t.same(fed([0, 0]), at(1, 6, true), 'a follower without entries');
   t.same(fed([7, 2]), at(0, 0, false), 'nothing in common: its store can’t be reconciled');
 });
 
@@ -258,5 +257,5 @@ t.test('R17: the log stays for a member that joins, however short it may be', as
   t.equal(c.node('b').stopped, undefined, 'it needs no snapshot');
   t.match(report(), { next: 1 }, 'it may serve');
   writeSome();
-  t.same(marks(c, 'a'), [11, 12], 'it has these entries');
+  t.same(marks(c, 'a'), [12, 12], 'it has these entries');
 });

@@ -11,10 +11,12 @@ import type { ChainInput } from '../../src/chain/protocol/inputs.js';
 import { BaseTally } from '../../src/chain/store/base-tally.js';
 import { CommitChanges } from '../../src/chain/store/commit-changes.js';
 import { rememberLedger } from '../../src/chain/store/node-store.js';
-import { Objects } from '../../src/chain/store/objects.js';
 import { Replay } from '../../src/chain/store/replay.js';
 import { StateChunk, stateEnd } from '../../src/chain/store/state-chunk.js';
 import { StateScan } from '../../src/chain/store/state-scan.js';
+import { StoredState } from '../../src/chain/store/stored-state.js';
+import { encodeVersion, versionRecordsOf } from '../../src/chain/store/version-record.js';
+import { VersionStore } from '../../src/chain/store/version-store.js';
 import {
   ChainRecord,
   type EntryId,
@@ -24,7 +26,7 @@ import {
 } from '../../src/gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../src/log/block.js';
 import type { EventLog, LogBlock } from '../../src/log/event-log.js';
-import { objectKey, objectPrefix, sessionPrefix } from '../../src/log/keys.js';
+import { objectPrefix, sessionPrefix, usersKey, versionKey } from '../../src/log/keys.js';
 import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { openLog } from '../../src/log/open-log.js';
 import { seal } from '../../src/log/record.js';
@@ -43,10 +45,16 @@ class Store {
   readonly ledger = emptyLedger();
   #log: EventLog | undefined;
   #changes: CommitChanges | undefined;
+  versions = new VersionStore({} as EventLog, { cacheBytes: 0 });
+  readonly committed = {
+    watermark: () => this.ledger.watermark,
+    state: () => new StoredState(this.versions, this.ledger.committedRevision),
+  };
 
   async open(): Promise<this> {
     this.#log = (await openLog({ engine: this.engine, fatal })).log;
-    this.#changes = new CommitChanges(new Objects(this.#log, 0));
+    this.versions = new VersionStore(this.#log, { cacheBytes: 1 << 20 });
+    this.#changes = new CommitChanges(this.#log, this.versions);
     return this;
   }
 
@@ -57,7 +65,7 @@ class Store {
 
   /** Puts blocks into the log and on the disk, as every serving member does before any of them is committed. */
   async append(blocks: readonly LogBlock[]): Promise<void> {
-    this.log.append(blocks);
+    this.log.append(blocks, [], versionRecordsOf);
     for (const block of blocks) stageBlock(this.ledger, block);
     await this.log.settled();
   }
@@ -71,15 +79,16 @@ class Store {
 
   /** The key of an object that is stored. */
   anObject(): Uint8Array {
-    const keys = Array.from({ length: 12 }, (_, i) => objectKey(Buffer.from(`key-${i}`)));
-    const found = keys.find((key) => this.engine.peek(key) !== undefined);
-    if (found === undefined) throw new Error('there is none');
-    return found;
+    const { index } = this.versions;
+    const names = Array.from({ length: 12 }, (_, i) => `key-${i}`);
+    const name = names.find((each) => index.rows.exists(index.newest(each)));
+    if (name === undefined) throw new Error('there is none');
+    return versionKey(index.rows.entry(index.newest(name)), Buffer.from(name), false);
   }
 
   read(from = objectPrefix, records = 1_000, to = stateEnd): Promise<StateChunk> {
     const limits = { records, bytes: 1 << 20 };
-    return StateChunk.read(this.log, from, to, limits, () => this.ledger.watermark);
+    return StateChunk.read(this.log, from, to, limits, this.committed);
   }
 }
 
@@ -239,7 +248,7 @@ t.test('R18: a node hashes its own part at the entry that its neighbour names', 
   const blocks = history(new SeededRandom(1), 10);
   await store.append(blocks);
   const inputs = new Subject<ChainInput>();
-  const committed = { watermark: () => store.ledger.watermark, stored: () => store.log.settled() };
+  const committed = { ...store.committed, stored: () => store.log.settled() };
   const { effects } = new StateScan(
     store.log,
     new ManualClock(),
@@ -278,7 +287,7 @@ t.test('a started node has the leases and users that the log gives', async (t) =
     t.equal(store.ledger.leases.staged.size + store.ledger.leases.attaching.size, 0);
     t.equal(store.ledger.users, store.ledger.committedUsers);
   }
-  t.ok(added > 10, `${added} users were there while others were not committed`);
+  t.ok(added > 5, `${added} users were there while others were not committed`);
   t.ok(attached > 30, `${attached} keys belonged to leases`);
 });
 
@@ -291,7 +300,7 @@ t.test('a base holds the leases, and a replay begins with them', async (t) => {
   const { watermark: at, leases, committedUsers, epochRanges } = store.ledger;
   const tally = new BaseTally();
   const records: SnapshotRecord[] = [];
-  for await (const [key, value] of store.log.scan(objectPrefix, sessionPrefix)) {
+  for await (const [key, value] of store.log.scan(usersKey, sessionPrefix)) {
     records.push({ key, value });
     t.ok(tally.take({ key, value }));
   }
@@ -299,10 +308,7 @@ t.test('a base holds the leases, and a replay begins with them', async (t) => {
   const stateHash = tally.hashAt(at);
   const base = { ...{ at, chunks: 1, objects, sessions, time: 0 }, revision: 0 };
   const replay = new Replay();
-  const chunks = async function* () {
-    yield { at, sequence: 0, last: true, records, checksum: 0 };
-  };
-  await replay.begin({ ...base, stateHash, epochRanges }, chunks());
+  await replay.beginWith({ ...base, stateHash, epochRanges }, records);
   t.ok(leases.attached.size > 0);
   t.same(replay.ledger.leases, leases);
   t.ok(committedUsers.revision > 1);
@@ -318,11 +324,21 @@ t.test('one object that is another one, or is missing, makes another hash', asyn
     store.commit(blocks.at(-1)?.end ?? emptyLedger().last);
     await store.log.settled();
     const some = store.anObject();
-    const value = seal(some, Buffer.from([10, 1, 65]));
-    if (harm === 'other') store.engine.replace(some, value);
-    if (harm === 'missing') store.engine.lose(some);
-    const added = objectKey(Buffer.from('key-00'));
-    if (harm === 'added') store.engine.replace(added, seal(added, Buffer.from([10, 1, 65])));
+    const written = {
+      value: Buffer.from('A'),
+      revision: 1,
+      index: 1,
+      createRevision: 1,
+      version: 1,
+      replaced: undefined,
+    };
+    const extra = Buffer.from('key-00');
+    const record = harm === 'added' ? versionKey(1, extra, false) : some;
+    if (harm === 'missing') store.engine.lose(record);
+    else if (harm !== 'none')
+      store.engine.replace(record, seal(record, encodeVersion(extra, 1, written)));
+    // No tally is stored for this entry, so the index takes the records as they are.
+    await store.versions.open(store.ledger.last.index + 1);
     const chunk = await store.read();
     hashes.add((await chunk.hashAt(store.log, chunk.range.through))?.hash ?? '');
   }

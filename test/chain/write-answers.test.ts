@@ -3,10 +3,10 @@ import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { PendingOperations } from '../../src/chain/requests/pending-operations.js';
-import { WriteAnswers } from '../../src/chain/requests/write-answers.js';
+import { type ReadPast, WriteAnswers } from '../../src/chain/requests/write-answers.js';
 import type { KeyValue } from '../../src/data/key-value.js';
 import { operationLimitsDefault } from '../../src/data/limits.js';
-import type { ReadPast } from '../../src/data/past.js';
+import { keysOf } from '../../src/data/lookup.js';
 import { txnRequestOf } from '../../src/data/transaction.js';
 import type { OperationResult } from '../../src/gen/keychaindb/v1/kv.js';
 import { settled } from '../support/manual-clock.js';
@@ -16,11 +16,10 @@ async function repeated(
   objectAt: (key: Uint8Array, revision: number) => Promise<KeyValue | undefined>,
 ): Promise<OperationResult['result']> {
   const pending = new PendingOperations('a', 1, () => undefined);
-  const past: ReadPast = (revision, read) =>
-    read({
-      objectAt: (key) => objectAt(key, revision),
-      range: () => assert.fail('no range is asked'),
-    });
+  const past: ReadPast = async (revision, asked) => ({
+    objects: await Promise.all(keysOf(asked).map(({ key }) => objectAt(key, revision))),
+    inRanges: new Map(),
+  });
   const answers = new WriteAnswers(pending, past, operationLimitsDefault);
   const value = txnRequestOf({ success: [{ get: 'c' }, { increment: 'n' }] });
   const asked = { $case: 'txn', value } as const;

@@ -10,13 +10,10 @@ const object: KeyValue = { value, createRevision: 2, modRevision: 3, version: 2 
 /** Every key exists; ranges have this many keys. Returns the loaded keys, each with the bytes of its value. */
 async function foundFor(transaction: Transaction, count = 2): Promise<Record<string, number>> {
   const asked = { $case: 'txn', value: txnRequestOf(transaction) } as const;
-  const found = await findFor(asked, {
-    objectAt: async () => object,
-    async *range({ from }) {
-      for (let i = 0; i < count; i += 1) {
-        yield [Buffer.concat([from, Buffer.from(String(i))]), object] as const;
-      }
-    },
+  const found = findFor(asked, {
+    find: (_, withValue) => (withValue ? object : { ...object, value: Buffer.alloc(0) }),
+    names: ({ from }) => Array.from({ length: count }, (_, i) => `${Buffer.from(from)}${i}`),
+    valueBytes: () => value.length,
   });
   const all = [...found.objects.entries(), ...found.inRanges];
   return Object.fromEntries(all.map(([key, of]) => [key, of?.value.byteLength ?? -1]));

@@ -1,5 +1,7 @@
 import t from 'tap';
 import { recordLevelKnown } from '../../src/base/record-level.js';
+import { StoredState } from '../../src/chain/store/stored-state.js';
+import { VersionStore } from '../../src/chain/store/version-store.js';
 import { noObjects } from '../../src/data/found.js';
 import { history } from '../../src/data/history.js';
 import type { KeyValue } from '../../src/data/key-value.js';
@@ -18,6 +20,7 @@ import { type Transaction, txnRequestOf } from '../../src/data/transaction.js';
 import { txnOperationsMax } from '../../src/data/txn-check.js';
 import { validateOperation } from '../../src/data/validate.js';
 import { KVService, Relation } from '../../src/gen/keychaindb/v1/kv.js';
+import type { EventLog } from '../../src/log/event-log.js';
 
 const limits = { keyBytesMax: 8, valueBytesMax: 16 };
 const [key, value] = [Buffer.from('k'), Buffer.from('v')];
@@ -187,19 +190,14 @@ t.test('a fingerprint tells all of a request but its id', async (t) => {
 });
 
 t.test('a history comes in pages, and says where history begins', async (t) => {
-  const object = (revision: number): KeyValue => {
-    return { value, createRevision: 7, modRevision: revision, version: revision - 6 };
-  };
-  const versions = [9, 8, 7, 5].map((revision) => {
-    return { revision, object: revision === 5 ? undefined : object(revision) };
-  });
-  const state = {
-    revision: 10,
-    historyFrom: () => 4,
-    async *versions(_: Uint8Array, through: number) {
-      yield* versions.filter(({ revision }) => revision <= through);
-    },
-  } as unknown as StateView;
+  const store = new VersionStore({} as EventLog, { cacheBytes: 1 << 20 });
+  for (const revision of [3, 5, 7, 8, 9]) {
+    const version = revision === 5 ? 0 : 1;
+    const written = { revision, index: revision, createRevision: 3, version, replaced: undefined };
+    store.commit(key, { ...written, value: version === 0 ? undefined : value });
+  }
+  const state = Object.assign(new StoredState(store, 10), { historyFrom: 4 }) as StoredState &
+    StateView;
   const pageOf = async (before: number, limit: number) => {
     const asked = { key, before, limit, node: '', local: false };
     const answer = await history.ofState(asked)?.answer(state, served);
@@ -208,7 +206,7 @@ t.test('a history comes in pages, and says where history begins', async (t) => {
     return [...page.versions.map(({ revision }) => revision), page.more, page.historyFrom];
   };
   t.same(await pageOf(0, 2), [9, 8, true, 4]);
-  t.same(await pageOf(8, 2), [7, 5, false, 4]);
-  t.same(await pageOf(5, 2), [false, 4]);
-  t.same(await pageOf(0, 0), [9, 8, 7, 5, false, 4]);
+  t.same(await pageOf(8, 2), [7, 5, true, 4]);
+  t.same(await pageOf(5, 2), [3, false, 4]);
+  t.same(await pageOf(0, 0), [9, 8, 7, 5, 3, false, 4]);
 });

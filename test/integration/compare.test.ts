@@ -2,9 +2,8 @@ import { spawn } from 'node:child_process';
 import t from 'tap';
 import { systemClock } from '../../src/base/clock.js';
 import type { KeychainError } from '../../src/base/errors.js';
-import { decodeObject, encodeObject } from '../../src/chain/store/objects.js';
 import type { View } from '../../src/gen/keychaindb/v1/coordinator.js';
-import { objectKey } from '../../src/log/keys.js';
+import { KeyValue } from '../../src/gen/mvccpb/kv.js';
 import { seal, unseal } from '../../src/log/record.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
 import { type StatusReport, statusReport } from '../../src/proxy/status.js';
@@ -13,6 +12,7 @@ import { Lab } from '../../tools/lab/processes/cluster.js';
 import { differencesFromReplay } from '../../tools/lab/processes/inspect.js';
 import { Load } from '../../tools/lab/processes/load.js';
 import { Recorder } from '../../tools/lab/processes/recorder.js';
+import { newestRecordOf } from '../log-tools/support.js';
 
 /* R18 with real processes and stores. */
 
@@ -60,15 +60,15 @@ async function statusUntil(
 type Change = (record: Uint8Array, stored: Uint8Array) => Uint8Array;
 
 const alter: Change = (record, stored) => {
-  const object = decodeObject(unseal(record, stored));
-  return seal(record, encodeObject({ ...object, value: Buffer.from('altered') }));
+  const object = KeyValue.decode(unseal(record, stored));
+  return seal(record, KeyValue.encode({ ...object, value: Buffer.from('altered') }).finish());
 };
 const flip: Change = (_, stored) => stored.map((byte, i) => (i === 3 ? byte ^ 0xff : byte));
 
 /** Changes what is stored under a key at a node that doesn't run. */
 async function change(lab: Lab, id: string, key: string, by: Change): Promise<void> {
+  const record = await newestRecordOf(lab.named(id).dataDir, key);
   const engine = await RocksEngine.open(lab.named(id).dataDir);
-  const record = objectKey(Buffer.from(key));
   const value = by(record, (await engine.get(record)) ?? new Uint8Array(0));
   await engine.write([{ type: 'put', key: record, value }], { sync: true });
   await engine.close();

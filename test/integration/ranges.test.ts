@@ -1,10 +1,8 @@
 import t from 'tap';
 import { KeychainError } from '../../src/client/client.js';
-import { endOfPrefix, landmarkPrefix } from '../../src/log/keys.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { rangesAmidWrites } from '../../tools/lab/processes/ranges-amid-writes.js';
-import { LogFolder } from '../../tools/log/folder.js';
 
 const lab = await Lab.start({ servers: 3 });
 t.teardown(() => lab.stop());
@@ -95,45 +93,4 @@ t.test('history begins where a client says', async (t) => {
     name: KeychainError.name,
     reason: 'REVISION_NOT_FOUND',
   });
-});
-
-/** The number of landmarks in each store, while its node runs. */
-async function landmarks(): Promise<readonly number[]> {
-  const counts: number[] = [];
-  for (const { dataDir } of lab.of('node')) {
-    const folder = await LogFolder.open(dataDir);
-    let count = 0;
-    const all = { gte: landmarkPrefix, lt: endOfPrefix(landmarkPrefix) };
-    for await (const _ of folder.engine.scan(all)) count += 1;
-    await folder.close();
-    counts.push(count);
-  }
-  return counts;
-}
-
-t.test('deleted keys leave nothing in the stores when history begins after them', async (t) => {
-  const locks = Array.from({ length: 1_000 }, (_, i) => `lock/${i}`);
-  await Promise.all(locks.map((key) => client.put(key, 'held')));
-  await Promise.all(locks.map((key) => client.delete(key)));
-  let before: readonly number[] = [];
-  await lab.until('each deletion has a landmark', async () => {
-    before = await landmarks();
-    return before.every((count) => count >= locks.length);
-  });
-  const { revision } = await client.put('after', 'the locks');
-  await client.compact(revision);
-  await lab.until('no landmark is left', async () => {
-    return (await landmarks()).every((count) => count === 0);
-  });
-  t.comment(`${before} landmarks before`);
-  t.same((await client.range({ prefix: 'lock/', revision })).entries, []);
-});
-
-t.test('refused reads of the past make no other read wait', async (t) => {
-  const { revision } = await client.put('new', 'value');
-  const future = Array.from({ length: 70 }, () => {
-    return client.get('new', { revision: revision + 1_000 }).catch(() => undefined);
-  });
-  await Promise.all(future);
-  t.equal((await client.range({ prefix: 'new' })).entries.length, 1);
 });

@@ -4,14 +4,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { ChainRecord } from '../../src/gen/keychaindb/v1/log.js';
 import { decodeBlock, encodeBlock, payloadChecksum } from '../../src/log/block.js';
-import {
-  blockKey,
-  markerKey,
-  metaKey,
-  objectKey,
-  outcomeKey,
-  sessionKey,
-} from '../../src/log/keys.js';
+import { blockKey, markerKey, metaKey, outcomeKey, sessionKey } from '../../src/log/keys.js';
 import { seal, unseal } from '../../src/log/record.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { main } from '../../tools/lab/processes/cluster.js';
@@ -24,6 +17,7 @@ import {
   flipByte,
   historyOf,
   lines,
+  newestRecordOf,
   replayed,
   verified,
 } from './support.js';
@@ -205,7 +199,7 @@ t.test('a loss that hides behind damage is named as well', async (t) => {
 t.test('damage beside the log is named too', async (t) => {
   const client = new Uint8Array(16).fill(2);
   for (const [key, name] of [
-    [objectKey(Buffer.from('key/3')), 'o/key/3'],
+    [await newestRecordOf(sample, 'key/3'), 'a/\\d+/key/3'],
     [sessionKey(client), `s/${'02'.repeat(16)}`],
     [metaKey('watermark'), 'm/watermark'],
     [metaKey('seen'), 'm/seen'],
@@ -225,11 +219,11 @@ t.test('damage beside the log is named too', async (t) => {
     /the session of client (02){16}: the store has .*, the log .* 120=1\/477 /,
   );
   const lost = copy();
-  const key = objectKey(Buffer.from('key/3'));
+  const key = await newestRecordOf(sample, 'key/3');
   await change(lost, (engine) => engine.write([{ type: 'del', key }], { sync: true }));
   t.match(
     (await verified(lost)).stdout,
-    /key key\/3: the store has nothing, the log \d+ bytes of revision/,
+    /key key\/3: the store has .*, the log \d+ bytes of revision/,
   );
   const differs = await compared(sample, lost);
   t.equal(differs.code, 6);

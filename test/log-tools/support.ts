@@ -2,11 +2,16 @@ import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { KeychainError } from '../../src/base/errors.js';
-import { checksumOf, recordBase, recordChunk } from '../../src/chain/store/base.js';
-import { hashStored } from '../../src/chain/store/state-hash.js';
+import { recordBase } from '../../src/chain/store/base.js';
 import type { SnapshotRecord } from '../../src/gen/keychaindb/v1/log.js';
 import type { StorageEngine } from '../../src/log/engine.js';
-import { metaPrefix, objectPrefix, sessionPrefix } from '../../src/log/keys.js';
+import { origin } from '../../src/log/event-log.js';
+import {
+  parseVersionKey,
+  rangeOfPrefix,
+  sessionPrefix,
+  versionPrefix,
+} from '../../src/log/keys.js';
 import { openLog } from '../../src/log/open-log.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
 import { KeptOutput } from '../../tools/lab/base/kept-output.js';
@@ -16,7 +21,7 @@ import { dump } from '../../tools/log/dump.js';
 import type { FilterFlags } from '../../tools/log/filter.js';
 import { LogFolder } from '../../tools/log/folder.js';
 import { history } from '../../tools/log/history.js';
-import { replay } from '../../tools/log/replay.js';
+import { replay, watermarkOf } from '../../tools/log/replay.js';
 import type { LogIo } from '../../tools/log/verb.js';
 import { verify } from '../../tools/log/verify.js';
 
@@ -109,13 +114,10 @@ export async function flipByte(dir: string, key: Uint8Array, at: number): Promis
 /** Drops the log of `dir` through the end of the log in `shorter`, and puts the state of `shorter` in its place. */
 export async function dropBeginning(dir: string, shorter: string): Promise<void> {
   const folder = await LogFolder.open(shorter);
-  const { hash, watermark: at } = await hashStored(folder.scan(metaPrefix, sessionPrefix));
+  const at = (await watermarkOf(folder)) ?? origin;
   const records: SnapshotRecord[] = [];
-  for (const prefix of [objectPrefix, sessionPrefix]) {
-    for await (const [key, value] of folder.scan(prefix)) records.push({ key, value });
-  }
+  for await (const [key, value] of folder.scan(sessionPrefix)) records.push({ key, value });
   await folder.close();
-  const chunk = { at, sequence: 0, last: true, records, checksum: checksumOf(records) };
   const epochRanges = [{ generation: at.generation, first: 1, last: at.index }];
   const base = {
     at,
@@ -123,7 +125,7 @@ export async function dropBeginning(dir: string, shorter: string): Promise<void>
     objects: 0,
     sessions: 0,
     time: 0,
-    stateHash: hash,
+    stateHash: '',
     revision: 0,
     epochRanges,
   };
@@ -132,7 +134,7 @@ export async function dropBeginning(dir: string, shorter: string): Promise<void>
       throw error;
     };
     const { log } = await openLog({ engine, fatal });
-    log.record([recordChunk(at, chunk), recordBase(base)], { sync: true });
+    log.record(recordBase({ base, records }, undefined, 1 << 20), { sync: true });
     log.drop(at);
     await log.settled();
   });
@@ -150,4 +152,15 @@ export function contentOf(dir: string): Readonly<Record<string, string>> {
     files[path] = `${size} ${mtimeMs} ${content}`;
   }
   return files;
+}
+
+/** The key of the record with the newest version of a key. */
+export async function newestRecordOf(dir: string, name: string): Promise<Uint8Array> {
+  const folder = await LogFolder.open(dir);
+  let newest: Uint8Array = new Uint8Array(0);
+  for await (const [key] of folder.engine.scan(rangeOfPrefix(versionPrefix))) {
+    if (parseVersionKey(key).name === name) newest = key;
+  }
+  await folder.close();
+  return newest;
 }

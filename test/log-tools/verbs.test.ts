@@ -2,10 +2,10 @@ import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
+import { BaseTally } from '../../src/chain/store/base-tally.js';
 import { recordWatermark } from '../../src/chain/store/node-store.js';
-import { hashStored } from '../../src/chain/store/state-hash.js';
 import { DataFolder } from '../../src/log/data-folder.js';
-import { metaKey, metaPrefix, sessionPrefix } from '../../src/log/keys.js';
+import { metaKey, sessionPrefix } from '../../src/log/keys.js';
 import { seal } from '../../src/log/record.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
@@ -255,9 +255,11 @@ t.test('replay gives the state at any entry', async (t) => {
 
 t.test('the hash of the replay is that of what the store holds', async (t) => {
   const folder = await LogFolder.open(sample);
-  const { hash, watermark } = await hashStored(folder.scan(metaPrefix, sessionPrefix));
+  const tally = new BaseTally();
+  for await (const [key, value] of folder.scan(sessionPrefix)) tally.take({ key, value });
+  for await (const [key, object] of folder.objects(500)) tally.takeObject(key, object);
   await folder.close();
-  t.equal(watermark.index, 500);
+  const hash = tally.hashAt({ generation: 1, index: 500 });
   t.equal(lines((await replayed(sample)).stdout)[0]?.['hash'], hash);
 });
 

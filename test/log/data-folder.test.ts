@@ -190,7 +190,6 @@ function endsAfter(memory: MemoryEngine, writes: number): StorageEngine {
     get: (k) => memory.get(k),
     scan: (range) => memory.scan(range),
     pages: (range) => memory.pages(range),
-    count: (range) => memory.count(range),
     close: () => memory.close(),
     readHighWater: () => memory.readHighWater(),
     writeHighWater: (value) => memory.writeHighWater(value),

@@ -130,17 +130,6 @@ function scans(test: Test): void {
     await engine.close();
   });
 
-  test('records are counted as they are at the call', async (t, { engine }) => {
-    const records = Array.from({ length: 2_500 }, (_, i) => put(`k${i}`, 'v'));
-    await engine.write(records, synced);
-    const counting = engine.count(everything);
-    await engine.write([del('k0'), del('k1')], synced);
-    t.equal(await counting, 2_500);
-    t.equal(await engine.count(everything), 2_498);
-    t.equal(await engine.count({ gte: key('k1'), lt: key('k2') }), 1_110, 'k10 … k1999');
-    await engine.close();
-  });
-
   test('a scan that is left early frees the store', async (t, { engine }) => {
     await engine.write([put('a', '1'), put('b', '1')], synced);
     for await (const [k] of engine.scan(everything)) {
@@ -199,7 +188,6 @@ async function compareWithMap(engine: StorageEngine): Promise<void> {
       const asked = { gte: within(gte), lt: within(lt), reverse };
       const range: ScanRange = limit === null ? asked : { ...asked, limit };
       const found = (await all(engine.scan(range))).map(([k, v]) => [hex(k), hex(v)]);
-      if (limit === null) deepEqual(await engine.count(range), found.length);
       deepEqual(found, scanOf(model, range));
     }
     await empty(engine, model);

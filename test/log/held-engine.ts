@@ -52,10 +52,6 @@ export class HeldEngine implements StorageEngine {
     for await (const record of this.scan(range)) yield [record];
   }
 
-  count(range: ScanRange): Promise<number> {
-    return this.memory.count(range);
-  }
-
   /** Lets the oldest held write through. */
   async release(): Promise<void> {
     await turns();

@@ -9,7 +9,6 @@ import type { ChainInput } from '../../src/chain/protocol/inputs.js';
 import { checkNode } from '../../src/chain/protocol/invariants.js';
 import { logBoundsDefault } from '../../src/chain/protocol/limits.js';
 import type { ReadAnswer, WriteAnswer, WriteRequest } from '../../src/chain/protocol/messages.js';
-import { markOfWatermark } from '../../src/chain/protocol/retention.js';
 import { startState } from '../../src/chain/protocol/start.js';
 import { needsOf } from '../../src/data/lookup.js';
 import type { AskedWrite } from '../../src/data/operation.js';
@@ -168,10 +167,11 @@ export class PureCluster implements Surroundings {
     }
   }
 
-  /** The node has a base of its committed entries, so the log may be dropped through the base before. */
+  /** The node has a base of its committed entries, so the log may be dropped through them. */
   base(id: string): void {
-    const { state } = this.node(id);
-    this.give(id, { type: 'BaseWritten', base: markOfWatermark(state), now: this.now });
+    const { watermark, bytes, stagedBytes, committedRevision } = this.node(id).state.ledger;
+    const base = { id: watermark, bytes: bytes - stagedBytes, revision: committedRevision };
+    this.give(id, { type: 'BaseWritten', base, now: this.now });
   }
 
   crash(id: string): void {

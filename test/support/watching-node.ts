@@ -4,7 +4,9 @@ import { tokenTtlMsDefault } from '../../src/auth/token.js';
 import { noBytes } from '../../src/base/bytes.js';
 import { commitThrough, cutSuffix, stageBlock } from '../../src/chain/ledger/fold.js';
 import { startState } from '../../src/chain/protocol/start.js';
-import { History } from '../../src/chain/store/history.js';
+import { CommitChanges } from '../../src/chain/store/commit-changes.js';
+import { versionRecordsOf } from '../../src/chain/store/version-record.js';
+import { VersionStore } from '../../src/chain/store/version-store.js';
 import { Watches } from '../../src/chain/watches/watches.js';
 import { deletion } from '../../src/data/delete.js';
 import { noObjects } from '../../src/data/found.js';
@@ -38,7 +40,8 @@ export async function openNode() {
   const state = startState(identityOf('a'), 1, timing, 0);
   state.active = view(1, 'a');
   state.readLeaseUntil = Number.POSITIVE_INFINITY;
-  const history = new History(log);
+  const history = new VersionStore(log, { cacheBytes: 0 });
+  const changes = new CommitChanges(log, history);
   const damaged = (what: string): void => void t.fail(what);
   const tickets = new Tickets(() => state.ledger, clock, tokenTtlMsDefault);
   const watches = new Watches({ state, log, history, clock, damaged, tickets });
@@ -74,7 +77,7 @@ export async function openNode() {
       };
     });
     const block = encodeBlock({ chainId: 1, previous: ledger.last, entries });
-    log.append([block]);
+    log.append([block], [], versionRecordsOf);
     stageBlock(ledger, block);
   };
   const write = (name: string, value?: string): void => writeAll([[name, value]]);
@@ -87,7 +90,7 @@ export async function openNode() {
   };
   const commit = async (): Promise<void> => {
     await sync();
-    commitThrough(ledger, ledger.last);
+    commitThrough(ledger, ledger.last, changes);
     watches.committed();
     await quiet();
   };

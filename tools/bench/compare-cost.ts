@@ -8,10 +8,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { comparePaceDefault } from '../../src/chain/protocol/comparison.js';
-import { encodeObject } from '../../src/chain/store/objects.js';
 import { StateChunk, stateEnd } from '../../src/chain/store/state-chunk.js';
+import { StoredState } from '../../src/chain/store/stored-state.js';
+import { putObject } from '../../src/chain/store/version-record.js';
+import { VersionStore } from '../../src/chain/store/version-store.js';
 import { origin } from '../../src/log/event-log.js';
-import { objectKey, objectPrefix } from '../../src/log/keys.js';
+import { objectPrefix } from '../../src/log/keys.js';
 import { openLog } from '../../src/log/open-log.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
 import { median } from './trials/median.js';
@@ -38,19 +40,21 @@ try {
     const some = Array.from({ length: Math.min(1_000, objects - i) }, (_, j) => i + j);
     const ops = some.map((n) => {
       const value = Buffer.alloc(bytes, `value ${n} `);
-      const found = { value, createRevision: n, modRevision: n, version: 1 };
-      const key = objectKey(Buffer.from(`key/${String(n).padStart(10, '0')}`));
-      return { type: 'put' as const, key, value: encodeObject(found) };
+      const found = { value, createRevision: n + 1, modRevision: n + 1, version: 1 };
+      return putObject(Buffer.from(`key/${String(n).padStart(10, '0')}`), found);
     });
     log.record(ops, { sync: false });
     await log.settled();
   }
+  const versions = new VersionStore(log, { cacheBytes: 0 });
+  await versions.open(objects);
+  const committed = { watermark: () => origin, state: () => new StoredState(versions, objects) };
   const parts: number[] = [];
   const cpu = process.cpuUsage();
   const began = performance.now();
   for (let from: Uint8Array = objectPrefix; ; ) {
     const begin = performance.now();
-    const chunk = await StateChunk.read(log, from, stateEnd, comparePaceDefault, () => origin);
+    const chunk = await StateChunk.read(log, from, stateEnd, comparePaceDefault, committed);
     await chunk.hashAt(log, origin);
     parts.push(performance.now() - begin);
     if (chunk.range.isLast) break;

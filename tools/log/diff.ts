@@ -1,10 +1,10 @@
 import { equalBytes, toMapKey } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { exitCodes } from '../../src/base/exit-codes.js';
-import { decodeObject } from '../../src/chain/store/objects.js';
+import { objectDigest } from '../../src/chain/store/state-hash.js';
+import type { KeyValue } from '../../src/data/key-value.js';
 import type { Envelope } from '../../src/gen/keychaindb/v1/log.js';
 import type { FolderKind } from '../../src/log/data-folder.js';
-import { objectPrefix } from '../../src/log/keys.js';
 import { entryHeader, entryObject, entryRow, partsOf, requestText, viewOf } from './entry.js';
 import { describeDamage, type LogDamage, LogFolder } from './folder.js';
 import { counted, type Progress, some } from './progress.js';
@@ -144,7 +144,7 @@ interface StatesCompared {
   readonly differences: readonly StateDifference[];
 }
 
-type Stored = readonly [key: Uint8Array, value: Uint8Array];
+type Stored = readonly [key: Uint8Array, object: KeyValue];
 
 /** Compares the objects of the stores. A key that may have been written after the common watermark is left out. */
 async function compareStates(
@@ -159,7 +159,12 @@ async function compareStates(
     if (isNewer(a, one, committed) || isNewer(b, other, committed)) newer.add(toMapKey(key));
     if (newer.has(toMapKey(key))) continue;
     keys += 1;
-    if (one !== undefined && other !== undefined && equalBytes(one, other)) continue;
+    if (
+      one !== undefined &&
+      other !== undefined &&
+      objectDigest(key, one) === objectDigest(key, other)
+    )
+      continue;
     if (differences.length < keysMax) {
       differences.push({ key, sides: [objectText(one), objectText(other)] });
     }
@@ -168,9 +173,9 @@ async function compareStates(
 }
 
 /** Finds writes that the log has dropped. A missing object may have been deleted by such a write. */
-function isNewer({ start }: LogFolder, object: Uint8Array | undefined, committed: number): boolean {
+function isNewer({ start }: LogFolder, object: KeyValue | undefined, committed: number): boolean {
   if (object === undefined) return start.index > committed;
-  return decodeObject(object).modRevision > committed;
+  return (object.index ?? 0) > committed;
 }
 
 /** The keys of the writes after the common watermark that the logs still have. */
@@ -197,16 +202,15 @@ async function writtenAfter(
 async function* merged(
   a: LogFolder,
   b: LogFolder,
-): AsyncGenerator<readonly [Uint8Array, Uint8Array | undefined, Uint8Array | undefined]> {
-  const left = a.scan(objectPrefix)[Symbol.asyncIterator]();
-  const right = b.scan(objectPrefix)[Symbol.asyncIterator]();
+): AsyncGenerator<readonly [Uint8Array, KeyValue | undefined, KeyValue | undefined]> {
+  const left = a.objects((await watermarkOf(a))?.index ?? 0)[Symbol.asyncIterator]();
+  const right = b.objects((await watermarkOf(b))?.index ?? 0)[Symbol.asyncIterator]();
   let one: IteratorResult<Stored> = await left.next();
   let other: IteratorResult<Stored> = await right.next();
   while (one.done !== true || other.done !== true) {
     const order = compared(one, other);
     const key = (order <= 0 ? one.value : other.value)[0] as Uint8Array;
-    const name = key.subarray(objectPrefix.byteLength);
-    yield [name, order <= 0 ? one.value[1] : undefined, order >= 0 ? other.value[1] : undefined];
+    yield [key, order <= 0 ? one.value[1] : undefined, order >= 0 ? other.value[1] : undefined];
     if (order <= 0) one = await left.next();
     if (order >= 0) other = await right.next();
   }
@@ -218,9 +222,9 @@ function compared(one: IteratorResult<Stored>, other: IteratorResult<Stored>): n
   return Buffer.compare(one.value[0], other.value[0]);
 }
 
-function objectText(bytes: Uint8Array | undefined): string {
-  if (bytes === undefined) return 'nothing';
-  const { value, modRevision, version } = decodeObject(bytes);
+function objectText(object: KeyValue | undefined): string {
+  if (object === undefined) return 'nothing';
+  const { value, modRevision, version } = object;
   return `${shown(value, 40)} (revision ${modRevision}, version ${version})`;
 }
 

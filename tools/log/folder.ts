@@ -1,16 +1,28 @@
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { toHex } from '../../src/base/bytes.js';
+import { fromMapKey, toHex } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { readBase } from '../../src/chain/store/base.js';
 import { rememberSeen } from '../../src/chain/store/node-store.js';
+import { oldBaseRecords, readOldBase } from '../../src/chain/store/old-layout.js';
+import type { Replay } from '../../src/chain/store/replay.js';
+import { decodeVersion, objectIn } from '../../src/chain/store/version-record.js';
+import type { KeyValue } from '../../src/data/key-value.js';
 import type { EntryId, SnapshotBase } from '../../src/gen/keychaindb/v1/log.js';
-import { decodeBlock } from '../../src/log/block.js';
 import { type Identity, readIdentity, refuseNewer } from '../../src/log/data-folder.js';
 import type { StorageEngine } from '../../src/log/engine.js';
 import { type LogBlock, origin } from '../../src/log/event-log.js';
 import { HighWater, type SyncedThrough } from '../../src/log/high-water.js';
-import { blockIndexOf, blockKey, blockPrefix, endOfPrefix } from '../../src/log/keys.js';
+import {
+  blockIndexOf,
+  blockKey,
+  blockPrefix,
+  endOfPrefix,
+  objectPrefix,
+  parseVersionKey,
+  versionKey,
+  versionsBetween,
+} from '../../src/log/keys.js';
 import {
   behindOf,
   checkMarkers,
@@ -20,6 +32,7 @@ import {
 } from '../../src/log/open-log.js';
 import { nameOf, unseal } from '../../src/log/record.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
+import { decodeStoredBlock, versionsIn } from '../../src/log/stored-block.js';
 
 /** A damaged record of the log, or missing entries. */
 export interface LogDamage {
@@ -155,6 +168,34 @@ export class LogFolder {
       yield [key, unseal(key, sealed)];
   }
 
+  /** Gives a replay the state at the base. Throws CORRUPT. */
+  beginReplay(replay: Replay, base: SnapshotBase): Promise<void> {
+    if (this.identity.hasVersions) return replay.begin(this);
+    return replay.beginWith(base, oldBaseRecords(this, base));
+  }
+
+  /** The stored objects in the order of their keys. Throws CORRUPT. */
+  async *objects(watermark: number): AsyncIterable<readonly [key: Uint8Array, object: KeyValue]> {
+    if (!this.identity.hasVersions) {
+      for await (const [key, value] of this.scan(objectPrefix)) {
+        const found = objectIn({ key, value });
+        if (found !== undefined) yield found;
+      }
+      return;
+    }
+    const entries = new Map<string, number>();
+    for await (const [key] of this.engine.scan(versionsBetween(0, watermark))) {
+      const { name, entry, isDeletion } = parseVersionKey(key);
+      if (isDeletion) entries.delete(name);
+      else entries.set(name, entry);
+    }
+    for (const [name, entry] of [...entries].sort(([a], [b]) => (a < b ? -1 : 1))) {
+      const key = fromMapKey(name);
+      const record = await this.get(versionKey(entry, key, false));
+      if (record !== undefined) yield [key, decodeVersion(record, entry)];
+    }
+  }
+
   /** Index of the newest entry; 0 if there never was one. */
   async lastIndex(): Promise<number> {
     for await (const [key] of this.engine.scan({ ...allBlocks, reverse: true, limit: 1 })) {
@@ -175,7 +216,7 @@ export class LogFolder {
     if (index <= this.#start.index) return undefined;
     const range = { gte: blockKey(index), lt: endOfPrefix(blockPrefix), limit: 1 };
     for await (const [key, sealed] of this.engine.scan(range)) {
-      const block = decodeBlock(unseal(key, sealed));
+      const block = await decodeStoredBlock(versionsIn(this.engine), unseal(key, sealed));
       return block.previous.index < index ? block : undefined;
     }
     return undefined;
@@ -187,7 +228,7 @@ export class LogFolder {
     let last: EntryId | undefined = from <= begin ? this.#start : undefined;
     const range = { gte: blockKey(Math.max(begin, from)), lt: endOfPrefix(blockPrefix) };
     for await (const [key, sealed] of this.engine.scan(range)) {
-      const block = decoded(key, sealed);
+      const block = await decoded(this.engine, key, sealed);
       if ('message' in block) {
         const index = blockIndexOf(key);
         const first = (last?.index ?? index - 1) + 1;
@@ -252,9 +293,13 @@ export function describeDamage({ record, first, last, message }: LogDamage): str
   return first <= last ? `${place}, ${which}: ${what}` : `${place}: ${what}`;
 }
 
-function decoded(key: Uint8Array, sealed: Uint8Array): LogBlock | { readonly message: string } {
+async function decoded(
+  engine: StorageEngine,
+  key: Uint8Array,
+  sealed: Uint8Array,
+): Promise<LogBlock | { readonly message: string }> {
   try {
-    return decodeBlock(unseal(key, sealed));
+    return await decodeStoredBlock(versionsIn(engine), unseal(key, sealed));
   } catch (error) {
     return { message: damageOf(error).message };
   }
@@ -327,7 +372,7 @@ async function fileBeside(dir: string): Promise<Pick<StorageEngine, 'readHighWat
 /** Undefined also if the base can't be read: the check of all records names it. */
 async function baseOf(folder: LogFolder): Promise<SnapshotBase | undefined> {
   if (folder.identity.kind !== 'node') return undefined;
-  return readBase(folder).catch(() => undefined);
+  return (folder.identity.hasVersions ? readBase : readOldBase)(folder).catch(() => undefined);
 }
 
 /** `origin` also if the record can't be read: the gap before the first block then shows the damage. */

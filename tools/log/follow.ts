@@ -1,10 +1,11 @@
 import { join } from 'node:path';
+import { toMapKey } from '../../src/base/bytes.js';
 import { pause, systemClock } from '../../src/base/clock.js';
 import type { EntryId } from '../../src/gen/keychaindb/v1/log.js';
-import { decodeBlock } from '../../src/log/block.js';
 import { type LogBlock, origin, sameEntry } from '../../src/log/event-log.js';
 import { blockPrefix } from '../../src/log/keys.js';
 import { unseal } from '../../src/log/record.js';
+import { decodeStoredBlock } from '../../src/log/stored-block.js';
 import { type LogDamage, LogFolder } from './folder.js';
 import { logNumbers, UnknownContent, WriteAheadLog } from './write-ahead-log.js';
 
@@ -89,10 +90,12 @@ async function* tailed(
       const blocks: LogBlock[] = [];
       let fits = true;
       for await (const changes of log.added()) {
+        // The batch of a block has its values, too.
+        const batch = new Map(changes.map(({ key, value }) => [toMapKey(key), value]));
         for (const { key, value } of changes) {
           // Deletes are ignored: a cut shows when another block comes in the place of the deleted one.
           if (!fits || key[0] !== blockPrefix[0] || value === undefined) continue;
-          const block = decodeBlock(unseal(key, value));
+          const block = await decodeStoredBlock(() => Promise.resolve(batch), unseal(key, value));
           if (sameEntry(block.previous, last)) {
             blocks.push(block);
             last = block.end;

@@ -2,9 +2,8 @@ import { fromMapKey, toHex, toMapKey } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { emptyLedger, revisionOf } from '../../src/chain/ledger/fold.js';
 import type { Leases, Ledger, Session } from '../../src/chain/ledger/ledger.js';
-import { entryOf, incompleteKey, readChunks } from '../../src/chain/store/base.js';
+import { entryOf, incompleteKey } from '../../src/chain/store/base.js';
 import { rememberRecord } from '../../src/chain/store/node-store.js';
-import { decodeObject } from '../../src/chain/store/objects.js';
 import { entryBlock, Replay, type ReplayedObject } from '../../src/chain/store/replay.js';
 import { objectDigest } from '../../src/chain/store/state-hash.js';
 import { type Write, writesOf } from '../../src/data/records.js';
@@ -15,8 +14,7 @@ import {
   type SnapshotBase,
 } from '../../src/gen/keychaindb/v1/log.js';
 import { type LogBlock, origin, sameEntry } from '../../src/log/event-log.js';
-import { objectPrefix, sessionPrefix } from '../../src/log/keys.js';
-import { unseal } from '../../src/log/record.js';
+import { sessionPrefix, usersKey } from '../../src/log/keys.js';
 import { Contradiction, type Findings, type LogCheck } from './findings.js';
 import type { LogFolder } from './folder.js';
 import { some } from './progress.js';
@@ -81,13 +79,13 @@ export class NodeCheck implements LogCheck {
     const replay = this.#isKnown ? new Replay() : this.#replay;
     const { index } = entryOf(base);
     try {
-      await replay.begin(base, readChunks(folder, base));
+      await folder.beginReplay(replay, base);
     } catch (error) {
       found.add('state', index, KeychainError.from(error).message);
       found.isWhole = this.#isKnown;
       return;
     }
-    if (this.#isKnown && base.stateHash !== this.#replay.hash) {
+    if (this.#isKnown && replay.hash !== this.#replay.hash) {
       found.add('state', index, `the base at entry ${index} is not what the log folds to`);
     }
     this.#isKnown = true;
@@ -118,14 +116,10 @@ export class NodeCheck implements LogCheck {
     const { objects, ledger } = this.#replay;
     const stored = emptyLedger();
     const missing = new Set(objects.keys());
-    for await (const [key, sealed] of folder.sealed(objectPrefix, sessionPrefix)) {
-      const value = unseal(key, sealed);
-      if (key[0] !== objectPrefix[0]) {
-        rememberRecord(stored, key, value);
-        continue;
-      }
-      const name = key.subarray(objectPrefix.byteLength);
-      const object = decodeObject(value);
+    for await (const [key, value] of folder.scan(usersKey, sessionPrefix)) {
+      rememberRecord(stored, key, value);
+    }
+    for await (const [name, object] of folder.objects(ledger.watermark.index)) {
       const expected = objects.get(toMapKey(name));
       missing.delete(toMapKey(name));
       if (expected?.digest === objectDigest(name, object)) continue;

@@ -1,6 +1,5 @@
 import { fromMapKey, toHex, toMapKey } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
-import { readChunks } from '../../src/chain/store/base.js';
 import { entryBlock, Replay, type ReplayedObject } from '../../src/chain/store/replay.js';
 import type { RegistryState } from '../../src/coordinator/registry/registry-state.js';
 import { emptyRegistry } from '../../src/coordinator/registry/registry-state.js';
@@ -59,7 +58,7 @@ export async function stateOf(
       const what = `the log of ${folder.name} begins after entry ${start.index}`;
       throw new KeychainError('CORRUPT', `${what}, and no base stands for what was before it`);
     }
-    await replay.begin(base, readChunks(folder, base));
+    await folder.beginReplay(replay, base);
     return new ChainLogState(replay);
   }
   if (folder.start.index === 0) return new RegistryLogState();

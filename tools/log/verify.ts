@@ -12,6 +12,7 @@ import {
   markerPrefix,
   metaPrefix,
   sessionPrefix,
+  versionPrefix,
 } from '../../src/log/keys.js';
 import { damageOf } from '../../src/log/open-log.js';
 import { nameOf, unseal } from '../../src/log/record.js';
@@ -125,6 +126,7 @@ function takeEntry(check: LogCheck, block: LogBlock, entry: Envelope, found: Fin
 /** The checksums of everything that isn't a block; blocks were checked on the way. */
 async function checkRecords(folder: LogFolder, found: Findings): Promise<void> {
   for (const [from, through] of [
+    [versionPrefix, versionPrefix],
     [markerPrefix, hopPrefix],
     [metaPrefix, sessionPrefix],
   ] as const) {

@@ -2,7 +2,7 @@ import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { origin } from '../../log/event-log.js';
 import { emptyRevision } from './fold.js';
 
-/** About how much of its log a node keeps: a new base is made after each half, and the log begins one base earlier. */
+/** The last resort for history that nobody compacts: when its log passes a bound, the head gives up the older half. */
 export interface LogBounds {
   /** Bytes of blocks. */
   readonly bytesMax: number;
@@ -21,11 +21,9 @@ export interface LogMark {
 }
 
 export interface Kept {
-  /** The log begins after this place. Invariant: start <= standing <= base <= watermark. */
+  /** The log begins after this place. Invariant: start <= base <= watermark. */
   readonly start: LogMark;
-  /** The base before the newest one. With the log after it, it gives every state from its revision on (R20). */
-  readonly standing: LogMark;
-  /** The newest base; `origin`, the empty state, if there is none. */
+  /** With the log after it, the base gives every state of history (R20). `origin`, the empty state, if there is none. */
   readonly base: LogMark;
 }
 
@@ -35,5 +33,5 @@ export const everythingKept: Kept = keptFrom(beginning);
 
 /** The log begins at a base. */
 export function keptFrom(base: LogMark): Kept {
-  return { start: base, standing: base, base };
+  return { start: base, base };
 }

@@ -34,7 +34,7 @@ import {
   onWatermarkQuery,
   repeatLateQuery,
 } from './read.js';
-import { onBaseWritten, onChunksStored, onInstalled } from './snapshot.js';
+import { dropLog, onBaseWritten, onChunksStored, onInstalled } from './snapshot.js';
 import type { ClockReading, NodeState } from './state.js';
 import { onStatesAsked, showStates } from './states.js';
 import { prolongTokens, reportTokens } from './tokens.js';
@@ -148,6 +148,7 @@ function onTick(turn: Turn, now: number, wall: number): void {
   tickLeases(turn, now, wall);
   expireSessions(turn, now, wall);
   compactHistory(turn, now, wall);
+  dropLog(turn);
   compareOnTick(turn, now);
   state.waiting.writes = youngMap(state.waiting.writes);
 }

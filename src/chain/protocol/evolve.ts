@@ -106,13 +106,13 @@ function evolveKept(
       base: base.id,
       watermark: ledger.watermark,
     });
-    state.kept = { start: kept.start, standing: kept.base, base };
+    state.kept = { start: kept.start, base };
     return;
   }
   const { through } = event;
-  assert(through.id.index <= kept.standing.id.index, 'a base stands for what goes', {
+  assert(through.id.index <= kept.base.id.index, 'a base stands for what goes', {
     through: through.id,
-    standing: kept.standing.id,
+    base: kept.base.id,
   });
   state.kept = { ...kept, start: through };
 }

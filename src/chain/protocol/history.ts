@@ -2,7 +2,7 @@ import { leapRecord } from '../../data/records.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { Ledger } from '../ledger/ledger.js';
 import { appendOwn } from './own-entry.js';
-import { firstAfterBase, isLogFull } from './retention.js';
+import { fillOf } from './retention.js';
 import type { NodeState } from './state.js';
 import type { Turn } from './turn.js';
 import { isHead } from './views.js';
@@ -42,10 +42,7 @@ export function markLoss(turn: Turn, active: View): void {
   appendOwn(turn, active, [leapRecord(ledger.revision)], at);
 }
 
-/**
- * The head makes history begin later by itself: at the newest state that is too old, and after its newest base when its log is full.
- * Then each node may make a new base, and drop the log before the old one.
- */
+/** The head makes history begin later by itself: at the newest state that is too old, or when its log is full. */
 export function compactHistory(turn: Turn, now: number, wall: number): void {
   const { state } = turn;
   const { active, ledger } = state;
@@ -56,12 +53,23 @@ export function compactHistory(turn: Turn, now: number, wall: number): void {
   }
   // 0.1.0 keeps no history, and does not know the entry.
   if (active.records === 0) return;
-  const revision = Math.max(tooOld(state, now), isLogFull(state) ? firstAfterBase(state) : 0);
+  const revision = Math.max(tooOld(state, now), tooMany(state));
   if (revision <= ledger.historyFrom) return;
   // The head waits until the entry before this one is committed.
   if (historyFromAfter(ledger) > ledger.historyFrom) return;
   const record = { $case: 'compacted', value: { revision } } as const;
   appendOwn(turn, active, [record], Math.max(ledger.lastAt, wall));
+}
+
+/** The revision from which on history fills about half of the log's bound; 0: the log is not full. */
+function tooMany(state: NodeState): number {
+  const fill = fillOf(state);
+  if (fill <= 1) return 0;
+  const { committedRevision, historyFrom } = state.ledger;
+  const kept = Math.floor((committedRevision - state.kept.base.revision) / (2 * fill));
+  const revision = committedRevision - kept;
+  // The log stays full until the base has moved. Meanwhile the head does not follow every write with a compaction.
+  return revision - historyFrom >= kept / 4 ? revision : 0;
 }
 
 /** The newest revision that was the newest one a whole age ago; 0: none is known. */

@@ -58,16 +58,14 @@ export function checkNode(state: NodeState): void {
 
 function checkKept({ kept, ledger, incomplete, active, self }: NodeState): void {
   assert(
-    kept.start.id.index <= kept.standing.id.index &&
-      kept.standing.id.index <= kept.base.id.index &&
-      kept.base.id.index <= ledger.watermark.index,
+    kept.start.id.index <= kept.base.id.index && kept.base.id.index <= ledger.watermark.index,
     'a base stands for what the log has lost, and holds only what is committed',
     { start: kept.start.id, base: kept.base.id, watermark: ledger.watermark },
   );
   assert(
-    kept.standing.revision <= ledger.historyFrom || kept.standing.id.index === 0,
-    'the standing base is not newer than the beginning of history',
-    { standing: kept.standing, historyFrom: ledger.historyFrom },
+    kept.base.revision <= ledger.historyFrom || kept.base.id.index === 0,
+    'the base is not newer than the beginning of history',
+    { base: kept.base, historyFrom: ledger.historyFrom },
   );
   assert(!incomplete || ledger.last.index === 0, 'a part of a snapshot counts for nothing');
   assert(

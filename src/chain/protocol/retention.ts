@@ -8,49 +8,42 @@ import type { DownLink, NodeState } from './state.js';
 import { sameName, successorOf } from './views.js';
 
 /*
- * How much of its log a node keeps (R17). A base replaces the log up to its revision. But the log begins one base earlier, so
- * that a follower that was away for a while can still be fed from the log.
+ * How much of its log a node keeps (R17). The log holds history. When history begins later, the node moves its base forward to
+ * there, and drops the log before the base, unless a follower still needs it.
  */
 
 /** A log may grow to this many times its bound for a follower that needs it; a follower farther behind gets a snapshot. */
 const followerFactor = 2;
 
-/**
- * Is a new base due? The newest one then becomes the standing base, and the log loses the entries before it. The head makes history
- * begin later when its log is full (history.ts).
- */
-export function isBaseDue(state: NodeState): boolean {
-  return isLogFull(state) && state.ledger.historyFrom >= firstAfterBase(state);
-}
+/** Bytes that are worth a new base, unless the bound of the log is small. */
+const baseStepBytes = 32 << 20;
 
-/**
- * History must begin here, or later, before the newest base may become the standing one. A watch may begin with the first revision
- * of history, so the log keeps the entry of that revision (R24).
- */
-export function firstAfterBase({ kept: { base }, ledger }: NodeState): number {
-  if (base.id.index === 0) return base.revision;
-  // The entries after the base may have changed no key.
-  return Math.min(base.revision + 1, ledger.committedRevision);
-}
-
-/** Was half of what the log may hold written since the newest base, and are newer entries committed? */
-export function isLogFull({ kept, ledger, incomplete, removed, bounds }: NodeState): boolean {
-  if (incomplete || removed || ledger.watermark.index <= kept.base.id.index) return false;
+/** The part of its bound that the log after the base takes; above 1 the log is full. */
+export function fillOf({ kept, ledger, bounds }: NodeState): number {
   const bytes = ledger.bytes - kept.base.bytes;
   const entries = ledger.last.index - kept.base.id.index;
-  return bytes > bounds.bytesMax / 2 || entries > bounds.entriesMax / 2;
+  return Math.max(bytes / bounds.bytesMax, entries / bounds.entriesMax);
 }
 
-/** About the place of a base that is made now: the base stands at the stored watermark, which may be a little lower. */
-export function markOfWatermark({ ledger }: NodeState): LogMark {
-  return {
-    id: ledger.watermark,
-    bytes: ledger.bytes - ledger.stagedBytes,
-    revision: ledger.committedRevision,
-  };
+/** Are so many bytes or entries worth a new base? */
+export function isWorthBase({ bounds }: NodeState, bytes: number, entries: number): boolean {
+  return bytes >= Math.min(baseStepBytes, bounds.bytesMax / 4) || entries >= bounds.entriesMax / 4;
 }
 
-/** How far the log may be dropped once a newer base than `kept.base` is valid: through `kept.base`; undefined: not at all. */
+/**
+ * Would a base at the beginning of history free enough? The estimate spreads the log evenly over its revisions.
+ * @param deadBytes of the versions that the newest state does not show
+ */
+export function isBaseDue(state: NodeState, deadBytes: number): boolean {
+  const { ledger, kept } = state;
+  const { id, bytes, revision } = kept.base;
+  const revisions = ledger.committedRevision - revision;
+  const share = revisions > 0 ? (ledger.historyFrom - revision) / revisions : 1;
+  const all = Math.max(ledger.bytes - bytes, deadBytes);
+  return isWorthBase(state, share * all, share * (ledger.watermark.index - id.index));
+}
+
+/** How far the log may be dropped: through the base; undefined: not at all. */
 export function droppable(state: NodeState): LogMark | undefined {
   const { start, base } = state.kept;
   if (base.id.index <= start.id.index) return undefined;
@@ -95,5 +88,5 @@ export function feedFrom(
   const common = ends.find((end) => holds(ledger.epochRanges, end));
   if (common === undefined) return { after: origin, isSnapshot: false };
   const isSnapshot = common.index < kept.start.id.index;
-  return { after: isSnapshot ? kept.standing.id : common, isSnapshot };
+  return { after: isSnapshot ? kept.base.id : common, isSnapshot };
 }

@@ -86,7 +86,12 @@ export function onInstalled(turn: Turn, dial: number, ledger: Ledger): void {
 export function onBaseWritten(turn: Turn, base: LogMark): void {
   const { state } = turn;
   if (state.incomplete || base.id.index <= state.kept.base.id.index) return;
-  const through = droppable(state);
   turn.emit({ type: 'BaseMade', base });
+  dropLog(turn);
+}
+
+/** Drops the log before the base as soon as no follower needs it. */
+export function dropLog(turn: Turn): void {
+  const through = droppable(turn.state);
   if (through !== undefined) turn.emit({ type: 'LogDropped', through });
 }

@@ -1,14 +1,13 @@
 import type { Claim } from '../../auth/claim.js';
 import { Tickets } from '../../auth/tickets.js';
 import { tokenTtlMsDefault } from '../../auth/token.js';
-import { noBytes } from '../../base/bytes.js';
+import { noBytes, toMapKey } from '../../base/bytes.js';
 import type { Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import { RareNotice } from '../../base/rare-notice.js';
 import { findFor } from '../../data/find-for.js';
-import { type Found, noObjects } from '../../data/found.js';
-import { isInSome } from '../../data/key-range.js';
+import type { KeyValue } from '../../data/key-value.js';
 import {
   contentBytesOf,
   isLocalRead,
@@ -16,11 +15,9 @@ import {
   keysOf,
   leaseReadOf,
   needsOf,
-  rangesOf,
   showsRevision,
   stateReadOf,
 } from '../../data/lookup.js';
-import type { Named } from '../../data/named.js';
 import type { AskedWrite } from '../../data/operation.js';
 import type { Operation } from '../../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
@@ -28,10 +25,12 @@ import { isDamage } from '../../log/event-log.js';
 import { contextBytes } from '../../wire/trace-context.js';
 import type { ChainInput } from '../protocol/inputs.js';
 import { blockBytesMax, crowdedSilenceMs, stagedBytesMax } from '../protocol/limits.js';
-import type { LeaseRequest, ReadRequest, Token, WriteRequest } from '../protocol/messages.js';
+import type { LeaseRequest, ReadAnswer, ReadRequest, Token } from '../protocol/messages.js';
 import type { NodeState } from '../protocol/state.js';
 import { isHead } from '../protocol/views.js';
-import type { Hold, Objects } from '../store/objects.js';
+import { noRow } from '../store/key-index.js';
+import { DecisionState } from '../store/stored-state.js';
+import type { VersionStore } from '../store/version-store.js';
 import type { ArrivedWrite } from './arrivals.js';
 import {
   blockEntriesMax,
@@ -41,7 +40,7 @@ import {
   loadingReadsMax,
 } from './limits.js';
 import type { PendingOperations } from './pending-operations.js';
-import { replaced, type StateReads } from './state-reads.js';
+import type { StateReads } from './state-reads.js';
 
 /** Bytes that the write of a key keeps in memory besides key and value, about. */
 const overheadBytes = 256;
@@ -52,19 +51,32 @@ export interface Taken {
   readonly operation: Operation;
 }
 
-interface TakenWrite extends Taken {
+const notLookedUp: ReadRequest['stored'] = [];
+
+/** A write that waits for its block. */
+interface Write extends Taken {
   readonly asked: AskedWrite;
   readonly claim: Claim | undefined;
+  /** Monotonic milliseconds. */
+  readonly arrivedAt: number;
+  readonly deadline: number;
+  /** The newest committed keys, with the values that were loaded for this write. */
+  readonly keys: DecisionState;
+  readonly bytes: number;
 }
 
-/** The objects of a request's keys, in their order. */
-type Stored = ReadRequest['stored'];
-const notLoaded: Stored = [];
+/** Stands for a committed version in the core while only the disk has its value. */
+class Unloaded implements KeyValue {
+  readonly value = noBytes;
+  readonly createRevision = 0;
+  readonly modRevision = 0;
+  readonly version = 0;
+  readonly load: () => Promise<KeyValue>;
 
-interface Write extends ArrivedWrite {
-  /** Ends the time in which commits are remembered for the objects that were loaded. */
-  readonly end: () => void;
-  readonly bytes: number;
+  /** @param load call it in the turn in which the core answers */
+  constructor(load: () => Promise<KeyValue>) {
+    this.load = load;
+  }
 }
 
 /** Requests and watches of a node share one reader of tokens. */
@@ -81,12 +93,12 @@ export interface RequestsOptions {
 }
 
 /**
- * Stands between the edge and the core: loads the objects that requests name, then hands reads over at once, and writes in one
- * batch for each group commit. While one block is on its way to the disk, the next one collects.
+ * Stands between the edge and the core: hands reads over at once, and writes in one batch for each group commit, each with
+ * the committed versions that it names. While one block is on its way to the disk, the next one collects.
  */
 export class Requests {
   readonly #state: NodeState;
-  readonly #objects: Objects;
+  readonly #versions: VersionStore;
   readonly #pending: PendingOperations;
   readonly #clock: Clock;
   readonly #give: (input: ChainInput) => void;
@@ -95,25 +107,24 @@ export class Requests {
   #collectingBytes = 0;
   #loadingBytes = 0;
   #loadingReads = 0;
-  /** Loads under way: for each hold, the time after which no request waits for its loads. */
-  readonly #loads = new Map<Hold, number>();
   readonly #notice: RareNotice;
   readonly #takeState: StateReads['take'];
   readonly #tickets: Tickets;
+  readonly #newest = (): number => this.#state.ledger.committedRevision;
   #flushing = false;
   /** Entries that the next block may have. */
   #blockEntries = blockEntriesMin;
 
   constructor(
     state: NodeState,
-    objects: Objects,
+    versions: VersionStore,
     pending: PendingOperations,
     clock: Clock,
     options: RequestsOptions,
     give: (input: ChainInput) => void,
   ) {
     this.#state = state;
-    this.#objects = objects;
+    this.#versions = versions;
     this.#pending = pending;
     this.#clock = clock;
     this.#give = give;
@@ -132,7 +143,7 @@ export class Requests {
       if (asked === undefined) continue;
       const claim = this.#tickets.claimOf(operation.token, () => needsOf(asked));
       if (!isRead(asked)) {
-        this.#write({ token, operation, asked, claim }, now);
+        this.#write({ token, operation }, asked, claim, now);
         continue;
       }
       const wanted = { isLocal: isLocalRead(asked), withRevision: showsRevision(asked) };
@@ -145,7 +156,7 @@ export class Requests {
       const read = stateReadOf(asked);
       if (read !== undefined) this.#takeState({ token, read, deadline, claim, ...wanted });
       else
-        reads.push({ token, keys: keysOf(asked), stored: notLoaded, deadline, claim, ...wanted });
+        reads.push({ token, keys: keysOf(asked), stored: notLookedUp, deadline, claim, ...wanted });
     }
     if (reads.length > 0) this.read(reads);
     if (leases.length > 0) this.#askLeases(leases);
@@ -157,147 +168,120 @@ export class Requests {
     this.#give({ type: 'LeasesAsked', asked, now });
   }
 
-  /** Reads of objects in memory are handed over at once, together; the other objects are loaded first. */
+  /** The clock is read after the requests were taken in (R4). `current` looks up their keys. */
   read(reads: readonly ReadRequest[]): void {
-    const known: ReadRequest[] = [];
-    const others: ReadRequest[] = [];
-    for (const read of reads) {
-      const stored = this.#peek(read.keys);
-      if (stored === undefined) others.push(read);
-      else known.push({ ...read, stored });
-    }
-    if (known.length > 0) this.#handReads(known);
-    const room = Math.max(0, loadingReadsMax - this.#loadingReads);
-    for (const { token } of others.splice(room)) this.#refuseLoad(token);
-    if (others.length > 0) this.#load(others);
-  }
-
-  /** While the disk hangs no load ends, and a read takes up room even after its deadline. */
-  #refuseLoad(token: Token): void {
-    const text = `${this.#loadingReads} reads wait for the disk: at most ${loadingReadsMax}`;
-    this.#pending.fail(token, new KeychainError('OVERLOADED', `${text}; try another node`));
-  }
-
-  /** The clock is read after the requests were taken in and their objects loaded (R4). */
-  #handReads(reads: readonly ReadRequest[]): void {
     const now = this.#clock.monotonic();
     for (const { token } of reads) this.#pending.hand(token, now);
     this.#give({ type: 'ReadsReceived', reads, now });
   }
 
-  #load(reads: readonly ReadRequest[]): void {
-    const { ledger } = this.#state;
-    const hold = this.#objects.hold();
-    const last = reads.reduce((latest, { deadline }) => Math.max(latest, deadline), 0);
-    this.#loads.set(hold, last);
-    this.#loadingReads += reads.length;
-    const loaded = reads.map(async (read): Promise<ReadRequest | undefined> => {
-      try {
-        return { ...read, stored: await this.#loaded(read.keys, hold) };
-      } catch (error) {
-        // The other reads of the batch go on.
-        this.#pending.fail(read.token, this.#notLoaded(error));
-        return undefined;
-      }
-    });
-    void Promise.all(loaded).then((all) => {
-      this.#loads.delete(hold);
-      this.#loadingReads -= reads.length;
-      const isReplaced = this.#state.ledger !== ledger;
-      if (isReplaced) for (const { token } of reads) this.#pending.fail(token, replaced());
-      else if (!hold.isOver) this.#handReads(all.filter((read) => read !== undefined));
-      hold.end();
-    });
+  /** The input with the versions that are committed at the moment of its step. */
+  current(input: ChainInput): ChainInput {
+    if (input.type !== 'ReadsReceived') return input;
+    const reads = input.reads.map((read) => ({ ...read, stored: read.keys.map(this.#lookUp) }));
+    return { ...input, reads };
   }
 
-  #write({ token, operation, asked, claim }: TakenWrite, now: number): void {
-    const keys = keysOf(asked);
-    const bytes = keys.length * overheadBytes + contentBytesOf(asked);
+  readonly #lookUp = ({ key }: { readonly key: Uint8Array }): KeyValue | undefined => {
+    const versions = this.#versions;
+    const name = toMapKey(key);
+    const row = versions.index.find(name, this.#newest());
+    if (row === noRow) return undefined;
+    return versions.cachedObject(name, row) ?? new Unloaded(() => versions.object(name, row));
+  };
+
+  /** The core has chosen the versions of a read. They never change, so their values may be loaded afterwards. */
+  answerRead(token: Token, answer: ReadAnswer): void {
+    if (answer.type === 'refused' || !answer.found.some((each) => each instanceof Unloaded)) {
+      this.#pending.answerRead(token, answer);
+      return;
+    }
+    // While the disk hangs no load ends, and a read takes up room even after its deadline.
+    if (this.#loadingReads >= loadingReadsMax) {
+      const text = `${this.#loadingReads} reads wait for the disk: at most ${loadingReadsMax}`;
+      this.#pending.fail(token, new KeychainError('OVERLOADED', `${text}; try another node`));
+      return;
+    }
+    this.#loadingReads += 1;
+    Promise.all(answer.found.map((each) => (each instanceof Unloaded ? each.load() : each)))
+      .finally(() => {
+        this.#loadingReads -= 1;
+      })
+      .then(
+        (found) => this.#pending.answerRead(token, { ...answer, found }),
+        (error: unknown) => this.#pending.fail(token, this.#notLoaded(error)),
+      );
+  }
+
+  #write(taken: Taken, asked: AskedWrite, claim: Claim | undefined, now: number): void {
+    const { token, operation } = taken;
     if (this.#isFull()) {
       this.#pending.fail(token, this.#full());
       return;
     }
-    const hold = this.#objects.hold();
+    const bytes = keysOf(asked).length * overheadBytes + contentBytesOf(asked);
+    const keys = new DecisionState(this.#versions, this.#newest);
     const deadline = now + operation.timeoutMs;
-    const collect = (stored: WriteRequest['stored'], found: number): void =>
-      this.#collect({
-        token,
-        asked,
-        claim,
-        stored,
-        // Not before the load: later ids confirm earlier ones, so ids must rise in the order of the writes.
-        request: asked.value.request ?? this.#minted.next(now),
-        trace: operation.trace.byteLength === contextBytes ? operation.trace : noBytes,
-        arrivedAt: now,
-        deadline,
-        end: hold.end,
-        bytes: bytes + found,
-      });
-    const known = rangesOf(asked).length === 0 ? this.#peek(keys) : undefined;
-    if (known !== undefined) {
-      collect({ objects: known, inRanges: noObjects }, 0);
+    this.#collect({ token, operation, asked, claim, arrivedAt: now, deadline, keys, bytes });
+  }
+
+  /** Finds the versions that decide a write. Undefined: the write has failed, or it loads values and is collected again. */
+  #prepare(write: Write): (ArrivedWrite & { readonly foundBytes: number }) | undefined {
+    const { token, operation, asked, claim, arrivedAt, deadline, keys } = write;
+    let stored: ReturnType<typeof findFor> | KeychainError;
+    try {
+      stored = findFor(asked, keys, this.#state.ledger.dirty);
+    } catch (error) {
+      stored = KeychainError.from(error);
+      // Only the core knows whether a write that is too large ran before, when it named less.
+      if (stored.reason !== 'REQUEST_TOO_LARGE') {
+        this.#pending.fail(token, notApplied(this.#notLoaded(stored)));
+        return undefined;
+      }
+    }
+    if (keys.lacksValues && !('reason' in stored)) {
+      this.#load(write);
+      return undefined;
+    }
+    return {
+      token,
+      asked,
+      claim,
+      stored,
+      // Not before the load: later ids confirm earlier ones, so ids must rise in the order of the writes.
+      request: asked.value.request ?? this.#minted.next(arrivedAt),
+      trace: operation.trace.byteLength === contextBytes ? operation.trace : noBytes,
+      arrivedAt,
+      deadline,
+      foundBytes: 'reason' in stored ? 0 : stored.bytes,
+    };
+  }
+
+  #load(write: Write): void {
+    const bytes = write.bytes + write.keys.missingBytes;
+    if (this.#isFull()) {
+      this.#pending.fail(write.token, this.#full());
       return;
     }
-    this.#loads.set(hold, deadline);
-    this.#loadFor(asked, hold, bytes).then(
-      ([stored, found]) => {
-        this.#loads.delete(hold);
-        collect(stored, found);
-      },
-      (error: unknown) => {
-        this.#loads.delete(hold);
-        hold.end();
-        this.#pending.fail(token, notApplied(this.#notLoaded(error)));
-      },
-    );
-  }
-
-  /** Loads what decides a write, and counts its bytes while it is loading. */
-  async #loadFor(
-    asked: AskedWrite,
-    hold: Hold,
-    bytes: number,
-  ): Promise<readonly [stored: WriteRequest['stored'], bytes: number]> {
-    let found = 0;
-    const took = (more: number): void => {
-      found += more;
-      this.#loadingBytes += more;
-      if (this.#isFull(2)) throw this.#full();
-    };
     this.#loadingBytes += bytes;
-    try {
-      return [await findFor(asked, this.#objects.stateFor(hold), took), found];
-    } catch (error) {
-      // Only the core knows whether the write ran before, when it named less.
-      if (error instanceof KeychainError && error.reason === 'REQUEST_TOO_LARGE') return [error, 0];
-      throw error;
-    } finally {
-      this.#loadingBytes -= bytes + found;
-    }
+    write.keys
+      .load()
+      .finally(() => {
+        this.#loadingBytes -= bytes;
+      })
+      .then(
+        () => this.#collect({ ...write, bytes }),
+        (error: unknown) => this.#pending.fail(write.token, notApplied(this.#notLoaded(error))),
+      );
   }
 
-  #isFull(factor = 1): boolean {
-    return this.#collectingBytes + this.#loadingBytes > factor * stagedBytesMax;
+  #isFull(): boolean {
+    return this.#collectingBytes + this.#loadingBytes > stagedBytesMax;
   }
 
   #full(): KeychainError {
     const message = `writes of ${this.collectingBytes} bytes wait for the disk: at most ${stagedBytesMax}`;
     return new KeychainError('OVERLOADED', message);
-  }
-
-  /** The objects of all keys; undefined if one of them is not in memory. */
-  #peek(keys: readonly Named[]): Stored | undefined {
-    let isKnown = true;
-    const stored = keys.map(({ key }) => {
-      const known = this.#objects.peek(key);
-      isKnown &&= known !== undefined;
-      return known?.found;
-    });
-    return isKnown ? stored : undefined;
-  }
-
-  #loaded(keys: readonly Named[], hold: Hold): Promise<Stored> {
-    return Promise.all(keys.map(({ key }) => this.#objects.load(key, hold)));
   }
 
   /** Tells the core of damage, which lasts. Other faults may pass: they are only logged, and not every time. */
@@ -328,17 +312,14 @@ export class Requests {
 
   #flush(): void {
     if (this.#collecting.length === 0 || this.#isHeld) return;
+    // No other input is being decided in this turn, so no commit comes between the look-ups and the step.
     const writes = this.#takeBlock();
-    const now = this.#clock.monotonic();
-    for (const write of writes) this.#pending.hand(write.token, now);
-    this.#give({
-      type: 'WritesReceived',
-      writes,
-      now,
-      wall: this.#clock.wall(),
-    });
-    this.#pace(writes.length, this.#clock.monotonic() - now);
-    for (const write of writes) write.end();
+    if (writes.length > 0) {
+      const now = this.#clock.monotonic();
+      for (const write of writes) this.#pending.hand(write.token, now);
+      this.#give({ type: 'WritesReceived', writes, now, wall: this.#clock.wall() });
+      this.#pace(writes.length, this.#clock.monotonic() - now);
+    }
     if (this.#collecting.length > 0) this.#flushSoon();
   }
 
@@ -364,19 +345,10 @@ export class Requests {
 
   /** Drops requests after their deadline: while a disk hangs, clients repeat the same requests again and again. */
   #dropLate(now: number): void {
-    for (const [hold, deadline] of this.#loads) {
-      if (deadline > now) continue;
-      // The load goes on, but commits since its start needn't be kept for it.
-      this.#loads.delete(hold);
-      hold.end();
-    }
     const late = this.#collecting.filter(({ deadline }) => deadline <= now);
     if (late.length === 0) return;
     this.#collecting = this.#collecting.filter(({ deadline }) => deadline > now);
-    for (const { end, bytes } of late) {
-      this.#collectingBytes -= bytes;
-      end();
-    }
+    for (const { bytes } of late) this.#collectingBytes -= bytes;
   }
 
   /** Sets the size of the next block, so that one turn takes about `blockMs`. */
@@ -387,16 +359,20 @@ export class Requests {
     this.#blockEntries = Math.max(blockEntriesMin, next);
   }
 
-  #takeBlock(): readonly Write[] {
-    let count = 0;
-    let bytes = 0;
+  #takeBlock(): readonly ArrivedWrite[] {
+    const writes: ArrivedWrite[] = [];
+    let [count, bytes] = [0, 0];
     for (const write of this.#collecting) {
       if (count >= this.#blockEntries || (count > 0 && bytes + write.bytes > blockBytesMax)) break;
       count += 1;
-      bytes += write.bytes;
+      this.#collectingBytes -= write.bytes;
+      const prepared = this.#prepare(write);
+      if (prepared === undefined) continue;
+      writes.push(prepared);
+      bytes += write.bytes + prepared.foundBytes;
     }
-    this.#collectingBytes -= bytes;
-    return this.#collecting.splice(0, count);
+    this.#collecting.splice(0, count);
+    return writes;
   }
 
   /** Bytes of writes that wait for the disk. */
@@ -407,42 +383,6 @@ export class Requests {
   /** Reads that wait for the disk, also after their deadline. */
   get loadingReads(): number {
     return this.#loadingReads;
-  }
-
-  /** The input with its objects as they are now: a commit may have come since an object was loaded. */
-  current(input: ChainInput): ChainInput {
-    if (input.type === 'ReadsReceived') {
-      const reads = input.reads.map((read) => {
-        const stored = this.#fresh(read.keys, read.stored);
-        return stored === read.stored ? read : { ...read, stored };
-      });
-      return { ...input, reads };
-    }
-    if (input.type !== 'WritesReceived') return input;
-    const writes = input.writes.map((write) => {
-      if ('reason' in write.stored) return write;
-      const stored = this.#currentFor(write.asked, write.stored);
-      return stored === write.stored ? write : { ...write, stored };
-    });
-    return { ...input, writes };
-  }
-
-  #currentFor(asked: AskedWrite, stored: Found): Found {
-    const objects = this.#fresh(keysOf(asked), stored.objects);
-    const ranges = rangesOf(asked);
-    if (ranges.length === 0) {
-      return objects === stored.objects ? stored : { objects, inRanges: stored.inRanges };
-    }
-    const inRanges = new Map(stored.inRanges);
-    const committed = this.#objects.freshIn(isInSome(ranges));
-    for (const [name, object] of committed) inRanges.set(name, object);
-    return { objects, inRanges };
-  }
-
-  #fresh(keys: readonly Named[], stored: Stored): Stored {
-    const now = (key: Uint8Array, i: number) => this.#objects.fresh(key, stored[i]);
-    if (keys.every(({ key }, i) => now(key, i) === stored[i])) return stored;
-    return keys.map(({ key }, i) => now(key, i));
   }
 
   /** After a turn: the disk may be free for the next block. */

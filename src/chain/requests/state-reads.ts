@@ -1,18 +1,17 @@
 import { type Claim, callerOf } from '../../auth/claim.js';
 import { KeychainError } from '../../base/errors.js';
+import { findFor } from '../../data/find-for.js';
 import type { Answer } from '../../data/operation.js';
-import type { ReadPast } from '../../data/past.js';
-import type { KeyVersion, StateRead, StateView } from '../../data/state-read.js';
-import type { EventLog } from '../../log/event-log.js';
+import type { StateRead, StateView } from '../../data/state-read.js';
 import type { ChainEffect, ChainInput } from '../protocol/inputs.js';
 import type { Token } from '../protocol/messages.js';
 import type { NodeState } from '../protocol/state.js';
-import { compacted } from '../store/base-objects.js';
-import type { History } from '../store/history.js';
-import { keysAt } from '../store/key-count.js';
+import { DecisionState, StoredState } from '../store/stored-state.js';
+import { replaced, type VersionStore } from '../store/version-store.js';
 import type { PendingOperations } from './pending-operations.js';
+import type { ReadPast } from './write-answers.js';
 
-/** States that are read at a time: each holds an iterator of the store. */
+/** States that are read at a time: each holds a page in memory. */
 const openMax = 64;
 /** Reads that wait for their turn. */
 const waitingMax = 4_096;
@@ -33,18 +32,15 @@ type Shown = Extract<ChainEffect, { readonly type: 'showState' }>;
 
 export interface StateReadsOptions {
   readonly state: NodeState;
-  readonly log: EventLog;
-  readonly history: History;
+  readonly versions: VersionStore;
   readonly pending: PendingOperations;
-  /** Resolves when everything that is committed by now can be read in the store. */
-  readonly stored: () => Promise<void>;
   readonly give: (input: ChainInput) => void;
   readonly now: () => number;
   readonly wall: () => number;
   readonly tokenTtlMs: number;
 }
 
-/** Reads of whole states: the core names the revision, and the history of the store has the state. */
+/** Reads of whole states: the core names the revision, and the index has the state. */
 export class StateReads {
   readonly #options: StateReadsOptions;
   readonly #asked = new Map<Token, Asked>();
@@ -106,79 +102,42 @@ export class StateReads {
   }
 
   async #answer(
-    { token, read, isLocal, withRevision, claim }: Asked,
+    { read, isLocal, withRevision, claim }: Asked,
     { revision, epoch, watermark }: Shown,
   ): Promise<Answer | KeychainError> {
-    const { pending, state, stored } = this.#options;
-    await stored();
+    const { pending, state } = this.#options;
     const newest = withRevision ? state.ledger.committedRevision : undefined;
     const shown = { epoch, watermark, revision: isLocal ? revision : newest };
     const served = pending.served(shown, false);
-    const answer = await read.answer(this.#viewOf(token, revision, claim), served);
-    if (state.ledger.historyFrom > revision) throw compacted(revision);
-    return answer;
+    return read.answer(this.#viewOf(revision, claim), served);
   }
 
-  /** Reads from a past state. Throws KeychainError COMPACTED and CORRUPT. */
-  readonly past: ReadPast = async (revision, read) => {
-    const { history, state, stored } = this.#options;
-    await stored();
-    const result = await read({
-      objectAt: (key) => history.objectAt(key, revision),
-      range: (range, options) => history.range(range, revision, options),
-    });
-    if (state.ledger.historyFrom > revision) throw compacted(revision);
-    return result;
+  readonly past: ReadPast = async (revision, asked) => {
+    const { versions, state } = this.#options;
+    const keys = new DecisionState(versions, () => revision);
+    for (;;) {
+      if (state.ledger.historyFrom > revision) throw compacted(revision);
+      const found = findFor(asked, keys);
+      if (!keys.lacksValues) return found;
+      await keys.load();
+    }
   };
 
-  #viewOf(token: Token, revision: number, claim: Claim | undefined): StateView {
-    const { history, log, state, wall, tokenTtlMs } = this.#options;
-    const historyFrom = (): number => state.ledger.historyFrom;
-    const check = (): void => this.#refuseLate(token);
-    const range: StateView['range'] = (keys, options) =>
-      history.range(keys, revision, { ...options, check });
-    return {
-      revision,
+  #viewOf(revision: number, claim: Claim | undefined): StateView {
+    const { versions, state, wall, tokenTtlMs } = this.#options;
+    const { committedUsers: users, historyFrom } = state.ledger;
+    if (historyFrom > revision) throw compacted(revision);
+    return Object.assign(new StoredState(versions, revision), {
       clusterId: state.seen?.clusterId ?? new Uint8Array(0),
-      auth: {
-        users: state.ledger.committedUsers,
-        caller: callerOf(claim),
-        wall: wall(),
-        tokenTtlMs,
-      },
-      objectAt: (key) => history.objectAt(key, revision),
-      range,
-      count: async (keys) => {
-        const known = await keysAt(log, keys, revision, check);
-        if (known !== undefined) return known;
-        let count = 0;
-        for await (const _ of range(keys)) count += 1;
-        return count;
-      },
+      auth: { users, caller: callerOf(claim), wall: wall(), tokenTtlMs },
       historyFrom,
-      versions: (key, through) =>
-        this.#whileWanted(token, history.versions(key, through, historyFrom)),
-    };
-  }
-
-  async *#whileWanted(
-    token: Token,
-    versions: AsyncIterable<KeyVersion>,
-  ): AsyncIterable<KeyVersion> {
-    for await (const version of versions) {
-      this.#refuseLate(token);
-      yield version;
-    }
-  }
-
-  /** Ends a long read when nobody waits for the answer any more. */
-  #refuseLate(token: Token): void {
-    if (this.#asked.has(token)) return;
-    throw new KeychainError('DEADLINE', 'nobody waits for this read any more');
+    });
   }
 }
 
-/** A snapshot replaces the data of this node. Only a local read can meet this: a serving node never gets one (R17). */
-export function replaced(): KeychainError {
-  return new KeychainError('NOT_SERVING', 'the data of this node is being replaced');
+function compacted(revision: number): KeychainError {
+  return new KeychainError(
+    'COMPACTED',
+    `the state at revision ${revision} can't be read any more: history begins later by now`,
+  );
 }

@@ -1,14 +1,16 @@
 import { KeychainError } from '../../base/errors.js';
-import { findFor } from '../../data/find-for.js';
+import type { Found } from '../../data/found.js';
 import type { OperationLimits } from '../../data/limits.js';
 import { operationOf } from '../../data/lookup.js';
 import type { AskedWrite } from '../../data/operation.js';
-import type { ReadPast } from '../../data/past.js';
 import { resultOf } from '../../data/records.js';
 import type { Results } from '../../data/results.js';
 import type { ToldOutcome } from '../ledger/fold.js';
 import type { Token, WriteAnswer } from '../protocol/messages.js';
 import type { PendingOperations } from './pending-operations.js';
+
+/** Finds what decides a write in the state at a past revision. Rejects with KeychainError COMPACTED and CORRUPT. */
+export type ReadPast = (revision: number, asked: AskedWrite) => Promise<Found>;
 
 /** Answers writes. A repeated transaction is decided again on the state that it found the first time, from history (R22). */
 export class WriteAnswers {
@@ -42,7 +44,7 @@ export class WriteAnswers {
 
   async #decideAgain(asked: AskedWrite, outcome: ToldOutcome): Promise<Results> {
     const revision = revisionFoundBy(outcome);
-    const found = await this.#past(revision, (state) => findFor(asked, state));
+    const found = await this.#past(revision, asked);
     const { decide } = operationOf(asked);
     const { record, results = [] } = decide(asked.value, revision + 1, found, this.#limits);
     const { existed, succeeded } = resultOf(record);

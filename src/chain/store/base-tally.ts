@@ -1,21 +1,27 @@
+import type { KeyValue } from '../../data/key-value.js';
 import type { EntryId, SnapshotRecord } from '../../gen/keychaindb/v1/log.js';
-import { leasePrefix, objectPrefix, sessionPrefix, tokenPrefix, usersKey } from '../../log/keys.js';
+import { leasePrefix, sessionPrefix, tokenPrefix, usersKey } from '../../log/keys.js';
 import { emptyLedger } from '../ledger/fold.js';
 import { rememberRecord } from './node-store.js';
-import { decodeObject } from './objects.js';
 import { objectDigest, StateHash } from './state-hash.js';
+import { objectIn } from './version-record.js';
 
-/** Counts and hashes the records of a base as they are written, or arrive. */
+/** Counts and hashes the records of a whole state. */
 export class BaseTally {
   readonly #hash = new StateHash();
   readonly #ledger = emptyLedger();
   objects = 0;
 
-  /** False: a base can't have this record. */
+  takeObject(key: Uint8Array, object: KeyValue): void {
+    this.#hash.add(objectDigest(key, object));
+    this.objects += 1;
+  }
+
+  /** False: a state can't have this record. */
   take({ key, value }: SnapshotRecord): boolean {
-    if (key[0] === objectPrefix[0]) {
-      this.#hash.add(objectDigest(key.subarray(objectPrefix.byteLength), decodeObject(value)));
-      this.objects += 1;
+    const found = objectIn({ key, value });
+    if (found !== undefined) {
+      this.takeObject(...found);
       return true;
     }
     const isOther = [usersKey, tokenPrefix, leasePrefix, sessionPrefix].some(

@@ -6,42 +6,89 @@ import {
   SnapshotChunk,
   type SnapshotRecord,
 } from '../../gen/keychaindb/v1/log.js';
-import type { WriteOp } from '../../log/engine.js';
+import type { ScanRange, WriteOp } from '../../log/engine.js';
 import { type EventLog, origin, sameEntry } from '../../log/event-log.js';
-import { chunkKey, chunksOf, metaKey } from '../../log/keys.js';
+import { baseKey, chunkKey, metaKey } from '../../log/keys.js';
 import { emptyRevision } from '../ledger/fold.js';
 
 /*
- * A base is the committed state at a revision: chunks under prefix `c`, and the record that makes them valid. The same chunks go
- * over a link.
+ * A base is the committed state at the entry before history begins, without the keys: users, tokens, leases and sessions. The keys of
+ * that state are the version records through that entry. So a base is small, and one batch replaces it.
  */
 
-export const baseKey = metaKey('base');
-/** The base before the newest one. With the log after it, it gives every state since (R20). */
-export const standingKey = metaKey('base-standing');
 /** This record exists while a store holds only a part of a snapshot, or is being emptied (R17). */
 export const incompleteKey = metaKey('incomplete');
 
 /** A store's checked records: of an EventLog, or a folder that is only read. */
 export type Records = Pick<EventLog, 'get' | 'scan'>;
 
-/** The newest base of a store. Throws KeychainError CORRUPT. */
+export interface WholeBase {
+  readonly base: SnapshotBase;
+  /** In the order of their keys. */
+  readonly records: readonly SnapshotRecord[];
+}
+
+/** Undefined: the log has everything. Throws KeychainError CORRUPT. */
 export async function readBase(records: Pick<Records, 'get'>): Promise<SnapshotBase | undefined> {
   const bytes = await records.get(baseKey);
   return bytes === undefined ? undefined : SnapshotBase.decode(bytes);
 }
 
-/**
- * The standing base of a store: with the log after it, it gives every state since (R20). Undefined: the log has everything. Throws
- * KeychainError CORRUPT.
- */
-export async function readStanding(
-  records: Pick<Records, 'get'> & Pick<EventLog, 'start'>,
-): Promise<SnapshotBase | undefined> {
-  const bytes = await records.get(standingKey);
-  if (bytes !== undefined) return SnapshotBase.decode(bytes);
-  // Only one base was made here, or came as a snapshot. The log begins at a snapshot.
-  return records.start.index === 0 ? undefined : readBase(records);
+/** The base with its records, from one scan. Throws KeychainError CORRUPT. */
+export async function readWholeBase(store: Pick<Records, 'scan'>): Promise<WholeBase | undefined> {
+  const values: Uint8Array[] = [];
+  for await (const [key, value] of store.scan(baseKey)) {
+    if (values.length > 0 || key.length === baseKey.length) values.push(value);
+  }
+  const [first, ...chunks] = values;
+  if (first === undefined) return undefined;
+  const base = SnapshotBase.decode(first);
+  const records: SnapshotRecord[] = [];
+  for await (const record of checkedRecords(base, chunks)) records.push(record);
+  return { base, records };
+}
+
+/** The records that store a base in the place of another one. */
+export function recordBase(
+  { base, records }: WholeBase,
+  old: SnapshotBase | undefined,
+  chunkBytes: number,
+): readonly WriteOp[] {
+  const parts = [...inChunks(records, chunkBytes)];
+  const value = SnapshotBase.encode({ ...base, chunks: parts.length, stateHash: '' }).finish();
+  const ops: WriteOp[] = [{ type: 'put', key: baseKey, value }];
+  for (const [sequence, part] of parts.entries()) {
+    const chunk = chunkOf(entryOf(base), sequence, parts.length, part);
+    ops.push({ type: 'put', key: chunkKey(sequence), value: SnapshotChunk.encode(chunk).finish() });
+  }
+  for (let sequence = parts.length; sequence < (old?.chunks ?? 0); sequence += 1) {
+    ops.push({ type: 'del', key: chunkKey(sequence) });
+  }
+  return ops;
+}
+
+/** Groups records into chunks of about this many bytes. The last chunk may be empty. */
+export function* inChunks(
+  records: readonly SnapshotRecord[],
+  chunkBytes: number,
+): Iterable<readonly SnapshotRecord[]> {
+  let [from, bytes] = [0, 0];
+  for (const [at, { key, value }] of records.entries()) {
+    bytes += key.length + value.length;
+    if (bytes < chunkBytes) continue;
+    yield records.slice(from, at + 1);
+    [from, bytes] = [at + 1, 0];
+  }
+  yield records.slice(from);
+}
+
+export function chunkOf(
+  at: EntryId,
+  sequence: number,
+  chunks: number,
+  records: readonly SnapshotRecord[],
+): SnapshotChunk {
+  return { at, sequence, last: sequence + 1 === chunks, records, checksum: checksumOf(records) };
 }
 
 /** The entry through which a base replaces the log; `origin` if there is no base. */
@@ -55,20 +102,19 @@ export function revisionOfBase(base: SnapshotBase | undefined): number {
   return base.revision === 0 ? entryOf(base).index : base.revision;
 }
 
-/** The chunks of a base, in order, checked. Throws KeychainError CORRUPT if a chunk is missing or changed. */
-export async function* readChunks(
-  records: Pick<Records, 'scan'>,
+/** The records in the encoded chunks of a base. Throws KeychainError CORRUPT if a chunk is missing or changed. */
+export async function* checkedRecords(
   base: SnapshotBase,
-): AsyncIterable<SnapshotChunk> {
-  const at = entryOf(base);
+  chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+): AsyncIterable<SnapshotRecord> {
   let count = 0;
-  for await (const [, value] of records.scan(chunksOf(at.index))) {
-    const chunk = SnapshotChunk.decode(value);
+  for await (const bytes of chunks) {
     if (count === base.chunks) break;
-    const wrong = faultOf(chunk, at, count);
+    const chunk = SnapshotChunk.decode(bytes);
+    const wrong = faultOf(chunk, entryOf(base), count);
     if (wrong !== undefined) throw corrupt(base, wrong);
     count += 1;
-    yield chunk;
+    yield* chunk.records;
   }
   if (count < base.chunks) throw corrupt(base, `chunk ${count} of ${base.chunks} is missing`);
 }
@@ -95,44 +141,30 @@ export function checksumOf(records: readonly SnapshotRecord[]): number {
   return sum;
 }
 
-/** Deletes records from one prefix through another, in batches; stops as soon as `isStill` returns false. */
+/** Records that one batch deletes. */
+const deleteMax = 1_024;
+
+/**
+ * Deletes the records of a range in batches, damaged ones too. Returns their bytes.
+ * @param isStill asked before each batch; false ends the deletion
+ */
 export async function deleteRecords(
-  log: Pick<EventLog, 'scan' | 'record' | 'settled'>,
-  [from, through]: readonly [Uint8Array, Uint8Array],
-  options: {
-    readonly atOnce: number;
-    readonly isStill: () => boolean;
-    /** Called after each batch. */
-    readonly deleted?: () => Promise<void>;
-  },
-): Promise<void> {
-  const { atOnce, isStill, deleted } = options;
-  let ops: WriteOp[] = [];
-  const flush = async (): Promise<void> => {
-    log.record(ops, { sync: false });
-    ops = [];
-    await log.settled();
-    await deleted?.();
-  };
-  for await (const [key] of log.scan(from, through)) {
-    if (!isStill()) return;
-    ops.push({ type: 'del', key });
-    if (ops.length >= atOnce) await flush();
+  log: Pick<EventLog, 'sealedPages' | 'record' | 'settled'>,
+  range: Pick<ScanRange, 'gte' | 'lt'>,
+  isStill: () => boolean | Promise<boolean> = () => true,
+): Promise<number> {
+  let bytes = 0;
+  for await (const page of log.sealedPages(range)) {
+    for (let at = 0; at < page.length; at += deleteMax) {
+      if (!(await isStill())) return bytes;
+      const records = page.slice(at, at + deleteMax);
+      for (const [key, value] of records) bytes += key.length + value.length;
+      log.record(
+        records.map(([key]) => ({ type: 'del', key })),
+        { sync: false },
+      );
+      await log.settled();
+    }
   }
-  if (ops.length > 0 && isStill()) await flush();
-}
-
-export function recordChunk(at: EntryId, chunk: SnapshotChunk): WriteOp {
-  const key = chunkKey(at.index, chunk.sequence);
-  return { type: 'put', key, value: SnapshotChunk.encode(chunk).finish() };
-}
-
-export function recordBase(base: SnapshotBase, key = baseKey): WriteOp {
-  return { type: 'put', key, value: SnapshotBase.encode(base).finish() };
-}
-
-/** Deletes the chunks of a base that has been replaced. */
-export function forgetChunks(base: SnapshotBase): readonly WriteOp[] {
-  const { index } = entryOf(base);
-  return Array.from({ length: base.chunks }, (_, i) => ({ type: 'del', key: chunkKey(index, i) }));
+  return bytes;
 }

@@ -3,7 +3,6 @@ import { fromMapKey, toMapKey } from '../../base/bytes.js';
 import { encoded } from '../../base/message-writer.js';
 import { AuthState } from '../../gen/keychaindb/v1/auth.js';
 import {
-  type EntryId,
   Outcome,
   ProlongedToken,
   SessionRecord,
@@ -11,20 +10,13 @@ import {
   Version,
 } from '../../gen/keychaindb/v1/log.js';
 import type { WriteOp } from '../../log/engine.js';
-import {
-  landmarkKey,
-  leaseKey,
-  outcomeKey,
-  sessionKey,
-  tokenRecordKey,
-  usersKey,
-} from '../../log/keys.js';
-import { objectOf, type StoreChanges } from '../ledger/fold.js';
+import type { EventLog } from '../../log/event-log.js';
+import { leaseKey, outcomeKey, sessionKey, tokenRecordKey, usersKey } from '../../log/keys.js';
+import type { StoreChanges } from '../ledger/fold.js';
 import type { Ledger, StagedVersion } from '../ledger/ledger.js';
-import { isLandmark } from './landmarks.js';
-import { storeDelayMs, unstoredBytesMax, unstoredWritesMax } from './limits.js';
+import { storeDelayMs, unstoredEntriesMax } from './limits.js';
 import { recordWatermark } from './node-store.js';
-import type { Objects } from './objects.js';
+import type { VersionStore } from './version-store.js';
 
 /** Changes of one client's outcomes. */
 interface OutcomeChanges {
@@ -32,53 +24,19 @@ interface OutcomeChanges {
   readonly forgotten: Set<number>;
 }
 
-/** The part of a ledger that is stored with the objects. */
+/** The part of a ledger that is stored with the watermark. */
 export type CommittedPart = Pick<Ledger, 'watermark' | 'historyFrom' | 'committedRevision'>;
 
-/** Bytes that an entry keeps in memory besides its value, about. */
-const overheadBytes = 256;
-
-/**
- * Committed changes that are not in the store yet. They may wait, because the log has them already, in batches that are written
- * before. A key that is written several times meanwhile is stored once. An outcome that is forgotten meanwhile, as most are, is
- * never stored. The changes are stored in one batch with their watermark: the store is always the state at its watermark, and a
- * start takes later entries from the log (R12).
- */
-export class CommitChanges implements StoreChanges {
-  readonly #objects: Objects;
+/** Collects what commits change in users, tokens, leases and sessions. A record that is forgotten again, as most outcomes are, is never written. */
+export class RecordChanges implements StoreChanges {
   #outcomes = new Map<string, OutcomeChanges>();
   readonly #sessions = new Map<string, SessionRecord | undefined>();
   /** Of tokens, leases and keys of leases, by the record's key. */
   readonly #records = new Map<string, WriteOp>();
   #users: Users | undefined;
-  #through: EntryId | undefined;
-  #historyFrom = 0;
-  #revision = 0;
-  /** Landmarks of old versions, which are never looked up before they are stored. */
-  #landmarks: WriteOp[] = [];
-  /** Monotonic milliseconds of the oldest commit that waits. */
-  #since = 0;
-  /** Bytes and writes that were committed since the last write to the store. */
-  #bytes = 0;
-  #writes = 0;
 
-  constructor(objects: Objects) {
-    this.#objects = objects;
-  }
-
-  object(key: Uint8Array, version: StagedVersion, mapKey?: string): void {
-    this.#objects.commit(key, objectOf(version), mapKey);
-    const { replaced } = version;
-    if (replaced !== undefined && isLandmark(version)) {
-      this.#landmarks.push({
-        type: 'put',
-        key: landmarkKey(key, version.revision),
-        value: encoded(Version, replaced),
-      });
-    }
-    this.#writes += 1;
-    this.#bytes += overheadBytes + key.byteLength + (version.value?.byteLength ?? 0);
-  }
+  /** Versions are stored with their blocks. */
+  object(_key: Uint8Array, _version: StagedVersion, _mapKey?: string): void {}
 
   outcome(clientId: string, seq: number, outcome: Outcome | undefined): void {
     let changes = this.#outcomes.get(clientId);
@@ -116,27 +74,8 @@ export class CommitChanges implements StoreChanges {
     this.#records.set(toMapKey(key), op);
   }
 
-  /** The changes since the last call are committed: everything through the watermark. */
-  committed({ watermark, historyFrom, committedRevision }: CommittedPart, now: number): void {
-    if (this.#through === undefined) this.#since = now;
-    this.#through = watermark;
-    this.#historyFrom = historyFrom;
-    this.#revision = committedRevision;
-  }
-
-  /** True: so many changes wait that the next `look` stores them before their time. */
-  get isFull(): boolean {
-    return this.#bytes >= unstoredBytesMax || this.#writes >= unstoredWritesMax;
-  }
-
-  /** Stores the changes if they are many, or have waited long enough. */
-  look(now: number): void {
-    if (this.isFull || now - this.#since >= storeDelayMs) this.store();
-  }
-
-  /** Hands everything to the log, to be written with its next batch. */
-  store(): void {
-    if (this.#through === undefined) return;
+  /** Returns the changes, and forgets them. */
+  take(): readonly WriteOp[] {
     // All puts stand together, and so do all deletes, each in order of their keys: the engine is faster so.
     const outcomes: WriteOp[] = [];
     const forgotten: WriteOp[] = [];
@@ -157,41 +96,83 @@ export class CommitChanges implements StoreChanges {
       if (record === undefined) return { type: 'del', key };
       return { type: 'put', key, value: encoded(SessionRecord, record) };
     });
-    const mark = recordWatermark(this.#through, this.#historyFrom, this.#revision);
     const users = this.#users && encoded(AuthState, toState(this.#users));
-    this.#objects.store([
+    const ops = [
       ...outcomes,
       ...forgotten,
       ...sessions,
       ...this.#records.values(),
-      ...this.#landmarks,
       ...(users === undefined ? [] : [{ type: 'put', key: usersKey, value: users } as const]),
-      mark,
-    ]);
-    this.#clear();
+    ];
+    // A cleared map would keep its former entries alive until the next full garbage collection.
+    this.#outcomes = new Map();
+    this.#sessions.clear();
+    this.#records.clear();
+    this.#users = undefined;
+    return ops;
+  }
+}
+
+/**
+ * Committed changes that are not in the store yet. They may wait, because the log has them already, in batches that are written
+ * before. They are stored in one batch with their watermark: the store is always the state at its watermark, and a start takes later
+ * entries from the log (R12).
+ */
+export class CommitChanges extends RecordChanges {
+  readonly #log: Pick<EventLog, 'record' | 'settled'>;
+  readonly #versions: VersionStore;
+  #committed: CommittedPart | undefined;
+  /** Monotonic milliseconds of the oldest commit that waits. */
+  #since = 0;
+  #storedIndex = 0;
+
+  constructor(log: Pick<EventLog, 'record' | 'settled'>, versions: VersionStore) {
+    super();
+    this.#log = log;
+    this.#versions = versions;
+  }
+
+  override object(key: Uint8Array, version: StagedVersion, mapKey?: string): void {
+    this.#versions.commit(key, version, mapKey);
+  }
+
+  /** The changes since the last call are committed: everything through the watermark. */
+  committed({ watermark, historyFrom, committedRevision }: CommittedPart, now: number): void {
+    if (this.#committed === undefined) this.#since = now;
+    this.#committed = { watermark, historyFrom, committedRevision };
+  }
+
+  /** True: so many changes wait that the next `look` stores them before their time. */
+  get isFull(): boolean {
+    return (this.#committed?.watermark.index ?? 0) - this.#storedIndex >= unstoredEntriesMax;
+  }
+
+  /** Stores the changes if they are many, or have waited long enough. */
+  look(now: number): void {
+    if (this.isFull || now - this.#since >= storeDelayMs) this.store();
+  }
+
+  /** Hands everything to the log, to be written with its next batch. */
+  store(): void {
+    if (this.#committed === undefined) return;
+    const { watermark, historyFrom, committedRevision } = this.#committed;
+    const mark = recordWatermark(watermark, historyFrom, committedRevision);
+    const tally = this.#versions.recordTally(watermark.index);
+    this.#log.record([...this.take(), mark, tally], { sync: false });
+    this.#storedIndex = watermark.index;
+    this.#committed = undefined;
   }
 
   /** Stores all changes; resolves when everything that is committed by now can be read in the store. */
   stored(): Promise<void> {
     this.store();
-    return this.#objects.settled();
+    return this.#log.settled();
   }
 
-  /** The content of the store is being replaced, or has been: changes of the old content don't count. */
+  /** The content of the store is being replaced, or a step has failed: the changes don't count. */
   forgetAll(): void {
-    this.#objects.forgetAll();
-    this.#clear();
-  }
-
-  #clear(): void {
-    // A cleared map would keep its former entries alive (decision 62).
-    this.#outcomes = new Map();
-    this.#sessions.clear();
-    this.#records.clear();
-    this.#users = undefined;
-    this.#landmarks = [];
-    this.#through = undefined;
-    this.#bytes = 0;
-    this.#writes = 0;
+    this.take();
+    this.#committed = undefined;
+    this.#storedIndex = 0;
   }
 }

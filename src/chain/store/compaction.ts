@@ -1,48 +1,38 @@
+import { fromMapKey, toMapKey } from '../../base/bytes.js';
 import type { Clock } from '../../base/clock.js';
 import { Pace } from '../../base/pace.js';
-import { EntryId, type SnapshotBase, type SnapshotRecord } from '../../gen/keychaindb/v1/log.js';
-import { type EventLog, isDamage, origin } from '../../log/event-log.js';
-import {
-  blockKey,
-  chunkKey,
-  chunkPrefix,
-  chunksOf,
-  metaPrefix,
-  sessionPrefix,
-} from '../../log/keys.js';
+import { leap } from '../../data/records.js';
+import { type EventLog, isDamage, type LogBlock } from '../../log/event-log.js';
+import { blockKey, blockPrefix, rangeOfPrefix, versionPrefix } from '../../log/keys.js';
 import { cutAfter } from '../ledger/epoch-ranges.js';
-import { revisionOf } from '../ledger/fold.js';
+import { commitThrough, revisionOf, sortExpired, stageBlock } from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';
 import type { LogBounds } from '../ledger/log-range.js';
 import type { ChainInput } from '../protocol/inputs.js';
 import { logBoundsDefault } from '../protocol/limits.js';
-import { isBaseDue, markOfWatermark } from '../protocol/retention.js';
+import { fillOf, isBaseDue, isWorthBase } from '../protocol/retention.js';
 import type { NodeState } from '../protocol/state.js';
-import {
-  checksumOf,
-  deleteRecords,
-  entryOf,
-  forgetChunks,
-  readBase,
-  readStanding,
-  recordBase,
-  recordChunk,
-  revisionOfBase,
-  standingKey,
-} from './base.js';
-import { BaseTally } from './base-tally.js';
-import { OldLandmarks } from './landmarks.js';
+import { deleteRecords, readWholeBase, recordBase, type WholeBase } from './base.js';
+import { type CommittedPart, RecordChanges } from './commit-changes.js';
 import { chunkBytesMax, compactionShareDefault } from './limits.js';
-import { watermarkKey } from './node-store.js';
+import { ledgerAt, rememberRecord } from './node-store.js';
+import type { VersionStore } from './version-store.js';
+
+/*
+ * Frees what lies before the beginning of history (R17), beside the writes of the chain:
+ *
+ * 1. The old base and the log after it are folded into a new base. No live value is written again.
+ * 2. The core drops the log before the new base, once no follower needs it.
+ * 3. The dropped blocks are deleted, and so are the versions that only states before the log show.
+ * 4. When the deleted records are a large part of the store, RocksDB rewrites its tables without them.
+ */
 
 export interface CompactionOptions {
   readonly bounds: LogBounds;
-  /** Share of the time for making a base, feeding a snapshot and deleting dropped blocks. */
+  /** Share of the time for making a base, feeding a snapshot and deleting dropped records. */
   readonly share: number;
   /** Bytes of the records in one chunk; one record may be larger. */
   readonly chunkBytes: number;
-  /** Raises the format of the store, before the store gets records that older programs don't know. */
-  readonly raiseFormat?: () => void;
 }
 
 export const compactionDefault: CompactionOptions = {
@@ -51,52 +41,48 @@ export const compactionDefault: CompactionOptions = {
   chunkBytes: chunkBytesMax,
 };
 
-/** Records that one batch deletes. */
-const deleteMax = 512;
+export interface CompactionParts {
+  readonly state: NodeState;
+  readonly log: EventLog;
+  readonly versions: VersionStore;
+  readonly clock: Clock;
+  /** Resolves when everything that is committed by now is in the store. */
+  readonly stored: () => Promise<void>;
+  readonly give: (input: ChainInput) => void;
+  readonly failed: (error: unknown) => void;
+}
+
 /** Milliseconds after a run that failed, e.g. for want of a file handle, before the next one. */
 const retryMs = 60_000;
+/** Milliseconds of work between two rests. */
+const sliceMs = 5;
 
-/**
- * Makes bases, one at a time, and deletes the log that they replace; slowly, beside the writes of the chain (R17).
- * `protocol/history.ts` moves the beginning of history.
- */
 export class Compaction {
-  readonly #state: NodeState;
-  readonly #log: EventLog;
+  readonly #parts: CompactionParts;
   readonly #options: CompactionOptions;
-  readonly #give: (input: ChainInput) => void;
-  readonly #failed: (error: unknown) => void;
-  readonly #clock: Clock;
   readonly #pace: Pace;
   #running: Promise<void> | undefined;
-  /** A run has met damage: there is no further run. */
-  #hasFailed = false;
-  /** Monotonic milliseconds before which nothing is tried. */
+  #sliceEnd = 0;
+  /** Monotonic milliseconds before which nothing is tried; after damage, for ever. */
   #notBefore = 0;
   /** The ledger that the run began with; after a snapshot the state has another one. */
   #ledger: Ledger;
-  #landmarks: OldLandmarks;
+  /** The ledger counts bytes from this entry on. The bytes before it are an estimate. */
+  #countedFrom: number;
+  /** The ledger as it was at the last attempt at a base. */
+  #tried = { historyFrom: 0, bytes: 0, index: 0 };
   #hasDropped = true;
-  /** No chunk is left that belongs to no valid base, e.g. from an earlier process. */
-  #isClear = false;
+  /** Bytes of deleted records that may still be in RocksDB's tables. */
+  #deletedBytes = 0;
+  /** Callers of `reclaim` that wait: the work goes on without rests. */
+  #hurried = 0;
 
-  constructor(
-    state: NodeState,
-    log: EventLog,
-    clock: Clock,
-    options: CompactionOptions,
-    give: (input: ChainInput) => void,
-    failed: (error: unknown) => void,
-  ) {
-    this.#state = state;
-    this.#log = log;
+  constructor(parts: CompactionParts, options: CompactionOptions) {
+    this.#parts = parts;
     this.#options = options;
-    this.#give = give;
-    this.#failed = failed;
-    this.#clock = clock;
-    this.#pace = new Pace(clock, options.share);
-    this.#ledger = state.ledger;
-    this.#landmarks = new OldLandmarks(log, state.ledger.historyFrom);
+    this.#pace = new Pace(parts.clock, options.share);
+    this.#ledger = parts.state.ledger;
+    this.#countedFrom = this.#ledger.watermark.index;
   }
 
   /** A base is being made, or records are being deleted. */
@@ -106,21 +92,21 @@ export class Compaction {
 
   /** Starts a run if there is something to do. */
   look(): void {
-    if (this.isRunning || this.#hasFailed || this.#pace.isStopped) return;
-    const isDue = isBaseDue(this.#state);
-    if (!isDue && !this.#hasDropped && !this.#landmarks.isDue(this.#state.ledger)) return;
-    if (this.#clock.monotonic() < this.#notBefore) return;
-    this.#running = this.#run(isDue)
-      .catch((error: unknown) => {
-        // Damage lasts: the log keeps growing, and the operator is told.
-        this.#hasFailed = isDamage(error);
-        this.#hasDropped = true;
-        this.#notBefore = this.#clock.monotonic() + retryMs;
-        this.#failed(error);
-      })
-      .finally(() => {
-        this.#running = undefined;
-      });
+    const { clock } = this.#parts;
+    if (this.isRunning || this.#pace.isStopped || clock.monotonic() < this.#notBefore) return;
+    const isDue = this.#isBaseDue();
+    if (isDue || this.#hasDropped) this.#start({ isDue, isAll: false }).catch(this.#parts.failed);
+  }
+
+  /** Frees all that history does not need, however little. Resolves when the disk has the space back. */
+  async reclaim(): Promise<void> {
+    this.#hurried += 1;
+    try {
+      while (this.#running !== undefined) await this.#running;
+      if (!this.#pace.isStopped) await this.#start({ isDue: true, isAll: true });
+    } finally {
+      this.#hurried -= 1;
+    }
   }
 
   /** The log begins later now: its dropped blocks are deleted at leisure. */
@@ -128,141 +114,169 @@ export class Compaction {
     this.#hasDropped = true;
   }
 
-  /** Ends the present run: its base doesn't become valid any more. */
+  /** Ends the present run. */
   async close(): Promise<void> {
     this.#pace.stop();
     await this.#running;
   }
 
-  async #run(isDue: boolean): Promise<void> {
+  #isBaseDue(): boolean {
+    const { state, versions } = this.#parts;
+    const { ledger } = state;
+    const tried = this.#tried;
+    const isNew =
+      ledger !== this.#ledger ||
+      ledger.historyFrom > tried.historyFrom ||
+      isWorthBase(state, ledger.bytes - tried.bytes, ledger.watermark.index - tried.index);
+    return isNew && isBaseDue(state, versions.index.bytes - versions.index.liveBytes);
+  }
+
+  #start(work: { readonly isDue: boolean; readonly isAll: boolean }): Promise<void> {
+    const run = this.#run(work.isDue, work.isAll);
+    this.#running = run
+      .catch((error: unknown) => {
+        // Damage lasts: the log keeps growing, and the operator is told.
+        this.#notBefore = isDamage(error) ? Infinity : this.#parts.clock.monotonic() + retryMs;
+        this.#hasDropped = true;
+        this.#tried = { historyFrom: 0, bytes: 0, index: 0 };
+      })
+      .finally(() => {
+        this.#running = undefined;
+      });
+    return run;
+  }
+
+  async #run(isDue: boolean, isAll: boolean): Promise<void> {
+    const { state, log, versions } = this.#parts;
     this.#pace.begin();
-    const { ledger } = this.#state;
-    if (this.#ledger !== ledger) {
-      this.#ledger = ledger;
-      this.#landmarks = new OldLandmarks(this.#log, ledger.historyFrom);
+    if (this.#ledger !== state.ledger) {
+      this.#ledger = state.ledger;
+      this.#countedFrom = 0;
     }
-    if (this.#hasDropped) {
-      this.#hasDropped = false;
-      await this.#deleteBlocks();
-    }
-    const old = await readBase(this.#log);
-    if (!this.#isClear && !this.#isOver) {
-      const { index } = entryOf((await readStanding(this.#log)) ?? old);
-      await this.#deleteStray(index, entryOf(old).index);
-    }
-    this.#isClear = true;
-    if (isDue && !this.#isOver) await this.#write(old);
-    await this.#deleteLandmarks();
+    if (isDue && !this.#isOver) await this.#moveBase(isAll);
+    if (this.#hasDropped && !this.#isOver) await this.#deleteDropped();
+    const deleted = this.#deletedBytes;
+    const isMuch = deleted >= versions.index.bytes / 2 && isWorthBase(state, deleted, 0);
+    if (this.#isOver || !(isAll || isMuch)) return;
+    this.#deletedBytes = 0;
+    await log.reclaim(rangeOfPrefix(versionPrefix, blockPrefix));
   }
 
   /** The run may write nothing more: the incarnation ends, or a snapshot replaces the content of the store. */
   get #isOver(): boolean {
-    const { ledger, incomplete } = this.#state;
-    return this.#pace.isStopped || incomplete || ledger !== this.#ledger;
+    const { ledger, incomplete, removed } = this.#parts.state;
+    return this.#pace.isStopped || incomplete || removed || ledger !== this.#ledger;
   }
 
-  /** Makes a base of the store as it is at this moment; later commits don't change the base. */
-  async #write(old: SnapshotBase | undefined): Promise<void> {
-    const { chunkBytes, raiseFormat } = this.#options;
-    const mark = markOfWatermark(this.#state);
-    const tally = new BaseTally();
-    let at = origin;
-    let records: SnapshotRecord[] = [];
-    let [bytes, chunks] = [0, 0];
-    const flush = async (last: boolean): Promise<void> => {
-      if (chunks === 0) raiseFormat?.();
-      const checksum = checksumOf(records);
-      const chunk = { at, sequence: chunks, last, records, checksum };
-      this.#log.record([recordChunk(at, chunk)], { sync: false });
-      records = [];
-      bytes = 0;
-      chunks += 1;
-      await this.#log.settled();
-      await this.#pace.rest();
-    };
-    for await (const [key, value] of this.#log.scan(metaPrefix, sessionPrefix)) {
-      if (this.#isOver) return;
-      if (key[0] === metaPrefix[0]) {
-        if (Buffer.compare(key, watermarkKey) === 0) at = EntryId.decode(value);
-        continue;
-      }
-      // The store has no newer commits than the old base yet: a later look finds them.
-      if (at.index <= entryOf(old).index) return;
-      const record = { key, value };
-      if (!tally.take(record)) continue;
-      this.#isClear = false;
-      records.push(record);
-      bytes += key.byteLength + value.byteLength;
-      if (bytes >= chunkBytes) await flush(false);
+  /** Lets other work run after each slice. False: the run is over. */
+  async #goesOn(): Promise<boolean> {
+    const { state, clock } = this.#parts;
+    if (clock.monotonic() >= this.#sliceEnd) {
+      // Rests would let the log grow faster than it shrinks.
+      if (this.#hurried > 0 || fillOf(state) > 1.5) {
+        await new Promise<void>((resolve) => clock.soon(resolve));
+        this.#pace.begin();
+      } else await this.#pace.rest();
+      this.#sliceEnd = clock.monotonic() + sliceMs;
     }
-    if (this.#isOver || at.index <= entryOf(old).index) return;
-    await flush(true);
-    const newestEntry = (await this.#log.blockEndingAt(at.index))?.entries.at(-1);
-    if (this.#isOver) return;
-    const base: SnapshotBase = {
-      at,
-      chunks,
-      objects: tally.objects,
-      sessions: tally.sessions,
-      time: newestEntry?.at ?? this.#state.ledger.lastAt,
-      stateHash: tally.hashAt(at),
-      epochRanges: [...cutAfter(this.#state.ledger.epochRanges, at.index)],
-      revision: newestEntry === undefined ? 0 : revisionOf(newestEntry),
-    };
-    // The base before becomes the standing one, and takes the place of an older one.
-    const standing = await readStanding(this.#log);
-    const isOlder = standing !== undefined && entryOf(standing).index < entryOf(old).index;
-    this.#log.record(
-      [
-        recordBase(base),
-        ...(old === undefined ? [] : [recordBase(old, standingKey)]),
-        ...(isOlder ? forgetChunks(standing) : []),
-      ],
-      { sync: true },
-    );
-    await this.#log.settled();
-    this.#isClear = true;
-    if (this.#isOver) return;
-    const { bytes: size } = mark;
-    this.#give({
-      type: 'BaseWritten',
-      base: { id: at, bytes: size, revision: revisionOfBase(base) },
-      now: this.#clock.monotonic(),
-    });
+    return !this.#isOver;
   }
 
-  /** Deletes the blocks before the log's start, which no reader needs. */
-  async #deleteBlocks(): Promise<void> {
-    const { start } = this.#log;
+  async #moveBase(isAll: boolean): Promise<void> {
+    const { state, log, clock, stored, give } = this.#parts;
+    const committed = { ...this.#ledger };
+    const { watermark, historyFrom } = committed;
+    this.#tried = { historyFrom, bytes: committed.bytes, index: watermark.index };
+    let { bytes } = state.kept.base;
+    await stored();
+    const old = await readWholeBase(log);
+    const folded = await this.#ledgerOf(old);
+    const changes = new RecordChanges();
+    if (folded === undefined) return;
+    const from = folded.last.index;
+    for await (const block of log.read(folded.last)) {
+      if (!(await this.#goesOn())) return;
+      if (!this.#isBeforeHistory(block, folded, committed)) break;
+      if (!isAll && this.#isInTail(block, bytes)) break;
+      stageBlock(folded, block);
+      commitThrough(folded, block.end, changes);
+      bytes = block.end.index === this.#countedFrom ? 0 : bytes + block.bytes.length;
+    }
+    if (this.#isOver || folded.last.index === from) return;
+    const records = recordBase(baseOf(folded, old, changes), old?.base, this.#options.chunkBytes);
+    log.record(records, { sync: true });
+    await log.settled();
+    if (this.#isOver) return;
+    const base = { id: folded.last, bytes, revision: folded.revision };
+    give({ type: 'BaseWritten', base, now: clock.monotonic() });
+  }
+
+  /** Undefined: the run is over. */
+  async #ledgerOf(old: WholeBase | undefined): Promise<Ledger | undefined> {
+    const ledger = ledgerAt(old?.base);
+    ledger.epochRanges = cutAfter(this.#ledger.epochRanges, ledger.last.index);
+    for (const [at, { key, value }] of (old?.records ?? []).entries()) {
+      if (at % 256 === 0 && !(await this.#goesOn())) return undefined;
+      rememberRecord(ledger, key, value);
+    }
+    sortExpired(ledger);
+    return this.#isOver ? undefined : ledger;
+  }
+
+  /** A watch may begin with the first revision of history, so the log keeps the writes of that revision (R24). */
+  #isBeforeHistory(block: LogBlock, before: Ledger, committed: CommittedPart): boolean {
+    const { watermark, historyFrom, committedRevision } = committed;
+    const revision = revisionOf(block.entries.at(-1) ?? block.end);
+    if (block.end.index > watermark.index || revision > historyFrom) return false;
+    const isWritten = revision > before.revision && revision - before.revision < leap;
+    if (revision < historyFrom || !isWritten) return true;
+    // Entries that change no key may fill the log after the newest revision.
+    return historyFrom === committedRevision && fillOf(this.#parts.state) > 1;
+  }
+
+  /** The end of the log stays for a follower that was away, as far as it costs less than a snapshot would. */
+  #isInTail({ end, bytes: { length } }: LogBlock, bytesBefore: number): boolean {
+    const { bytesMax, entriesMax } = this.#options.bounds;
+    const tailBytes = Math.min(bytesMax, this.#parts.versions.index.liveBytes) / 4;
+    const { bytes, last } = this.#ledger;
+    return bytes - bytesBefore - length < tailBytes && last.index - end.index < entriesMax / 4;
+  }
+
+  async #deleteDropped(): Promise<void> {
+    const { log, versions } = this.#parts;
+    const { start } = log;
+    this.#hasDropped = false;
     if (start.index === 0) return;
-    const [first, last] = [blockKey(0), blockKey(start.index)];
-    await this.#delete(first, last, () => this.#log.start.index >= start.index);
-    if (!this.#pace.isStopped) await this.#log.reclaim({ gte: first, lt: last });
-  }
-
-  /** A pass over many landmarks takes minutes: it is interrupted when a base is due, so that the log doesn't grow meanwhile. */
-  async #deleteLandmarks(): Promise<void> {
-    while (!this.#isOver && !isBaseDue(this.#state) && this.#landmarks.isDue(this.#ledger)) {
-      if (!(await this.#landmarks.deleteSome(() => this.#isOver))) return;
-      await this.#pace.rest();
+    const blocks = { gte: blockKey(0), lt: blockKey(start.index + 1) };
+    const blockBytes = await deleteRecords(log, blocks, () => this.#goesOn());
+    this.#deletedBytes += blockBytes;
+    if (this.#isOver) return;
+    for await (const bytes of versions.sweep(start.index)) {
+      this.#deletedBytes += bytes;
+      if (!(await this.#goesOn())) return;
     }
   }
+}
 
-  /** Deletes chunks of bases that never became valid. */
-  async #deleteStray(standing: number, newest: number): Promise<void> {
-    const isStill = (): boolean => !this.#isOver;
-    if (standing > 0) await this.#delete(chunkPrefix, chunksOf(standing - 1), isStill);
-    if (standing < newest - 1) {
-      await this.#delete(chunkKey(standing + 1, 0), chunksOf(newest - 1), isStill);
-    }
-    await this.#delete(chunkKey(newest + 1, 0), chunkPrefix, isStill);
+function baseOf(folded: Ledger, old: WholeBase | undefined, changes: RecordChanges): WholeBase {
+  const values = new Map(old?.records.map(({ key, value }) => [toMapKey(key), value]));
+  for (const op of changes.take()) {
+    if (op.type === 'put') values.set(toMapKey(op.key), op.value);
+    else values.delete(toMapKey(op.key));
   }
-
-  #delete(from: Uint8Array, through: Uint8Array, isStill: () => boolean): Promise<void> {
-    return deleteRecords(this.#log, [from, through], {
-      atOnce: deleteMax,
-      isStill: () => !this.#pace.isStopped && isStill(),
-      deleted: () => this.#pace.rest(),
-    });
-  }
+  const sorted = [...values].sort(([a], [b]) => (a < b ? -1 : 1));
+  const { last: at, lastAt: time, revision, epochRanges, sessions } = folded;
+  return {
+    base: {
+      at,
+      time,
+      revision,
+      epochRanges,
+      sessions: sessions.size,
+      chunks: 0,
+      objects: 0,
+      stateHash: '',
+    },
+    records: sorted.map(([name, value]) => ({ key: fromMapKey(name), value })),
+  };
 }

@@ -4,27 +4,33 @@ import {
   EpochRanges,
   type SnapshotBase,
   type SnapshotChunk,
+  type SnapshotRecord,
 } from '../../gen/keychaindb/v1/log.js';
 import type { WriteOp } from '../../log/engine.js';
 import { type EventLog, origin } from '../../log/event-log.js';
-import { chunkPrefix, landmarkPrefix, objectPrefix, sessionPrefix } from '../../log/keys.js';
+import { baseKey, rangeOfPrefix, sessionPrefix, usersKey, versionPrefix } from '../../log/keys.js';
 import type { ChainInput } from '../protocol/inputs.js';
 import {
-  baseKey,
   deleteRecords,
   entryOf,
   faultOf,
   incompleteKey,
   recordBase,
-  recordChunk,
   revisionOfBase,
-  standingKey,
 } from './base.js';
 import { BaseTally } from './base-tally.js';
+import { chunkBytesMax } from './limits.js';
 import { epochRangesKey, recordWatermark, rememberLedger, watermarkKey } from './node-store.js';
+import { objectIn, putObject } from './version-record.js';
+import type { VersionStore } from './version-store.js';
 
-/** Records that one batch deletes while a store is emptied. */
-const deleteMax = 1_024;
+interface Install {
+  readonly dial: number;
+  readonly base: SnapshotBase;
+  readonly tally: BaseTally;
+  /** All records but the objects: they become the base of this store. */
+  readonly records: SnapshotRecord[];
+}
 
 /**
  * Replaces the content of this store by a snapshot (R17). First a synced record marks the store as incomplete. Then the store is
@@ -35,37 +41,36 @@ export class Installer {
   readonly #forget: () => void;
   readonly #give: (input: ChainInput) => void;
   readonly #now: () => number;
-  readonly #raiseFormat: () => void;
+  readonly #versions: VersionStore;
   readonly #failed: (why: string) => void;
-  #present: { readonly dial: number; readonly base: SnapshotBase; tally: BaseTally } | undefined;
+  #present: Install | undefined;
   /** The steps run one after the other. */
   #work: Promise<void> = Promise.resolve();
 
   constructor(options: {
     readonly log: EventLog;
-    /** Forgets commits and objects of the old content that are in memory. */
+    /** Forgets the commits of the old content that are in memory. */
     readonly forget: () => void;
     readonly give: (input: ChainInput) => void;
     readonly now: () => number;
-    readonly raiseFormat: () => void;
+    readonly versions: VersionStore;
     /** The snapshot is wrong or can't be stored: this store can't be made whole. */
     readonly failed: (why: string) => void;
   }) {
-    const { log, forget, give, now, raiseFormat, failed } = options;
+    const { log, forget, give, now, versions, failed } = options;
     this.#log = log;
     this.#forget = forget;
     this.#give = give;
     this.#now = now;
-    this.#raiseFormat = raiseFormat;
+    this.#versions = versions;
     this.#failed = failed;
   }
 
   /** From now on nothing in this store counts. An earlier install stops. */
   begin(dial: number, base: SnapshotBase): void {
-    this.#present = { dial, base, tally: new BaseTally() };
-    this.#raiseFormat();
+    this.#present = { dial, base, tally: new BaseTally(), records: [] };
     // Set the mark and clear the log in one batch, so that a crash cannot leave one without the other.
-    const gone = [watermarkKey, epochRangesKey, baseKey, standingKey];
+    const gone = [watermarkKey, epochRangesKey, baseKey];
     this.#log.record(
       [
         { type: 'put', key: incompleteKey, value: EntryId.encode(entryOf(base)).finish() },
@@ -75,19 +80,25 @@ export class Installer {
     );
     this.#log.reset(origin);
     this.#forget();
+    this.#versions.clear();
     this.#then(dial, () => this.#empty(dial));
   }
 
   store(dial: number, chunk: SnapshotChunk): void {
-    this.#then(dial, async ({ base, tally }) => {
+    this.#then(dial, async ({ base, tally, records }) => {
       const at = entryOf(base);
       const wrong = faultOf(chunk, at, chunk.sequence);
       if (wrong !== undefined) throw new KeychainError('CORRUPT', wrong);
-      const ops: WriteOp[] = [recordChunk(at, chunk)];
-      for (const record of chunk.records) {
+      const ops = chunk.records.map((record): WriteOp => {
+        const found = objectIn(record);
+        if (found !== undefined) {
+          tally.takeObject(...found);
+          return putObject(...found);
+        }
         if (!tally.take(record)) throw new KeychainError('CORRUPT', 'no record of a base');
-        ops.push({ type: 'put', ...record });
-      }
+        records.push(record);
+        return { type: 'put', ...record };
+      });
       this.#log.record(ops, { sync: false });
       await this.#log.settled();
       const chunks = chunk.sequence + 1;
@@ -99,7 +110,7 @@ export class Installer {
 
   /** The last step: the store is whole, and its log goes on after the snapshot. */
   complete(dial: number): void {
-    this.#then(dial, async ({ base, tally }) => {
+    this.#then(dial, async ({ base, tally, records }) => {
       const at = entryOf(base);
       const hash = tally.hashAt(at);
       if (hash !== base.stateHash) {
@@ -108,7 +119,7 @@ export class Installer {
       }
       this.#log.record(
         [
-          recordBase(base),
+          ...recordBase({ base, records }, undefined, chunkBytesMax),
           recordWatermark(at, revisionOfBase(base), revisionOfBase(base)),
           {
             type: 'put',
@@ -125,6 +136,9 @@ export class Installer {
       // The ledger that a start would load.
       const ledger = await rememberLedger(this.#log);
       if (!this.#isNow(dial)) return;
+      const damage = await this.#versions.open(at.index);
+      if (damage !== undefined) throw new KeychainError('CORRUPT', damage);
+      if (!this.#isNow(dial)) return;
       this.#give({ type: 'SnapshotInstalled', dial, ledger, now: this.#now() });
     });
   }
@@ -140,10 +154,7 @@ export class Installer {
   }
 
   /** Runs `work` after the earlier steps, if the install of this dial still goes on. */
-  #then(
-    dial: number,
-    work: (present: { readonly base: SnapshotBase; readonly tally: BaseTally }) => Promise<void>,
-  ): void {
+  #then(dial: number, work: (present: Install) => Promise<void>): void {
     this.#work = this.#work
       .then(async () => {
         const present = this.#present;
@@ -160,11 +171,11 @@ export class Installer {
     await this.#log.settled();
     const isStill = (): boolean => this.#isNow(dial);
     for (const range of [
-      [objectPrefix, sessionPrefix],
-      [chunkPrefix, chunkPrefix],
-      [landmarkPrefix, landmarkPrefix],
-    ] as const) {
-      await deleteRecords(this.#log, range, { atOnce: deleteMax, isStill });
+      rangeOfPrefix(versionPrefix),
+      rangeOfPrefix(baseKey),
+      rangeOfPrefix(usersKey, sessionPrefix),
+    ]) {
+      await deleteRecords(this.#log, range, isStill);
       if (!isStill()) return;
     }
   }

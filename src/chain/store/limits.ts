@@ -2,8 +2,7 @@
 export const compactionShareDefault = 0.2;
 /** Bytes of the records of one chunk of a base. */
 export const chunkBytesMax = 256 << 10;
-/** Milliseconds that commits may wait to be stored, and bytes that they may take in memory. */
+/** Milliseconds that commits may wait to be stored. */
 export const storeDelayMs = 100;
-export const unstoredBytesMax = 2 << 20;
-/** Writes that are committed and not stored: all of them are encoded in one turn. */
-export const unstoredWritesMax = 1_024;
+/** Entries that are committed and not stored: all their outcomes are encoded in one turn. */
+export const unstoredEntriesMax = 1_024;

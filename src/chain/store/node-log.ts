@@ -5,6 +5,7 @@ import type { ChainEvent } from '../protocol/events.js';
 import type { ChainEffect } from '../protocol/inputs.js';
 import type { NodeState } from '../protocol/state.js';
 import { recordReadLeaseMax, recordSpans } from './node-store.js';
+import { putVersion, versionRecordsOf } from './version-record.js';
 
 /** Stores the events of a node that a restart needs. */
 export class NodeLog implements EventStore<ChainEvent, ChainEffect> {
@@ -23,8 +24,8 @@ export class NodeLog implements EventStore<ChainEvent, ChainEffect> {
         const { block, stored } = event;
         const newSpan = beginsAt(ledger.epochRanges, block.previous.index + 1);
         const ops = newSpan ? recordSpans(ledger) : [];
-        if (!stored) this.#log.append([block], ops);
-        else if (newSpan) this.#log.record(ops, { sync: true });
+        if (!stored) this.#log.append([block], ops, versionRecordsOf);
+        else this.#log.record([...ops, ...versionRecordsOf(block).map(putVersion)], { sync: true });
         return false;
       }
       case 'SuffixCut':

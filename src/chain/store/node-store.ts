@@ -16,12 +16,9 @@ import {
   StoredWatermark,
   Version,
 } from '../../gen/keychaindb/v1/log.js';
-import { decodeBlock } from '../../log/block.js';
 import type { WriteOp } from '../../log/engine.js';
 import { type EventLog, isDamage, type LogBlock } from '../../log/event-log.js';
 import {
-  blockKey,
-  blockPrefix,
   leasePrefix,
   metaKey,
   parseLeaseKey,
@@ -42,11 +39,11 @@ import {
 } from '../ledger/fold.js';
 import { attachStored } from '../ledger/leases.js';
 import type { Ledger } from '../ledger/ledger.js';
-import { everythingKept, type Kept, type LogMark } from '../ledger/log-range.js';
+import { everythingKept, type Kept } from '../ledger/log-range.js';
 import type { Remembered } from '../protocol/start.js';
-import { entryOf, incompleteKey, readBase, readStanding, revisionOfBase } from './base.js';
+import { entryOf, incompleteKey, readBase, revisionOfBase } from './base.js';
 
-/** The watermark of the store; written with the objects, in one batch. */
+/** The watermark of the store; written in one batch with the records of that state. */
 export const watermarkKey = metaKey('watermark');
 export const epochRangesKey = metaKey('epochRanges');
 export const seenKey = metaKey('seen');
@@ -71,7 +68,7 @@ export async function remember(log: EventLog): Promise<Remembered> {
   const ledger = await rememberLedger(log);
   const kept = await rememberKept(log, ledger);
   // The base was made after history had begun later, and perhaps before the store had the entry that says so.
-  ledger.historyFrom = Math.max(ledger.historyFrom, kept.standing.revision);
+  ledger.historyFrom = Math.max(ledger.historyFrom, kept.base.revision);
   return { ledger, kept, seen: await rememberSeen(log), readLeaseMaxMs, servedEpoch };
 }
 
@@ -99,21 +96,15 @@ async function rememberKept(log: EventLog, ledger: Ledger): Promise<Kept> {
   const perEntry = await sampleBytes(log, start.index, ledger.watermark.index);
   const bytes = ({ index }: EntryId): number =>
     -Math.round(perEntry * (ledger.watermark.index - index));
-  const markOf = (of: SnapshotBase | undefined): LogMark => {
-    const id = entryOf(of);
-    return { id, bytes: bytes(id), revision: revisionOfBase(of) };
-  };
-  return {
-    start: { ...everythingKept.start, id: start, bytes: bytes(start) },
-    standing: markOf(await readStanding(log)),
-    base: markOf(base),
-  };
+  const mark = { id: at, bytes: bytes(at), revision: revisionOfBase(base) };
+  const before = { ...everythingKept.start, id: start, bytes: bytes(start) };
+  return { start: start.index === at.index ? mark : before, base: mark };
 }
 
-/** The first block from an entry on; undefined if it can't be read: a reader that needs the block reports the damage. */
-async function firstBlock(log: EventLog, index: number): Promise<LogBlock | undefined> {
+/** The block of an entry; undefined if it can't be read: a reader that needs the block reports the damage. */
+async function readableBlock(log: EventLog, index: number): Promise<LogBlock | undefined> {
   try {
-    for await (const [, value] of log.scan(blockKey(index), blockPrefix)) return decodeBlock(value);
+    return await log.blockOf(index);
   } catch (error) {
     if (!isDamage(error)) throw error;
   }
@@ -125,7 +116,7 @@ async function sampleBytes(log: EventLog, after: number, through: number): Promi
   const step = Math.max(1, Math.ceil((through - after) / samplesMax));
   let [bytes, entries] = [0, 0];
   for (let index = after + 1; index <= through; index += step) {
-    const block = await firstBlock(log, index);
+    const block = await readableBlock(log, index);
     bytes += block?.bytes.byteLength ?? 0;
     entries += block?.entries.length ?? 0;
   }
@@ -215,6 +206,21 @@ async function readEpochRanges(
     ...range,
     last: (begun[at + 1]?.first ?? through.index + 1) - 1,
   }));
+}
+
+/** The ledger at a base, before `rememberRecord` has taken the records of the base. */
+export function ledgerAt(base: SnapshotBase | undefined): Ledger {
+  const [at, revision] = [entryOf(base), revisionOfBase(base)];
+  return {
+    ...emptyLedger(),
+    last: at,
+    synced: at,
+    watermark: at,
+    epochRanges: [...(base?.epochRanges ?? [])],
+    revision,
+    committedRevision: revision,
+    lastAt: base?.time ?? 0,
+  };
 }
 
 /** Takes a stored record that is part of the ledger: of the users, a token, a lease or a session. */

@@ -9,6 +9,7 @@ import { missingRecord, seal, unseal } from '../../log/record.js';
 import { servingOf } from '../protocol/views.js';
 import { incompleteKey } from './base.js';
 import { remember, rememberSeen, seenKey } from './node-store.js';
+import { convert, deleteConverted, deleteOldLayout, LayoutsDiffer } from './old-layout.js';
 
 /** Milliseconds: no cluster runs with longer read leases. */
 const readLeaseMsMax = 60_000;
@@ -23,6 +24,8 @@ export interface OpenStoreOptions {
   readonly notice: (text: string) => void;
   /** Marks a store that can't be emptied while it is open: the next opening empties it, and keeps these records. */
   readonly emptyAtNextOpen: (keep: readonly WriteOp[]) => Promise<void>;
+  /** Called before a store of an older program is converted. Rejects if the disk lacks the space. */
+  readonly beforeConversion?: () => Promise<void>;
 }
 
 /**
@@ -30,28 +33,45 @@ export interface OpenStoreOptions {
  * for another reason, e.g. too many open files, the call rejects and changes nothing.
  */
 export async function openStore(options: OpenStoreOptions): Promise<EventLog> {
-  const { folder, id, fatal, notice } = options;
+  const { folder, fatal, notice } = options;
   const { engine, dir } = folder;
   await mendReadLeaseLimit(engine, notice);
-  const opened = await openLog({ engine, fatal });
-  const isPart = await holdsPart(engine);
-  const damage = opened.damage ?? (isPart ? undefined : await damageOfState(opened.log));
-  if (damage === undefined && !isPart) return opened.log;
-  const what =
-    damage === undefined
-      ? `the store in ${dir} holds a part of a snapshot only`
-      : `the store in ${dir} is damaged (${damage.kind}): ${damage.message}`;
+  const { log, damage: ofLog } = await openLog({ engine, fatal });
   // A part of a snapshot is no copy.
-  if (!isPart && (await mayBeLastCopy(opened.log, id))) {
-    await engine.close();
-    throw new KeychainError(
-      'CORRUPT',
-      `${what}. ${id} is the last that served this chain, or its view can't be read: nothing was changed. Bring another member's store back; to give this one up, move the folder away`,
-    );
+  if (await holdsPart(engine)) {
+    return emptyAndSay(log, `the store in ${dir} holds a part of a snapshot only`, options);
   }
-  const log = await emptyDamaged(opened.log, what, options);
-  notice(`${what}. It was emptied and is synced anew from the chain`);
+  const damage = ofLog ?? (await damageOfState(log, options));
+  if (damage !== undefined) return giveUpStore(log, damage, options);
+  if (!folder.hasVersions) await folder.switchToVersions();
+  await deleteOldLayout(log);
   return log;
+}
+
+/** Empties a damaged store. Throws KeychainError CORRUPT, and closes the store, if it may be the last copy. */
+export async function giveUpStore(
+  log: EventLog,
+  { kind, message }: Damage,
+  options: OpenStoreOptions,
+): Promise<EventLog> {
+  const { folder, id } = options;
+  const what = `the store in ${folder.dir} is damaged (${kind}): ${message}`;
+  if (!(await mayBeLastCopy(log, id))) return emptyAndSay(log, what, options);
+  await folder.engine.close();
+  throw new KeychainError(
+    'CORRUPT',
+    `${what}. ${id} is the last that served this chain, or its view can't be read: nothing was changed. Bring another member's store back; to give this one up, move the folder away`,
+  );
+}
+
+async function emptyAndSay(
+  log: EventLog,
+  what: string,
+  options: OpenStoreOptions,
+): Promise<EventLog> {
+  const emptied = await emptyDamaged(log, what, options);
+  options.notice(`${what}. It was emptied and is synced anew from the chain`);
+  return emptied;
 }
 
 /** As emptyStore. Throws KeychainError CORRUPT if only the next start can empty the store. `what`: the damage, for people. */
@@ -91,6 +111,7 @@ export async function emptyStore(
   const value = seal(incompleteKey, noBytes);
   await folder.engine.write([{ type: 'put', key: incompleteKey, value }], { sync: true });
   await folder.wipe([readLeaseMaxKey, incompleteKey]);
+  await folder.switchToVersions();
   await folder.engine.write([{ type: 'del', key: incompleteKey }], { sync: true });
   return (await openLog({ engine: folder.engine, fatal })).log;
 }
@@ -131,9 +152,17 @@ async function readLeaseLimit({ engine }: DataFolder): Promise<readonly WriteOp[
   return [stored === undefined ? longestReadLease : { ...longestReadLease, value: stored }];
 }
 
-/** Looks for damage in the records that a node starts from besides its log: the view, the watermark, sessions. */
-async function damageOfState(log: EventLog): Promise<Damage | undefined> {
+/** Looks for damage in the records that a node starts from besides its log: the view, the watermark, sessions. Converts an old store. */
+async function damageOfState(
+  log: EventLog,
+  options: OpenStoreOptions,
+): Promise<Damage | undefined> {
+  const { folder, beforeConversion } = options;
   try {
+    if (!folder.hasVersions) {
+      if (log.last.index > 0) await beforeConversion?.();
+      await convert(log);
+    }
     const { seen } = await remember(log);
     // R1: a node stores a view before it takes an entry in it.
     if (seen === undefined && log.last.index > log.start.index) {
@@ -141,6 +170,13 @@ async function damageOfState(log: EventLog): Promise<Damage | undefined> {
     }
     return undefined;
   } catch (error) {
+    if (error instanceof LayoutsDiffer) {
+      await deleteConverted(log);
+      const what = `the store in ${folder.dir} can't be converted: ${error.message}`;
+      const way =
+        'The older program still opens it. If other members serve, start this one with an empty data directory';
+      throw new KeychainError('INTERNAL', `${what}. ${way}`);
+    }
     if (!isDamage(error)) throw error;
     return { kind: 'checksum', message: KeychainError.from(error).message };
   }

@@ -1,15 +1,15 @@
 import { assert } from '../../base/assert.js';
-import { toMapKey } from '../../base/bytes.js';
+import { fromMapKey, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import type { KeyValue } from '../../data/key-value.js';
 import type {
   EntryId,
   Envelope,
   SnapshotBase,
-  SnapshotChunk,
+  SnapshotRecord,
 } from '../../gen/keychaindb/v1/log.js';
 import type { EventLog, LogBlock } from '../../log/event-log.js';
-import { objectPrefix } from '../../log/keys.js';
+import { parseVersionKey, versionPrefix } from '../../log/keys.js';
 import {
   commitThrough,
   emptyLedger,
@@ -19,10 +19,10 @@ import {
 } from '../ledger/fold.js';
 import { copyOfLeases } from '../ledger/leases.js';
 import type { StagedVersion } from '../ledger/ledger.js';
-import { entryOf, readBase, readChunks, revisionOfBase } from './base.js';
-import { rememberRecord } from './node-store.js';
-import { decodeObject } from './objects.js';
+import { entryOf, type Records, readWholeBase } from './base.js';
+import { ledgerAt, rememberRecord } from './node-store.js';
 import { type ObjectDigest, objectDigest, StateHash } from './state-hash.js';
+import { decodeVersion, objectIn } from './version-record.js';
 
 /** An object of a replayed state. */
 export interface ReplayedObject extends Omit<KeyValue, 'value'> {
@@ -96,39 +96,44 @@ export class Replay {
     return copy;
   }
 
-  /** Begins with a base, which replaces the dropped part of the log. Call this first. Throws KeychainError CORRUPT. */
-  async begin(base: SnapshotBase, chunks: AsyncIterable<SnapshotChunk>): Promise<void> {
+  /** Begins with the base of a store, which replaces the dropped part of the log. Call this first. Throws KeychainError CORRUPT. */
+  async begin(store: Pick<Records, 'scan'>): Promise<void> {
+    const whole = await readWholeBase(store);
+    if (whole === undefined) return;
+    await this.beginWith(whole.base, whole.records);
+    for await (const [key, record] of store.scan(versionPrefix)) {
+      const { entry, name, isDeletion } = parseVersionKey(key);
+      if (entry > entryOf(whole.base).index) break;
+      this.#take(fromMapKey(name), decodeVersion(record, entry), isDeletion);
+    }
+  }
+
+  /** As `begin`, with the records of a base. Only a base of the old layout has objects, and a hash. */
+  async beginWith(
+    base: SnapshotBase,
+    records: Iterable<SnapshotRecord> | AsyncIterable<SnapshotRecord>,
+  ): Promise<void> {
     const { ledger } = this;
     assert(ledger.last.index === 0, 'a base is where a replay begins');
-    const at = entryOf(base);
-    for await (const { records } of chunks) {
-      for (const { key, value } of records) {
-        if (key[0] !== objectPrefix[0]) {
-          rememberRecord(ledger, key, value);
-          continue;
-        }
-        const name = new Uint8Array(key.subarray(objectPrefix.byteLength));
-        const found = decodeObject(value);
-        const { modRevision: revision, index = revision, replaced } = found;
-        this.#write(name, { ...found, revision, index, replaced });
-      }
+    Object.assign(ledger, ledgerAt(base));
+    for await (const record of records) {
+      const found = objectIn(record);
+      if (found === undefined) rememberRecord(ledger, record.key, record.value);
+      else this.#take(found[0], found[1], false);
     }
     sortExpired(ledger);
-    Object.assign(ledger, {
-      last: at,
-      synced: at,
-      watermark: at,
-      epochRanges: [...base.epochRanges],
-      revision: revisionOfBase(base),
-      committedRevision: revisionOfBase(base),
-    });
-    ledger.lastAt = Math.max(ledger.lastAt, base.time);
-    this.#changes = [];
-    if (this.hash === base.stateHash) return;
+    if (base.stateHash === '' || this.hash === base.stateHash) return;
     throw new KeychainError(
       'CORRUPT',
-      `the base at entry ${at.index} has hash ${this.hash}; it was made with ${base.stateHash}`,
+      `the base at entry ${entryOf(base).index} has hash ${this.hash}; it was made with ${base.stateHash}`,
     );
+  }
+
+  #take(key: Uint8Array, found: KeyValue, isDeletion: boolean): void {
+    const { modRevision: revision, index = revision } = found;
+    const value = isDeletion ? undefined : found.value;
+    this.#write(key, { ...found, value, revision, index, replaced: undefined });
+    this.#changes = [];
   }
 
   /** The hash of the state at the watermark. */
@@ -175,8 +180,7 @@ export function entryBlock(block: LogBlock, entry: Envelope, previous: EntryId):
 /** Folds the whole kept log, from the base on if the log has lost its beginning, and commits through `watermark`. */
 export async function replay(log: EventLog, watermark: EntryId): Promise<Replay> {
   const replayed = new Replay({ keepsValues: true });
-  const base = log.start.index === 0 ? undefined : await readBase(log);
-  if (base !== undefined) await replayed.begin(base, readChunks(log, base));
+  if (log.start.index > 0) await replayed.begin(log);
   for await (const block of log.read(replayed.ledger.last)) {
     replayed.stage(block);
     if (block.end.index <= watermark.index) replayed.commit(block.end);

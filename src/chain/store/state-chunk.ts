@@ -5,6 +5,7 @@ import { type EventLog, type LogBlock, origin, sameEntry } from '../../log/event
 import {
   endOfPrefix,
   leaseKey,
+  objectKey,
   objectPrefix,
   ownerOf,
   sessionPrefix,
@@ -21,8 +22,8 @@ import {
 import type { Ledger } from '../ledger/ledger.js';
 import type { RangeHash, StateRange } from '../protocol/comparison.js';
 import { rememberRecord, watermarkKey } from './node-store.js';
-import { decodeObject } from './objects.js';
 import { type ObjectDigest, objectDigest, StateHash } from './state-hash.js';
+import type { StoredState } from './stored-state.js';
 
 /** The end of the keys that hold a node's state: objects, then users, leases and sessions. */
 export const stateEnd = endOfPrefix(sessionPrefix);
@@ -55,7 +56,6 @@ export class StateChunk {
 
   /**
    * Throws KeychainError CORRUPT if a record is damaged.
-   * @param watermark the newest entry that may have been committed in the store by now
    * @param limits how much is read, about, if the part doesn't end at `to` before; a part never ends within a lease or a session
    */
   static async read(
@@ -63,7 +63,7 @@ export class StateChunk {
     from: Uint8Array,
     to: Uint8Array,
     limits: { readonly records: number; readonly bytes: number },
-    watermark: () => EntryId,
+    committed: { watermark(): EntryId; state(): StoredState },
   ): Promise<StateChunk> {
     const stored = await log.get(watermarkKey);
     const base = stored === undefined ? origin : EntryId.decode(stored);
@@ -71,30 +71,38 @@ export class StateChunk {
     const others: StoredRecord[] = [];
     let bytes = 0;
     let end: Uint8Array | undefined;
+    if (from[0] === objectPrefix[0]) {
+      const keys = {
+        from: from.subarray(1),
+        to: to[0] === objectPrefix[0] ? to.subarray(1) : undefined,
+      };
+      const options = { limit: limits.records, bytesMax: limits.bytes };
+      const { found, next } = await committed.state().pageFromDisk(keys, options);
+      for (const [key, object] of found) {
+        objects.set(toMapKey(key), objectDigest(key, object));
+        bytes += key.length + object.value.length;
+      }
+      end = next && objectKey(next);
+    }
     let owner = '';
-    for await (const [key, value] of log.scan(from, sessionPrefix)) {
+    const first = Buffer.compare(from, usersKey) > 0 ? from : usersKey;
+    for await (const [key, value] of end === undefined ? log.scan(first, sessionPrefix) : []) {
       if (Buffer.compare(key, to) >= 0) break;
       const isFull = objects.size + others.length >= limits.records || bytes >= limits.bytes;
-      if (key[0] === objectPrefix[0]) {
-        if (isFull) end = new Uint8Array(key);
-        else {
-          const name = key.subarray(objectPrefix.byteLength);
-          objects.set(toMapKey(name), objectDigest(name, decodeObject(value)));
-        }
-      } else {
-        const of = ownerOf(key);
-        if (isFull && toMapKey(of) !== owner) end = new Uint8Array(of);
-        else others.push([key, value]);
-        owner = toMapKey(of);
+      const of = ownerOf(key);
+      if (isFull && toMapKey(of) !== owner) {
+        end = new Uint8Array(of);
+        break;
       }
-      if (end !== undefined) break;
+      others.push([key, value]);
+      owner = toMapKey(of);
       bytes += key.byteLength + value.byteLength;
     }
     const range = {
       from,
       to: end ?? to,
       isLast: end === undefined && Buffer.compare(to, stateEnd) === 0,
-      through: watermark(),
+      through: committed.watermark(),
     };
     return new StateChunk(range, base, objects, others);
   }

@@ -4,13 +4,7 @@ import { fromMapKey } from '../../base/bytes.js';
 import { encoded } from '../../base/message-writer.js';
 import type { KeyValue } from '../../data/key-value.js';
 import { AuthState } from '../../gen/keychaindb/v1/auth.js';
-import { EntryId } from '../../gen/keychaindb/v1/log.js';
-import { origin } from '../../log/event-log.js';
-import { objectPrefix, usersKey } from '../../log/keys.js';
-import { emptyLedger } from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';
-import { rememberRecord, watermarkKey } from './node-store.js';
-import { decodeObject } from './objects.js';
 
 /** SHA-256 of one object: 32 characters, a byte each. */
 export type ObjectDigest = string;
@@ -109,30 +103,4 @@ function wordOf(digest: ObjectDigest, lane: number): number {
     (digest.charCodeAt(at + 2) << 16) |
     (digest.charCodeAt(at + 3) << 24)
   );
-}
-
-export interface StoredHash {
-  readonly hash: string;
-  /** The stored watermark: the hash is that of the state at this entry. */
-  readonly watermark: EntryId;
-}
-
-/** @param records the store's records from the meta records through the sessions, as they were at one moment */
-export async function hashStored(
-  records: AsyncIterable<readonly [key: Uint8Array, value: Uint8Array]>,
-): Promise<StoredHash> {
-  const hash = new StateHash();
-  const ledger = emptyLedger();
-  let watermark = origin;
-  for await (const [key, value] of records) {
-    if (key[0] === objectPrefix[0]) {
-      const name = key.subarray(objectPrefix.byteLength);
-      hash.add(objectDigest(name, decodeObject(value)));
-    } else if (Buffer.compare(key, usersKey) >= 0) {
-      rememberRecord(ledger, key, value);
-    } else if (Buffer.compare(key, watermarkKey) === 0) {
-      watermark = EntryId.decode(value);
-    }
-  }
-  return { hash: hash.with({ ...ledger, watermark }), watermark };
 }

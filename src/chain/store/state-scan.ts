@@ -7,6 +7,7 @@ import { objectPrefix } from '../../log/keys.js';
 import type { AskedRange, ComparePace, RangeHash } from '../protocol/comparison.js';
 import type { ChainEffect, ChainInput } from '../protocol/inputs.js';
 import { StateChunk, stateEnd } from './state-chunk.js';
+import type { StoredState } from './stored-state.js';
 
 type ScanEffect = OfKind<ChainEffect, 'readRange' | 'hashRange' | 'rollRange'>;
 
@@ -17,6 +18,8 @@ const hashedMax = 2;
 export interface Committed {
   /** The newest entry that is known to be committed, stored or not. */
   watermark(): EntryId;
+  /** The keys at that entry. */
+  state(): StoredState;
   /** Resolves when everything that is committed by now is in the store. */
   stored(): Promise<void>;
 }
@@ -89,7 +92,7 @@ export class StateScan {
   async #chunk(from: Uint8Array, to: Uint8Array): Promise<StateChunk> {
     // Commits that are not in the store would have to be folded from the log, all in one turn.
     await this.#committed.stored();
-    return StateChunk.read(this.#log, from, to, this.#pace, this.#committed.watermark);
+    return StateChunk.read(this.#log, from, to, this.#pace, this.#committed);
   }
 
   /** Undefined after an error. Reports a damaged record; a log that doesn't reach back is no damage. */

@@ -24,7 +24,7 @@ import { countsIn, servingOf } from '../protocol/views.js';
 
 import { FeedFaults } from './feed-faults.js';
 import { Forwarder } from './forwarder.js';
-import { SnapshotFeed } from './snapshot-feed.js';
+import { SnapshotFeed, type SnapshotSource } from './snapshot-feed.js';
 
 type LinkEffect = OfKind<
   ChainEffect,
@@ -57,6 +57,7 @@ export class Links {
   readonly #give: (input: ChainInput) => void;
   readonly #times: BlockTimes;
   readonly #catchUpShare: number;
+  readonly #snapshots: Pick<SnapshotSource, 'versions' | 'chunkBytes'>;
   readonly #notice: RareNotice;
   readonly #faults = new FeedFaults();
   readonly #accepted = new Map<number, Channel<FollowDown>>();
@@ -103,10 +104,12 @@ export class Links {
     options: {
       /** Share of the time for feeding a follower that catches up. */
       readonly catchUpShare: number;
+      readonly snapshots: Pick<SnapshotSource, 'versions' | 'chunkBytes'>;
       readonly notice?: (text: string) => void;
     },
   ) {
     this.#catchUpShare = options.catchUpShare;
+    this.#snapshots = options.snapshots;
     this.#notice = new RareNotice(options.notice);
     this.#times = times;
     this.#state = state;
@@ -240,9 +243,11 @@ export class Links {
     const paced = new Pace(this.#clock, this.#catchUpShare);
     const pace = isAwaited && common !== undefined ? undefined : paced;
     this.#down = { link, forwarder, pace };
+    const { epochRanges } = this.#state.ledger;
+    const source = { ...this.#snapshots, log: this.#log, clock: this.#clock, epochRanges };
     const fed =
       common === undefined
-        ? new SnapshotFeed(forwarder, this.#log, paced).run(first)
+        ? new SnapshotFeed(forwarder, source, paced).run(first)
         : forwarder.run(this.#log, first, common, pace);
     fed.catch((error: unknown) => {
       const { message: what, reason } = KeychainError.from(error);
@@ -255,8 +260,8 @@ export class Links {
         return;
       }
       this.#failFollower(link, what);
-      // The follower asks again for ever, so the damage is reported. But a damaged base may have been replaced by a newer one.
-      if (common === undefined || !isDamage(error)) return;
+      // The follower asks again for ever, so the damage is reported.
+      if (!isDamage(error)) return;
       this.#give({ type: 'DamageFound', what, now });
     });
     this.#clock.after(2 * feedRetryMs, () => {

@@ -8,7 +8,7 @@ import type { EventLog, LogBlock } from '../../log/event-log.js';
 import type { WatchPart } from '../../wire/watch-parts.js';
 import { revisionOf } from '../ledger/fold.js';
 import type { NodeState } from '../protocol/state.js';
-import type { History } from '../store/history.js';
+import type { VersionStore } from '../store/version-store.js';
 import { KeyWatches } from './key-watches.js';
 import { type Change, changesIn, type Share, Shares, type Watch } from './shares.js';
 
@@ -30,7 +30,7 @@ export type ClientWatch = Watch<Reader>;
 export interface FeedOptions {
   readonly state: Pick<NodeState, 'ledger'>;
   readonly log: Pick<EventLog, 'read'>;
-  readonly history: Pick<History, 'replacedObject'>;
+  readonly history: Pick<VersionStore, 'replacedObject'>;
   readonly clock: Pick<Clock, 'soon'>;
   readonly meter: WatchMeter;
   /** Absent: no spans are recorded. */
@@ -55,6 +55,8 @@ export interface WatchMeter {
 const blocksMax = 64;
 /** Messages to watches without a pause for other work. */
 const messagesMax = 256;
+/** Previous values that are loaded at a time. */
+const previousAtOnce = 256;
 /** Changes that are looked up for sets of watches without such a pause; one revision may exceed this. */
 const matchesMax = 65_536;
 
@@ -177,10 +179,14 @@ export class Feed {
 
   async #withPrevious({ changes }: Share): Promise<readonly KeyChange[]> {
     const shown: KeyChange[] = [];
-    for (const change of changes) {
-      const { key, replaced } = change.write;
-      const previous = replaced && (await this.#object(key, replaced));
-      shown.push({ ...shownChange(change, this.#traces), previous });
+    for (let at = 0; at < changes.length; at += previousAtOnce) {
+      if (at > 0) await this.#pause();
+      const some = changes.slice(at, at + previousAtOnce).map(async (change) => {
+        const { key, replaced } = change.write;
+        const previous = replaced && (await this.#object(key, replaced));
+        return { ...shownChange(change, this.#traces), previous };
+      });
+      shown.push(...(await Promise.all(some)));
     }
     return shown;
   }

@@ -2,7 +2,7 @@ import { fromMapKey, toMapKey } from '../../../src/base/bytes.js';
 import { objectOf, revisionOf, type StoreChanges } from '../../../src/chain/ledger/fold.js';
 import type { StagedVersion } from '../../../src/chain/ledger/ledger.js';
 import type { ChainEvent } from '../../../src/chain/protocol/events.js';
-import { decodeObject, encodeObject } from '../../../src/chain/store/objects.js';
+import { objectIn, objectRecordOf } from '../../../src/chain/store/version-record.js';
 import type { KeyValue } from '../../../src/data/key-value.js';
 import type { Named } from '../../../src/data/named.js';
 import type { EntryId, SnapshotBase, SnapshotRecord } from '../../../src/gen/keychaindb/v1/log.js';
@@ -71,14 +71,13 @@ export class PureDisk implements StoreChanges {
 
   /** The objects, as the chunks of a snapshot carry them. */
   records(): readonly SnapshotRecord[] {
-    return [...this.objects].map(([key, found]) => ({
-      key: fromMapKey(key),
-      value: encodeObject(found),
-    }));
+    return [...this.objects].map(([key, found]) => objectRecordOf(fromMapKey(key), found));
   }
 
   install(records: readonly SnapshotRecord[]): void {
-    for (const { key, value } of records) this.objects.set(toMapKey(key), decodeObject(value));
+    for (const found of records.map(objectIn)) {
+      if (found !== undefined) this.objects.set(toMapKey(found[0]), found[1]);
+    }
   }
 
   object(key: Uint8Array, version: StagedVersion): void {

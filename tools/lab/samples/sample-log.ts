@@ -2,7 +2,8 @@ import { toMapKey } from '../../../src/base/bytes.js';
 import { commitThrough, emptyLedger, stageBlock } from '../../../src/chain/ledger/fold.js';
 import { CommitChanges } from '../../../src/chain/store/commit-changes.js';
 import { recordSeen } from '../../../src/chain/store/node-store.js';
-import { Objects } from '../../../src/chain/store/objects.js';
+import { versionRecordsOf } from '../../../src/chain/store/version-record.js';
+import { VersionStore } from '../../../src/chain/store/version-store.js';
 import { ChainRecord, type Envelope, type RequestId } from '../../../src/gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../../src/log/block.js';
 import { DataFolder, makeFolder } from '../../../src/log/data-folder.js';
@@ -43,6 +44,7 @@ export async function writeSampleLog(dir: string, options: SampleOptions): Promi
     random: new SeededRandom(seed),
     openEngine: (path) => RocksEngine.open(path),
   });
+  await folder.switchToVersions();
   const { log } = await openLog({
     engine: folder.engine,
     fatal: (error) => {
@@ -53,7 +55,7 @@ export async function writeSampleLog(dir: string, options: SampleOptions): Promi
   log.record(recordSeen(view), { sync: false });
   const random = new SeededRandom(seed);
   const ledger = emptyLedger();
-  const changes = new CommitChanges(new Objects(log, 0));
+  const changes = new CommitChanges(log, new VersionStore(log, { cacheBytes: 0 }));
   const versions = new Map<string, { createRevision: number; version: number }>();
   let previous = origin;
   for (let done = 0; done < entries; ) {
@@ -67,7 +69,7 @@ export async function writeSampleLog(dir: string, options: SampleOptions): Promi
     });
     stageBlock(ledger, block);
     commitThrough(ledger, block.end, changes);
-    log.append([block]);
+    log.append([block], [], versionRecordsOf);
     changes.committed({ watermark: block.end, historyFrom: 1, committedRevision: 0 }, 0);
     changes.store();
     previous = block.end;

@@ -12,7 +12,7 @@ import { RegistryMachine } from '../../../src/coordinator/registry-machine.js';
 import { startCoordinator } from '../../../src/coordinator/runtime.js';
 import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import type { WatchRequest, WatchResponse } from '../../../src/gen/keychaindb/v1/kv.js';
-import { DataFolder, type FolderKind, formatOfBases } from '../../../src/log/data-folder.js';
+import { DataFolder, type FolderKind } from '../../../src/log/data-folder.js';
 import type { EventLog, LogBlock } from '../../../src/log/event-log.js';
 import { MemoryEngine, type MemoryEngineOptions } from '../../../src/log/memory-engine.js';
 import { openLog } from '../../../src/log/open-log.js';
@@ -475,7 +475,7 @@ export class SimCluster {
     process: SimProcess,
     own: Pick<NodeOptions, 'identity' | 'log' | 'fatal'> & { readonly folder: DataFolder },
   ): Promise<NodeHandle> {
-    const { identity, log, folder, fatal } = own;
+    const { identity, log, fatal } = own;
     const { clock, random } = process;
     return startNode({
       identity,
@@ -484,7 +484,7 @@ export class SimCluster {
       random,
       timing: this.timing,
       // Some nodes keep nothing in memory, some the newest two or three objects, some all.
-      objectCacheBytes: random.pick([0, 16_000, 1 << 20]),
+      objectCacheBytes: random.pick([0, 1_200, 1 << 20]),
       log,
       join: true,
       records: this.#programs.levelOf(identity.id),
@@ -495,10 +495,8 @@ export class SimCluster {
         dialer: this.network.dialer(process, 'heartbeat'),
       },
       limits,
-      compaction: {
-        ...this.#compaction,
-        raiseFormat: () => void folder.raiseFormat(formatOfBases).catch(fatal),
-      },
+      indexLeafKeys: random.pick([2, 5, 256]),
+      compaction: this.#compaction,
       compare: this.#compare,
       ...this.#sessionSilence,
       fatal,

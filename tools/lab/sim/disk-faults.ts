@@ -1,6 +1,12 @@
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
-import { StoredObject } from '../../../src/gen/keychaindb/v1/log.js';
-import { blockKey, blockPrefix, endOfPrefix, objectPrefix } from '../../../src/log/keys.js';
+import { KeyValue } from '../../../src/gen/mvccpb/kv.js';
+import {
+  blockKey,
+  blockPrefix,
+  endOfPrefix,
+  parseVersionKey,
+  versionPrefix,
+} from '../../../src/log/keys.js';
 import type { MemoryEngine } from '../../../src/log/memory-engine.js';
 import { seal, unseal } from '../../../src/log/record.js';
 import type { SeededRandom } from '../base/seeded-random.js';
@@ -137,11 +143,15 @@ export const damage: Fault = (weather, random) => {
   hurt(weather, random, place);
 };
 
+/** The records of the newest versions of the keys that exist. */
 function objectKeys(disk: MemoryEngine): readonly Uint8Array[] {
-  const end = Buffer.from(endOfPrefix(objectPrefix));
-  return disk.durableKeys.filter(
-    (key) => Buffer.compare(key, objectPrefix) >= 0 && Buffer.compare(key, end) < 0,
-  );
+  const newest = new Map<string, Uint8Array>();
+  for (const key of disk.durableKeys.filter(([first]) => first === versionPrefix[0])) {
+    const { name, isDeletion } = parseVersionKey(key);
+    if (isDeletion) newest.delete(name);
+    else newest.set(name, key);
+  }
+  return [...newest.values()];
 }
 
 /** Changes an object's value under a running node, with a right checksum. */
@@ -152,9 +162,9 @@ export function alterObject(cluster: SimCluster, place: Place, random: SeededRan
   const key = random.pick(keys);
   const sealed = disk.peek(key);
   if (sealed === undefined) return;
-  const object = StoredObject.decode(unseal(key, sealed));
+  const object = KeyValue.decode(unseal(key, sealed));
   const other = { ...object, value: Buffer.concat([object.value, Buffer.from('?')]) };
-  const value = seal(key, StoredObject.encode(other).finish());
+  const value = seal(key, KeyValue.encode(other).finish());
   disk.replace(key, value);
   place.altered = { key, value };
   cluster.coverage.count('fault: object altered');

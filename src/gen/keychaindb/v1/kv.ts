@@ -88,7 +88,7 @@ export interface RangeRequest {
   readonly descending: boolean;
   /** Leave the values out. */
   readonly keysOnly: boolean;
-  /** Count all keys of the range, also those that come on further pages. The first page that counts takes time for each of them. */
+  /** Count all keys of the range, also those that come on further pages. */
   readonly count: boolean;
   /** The state of the data to read; 0: the newest one. */
   readonly revision: number;
@@ -98,6 +98,8 @@ export interface RangeRequest {
   readonly node: string;
   /** As in GetRequest. */
   readonly local: boolean;
+  /** For etcd's API: the node may answer with `encoded` in place of `entries`, and measures this many keys from this page on. */
+  readonly encodedLimit?: number | undefined;
 }
 
 export interface RangeResponse {
@@ -108,7 +110,16 @@ export interface RangeResponse {
   readonly count: number;
   /** Names the next page; empty: this is the last one. */
   readonly page: Uint8Array;
+  readonly encoded?: EncodedEntries | undefined;
   readonly served: Served | undefined;
+}
+
+export interface EncodedEntries {
+  /** The field `kvs` of etcd's RangeResponse, with its tags. */
+  readonly kvs: Uint8Array;
+  readonly keys: number;
+  /** Of `kvs` in this page and the next ones, for `encoded_limit` keys. */
+  readonly totalBytes: number;
 }
 
 export interface RangeEntry {
@@ -128,7 +139,7 @@ export interface PageToken {
   readonly next: Uint8Array;
   /** The beginning of the cluster's id. */
   readonly cluster: Uint8Array;
-  /** Keys from this page on; 0: nobody has counted them. */
+  /** Keys from this page on, as 0.2.0 counts them; 0: nobody has. */
   readonly count: number;
 }
 
@@ -974,6 +985,7 @@ function createBaseRangeRequest(): RangeRequest {
     page: noBytes,
     node: "",
     local: false,
+    encodedLimit: undefined,
   };
 }
 
@@ -1011,6 +1023,9 @@ export const RangeRequest: MessageFns<RangeRequest> = {
     }
     if (message.local !== false) {
       writer.uint32(88).bool(message.local);
+    }
+    if (message.encodedLimit !== undefined) {
+      writer.uint32(96).uint64(message.encodedLimit);
     }
     return writer;
   },
@@ -1116,6 +1131,14 @@ export const RangeRequest: MessageFns<RangeRequest> = {
             message.local = reader.bool();
             continue;
           }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.encodedLimit = reader.uint64Number();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1130,7 +1153,7 @@ export const RangeRequest: MessageFns<RangeRequest> = {
 };
 
 function createBaseRangeResponse(): RangeResponse {
-  return { entries: [], revision: 0, count: 0, page: noBytes, served: undefined };
+  return { entries: [], revision: 0, count: 0, page: noBytes, encoded: undefined, served: undefined };
 }
 
 export const RangeResponse: MessageFns<RangeResponse> = {
@@ -1146,6 +1169,9 @@ export const RangeResponse: MessageFns<RangeResponse> = {
     }
     if (message.page.length !== 0) {
       writer.uint32(34).bytes(message.page);
+    }
+    if (message.encoded !== undefined) {
+      EncodedEntries.encode(message.encoded, writer.uint32(42).fork()).join();
     }
     if (message.served !== undefined) {
       Served.encode(message.served, writer.uint32(122).fork()).join();
@@ -1198,12 +1224,88 @@ export const RangeResponse: MessageFns<RangeResponse> = {
             message.page = reader.bytes();
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.encoded = EncodedEntries.decode(reader, reader.uint32());
+            continue;
+          }
           case 15: {
             if (tag !== 122) {
               break;
             }
 
             message.served = Served.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseEncodedEntries(): EncodedEntries {
+  return { kvs: noBytes, keys: 0, totalBytes: 0 };
+}
+
+export const EncodedEntries: MessageFns<EncodedEntries> = {
+  encode(message: EncodedEntries, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.kvs.length !== 0) {
+      writer.uint32(10).bytes(message.kvs);
+    }
+    if (message.keys !== 0) {
+      writer.uint32(16).uint64(message.keys);
+    }
+    if (message.totalBytes !== 0) {
+      writer.uint32(24).uint64(message.totalBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): EncodedEntries {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEncodedEntries() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.kvs = reader.bytes();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.keys = reader.uint64Number();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.totalBytes = reader.uint64Number();
             continue;
           }
         }

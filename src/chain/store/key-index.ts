@@ -1,0 +1,383 @@
+/*
+ * Every key in order, with all its committed versions that the store keeps, and without values.
+ *
+ * Keys are latin1 strings (`toMapKey`) in a sorted list of sorted leaves. Two levels are enough for millions of keys, and need no
+ * rebalancing. A version is a row of numbers outside the V8 heap, so the garbage collector never visits it. The rows of a key form
+ * a list from the newest to the oldest. A freed row is used again: code that keeps a row across an `await` must check its entry.
+ */
+
+/** The number of a row. */
+export type Row = number;
+export const noRow: Row = 0;
+
+/** Names from the first one up to, and without, the second; no second name: through the last key. */
+export interface NameRange {
+  readonly from: string;
+  readonly to: string | undefined;
+}
+
+/** One write of a key. */
+export interface IndexedVersion {
+  readonly revision: number;
+  /** Log index of the entry that wrote it. */
+  readonly entry: number;
+  readonly createRevision: number;
+  /** 0: a deletion. */
+  readonly version: number;
+  readonly lease: string | undefined;
+  /** Size of its record; 0: the record is damaged, and only the entry is certain. */
+  readonly bytes: number;
+  readonly valueBytes: number;
+}
+
+/** A version that has left the index. */
+export interface Pruned {
+  readonly name: string;
+  readonly entry: number;
+  readonly isDeletion: boolean;
+}
+
+const wide = { revision: 0, entry: 1, createRevision: 2, version: 3, cached: 4 } as const;
+const narrow = {
+  bytes: 0,
+  valueBytes: 1,
+  leaseHigh: 2,
+  leaseLow: 3,
+  previous: 4,
+  next: 5,
+} as const;
+const [wideColumns, narrowColumns] = [5, 6];
+const chunkBits = 12;
+const chunkMask = (1 << chunkBits) - 1;
+
+/** The table of versions. Row 0 holds zeros, so it reads as a deletion before the first revision. */
+export class Rows {
+  readonly #wide: Float64Array[] = [];
+  readonly #narrow: Uint32Array[] = [];
+  #count = 0;
+  /** The first of the free rows, which are linked by `previous`. */
+  #free = noRow;
+
+  constructor() {
+    this.#allocate();
+  }
+
+  revision(row: Row): number {
+    return this.#getWide(row, wide.revision);
+  }
+
+  entry(row: Row): number {
+    return this.#getWide(row, wide.entry);
+  }
+
+  createRevision(row: Row): number {
+    return this.#getWide(row, wide.createRevision);
+  }
+
+  version(row: Row): number {
+    return this.#getWide(row, wide.version);
+  }
+
+  exists(row: Row): boolean {
+    return this.version(row) > 0;
+  }
+
+  bytes(row: Row): number {
+    return this.#getNarrow(row, narrow.bytes);
+  }
+
+  valueBytes(row: Row): number {
+    return this.#getNarrow(row, narrow.valueBytes);
+  }
+
+  lease(row: Row): string | undefined {
+    const high = this.#getNarrow(row, narrow.leaseHigh);
+    const low = this.#getNarrow(row, narrow.leaseLow);
+    return high === 0 && low === 0 ? undefined : String((BigInt(high) << 32n) | BigInt(low));
+  }
+
+  /** The version of the same key before this one. */
+  previous(row: Row): Row {
+    return this.#getNarrow(row, narrow.previous);
+  }
+
+  /** The version of the same key after this one. */
+  next(row: Row): Row {
+    return this.#getNarrow(row, narrow.next);
+  }
+
+  /** The place of its record in the value cache; 0: the cache does not have it. */
+  cached(row: Row): number {
+    return this.#getWide(row, wide.cached);
+  }
+
+  setCached(row: Row, place: number): void {
+    this.#setWide(row, wide.cached, place);
+  }
+
+  add(version: IndexedVersion, previous: Row): Row {
+    const row = this.#allocate();
+    this.#setWide(row, wide.revision, version.revision);
+    this.#setWide(row, wide.entry, version.entry);
+    this.#setWide(row, wide.createRevision, version.createRevision);
+    this.#setWide(row, wide.version, version.version);
+    this.#setNarrow(row, narrow.bytes, version.bytes);
+    this.#setNarrow(row, narrow.valueBytes, version.valueBytes);
+    const lease = version.lease === undefined ? undefined : BigInt(version.lease);
+    this.#setNarrow(row, narrow.leaseHigh, lease === undefined ? 0 : Number(lease >> 32n));
+    this.#setNarrow(row, narrow.leaseLow, lease === undefined ? 0 : Number(lease & 0xffffffffn));
+    this.#setNarrow(row, narrow.previous, previous);
+    this.#setNarrow(row, narrow.next, noRow);
+    if (previous !== noRow) this.#setNarrow(previous, narrow.next, row);
+    return row;
+  }
+
+  /** Separates the versions before this one from it. They keep their own links. */
+  unlinkBefore(row: Row): void {
+    this.#setNarrow(this.previous(row), narrow.next, noRow);
+    this.#setNarrow(row, narrow.previous, noRow);
+  }
+
+  free(row: Row): void {
+    this.#setWide(row, wide.entry, 0);
+    this.setCached(row, 0);
+    this.#setNarrow(row, narrow.previous, this.#free);
+    this.#free = row;
+  }
+
+  #allocate(): Row {
+    const row = this.#free;
+    if (row !== noRow) {
+      this.#free = this.previous(row);
+      return row;
+    }
+    if (this.#count >>> chunkBits === this.#wide.length) {
+      this.#wide.push(new Float64Array(wideColumns << chunkBits));
+      this.#narrow.push(new Uint32Array(narrowColumns << chunkBits));
+    }
+    this.#count += 1;
+    return this.#count - 1;
+  }
+
+  #getWide(row: Row, column: number): number {
+    return this.#wide[row >>> chunkBits]?.[(row & chunkMask) * wideColumns + column] ?? 0;
+  }
+
+  #getNarrow(row: Row, column: number): number {
+    return this.#narrow[row >>> chunkBits]?.[(row & chunkMask) * narrowColumns + column] ?? 0;
+  }
+
+  #setWide(row: Row, column: number, value: number): void {
+    (this.#wide[row >>> chunkBits] as Float64Array)[(row & chunkMask) * wideColumns + column] =
+      value;
+  }
+
+  #setNarrow(row: Row, column: number, value: number): void {
+    const chunk = this.#narrow[row >>> chunkBits] as Uint32Array;
+    chunk[(row & chunkMask) * narrowColumns + column] = value;
+  }
+}
+
+interface Leaf {
+  readonly names: string[];
+  /** The newest version of each key. */
+  readonly rows: Row[];
+  /** Keys that exist in the newest state. */
+  keys: number;
+  /** The newest revision that created or deleted a key of this leaf. */
+  countedAt: number;
+}
+
+export class KeyIndex {
+  readonly rows = new Rows();
+  /** Keys of the newest state, and the bytes of their records. */
+  liveKeys = 0;
+  liveBytes = 0;
+  /** The sum of the entries that wrote the newest state, modulo 2^32. A start checks by it that no record is missing. */
+  liveEntrySum = 0;
+  /** Bytes of the records of all versions. */
+  bytes = 0;
+  readonly #leafKeysMax: number;
+  readonly #leaves: Leaf[] = [{ names: [], rows: [], keys: 0, countedAt: 0 }];
+  /** Leaf i holds the names above bound i - 1, through bound i. The last leaf has no bound. */
+  readonly #bounds: string[] = [];
+
+  constructor(leafKeysMax = 256) {
+    this.#leafKeysMax = leafKeysMax;
+  }
+
+  /** The newest write of a key, which may be a deletion. */
+  newest(name: string): Row {
+    const { names, rows } = this.#leaf(search(this.#bounds, name));
+    const at = search(names, name);
+    return names[at] === name ? (rows[at] ?? noRow) : noRow;
+  }
+
+  /** The version of a key in the state at a revision; `noRow`: the key did not exist. */
+  find(name: string, revision: number): Row {
+    return this.#visible(this.newest(name), revision);
+  }
+
+  /** Adds the newest version of a key. */
+  add(name: string, version: IndexedVersion): Row {
+    const place = search(this.#bounds, name);
+    const leaf = this.#leaf(place);
+    const at = search(leaf.names, name);
+    const previous = leaf.names[at] === name ? (leaf.rows[at] ?? noRow) : noRow;
+    const row = this.rows.add(version, previous);
+    this.bytes += version.bytes;
+    this.#tally(leaf, previous, -1);
+    this.#tally(leaf, row, 1);
+    if (this.rows.exists(row) !== this.rows.exists(previous)) {
+      leaf.countedAt = Math.max(leaf.countedAt, version.revision);
+    }
+    if (previous !== noRow) leaf.rows[at] = row;
+    else {
+      leaf.names.splice(at, 0, name);
+      leaf.rows.splice(at, 0, row);
+      if (leaf.names.length > this.#leafKeysMax) this.#split(place);
+    }
+    return row;
+  }
+
+  /** Visits the keys of the state at a revision in order, until `visit` returns false. */
+  scan(
+    range: NameRange,
+    revision: number,
+    reverse: boolean,
+    visit: (name: string, row: Row) => boolean,
+  ): void {
+    const { first, last } = this.#placesOf(range);
+    const step = reverse ? -1 : 1;
+    for (let place = reverse ? last : first; place >= first && place <= last; place += step) {
+      const leaf = this.#leaf(place);
+      if (leaf.keys === 0 && leaf.countedAt <= revision) continue;
+      const { begin, end } = sliceOf(leaf, range);
+      for (let at = reverse ? end - 1 : begin; at >= begin && at < end; at += step) {
+        const row = this.#visible(leaf.rows[at] ?? noRow, revision);
+        if (row !== noRow && !visit(leaf.names[at] ?? '', row)) return;
+      }
+    }
+  }
+
+  /** Looks at single keys only in the first and the last leaf, and in leaves that gained or lost a key after the revision. */
+  count(range: NameRange, revision: number): number {
+    const { first, last } = this.#placesOf(range);
+    let count = 0;
+    for (let place = first; place <= last; place += 1) {
+      const leaf = this.#leaf(place);
+      if (place > first && place < last && leaf.countedAt <= revision) {
+        count += leaf.keys;
+        continue;
+      }
+      const { begin, end } = sliceOf(leaf, range);
+      for (let at = begin; at < end; at += 1) {
+        if (this.#visible(leaf.rows[at] ?? noRow, revision) !== noRow) count += 1;
+      }
+    }
+    return count;
+  }
+
+  /**
+   * Removes the versions that neither the state after an entry nor any later state shows. Yields each key's versions oldest first,
+   * and undefined after each leaf. The index may change between two steps.
+   */
+  *prune(entry: number): Generator<Pruned | undefined, void> {
+    for (let from: string | undefined = ''; from !== undefined; ) {
+      const place: number = search(this.#bounds, from);
+      const bound: string | undefined = this.#bounds[place];
+      from = bound === undefined ? undefined : `${bound}\0`;
+      for (const [name, newest] of this.#detach(place, entry)) yield* this.#free(name, newest);
+      yield undefined;
+    }
+  }
+
+  /** Returns the newest row of each list that was detached. */
+  #detach(place: number, entry: number): readonly (readonly [name: string, newest: Row])[] {
+    const { rows } = this;
+    const leaf = this.#leaf(place);
+    const detached: (readonly [string, Row])[] = [];
+    for (let at = leaf.names.length - 1; at >= 0; at -= 1) {
+      let row = leaf.rows[at] ?? noRow;
+      while (rows.entry(row) > entry) row = rows.previous(row);
+      if (rows.exists(row)) row = rows.previous(row);
+      if (row === noRow) continue;
+      detached.push([leaf.names[at] ?? '', row]);
+      if (rows.next(row) !== noRow) rows.unlinkBefore(rows.next(row));
+      else {
+        leaf.names.splice(at, 1);
+        leaf.rows.splice(at, 1);
+      }
+    }
+    if (leaf.names.length === 0 && place < this.#bounds.length) {
+      this.#leaves.splice(place, 1);
+      this.#bounds.splice(place, 1);
+    }
+    return detached;
+  }
+
+  *#free(name: string, newest: Row): Generator<Pruned, void> {
+    const { rows } = this;
+    let row = newest;
+    while (rows.previous(row) !== noRow) row = rows.previous(row);
+    while (row !== noRow) {
+      const pruned = { name, entry: rows.entry(row), isDeletion: !rows.exists(row) };
+      const next = rows.next(row);
+      this.bytes -= rows.bytes(row);
+      rows.free(row);
+      row = next;
+      yield pruned;
+    }
+  }
+
+  #placesOf({ from, to }: NameRange): { readonly first: number; readonly last: number } {
+    const last = to === undefined ? this.#bounds.length : search(this.#bounds, to);
+    return { first: search(this.#bounds, from), last };
+  }
+
+  #leaf(place: number): Leaf {
+    return this.#leaves[place] as Leaf;
+  }
+
+  #visible(newest: Row, revision: number): Row {
+    const { rows } = this;
+    let row = newest;
+    while (rows.revision(row) > revision) row = rows.previous(row);
+    return rows.exists(row) ? row : noRow;
+  }
+
+  /** Adds a version to the figures of the newest state, or takes it out of them. */
+  #tally(leaf: Leaf, row: Row, sign: 1 | -1): void {
+    if (!this.rows.exists(row)) return;
+    leaf.keys += sign;
+    this.liveKeys += sign;
+    this.liveBytes += sign * this.rows.bytes(row);
+    this.liveEntrySum = (this.liveEntrySum + sign * (this.rows.entry(row) >>> 0)) >>> 0;
+  }
+
+  #split(place: number): void {
+    const left = this.#leaf(place);
+    const half = left.names.length >>> 1;
+    const [names, rows] = [left.names.splice(half), left.rows.splice(half)];
+    const keys = rows.filter((row) => this.rows.exists(row)).length;
+    left.keys -= keys;
+    this.#leaves.splice(place + 1, 0, { names, rows, keys, countedAt: left.countedAt });
+    this.#bounds.splice(place, 0, left.names[half - 1] ?? '');
+  }
+}
+
+function sliceOf({ names }: Leaf, { from, to }: NameRange): { begin: number; end: number } {
+  return { begin: search(names, from), end: to === undefined ? names.length : search(names, to) };
+}
+
+/** The first place whose name is not below `name`. */
+function search(names: readonly string[], name: string): number {
+  let low = 0;
+  let high = names.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((names[middle] as string) < name) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

@@ -1,0 +1,265 @@
+import { noBytes, toMapKey } from '../../base/bytes.js';
+import type { KeyState } from '../../data/find-for.js';
+import type { KeyValue } from '../../data/key-value.js';
+import type { KeyRange, KeyVersion, Page, PageOptions, StateKeys } from '../../data/state-read.js';
+import { type NameRange, noRow, type Row } from './key-index.js';
+import { decodeVersion } from './version-record.js';
+import { damaged, type VersionStore } from './version-store.js';
+
+/** A key and its version. */
+type Located = readonly [name: string, row: Row];
+
+/** Field 2 of a message, with a length: the `kvs` of etcd's RangeResponse. */
+const kvsTag = 0x12;
+
+/**
+ * The keys at one committed revision (R20). Each method finds its versions and starts its loads in the turn of the call, so its
+ * answer is right if the store had that state at the call. Methods throw CORRUPT.
+ */
+export class StoredState implements StateKeys {
+  readonly revision: number;
+  readonly #store: VersionStore;
+
+  constructor(store: VersionStore, revision: number) {
+    this.#store = store;
+    this.revision = revision;
+  }
+
+  async objectAt(key: Uint8Array): Promise<KeyValue | undefined> {
+    const name = toMapKey(key);
+    const row = this.#store.index.find(name, this.revision);
+    return row === noRow ? undefined : this.#store.object(name, row);
+  }
+
+  count(range: KeyRange): number {
+    return this.#store.index.count(namesOf(range), this.revision);
+  }
+
+  async page(
+    range: KeyRange,
+    options: PageOptions,
+  ): Promise<Page<(readonly [Uint8Array, KeyValue])[]>> {
+    const store = this.#store;
+    const { located, next } = this.#locate(range, options);
+    const objects = located.map(([name, row]) => {
+      if (options.keysOnly === true) return store.describe(name, row);
+      return store.cachedObject(name, row) ?? store.object(name, row, true);
+    });
+    const loaded = await Promise.all(objects);
+    return {
+      found: located.map(([name], at) => [keyOf(name), loaded[at] as KeyValue]),
+      keys: located.length,
+      next,
+    };
+  }
+
+  /** As `page`, with values from the disk: a comparison of replicas must see what the disk holds (R18). */
+  async pageFromDisk(
+    range: KeyRange,
+    options: PageOptions,
+  ): Promise<Page<(readonly [Uint8Array, KeyValue])[]>> {
+    const store = this.#store;
+    const { located, next } = this.#locate(range, options);
+    const found = located.map(async ([name, row]) => {
+      const entry = store.index.rows.entry(row);
+      return [keyOf(name), decodeVersion(await store.readRecord(name, entry), entry)] as const;
+    });
+    return { found: await Promise.all(found), keys: located.length, next };
+  }
+
+  /** A page as the `kvs` of etcd's RangeResponse. */
+  async encodedPage(range: KeyRange, options: PageOptions): Promise<Page<Uint8Array>> {
+    const store = this.#store;
+    const { rows } = store.index;
+    const { located, next } = this.#locate(range, options);
+    const found = Buffer.allocUnsafe(
+      located.reduce((sum, [, row]) => sum + fieldBytes(rows.bytes(row)), 0),
+    );
+    const loads: Promise<void>[] = [];
+    let end = 0;
+    for (const [name, row] of located) {
+      const bytes = rows.bytes(row);
+      const at = writeFieldHead(found, end, bytes);
+      end = at + bytes;
+      const cached = store.cachedRecord(row);
+      if (cached !== undefined) found.set(cached, at);
+      else loads.push(this.#loadInto(found.subarray(at, end), name, row));
+    }
+    await Promise.all(loads);
+    return { found, keys: located.length, next };
+  }
+
+  /** Bytes of the first keys of a range in encoded pages. */
+  encodedBytes(range: KeyRange, { limit, reverse = false }: Omit<PageOptions, 'bytesMax'>): number {
+    const { index } = this.#store;
+    let [bytes, keys] = [0, 0];
+    index.scan(namesOf(range), this.revision, reverse, (_, row) => {
+      bytes += fieldBytes(index.rows.bytes(row));
+      keys += 1;
+      return keys < limit;
+    });
+    return bytes;
+  }
+
+  /** The writes of a key through a revision, newest first, back to the state at which history begins. */
+  async versions(
+    key: Uint8Array,
+    range: { readonly through: number; readonly historyFrom: number },
+    { limit, bytesMax }: Pick<PageOptions, 'limit' | 'bytesMax'>,
+  ): Promise<{ readonly versions: readonly KeyVersion[]; readonly more: boolean }> {
+    const { rows } = this.#store.index;
+    const { through, historyFrom } = range;
+    const name = toMapKey(key);
+    const versions: Promise<KeyVersion>[] = [];
+    let row = through < historyFrom ? noRow : this.#store.index.newest(name);
+    while (rows.revision(row) > through) row = rows.previous(row);
+    let [bytes, more] = [0, false];
+    while (rows.exists(row) || rows.revision(row) > historyFrom) {
+      more = versions.length >= limit || bytes >= bytesMax;
+      if (more) break;
+      const revision = rows.revision(row);
+      const loading = rows.exists(row) ? this.#store.object(name, row, true) : undefined;
+      versions.push(Promise.resolve(loading).then((object) => ({ revision, object })));
+      bytes += rows.valueBytes(row);
+      row = revision > historyFrom ? rows.previous(row) : noRow;
+    }
+    return { versions: await Promise.all(versions), more };
+  }
+
+  async #loadInto(target: Uint8Array, name: string, row: Row): Promise<void> {
+    const entry = this.#store.index.rows.entry(row);
+    const record = await this.#store.load(name, row, true);
+    if (record.length !== target.length) throw damaged(name, entry, 'has another size than it had');
+    target.set(record);
+  }
+
+  #locate(
+    range: KeyRange,
+    { limit, bytesMax, reverse = false, keysOnly = false }: PageOptions,
+  ): { readonly located: readonly Located[]; readonly next: Uint8Array | undefined } {
+    const { index } = this.#store;
+    const located: Located[] = [];
+    let next: string | undefined;
+    let bytes = 0;
+    index.scan(namesOf(range), this.revision, reverse, (name, row) => {
+      if (located.length >= limit || bytes >= bytesMax) next = name;
+      else located.push([name, row]);
+      bytes += name.length + (keysOnly ? 0 : index.rows.valueBytes(row));
+      return next === undefined;
+    });
+    return { located, next: next === undefined ? undefined : keyOf(next) };
+  }
+}
+
+/**
+ * The keys at one revision for a decision, which can't wait for the disk. A value that is not in memory is noted as missing. The
+ * caller then loads the missing values, and tries again.
+ */
+export class DecisionState implements KeyState {
+  readonly #store: VersionStore;
+  readonly #revision: () => number;
+  #missing: Located[] = [];
+  #loaded: Map<string, KeyValue> | undefined;
+
+  constructor(store: VersionStore, revision: () => number) {
+    this.#store = store;
+    this.#revision = revision;
+  }
+
+  get lacksValues(): boolean {
+    return this.#missing.length > 0;
+  }
+
+  /** Bytes that `load` would read. */
+  get missingBytes(): number {
+    const { rows } = this.#store.index;
+    return this.#missing.reduce((sum, [, row]) => sum + rows.bytes(row), 0);
+  }
+
+  names(range: KeyRange, limit: number): readonly string[] {
+    const names: string[] = [];
+    this.#store.index.scan(
+      namesOf(range),
+      this.#revision(),
+      false,
+      (name) => names.push(name) < limit,
+    );
+    return names;
+  }
+
+  find(name: string, withValue: boolean): KeyValue | undefined {
+    const store = this.#store;
+    const row = store.index.find(name, this.#revision());
+    if (row === noRow) return undefined;
+    if (!withValue) return store.describe(name, row);
+    const loaded = this.#loaded?.get(name);
+    const found =
+      loaded?.index === store.index.rows.entry(row) ? loaded : store.cachedObject(name, row);
+    if (found === undefined) this.#missing.push([name, row]);
+    return found ?? store.describe(name, row);
+  }
+
+  valueBytes(name: string): number {
+    const { index } = this.#store;
+    return index.rows.valueBytes(index.find(name, this.#revision()));
+  }
+
+  /** Call this in the turn in which the values were missed. */
+  async load(): Promise<void> {
+    const loads = this.#missing.map(async ([name, row]) => {
+      const object = await this.#store.object(name, row);
+      this.#loaded ??= new Map();
+      this.#loaded.set(name, object);
+    });
+    this.#missing = [];
+    await Promise.all(loads);
+  }
+}
+
+function namesOf({ from, to }: KeyRange): NameRange {
+  return { from: toMapKey(from), to: to && toMapKey(to) };
+}
+
+function keyOf(name: string): Uint8Array {
+  return Buffer.from(name, 'latin1');
+}
+
+function fieldBytes(length: number): number {
+  let bytes = 2 + length;
+  for (let rest = length >>> 7; rest > 0; rest >>>= 7) bytes += 1;
+  return bytes;
+}
+
+/** Returns the offset of the content. */
+function writeFieldHead(target: Uint8Array, offset: number, length: number): number {
+  let at = offset;
+  target[at] = kvsTag;
+  let rest = length;
+  for (at += 1; rest > 0x7f; at += 1, rest >>>= 7) target[at] = (rest & 0x7f) | 0x80;
+  target[at] = rest;
+  return at + 1;
+}
+
+/** Keys and bytes that a walk over a whole state reads at a time. */
+const walkPage = { limit: 1_024, bytesMax: 1 << 20 };
+
+/**
+ * All objects of a state in the order of their keys, page by page.
+ * @param check called before each page; it throws if the store no longer has the state
+ */
+export async function* pagesOfState(
+  state: StoredState,
+  { bytesMax = walkPage.bytesMax, isFromDisk = false },
+  check: () => void = () => undefined,
+): AsyncIterable<readonly (readonly [key: Uint8Array, object: KeyValue])[]> {
+  const options = { ...walkPage, bytesMax };
+  for (let from: Uint8Array | undefined = noBytes; from !== undefined; ) {
+    check();
+    const range: KeyRange = { from, to: undefined };
+    const { found, next } = await (isFromDisk
+      ? state.pageFromDisk(range, options)
+      : state.page(range, options));
+    yield found;
+    from = next;
+  }
+}

@@ -1,0 +1,120 @@
+import { type KeyIndex, noRow, type Row } from './key-index.js';
+
+/*
+ * Version records in a ring of large segments outside the V8 heap. The ring grows with the live data, up to a limit. When it is full,
+ * the oldest segment is used again: the newest versions of keys slide to its front, and replaced versions go. So busy keys can't push
+ * quiet keys out. If the live data is larger than the limit, the oldest segment is simply emptied.
+ */
+
+const segmentBytesMax = 4 << 20;
+const segmentsMin = 4;
+/** The ring may have this many times the bytes of the live data, and some segments more. */
+const spareFactor = 1.25;
+const spareSegments = 2;
+
+interface Segment {
+  readonly number: number;
+  readonly bytes: Buffer;
+  filled: number;
+  /** Pairs of a row and the offset of its record. */
+  listed: number[];
+}
+
+export class ValueCache {
+  readonly #index: KeyIndex;
+  readonly #limit: number;
+  readonly #segmentBytes: number;
+  readonly #segments: Segment[] = [];
+  #current: Segment | undefined;
+
+  /** @param limit bytes; 0: nothing is kept */
+  constructor(index: KeyIndex, limit: number) {
+    this.#index = index;
+    this.#limit = limit;
+    this.#segmentBytes = Math.min(segmentBytesMax, Math.floor(limit / segmentsMin));
+  }
+
+  get bytes(): number {
+    return this.#segments.length * this.#segmentBytes;
+  }
+
+  /** Is there room for the newest version of every key? */
+  get holdsAll(): boolean {
+    return this.#wantedBytes <= this.#limit;
+  }
+
+  /** The record of a version. The next `put` may move the bytes: copy them at once. */
+  find(row: Row): Buffer | undefined {
+    const { rows } = this.#index;
+    const place = rows.cached(row) - 1;
+    if (place < 0) return undefined;
+    const offset = place % this.#segmentBytes;
+    const segment = this.#segments[(place - offset) / this.#segmentBytes];
+    return segment?.bytes.subarray(offset, offset + rows.bytes(row));
+  }
+
+  put(row: Row, record: Uint8Array): void {
+    if (record.length > this.#segmentBytes || this.#index.rows.cached(row) !== 0) return;
+    const segment = this.#segmentFor(record.length);
+    segment.bytes.set(record, this.#place(segment, row));
+  }
+
+  get #wantedBytes(): number {
+    return this.#index.liveBytes * spareFactor + spareSegments * this.#segmentBytes;
+  }
+
+  #segmentFor(bytes: number): Segment {
+    let segment = this.#current ?? this.#grow();
+    for (let reused = 0; segment.filled + bytes > this.#segmentBytes; reused += 1) {
+      // Large records can leave a gap at the end of every segment, so that a whole round finds no room.
+      const isCramped = reused >= this.#segments.length;
+      const mayGrow = this.bytes + this.#segmentBytes <= this.#limit;
+      if (mayGrow && (isCramped || this.bytes < this.#wantedBytes)) segment = this.#grow();
+      else {
+        segment = this.#segments[(segment.number + 1) % this.#segments.length] ?? segment;
+        this.#reuse(segment, this.holdsAll && !isCramped);
+      }
+    }
+    this.#current = segment;
+    return segment;
+  }
+
+  #grow(): Segment {
+    const bytes = Buffer.allocUnsafeSlow(this.#segmentBytes);
+    const segment = { number: this.#segments.length, bytes, filled: 0, listed: [] };
+    this.#segments.push(segment);
+    return segment;
+  }
+
+  #reuse(segment: Segment, keepsNewest: boolean): void {
+    const { rows } = this.#index;
+    const { listed } = segment;
+    segment.filled = 0;
+    segment.listed = [];
+    for (let at = 0; at < listed.length; at += 2) {
+      const row = listed[at] ?? noRow;
+      const from = listed[at + 1] ?? 0;
+      // The row may belong to another version by now.
+      if (rows.cached(row) !== this.#placeOf(segment, from)) continue;
+      if (!keepsNewest || rows.next(row) !== noRow || !rows.exists(row)) rows.setCached(row, 0);
+      else {
+        const to = this.#place(segment, row);
+        if (to !== from) segment.bytes.copyWithin(to, from, from + rows.bytes(row));
+      }
+    }
+  }
+
+  /** Gives a row the next bytes of a segment. Returns their offset. */
+  #place(segment: Segment, row: Row): number {
+    const { rows } = this.#index;
+    const offset = segment.filled;
+    rows.setCached(row, this.#placeOf(segment, offset));
+    segment.listed.push(row, offset);
+    segment.filled += rows.bytes(row);
+    return offset;
+  }
+
+  #placeOf({ number }: Segment, offset: number): number {
+    return number * this.#segmentBytes + offset + 1;
+  }
+}

@@ -1,0 +1,267 @@
+import { fromMapKey, noBytes, toMapKey } from '../../base/bytes.js';
+import { KeychainError } from '../../base/errors.js';
+import type { KeyValue } from '../../data/key-value.js';
+import type { Version } from '../../gen/keychaindb/v1/log.js';
+import type { WriteOp } from '../../log/engine.js';
+import { type EventLog, isDamage } from '../../log/event-log.js';
+import { metaKey, parseVersionKey, versionKey, versionsBetween } from '../../log/keys.js';
+import { nameOf, unseal } from '../../log/record.js';
+import type { StagedVersion } from '../ledger/ledger.js';
+import { KeyIndex, type Row } from './key-index.js';
+import { ValueCache } from './value-cache.js';
+import { decodeVersion, encodeVersion, valueEndOf } from './version-record.js';
+
+/** Figures of the newest state, stored with the watermark. An iterator skips damaged parts of a table without an error. */
+const tallyKey = metaKey('version-tally');
+
+/** Records that one batch deletes, or leaves that one step of a sweep visits. */
+const sweepStepMax = 1_024;
+const stepsOfLeaf = 16;
+
+export type VersionLog = Pick<EventLog, 'get' | 'sealedPages' | 'record' | 'settled'>;
+
+export interface VersionStoreOptions {
+  /** Limit of the value cache; 0: no value is kept in memory. */
+  readonly cacheBytes: number;
+  readonly leafKeys?: number | undefined;
+}
+
+/**
+ * The committed versions of all keys (R14, R20): their index, their cached values, and their records in the log. A version never
+ * changes, so a loaded value can't be stale.
+ */
+export class VersionStore {
+  index: KeyIndex;
+  hits = 0;
+  misses = 0;
+  readonly #log: VersionLog;
+  readonly #options: VersionStoreOptions;
+  #cache: ValueCache;
+  readonly #loads = new Set<Promise<unknown>>();
+
+  constructor(log: VersionLog, options: VersionStoreOptions) {
+    this.#log = log;
+    this.#options = options;
+    this.index = new KeyIndex(options.leafKeys);
+    this.#cache = new ValueCache(this.index, options.cacheBytes);
+  }
+
+  /** Bytes of the value cache. */
+  get bytes(): number {
+    return this.#cache.bytes;
+  }
+
+  /** Forgets all versions: the content of the store is being replaced. */
+  clear(): void {
+    this.index = new KeyIndex(this.#options.leafKeys);
+    this.#cache = new ValueCache(this.index, this.#options.cacheBytes);
+  }
+
+  /**
+   * Builds index and cache from the records through the stored watermark. A damaged record becomes a version that can't be read,
+   * so that the last copy of the data still serves its other keys. Returns the first such damage. Throws CORRUPT if records are missing.
+   */
+  async open(watermark: number): Promise<string | undefined> {
+    this.clear();
+    const { index } = this;
+    const cache = this.#cache;
+    let damage: string | undefined;
+    let revision = 0;
+    for await (const page of this.#log.sealedPages(versionsBetween(0, watermark))) {
+      for (const [key, sealed] of page) {
+        const { entry, name, isDeletion } = parseVersionKey(key);
+        const record = unsealOrDamage(key, sealed);
+        if (typeof record === 'string') {
+          damage ??= record;
+          index.add(name, { ...unreadable, revision, entry, version: isDeletion ? 0 : 1 });
+          continue;
+        }
+        const found = decodeVersion(record, entry);
+        revision = found.modRevision;
+        add(index, cache, name, { ...found, revision, index: entry }, record);
+      }
+    }
+    const stored = await this.#log.get(tallyKey);
+    const expected = stored === undefined ? '' : toMapKey(stored);
+    if (expected.startsWith(`${watermark} `) && expected !== tallyOf(index, watermark)) {
+      const what = `records of versions through entry ${watermark} are missing`;
+      throw new KeychainError('CORRUPT', what);
+    }
+    return damage;
+  }
+
+  /** The record that lets the next start check its index; it belongs into the batch of the watermark. */
+  recordTally(watermark: number): WriteOp {
+    return { type: 'put', key: tallyKey, value: fromMapKey(tallyOf(this.index, watermark)) };
+  }
+
+  /** Takes a committed write. Its record went to the log with its block. */
+  commit(key: Uint8Array, version: StagedVersion, name = toMapKey(key)): void {
+    const { index } = this;
+    if (version.value === undefined && !index.rows.exists(index.newest(name))) return;
+    add(index, this.#cache, name, version, encodeVersion(key, version.revision, version));
+  }
+
+  /** A version without its value. Throws CORRUPT if its record was damaged at the start. */
+  describe(name: string, row: Row, value: Uint8Array = noBytes): KeyValue {
+    const { rows } = this.index;
+    if (rows.bytes(row) === 0) throw damaged(name, rows.entry(row), 'is damaged');
+    return {
+      value,
+      createRevision: rows.createRevision(row),
+      modRevision: rows.revision(row),
+      version: rows.version(row),
+      index: rows.entry(row),
+      lease: rows.lease(row),
+    };
+  }
+
+  /** The record of a version, if it is in memory. Copy its bytes before anything else is committed or loaded. */
+  cachedRecord(row: Row): Buffer | undefined {
+    const record = this.#cache.find(row);
+    if (record !== undefined) this.hits += 1;
+    return record;
+  }
+
+  /** A version with a copy of its value, if the value is in memory. */
+  cachedObject(name: string, row: Row): KeyValue | undefined {
+    const record = this.cachedRecord(row);
+    if (record === undefined) return undefined;
+    const { rows } = this.index;
+    const end = valueEndOf(record.length, rows.lease(row));
+    return this.describe(name, row, Buffer.from(record.subarray(end - rows.valueBytes(row), end)));
+  }
+
+  /** @param isOneOfMany a list would push more useful values out of a cache that can't hold everything */
+  async object(name: string, row: Row, isOneOfMany = false): Promise<KeyValue> {
+    const entry = this.index.rows.entry(row);
+    return (
+      this.cachedObject(name, row) ?? decodeVersion(await this.load(name, row, isOneOfMany), entry)
+    );
+  }
+
+  /** Reads the record of a version from the disk, and caches it. Throws CORRUPT. */
+  async load(name: string, row: Row, isOneOfMany = false): Promise<Uint8Array> {
+    const { rows } = this.index;
+    const cache = this.#cache;
+    const entry = rows.entry(row);
+    this.misses += 1;
+    const record = await this.readRecord(name, entry);
+    const isSame = rows.entry(row) === entry && rows.bytes(row) === record.length;
+    if (isSame && (cache.holdsAll || !isOneOfMany)) cache.put(row, record);
+    return record;
+  }
+
+  /** Reads the record of a put that the index has now. A sweep waits for the read. Throws CORRUPT. */
+  readRecord(name: string, entry: number): Promise<Uint8Array> {
+    const load = this.#read(name, entry).finally(() => this.#loads.delete(load));
+    this.#loads.add(load);
+    return load;
+  }
+
+  async #read(name: string, entry: number): Promise<Uint8Array> {
+    const { index } = this;
+    const key = versionKey(entry, Buffer.from(name, 'latin1'), false);
+    // A follower may hear of a commit before its own disk has the entry.
+    const record =
+      (await this.#log.get(key)) ?? (await this.#log.settled().then(() => this.#log.get(key)));
+    if (index !== this.index) throw replaced();
+    if (record === undefined) throw damaged(name, entry, 'is missing');
+    return record;
+  }
+
+  /**
+   * Deletes the versions that only states before an entry show; the log must begin after that entry. Each step deletes a batch, and
+   * yields its bytes. The versions of a key go oldest first: otherwise a crash could bring a deleted key back.
+   */
+  async *sweep(entry: number): AsyncGenerator<number, void> {
+    const { index } = this;
+    const pruning = index.prune(entry);
+    for (let isDone = false; !isDone; ) {
+      const { bytes } = index;
+      const ops: WriteOp[] = [];
+      for (let steps = 0; steps < sweepStepMax && !isDone; ) {
+        const { done, value } = pruning.next();
+        isDone = done === true;
+        steps += value === undefined ? stepsOfLeaf : 1;
+        if (value === undefined) continue;
+        const key = versionKey(value.entry, fromMapKey(value.name), value.isDeletion);
+        ops.push({ type: 'del', key });
+      }
+      const freed = bytes - index.bytes;
+      await Promise.allSettled([...this.#loads]);
+      if (index !== this.index) return;
+      if (ops.length > 0) {
+        this.#log.record(ops, { sync: false });
+        await this.#log.settled();
+      }
+      yield freed;
+    }
+  }
+
+  /** The version that a later write has replaced; undefined: it was swept. Throws CORRUPT. */
+  async replacedObject(key: Uint8Array, replaced: Version): Promise<KeyValue | undefined> {
+    const { rows } = this.index;
+    const name = toMapKey(key);
+    let row = this.index.newest(name);
+    for (let steps = 0; rows.entry(row) > replaced.index; steps += 1) {
+      if (steps === walkMax) {
+        const record = await this.#log.get(versionKey(replaced.index, key, false));
+        if (record !== undefined) return decodeVersion(record, replaced.index);
+        row = this.index.find(name, replaced.revision);
+        break;
+      }
+      row = rows.previous(row);
+    }
+    return rows.entry(row) === replaced.index ? this.object(name, row, true) : undefined;
+  }
+}
+
+/** Versions of a busy key that are passed on the way to an old one. Beyond them the disk is faster. */
+const walkMax = 1_024;
+
+const unreadable = { createRevision: 0, lease: undefined, bytes: 0, valueBytes: 0 };
+
+function add(
+  index: KeyIndex,
+  cache: ValueCache,
+  name: string,
+  written: Omit<StagedVersion, 'replaced'>,
+  record: Uint8Array,
+): void {
+  const { revision, index: entry, createRevision, version, lease, value } = written;
+  const [bytes, valueBytes] = [record.length, value?.length ?? 0];
+  const row = index.add(name, {
+    revision,
+    entry,
+    createRevision,
+    version,
+    lease,
+    bytes,
+    valueBytes,
+  });
+  if (version > 0) cache.put(row, record);
+}
+
+function unsealOrDamage(key: Uint8Array, sealed: Uint8Array): Uint8Array | string {
+  try {
+    return unseal(key, sealed);
+  } catch (error) {
+    if (!isDamage(error)) throw error;
+    return KeychainError.from(error).message;
+  }
+}
+
+function tallyOf({ liveKeys, liveEntrySum }: KeyIndex, watermark: number): string {
+  return `${watermark} ${liveKeys} ${liveEntrySum}`;
+}
+
+export function damaged(name: string, entry: number, how: string): KeychainError {
+  const record = nameOf(versionKey(entry, fromMapKey(name), false));
+  return new KeychainError('CORRUPT', `record ${record} ${how}`, { record });
+}
+
+/** A snapshot replaces the data of this node. Only a local read can meet this: a serving node never gets one (R17). */
+export function replaced(): KeychainError {
+  return new KeychainError('NOT_SERVING', 'the data of this node is being replaced');
+}

@@ -1,0 +1,91 @@
+import { asBuffer, toMapKey } from '../base/bytes.js';
+import { KeychainError } from '../base/errors.js';
+import { encoded } from '../base/message-writer.js';
+import { type BlockGap, SplitBlock } from '../gen/keychaindb/v1/store.js';
+import { decodeBlock } from './block.js';
+import type { StorageEngine } from './engine.js';
+import { type LogBlock, origin, type VersionRecord } from './event-log.js';
+import { versionsBetween } from './keys.js';
+import { nameOf, unseal } from './record.js';
+
+/*
+ * A node stores each version of a key as a record of its own, in the batch of its block. The block is stored without the values that
+ * these records hold, and a reader puts them back. The checksums of the entries prove that the result is the original block.
+ * A block without large values is stored whole, and so are the blocks of Raft and those of older programs.
+ */
+
+const splitMark = Uint8Array.of(0);
+/** Bytes of a gap besides the key of its record, about. A shorter value stays in the block, too. */
+const gapBytes = 16;
+
+export function encodeStoredBlock(block: LogBlock, versions: readonly VersionRecord[]): Uint8Array {
+  const bytes = asBuffer(block.bytes);
+  const pieces: Uint8Array[] = [];
+  const gaps: BlockGap[] = [];
+  let [from, at] = [0, 0];
+  for (const { key, bytes: record, valueStart: start, valueBytes: length } of versions) {
+    if (length <= key.length + gapBytes) continue;
+    // Any place with these bytes will do. The versions are in the order of the block, so the search is short.
+    const found = bytes.indexOf(record.subarray(start, start + length), from);
+    if (found < 0) continue;
+    pieces.push(bytes.subarray(from, found));
+    at += found - from;
+    gaps.push({ at, record: key, start, length });
+    from = found + length;
+  }
+  if (gaps.length === 0) return bytes;
+  const rest = Buffer.concat([...pieces, bytes.subarray(from)]);
+  return encoded(SplitBlock, { previous: block.previous, end: block.end, rest, gaps }, splitMark);
+}
+
+/** The place of a stored block in the log. Throws CORRUPT. */
+export function endsOfStored(stored: Uint8Array): Pick<LogBlock, 'previous' | 'end'> {
+  if (stored[0] !== splitMark[0]) return decodeBlock(stored);
+  const { previous = origin, end = origin } = SplitBlock.decode(stored.subarray(1));
+  return { previous, end };
+}
+
+/** Gives the sealed version records of a block, by `toMapKey` of their keys. */
+type VersionReader = (block: SplitBlock) => Promise<ReadonlyMap<string, Uint8Array | undefined>>;
+
+export function versionsIn(engine: Pick<StorageEngine, 'pages' | 'get'>): VersionReader {
+  return (block) => recordsOf(engine, block);
+}
+
+/** Reads the values of a stored block, and checks its entries. Throws CORRUPT. */
+export async function decodeStoredBlock(
+  versions: VersionReader,
+  stored: Uint8Array,
+): Promise<LogBlock> {
+  if (stored[0] !== splitMark[0]) return decodeBlock(stored);
+  const split = SplitBlock.decode(stored.subarray(1));
+  const { rest, gaps } = split;
+  const records = await versions(split);
+  const pieces: Uint8Array[] = [];
+  let from = 0;
+  for (const { at, record, start, length } of gaps) {
+    const sealed = records.get(toMapKey(record));
+    if (sealed === undefined) {
+      throw new KeychainError('CORRUPT', `record ${nameOf(record)} is missing`);
+    }
+    pieces.push(rest.subarray(from, at), unseal(record, sealed).subarray(start, start + length));
+    from = at;
+  }
+  return decodeBlock(Buffer.concat([...pieces, rest.subarray(from)]));
+}
+
+async function recordsOf(
+  engine: Pick<StorageEngine, 'pages' | 'get'>,
+  { previous = origin, end = origin, gaps }: SplitBlock,
+): Promise<ReadonlyMap<string, Uint8Array | undefined>> {
+  const [only] = gaps;
+  // An iterator costs several times as much as a get.
+  if (only !== undefined && gaps.length === 1) {
+    return new Map([[toMapKey(only.record), await engine.get(only.record)]]);
+  }
+  const records = new Map<string, Uint8Array>();
+  for await (const page of engine.pages(versionsBetween(previous.index, end.index))) {
+    for (const [key, sealed] of page) records.set(toMapKey(key), sealed);
+  }
+  return records;
+}

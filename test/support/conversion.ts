@@ -1,0 +1,78 @@
+import { toMapKey } from '../../src/base/bytes.js';
+import { systemRandom } from '../../src/base/random.js';
+import { BaseTally } from '../../src/chain/store/base-tally.js';
+import { rememberLedger } from '../../src/chain/store/node-store.js';
+import { openStore } from '../../src/chain/store/open-store.js';
+import { replay } from '../../src/chain/store/replay.js';
+import { hashStored } from '../../src/chain/store/store-hasher.js';
+import { VersionStore } from '../../src/chain/store/version-store.js';
+import { DataFolder, readIdentity } from '../../src/log/data-folder.js';
+import type { EventLog } from '../../src/log/event-log.js';
+import { MemoryEngine } from '../../src/log/memory-engine.js';
+import { unseal } from '../../src/log/record.js';
+import { RocksEngine } from '../../src/log/rocks-engine.js';
+
+const fatal = (error: unknown): never => {
+  throw error;
+};
+
+async function open(engine: MemoryEngine): Promise<EventLog> {
+  const place = { dir: 'memory', kind: 'node', id: '', keepsId: true } as const;
+  const folder = await DataFolder.open({
+    ...place,
+    random: systemRandom,
+    openEngine: async () => engine,
+  });
+  return openStore({ folder, id: folder.id, fatal, notice: fatal, emptyAtNextOpen: fatal });
+}
+
+/** The disk after a crash before this write; undefined: the conversion needs fewer writes. */
+function crashed(
+  disk: MemoryEngine,
+  writes: number,
+  power: boolean,
+): Promise<MemoryEngine | undefined> {
+  return new Promise((resolve, reject) => {
+    const write = disk.write.bind(disk);
+    let left = writes;
+    disk.write = (ops, options) => {
+      if (left === 0) resolve(disk.crash({ power }));
+      left -= 1;
+      return write(ops, options);
+    };
+    open(disk).then(() => resolve(undefined), reject);
+  });
+}
+
+/** Converts a copy of a node's store in the old layout, with a crash before each write in turn. */
+export async function conversionCrashes(
+  dir: string,
+): Promise<{ crashes: number; faults: string[] }> {
+  const rocks = await RocksEngine.open(dir);
+  const content = new Map<string, Uint8Array>();
+  const old = new BaseTally();
+  for await (const [key, sealed] of rocks.scan({ gte: Uint8Array.of(0), lt: Uint8Array.of(255) })) {
+    content.set(toMapKey(key), sealed);
+    old.take({ key, value: unseal(key, sealed) });
+  }
+  await rocks.close();
+  const oldNames = [...content.keys()].filter((name) => /^([ocv]|mbase)/.test(name));
+  const faults: string[] = [];
+  for (let crashes = 0; ; crashes += 1) {
+    const left = await crashed(new MemoryEngine({}, content), crashes >> 1, crashes % 2 === 0);
+    if (left === undefined) return { crashes, faults };
+    const kept = (): number =>
+      oldNames.filter((name) => left.peek(Buffer.from(name, 'latin1'))).length;
+    const isConverted = (await readIdentity(left))?.hasVersions === true;
+    if (!isConverted && kept() < oldNames.length)
+      faults.push(`${crashes}: old records are gone too early`);
+    const log = await open(left);
+    const { watermark } = await rememberLedger(log);
+    const versions = new VersionStore(log, { cacheBytes: 0 });
+    await versions.open(watermark.index);
+    const hashes = [(await hashStored(log, versions)).hash, (await replay(log, watermark)).hash];
+    if (hashes.some((hash) => hash !== old.hashAt(watermark)))
+      faults.push(`${crashes}: another state`);
+    if (kept() > 0) faults.push(`${crashes}: old records are left`);
+  }
+}
