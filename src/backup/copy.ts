@@ -96,6 +96,7 @@ async function copyPages(
   const reader = new PageReader(client, clock);
   let from: Uint8Array | undefined;
   let keys = 0;
+  let revisionBefore = 0;
   for (;;) {
     const { entries, revision, page } = await reader.read(from);
     const last = page.byteLength === 0 ? undefined : entries.at(-1)?.key;
@@ -105,7 +106,10 @@ async function copyPages(
     progress(keys);
     if (last === undefined) return revision;
     from = afterKey(last);
-    let restMs = Math.min(restMsMax, reader.tookMs * (1 / share - 1));
+    // While no client writes, the copy slows nobody down.
+    const isBusy = revision > revisionBefore;
+    revisionBefore = revision;
+    let restMs = isBusy ? Math.min(restMsMax, reader.tookMs * (1 / share - 1)) : 0;
     do {
       // No page is being read now, so later pages will have all changes of keys that are not copied yet.
       const lacking = lackingChanges(pages, changes.take());

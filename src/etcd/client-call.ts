@@ -49,11 +49,15 @@ class ClientCall implements Call {
   readonly #headers: Headers;
   readonly #place: CallPlace;
   readonly #until: number;
+  /** The client's own, in monotonic milliseconds. */
+  readonly #deadline: number | undefined;
 
   constructor(options: CallsOptions, headers: Headers, place: CallPlace) {
     this.#options = options;
     this.#headers = headers;
     this.#place = place;
+    this.#deadline =
+      place.leftMs === undefined ? undefined : options.clock.monotonic() + place.leftMs;
     this.#until = options.clock.monotonic() + options.handler.budgetMs(place.leftMs);
   }
 
@@ -73,7 +77,13 @@ class ClientCall implements Call {
     withinMs = Number.POSITIVE_INFINITY,
   ): Promise<ResponseOf<V>> {
     const { handler, clock } = this.#options;
-    const leftMs = Math.min(this.#until - clock.monotonic(), withinMs);
+    // Each page of a list has its own time, so only the client's deadline ends a read that makes progress.
+    const now = clock.monotonic();
+    const isPage = verb === 'range';
+    const ownMs = isPage
+      ? handler.budgetMs(this.#deadline && this.#deadline - now)
+      : this.#until - now;
+    const leftMs = Math.min(ownMs, withinMs);
     const { result } = await handler.execute({
       id: 0,
       timeoutMs: Math.max(1, Math.round(leftMs)),

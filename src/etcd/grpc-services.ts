@@ -33,6 +33,7 @@ import type { Calls } from './client-call.js';
 import { EtcdError, toEtcdError } from './errors.js';
 import { LeaderCheck } from './leader-check.js';
 import { answerBytesMax } from './range.js';
+import { servedRange } from './range-answer.js';
 import { rangeStream } from './range-stream.js';
 import { sizeFault } from './request-size.js';
 import type { ServedCalls } from './served-calls.js';
@@ -83,6 +84,7 @@ export function grpcServices(
       return [method.path, serve] as const;
     }),
     ...unary.map((call) => [call.method.path, served(call, begin, rooms)] as const),
+    [KVService.range.path, servedRange(begin)],
     [KVService.rangeStream.path, streamed(begin)],
     [MaintenanceService.snapshot.path, refuseSnapshot],
   ]);

@@ -19,21 +19,29 @@ const pageMax = 10_000;
 export async function* pagesOf(
   call: Call,
   request: RangeRequest,
-  { limit, descending, keysOnly }: RangePlan,
+  { limit, descending, keysOnly, isEncoded = false }: RangePlan & { readonly isEncoded?: boolean },
   { withinMs, local = false }: Way,
   firstMax = pageMax,
 ): AsyncGenerator<Page, void> {
   let left = limit || Number.POSITIVE_INFINITY;
   let asked: PageRequest = {
     ...rangeOf(request),
-    ...{ limit: Math.min(left, firstMax), descending, keysOnly, count: limit > 0 },
+    ...{ limit: Math.min(left, firstMax), descending, keysOnly, count: limit > 0 || isEncoded },
     ...{ revision: Math.max(0, request.revision), page: noBytes, node: '', local },
+    encodedLimit: isEncoded ? Math.min(left, Number.MAX_SAFE_INTEGER) : undefined,
   };
   for (;;) {
     const page = await call.run('range', asked, withinMs);
     yield page;
-    left -= page.entries.length;
+    left -= page.encoded?.keys ?? page.entries.length;
     if (left <= 0 || page.page.byteLength === 0) return;
-    asked = { ...asked, page: page.page, limit: Math.min(left, pageMax), count: false };
+    const encodedLimit = isEncoded ? 0 : undefined;
+    asked = {
+      ...asked,
+      page: page.page,
+      limit: Math.min(left, pageMax),
+      count: false,
+      encodedLimit,
+    };
   }
 }

@@ -49,14 +49,22 @@ export function shown(
   if (request.countOnly) return { kvs: [], more: false, count };
   const { limit, keysOnly } = request;
   const isFiltered = hasFilters(request);
-  let found = isFiltered ? entries.filter((entry) => passes(request, entry)) : entries;
-  if (request.sortTarget !== Target.KEY) found = sorted(request, found);
+  let found = selected(request, entries);
   const more = limit > 0 && (isFiltered ? found.length : count) > limit;
   if (limit > 0 && found.length > limit) found = found.slice(0, limit);
   const kvs = found.map((entry) =>
     keyValueOf(entry.key, keysOnly ? { ...entry, value: noBytes } : entry),
   );
   return { kvs, more, count };
+}
+
+/** The entries that pass the filters, in the order of the answer. */
+export function selected(
+  request: RangeRequest,
+  entries: readonly RangeEntry[],
+): readonly RangeEntry[] {
+  const found = hasFilters(request) ? entries.filter((entry) => passes(request, entry)) : entries;
+  return request.sortTarget === Target.KEY ? found : sorted(request, found);
 }
 
 export function hasFilters(request: RangeRequest): boolean {

@@ -51,7 +51,7 @@ export async function* rangeStream(
 function checkStream(request: RangeRequest): void {
   checkRange(request);
   const { sortOrder, sortTarget } = request;
-  if (sortOrder !== Order.NONE || sortTarget !== Target.KEY) {
+  if (sortOrder === Order.DESCEND || sortTarget !== Target.KEY) {
     throw notOffered('RangeStream does not support custom sort orders');
   }
   if (hasFilters(request)) throw notOffered('RangeStream does not support revision filters');

@@ -1,18 +1,25 @@
 import { KeychainError } from '../base/errors.js';
-import type { RangeRequest, RangeResponse } from '../gen/etcdserverpb/kv.js';
+import {
+  type RangeRequest,
+  type RangeResponse,
+  RangeRequest_SortTarget as Target,
+} from '../gen/etcdserverpb/kv.js';
 import type { RangeEntry } from '../gen/keychaindb/v1/kv.js';
 import type { Call } from './call.js';
 import { etcdError } from './errors.js';
 import { findKey, type Way } from './find-key.js';
 import { isOneKey } from './keys.js';
 import { pagesOf } from './range-pages.js';
-import { checkRange, planOf, shown } from './range-plan.js';
+import { checkRange, hasFilters, planOf, type RangePlan, selected, shown } from './range-plan.js';
 import { newestRevision } from './revision.js';
 
-/** Bytes of keys and values in one answer: etcd knows no such limit, but the answer is put together in memory. */
+/** Bytes of keys and values in an answer that is put together in memory. Plain lists over gRPC are not (range-answer.ts). */
 export const answerBytesMax = 64 << 20;
 /** Milliseconds after which a read that may be old takes any state that a node has. */
 const strongMs = 1_000;
+
+/** Values of selected keys that are read at a time. */
+const getsAtOnce = 32;
 
 interface Found {
   readonly entries: readonly RangeEntry[];
@@ -59,6 +66,42 @@ async function find(call: Call, request: RangeRequest, way: Way): Promise<Found>
 
 async function findRange(call: Call, request: RangeRequest, way: Way): Promise<Found> {
   const plan = planOf(request);
+  const selects = plan.limit === 0 && (request.limit > 0 || hasFilters(request));
+  if (!selects || plan.keysOnly || request.sortTarget === Target.VALUE) {
+    return findAll(call, request, plan, way);
+  }
+  // A sort or a filter looks at all keys, and only the values of the answer are read.
+  const found = await findAll(call, request, { ...plan, keysOnly: true }, way);
+  const wanted = selected(request, found.entries).slice(
+    0,
+    request.limit > 0 ? request.limit : undefined,
+  );
+  if (wanted.length > found.count / 4 && wanted.length > getsAtOnce)
+    return findAll(call, request, plan, way);
+  const values = new Map<RangeEntry, Uint8Array>();
+  let bytes = 0;
+  for (let at = 0; at < wanted.length; at += getsAtOnce) {
+    const gets = wanted.slice(at, at + getsAtOnce).map(async (entry) => {
+      const { object } = await findKey(call, entry.key, found.revision, way);
+      values.set(entry, object?.value ?? entry.value);
+      bytes += object?.value.length ?? 0;
+    });
+    await Promise.all(gets);
+    if (bytes > answerBytesMax) throw etcdError('answerTooLarge');
+  }
+  const entries = found.entries.map((entry) => ({
+    ...entry,
+    value: values.get(entry) ?? entry.value,
+  }));
+  return { ...found, entries };
+}
+
+async function findAll(
+  call: Call,
+  request: RangeRequest,
+  plan: RangePlan,
+  way: Way,
+): Promise<Found> {
   let entries: RangeEntry[] | undefined;
   let first: Found | undefined;
   let bytes = 0;

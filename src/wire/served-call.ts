@@ -6,6 +6,7 @@ import { asBuffer, toBase64 } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import { messageBytesMax } from '../base/limits.js';
 import type { Header } from './hpack/header-encoder.js';
+import { errorCode } from './http2/codes.js';
 import type { RequestHead } from './http2/request-head.js';
 import type { StreamCallee } from './request-stream.js';
 import type { Rpc } from './rpc.js';
@@ -19,6 +20,22 @@ export type Method = MethodDefinition<unknown, unknown>;
 export type Handle = (call: ServedCall, answer: Answer) => void;
 
 type Answer = (error: Partial<StatusObject> | null, message?: unknown, trailers?: Metadata) => void;
+
+/** The answer of a unary call, encoded, in parts. The next part is asked for when the socket has taken the one before. */
+export class MessageInParts {
+  /** Of all parts together. */
+  readonly bytes: number;
+  readonly parts: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+
+  constructor(bytes: number, parts: MessageInParts['parts']) {
+    this.bytes = bytes;
+    this.parts = parts;
+  }
+}
+
+/** Bytes that go to the socket at a time, and milliseconds in which the client must take them. */
+const pieceBytes = 240 << 10;
+const stallMsMax = 60_000;
 
 export interface CallOptions {
   readonly rpc: Rpc;
@@ -164,8 +181,43 @@ export class ServedCall extends EventEmitter implements UnaryCallee, StreamCalle
   readonly #answer: Answer = (error, message, trailers) => {
     this.#options.rpc.ran();
     if (error !== null) this.#fail(error, trailers);
+    else if (message instanceof MessageInParts) this.#sendParts(message).catch(() => this.#reset());
     else if (this.write(message)) this.end(trailers);
   };
+
+  async #sendParts({ bytes, parts }: MessageInParts): Promise<void> {
+    const { rpc } = this.#options;
+    if (rpc.isOver) return;
+    const head = Buffer.alloc(frameHeadBytes);
+    head.writeUInt32BE(bytes, 1);
+    rpc.send(head);
+    const stall = setTimeout(() => this.#reset(), stallMsMax).unref();
+    let wake = (): void => undefined;
+    this.once('cancelled', () => wake());
+    let left = bytes;
+    try {
+      for await (const part of parts) {
+        left -= part.length;
+        for (let at = 0; at < part.length && left >= 0; at += pieceBytes) {
+          if (this.cancelled) return;
+          await new Promise<void>((taken) => {
+            wake = taken;
+            rpc.send(part.subarray(at, at + pieceBytes), taken);
+          });
+          stall.refresh();
+        }
+      }
+    } finally {
+      clearTimeout(stall);
+    }
+    if (left === 0) this.end();
+    else this.#reset();
+  }
+
+  /** The length of the message has left already, so no status can follow a part of it. */
+  #reset(): void {
+    this.#options.rpc.stream.reset(errorCode.internal);
+  }
 
   #fail(error: Partial<StatusObject>, trailers?: Metadata): void {
     const { code = status.UNKNOWN, details = 'Unknown Error', metadata = trailers } = error;

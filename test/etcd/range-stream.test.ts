@@ -58,4 +58,5 @@ t.test('a stream ends at its limit, and counts all keys', async (t) => {
 t.test('a stream has the order of the keys', async (t) => {
   const message = 'RangeStream does not support custom sort orders';
   await t.rejects(partsOf({ sortOrder: 2 }), { message });
+  t.same(await partsOf({ sortOrder: 1 }), await partsOf({}), 'by key, ascending');
 });
