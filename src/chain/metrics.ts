@@ -60,7 +60,11 @@ export function nodeMetrics({ metrics, meter, node, now, engine }: NodeMetricsOp
 type StateGauge = (name: string, help: string, of: (state: NodeState) => number) => void;
 
 function logGauges(gauge: StateGauge): void {
-  gauge('revision', 'Of the committed data.', ({ ledger }) => ledger.committedRevision);
+  gauge(
+    'revision',
+    'The revision of the committed data.',
+    ({ ledger }) => ledger.committedRevision,
+  );
   gauge('index', 'The newest entry of the log.', ({ ledger }) => ledger.last.index);
   gauge('watermark', 'The newest entry known to be committed.', ({ ledger }) => {
     return ledger.watermark.index;
@@ -72,7 +76,7 @@ function logGauges(gauge: StateGauge): void {
   for (const end of ['index', 'revision']) {
     gauge(`synced_${end}`, 'The newest entry on the disk.', ({ ledger }) => ledger.synced.index);
     gauge(`log_start_${end}`, 'The log begins after this entry.', (s) => s.kept.start.id.index);
-    gauge(`base_${end}`, 'Of the newest base: the log before it may go.', (s) => {
+    gauge(`base_${end}`, 'Log index of the newest checkpoint.', (s) => {
       return s.kept.base.id.index;
     });
     gauge(
@@ -81,7 +85,7 @@ function logGauges(gauge: StateGauge): void {
       (s) => s.comparison.through,
     );
   }
-  gauge('incomplete', '1 while a snapshot is put into the store.', (s) => (s.incomplete ? 1 : 0));
+  gauge('incomplete', '1 while the node receives a state transfer.', (s) => (s.incomplete ? 1 : 0));
   gauge('staged_keys', 'Dirty keys: something of them is staged above the watermark.', (s) => {
     return s.ledger.dirty.size;
   });
@@ -183,7 +187,11 @@ function linkCounters(metrics: Metrics, node: PresentNode): void {
 function histograms(metrics: Metrics, meter: NodeMeter): void {
   const one = (name: string, help: string, histogram: NodeMeter['syncs']): void =>
     metrics.histogram(`keychaindb_${name}`, help, () => [{ histogram }]);
-  one('log_sync_duration_seconds', 'From the begin of a batch to its sync.', meter.syncs);
+  one(
+    'log_sync_duration_seconds',
+    'Time from the start of a batch to the end of its fsync.',
+    meter.syncs,
+  );
   one(
     'chain_forward_duration_seconds',
     'From sending a block to its sync at the successor.',

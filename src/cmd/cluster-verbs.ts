@@ -134,13 +134,13 @@ function restore(): Command {
     .addOption(
       flag(
         '--from <file|dir>',
-        'a saved file, or the data folder of a coordinator that is left',
+        'a saved file, or the data directory of a coordinator that is left',
       ).makeOptionMandatory(),
     )
     .addOption(
       flag(
         '--data-dir <dir>',
-        'folder of the first new coordinator; must be empty',
+        'data directory of the first new coordinator; must be empty',
       ).makeOptionMandatory(),
     )
     .addOption(

@@ -32,13 +32,13 @@ export function lease(): Command {
       .action(verb(grant)),
   );
   command.addCommand(
-    client('keep-alive', 'send keepalives until this command ends')
+    client('keep-alive', 'send keepalives until interrupted')
       .argument('<id>', 'decimal; hexadecimal after 0x, or if it has a letter', leaseId)
       .addOption(flag('--once', 'send only one').default(false))
       .action(verb(keepAlive)),
   );
   command.addCommand(
-    client('revoke', 'end a lease, and delete its keys')
+    client('revoke', 'revoke a lease, and delete its keys')
       .argument('<id>', 'decimal; hexadecimal after 0x, or if it has a letter', leaseId)
       .action(verb(revoke)),
   );

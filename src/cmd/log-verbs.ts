@@ -52,7 +52,7 @@ function verb(name: string, description: string): Command {
 }
 
 function onFolder(name: string, description: string): Command {
-  return verb(name, description).argument('<dir>', 'data folder of a node or a coordinator');
+  return verb(name, description).argument('<dir>', 'data directory of a node or a coordinator');
 }
 
 function outputFlag(command: Command): Command {
@@ -119,7 +119,7 @@ function dump(): Command {
 }
 
 function verify(): Command {
-  const command = onFolder('verify', 'check a whole folder against itself');
+  const command = onFolder('verify', 'check a whole data directory for damage');
   skipFlag(outputFlag(command), 'show every fault, not only the first');
   return command.action(async (dir: string, flags: VerifyFlags) => {
     const { runVerb } = await import('../../tools/log/verb.js');
@@ -156,7 +156,7 @@ function replay(): Command {
 
 function diff(): Command {
   const command = onFolder('diff', "compare two nodes', or two coordinators', logs and states");
-  outputFlag(command.argument('<other-dir>', 'data folder of the other one'));
+  outputFlag(command.argument('<other-dir>', 'data directory of the other one'));
   return command.action(async (dir: string, other: string, flags: DiffFlags) => {
     const { runVerb } = await import('../../tools/log/verb.js');
     const tool = await import('../../tools/log/diff.js');
@@ -208,8 +208,11 @@ function history(): Command {
 }
 
 function exportVerb(): Command {
-  const command = verb('export', 'the trace of a past write, of the folders of nodes')
-    .argument('<dir...>', 'data folders of nodes that it passed')
+  const command = verb(
+    'export',
+    'print the trace of a past write, from the data directories of nodes',
+  )
+    .argument('<dir...>', 'data directories of nodes that it passed')
     .addOption(flag('--trace <id>', '32 hexadecimal digits').argParser(traceId))
     .addOption(flag('--revision <revision>', 'of the write').argParser(entryNumber))
     .addOption(

@@ -120,8 +120,8 @@ export function program(): Command {
   root.addCommand(exportVerb());
   root.addCommand(snapshot());
   root.addCommand(
-    client('status', 'the chain, the coordinators, what is wrong and what mends it')
-      .addOption(flag('--watch', 'look again every second').default(false))
+    client('status', 'print the state of the cluster, its problems and their remedies')
+      .addOption(flag('--watch', 'refresh every second').default(false))
       .addOption(
         flag('--wide', 'at a terminal: all columns of nodes and coordinators').default(false),
       )
@@ -152,7 +152,7 @@ export function program(): Command {
     });
   root
     .command('completion')
-    .description('print what teaches a shell the verbs and flags')
+    .description('print a completion script for a shell')
     .addArgument(new Argument('<shell>').choices(shellNames))
     .action((shell: ShellName) => {
       process.stdout.write(completion(root, shell));
@@ -240,15 +240,12 @@ function addGroupFlags(
   help: { readonly first: string; readonly join: string; readonly advertise: string },
 ): void {
   command
-    .addOption(flag('--data-dir <dir>', 'its folder').makeOptionMandatory())
+    .addOption(flag('--data-dir <dir>', 'its data directory').makeOptionMandatory())
     .addOption(flag('--initial-cluster <id=host:port,…>', help.first).argParser(initialCluster))
     .addOption(flag('--join <host:port,…>', help.join).argParser(hostPorts))
     .addOption(flag('--advertise <host:port>', help.advertise).argParser(hostPort))
     .addOption(
-      flag(
-        '--snapshot-entries <count>',
-        'entries of its log after which a snapshot stands for them',
-      )
+      flag('--snapshot-entries <count>', 'Raft entries between two snapshots')
         .argParser(wholeNumber(1, 1_000_000))
         .default(snapshotEntriesDefault),
     )
@@ -269,7 +266,7 @@ function coordinatorsFlag(command: Command): Command {
 
 function node(): Command {
   const command = role('node', 'run a chain node')
-    .addOption(flag('--data-dir <dir>', 'its folder').makeOptionMandatory())
+    .addOption(flag('--data-dir <dir>', 'its data directory').makeOptionMandatory())
     .addOption(
       flag('--advertise <host:port>', 'where others reach it, if not at --listen').argParser(
         hostPort,
@@ -319,7 +316,9 @@ function demo(): Command {
     .addOption(
       flag('--proxies <count>', 'separate proxies, not servers').argParser(wholeNumber(1, 8)),
     )
-    .addOption(flag('--data-dir <dir>', 'where the folders stand').default('keychaindb-data'))
+    .addOption(
+      flag('--data-dir <dir>', 'parent of the data directories').default('keychaindb-data'),
+    )
     .addOption(
       flag('--http-port <port>', 'one more port, for HTTP alone; 0: any free one').argParser(port),
     )
@@ -469,10 +468,10 @@ function certs(): Command {
     .description('make a CA, and certificates that it signs')
     .argument('<role/name=host,…...>', 'server/s1=10.0.0.1, operator/admin, client/app …')
     .addOption(
-      flag('--dir <dir>', 'the folder of the files; a CA in it is used again').default('certs'),
+      flag('--dir <dir>', 'directory of the files; a CA in it is used again').default('certs'),
     )
     .addOption(
-      flag('--days <count>', 'days for which the certificates count')
+      flag('--days <count>', 'days for which the certificates are valid')
         .argParser(wholeNumber(1, 3_650))
         .default(365),
     )

@@ -145,10 +145,10 @@ interface RestoreFlags {
 
 function restore(): Command {
   return new Command('restore')
-    .description('make the folder of the first server of a new cluster, with the data of a file')
+    .description('make the data directory of the first server of a new cluster from a backup')
     .argument('<file>')
     .addOption(
-      flag('--data-dir <dir>', 'folder of the server; must be empty').makeOptionMandatory(),
+      flag('--data-dir <dir>', 'data directory of the server; must be empty').makeOptionMandatory(),
     )
     .addOption(flag('--id <id>', 'of the server').argParser(processId).makeOptionMandatory())
     .addOption(
@@ -165,7 +165,7 @@ function restore(): Command {
     .addOption(
       flag(
         '--continue-from <dir>',
-        'folder of an old server or node: apply its log after the backup',
+        'data directory of an old server or node: apply its log after the backup',
       ),
     )
     .addOption(

@@ -14,7 +14,7 @@ export function coordinatorMetrics(
   metrics.requests(meter);
   const gauge = (name: string, help: string, of: () => number): void =>
     metrics.gauge(`keychaindb_${name}`, help, of);
-  gauge('raft_term', 'The term.', () => raft.status.term);
+  gauge('raft_term', 'The Raft term.', () => raft.status.term);
   gauge('raft_commit_index', 'The newest entry known to be committed.', () => raft.status.commit);
   gauge('raft_applied_index', 'The newest entry applied.', () => raft.status.applied);
   gauge('raft_last_index', 'The newest entry of the log.', () => raft.status.last.index);
