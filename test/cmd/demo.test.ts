@@ -6,6 +6,8 @@ import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
+import { type DemoFlags, plan } from '../../src/cmd/demo-plan.js';
+import { program } from '../../src/cmd/program.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
 
 /* The demo recognizes another demo, or another program, by /proc. */
@@ -169,3 +171,42 @@ t.test(
     );
   },
 );
+
+/** The flags that a command reads from these arguments. */
+function parsed(name: string, args: readonly string[]) {
+  const command = program().commands.find((each) => each.name() === name);
+  command?.parseOptions([...args]);
+  return command?.opts() ?? {};
+}
+
+t.test('a demo passes on every flag that its processes take', async (t) => {
+  const given = [
+    '--history-age',
+    '500ms',
+    '--slow',
+    '2s',
+    '--value-bytes-max',
+    '2MiB',
+    '--drift',
+    '0.1',
+  ];
+  const flags = parsed('demo', [...given, '--grpc-port', '0', '--base-port', '0']);
+  const [server] = await plan(flags as DemoFlags, t.testdir());
+  const taken = parsed('server', server?.argv.slice(3) ?? []);
+  const known = program().commands.find((each) => each.name() === 'server')?.options ?? [];
+  const shared = known.map((option) => option.attributeName()).filter((name) => name in flags);
+  t.ok(shared.includes('historyAge'));
+  for (const name of shared) if (name !== 'dataDir') t.equal(taken[name], flags[name], name);
+});
+
+t.test('a demo has the HTTP ports of 0.1.0, where they are free', async (t) => {
+  const first = await freeRow(12);
+  const ports = ['--base-port', `${first}`, '--grpc-port', `${first + 10}`];
+  const flags = parsed('demo', ['--nodes', '2', '--coordinators', '1', ...ports]) as DemoFlags;
+  const httpPorts = async () =>
+    (await plan(flags, t.testdirName)).map(({ http }) => Number(http.split(':')[1]));
+  const held = [await listens(7480), await listens(first + 3)];
+  t.same(await httpPorts(), [first + 1, first + 2, first + 5, first + 10]);
+  await Promise.all(held.map((server) => server && new Promise((done) => server.close(done))));
+  t.same(await httpPorts(), [first + 1, first + 3, first + 5, held[0] ? 7480 : first + 10]);
+});

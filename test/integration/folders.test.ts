@@ -1,7 +1,9 @@
-import { readFileSync } from 'node:fs';
-import { rename, rm } from 'node:fs/promises';
+import { openSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { chmod, mkdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
+import { metaKey } from '../../src/log/keys.js';
+import { RocksEngine } from '../../src/log/rocks-engine.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 
 interface Problem {
@@ -63,4 +65,41 @@ t.test('a node whose files are deleted leaves the chain, and is synced anew', as
     t.match(found, { id: 'node-2', message: /last that serves: .* are deleted/ });
     await lab.client().put('still', 'there');
   });
+});
+
+t.test('a node stops before it gives up a second store without having served', async (t) => {
+  const lab = await Lab.start({ nodes: 2, coordinators: 1 });
+  t.teardown(() => lab.stop());
+  const client = lab.client({ timeoutMs: 30_000 });
+  await client.put('greeting', 'hello');
+  const { dataDir } = lab.named('node-2');
+  const modes = ['', ...readdirSync(dataDir, { recursive: true, encoding: 'utf8' })].map(
+    (file) => statSync(join(dataDir, file)).mode & 0o777,
+  );
+  t.same(new Set(modes), new Set([0o700, 0o600]), 'the data is private');
+  await lab.kill('node-1');
+  await lab.serving(['node-2']);
+  await lab.kill('node-2');
+  lab.start('node-1');
+  const recovers = () =>
+    client.recoverChain('node-1', ['node-2']).then(
+      () => true,
+      () => false,
+    );
+  await lab.until('the chain goes on without the store of node-2', recovers);
+  // The store looks like one that was filled from the chain after the first one was set aside.
+  const engine = await RocksEngine.open(dataDir);
+  await engine.write([{ type: 'del', key: metaKey('served') }], { sync: true });
+  await engine.close();
+  await mkdir(join(dataDir, 'set-aside'));
+  await chmod(dataDir, 0o755);
+  const log = join(lab.dir, 'node-2.log');
+  lab.start('node-2', openSync(log, 'w'));
+  await client.addMember('node-2', lab.named('node-2').grpc);
+  await lab.gone('node-2');
+  t.match(readFileSync(log, 'utf8'), /give up its store a second time.*move .*set-aside away/);
+  t.match(readFileSync(log, 'utf8'), /other users of this machine can read the data directory/);
+  await rm(join(dataDir, 'set-aside'), { recursive: true });
+  lab.start('node-2');
+  await lab.serving(['node-1', 'node-2']);
 });

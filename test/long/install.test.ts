@@ -1,0 +1,65 @@
+/* Runs each block of docs/install.md in an empty directory, with the real build, and then the main job. */
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { delimiter, join } from 'node:path';
+import { createInterface } from 'node:readline';
+import t, { type Test } from 'tap';
+import { version } from '../../src/base/version.js';
+import { needsHistory, root } from './release-builds.js';
+
+const page = readFileSync(join(root, 'docs/install.md'), 'utf8');
+const blocks = [...page.matchAll(/^```sh\n([\s\S]*?)\n```/gm)].map(([, text = '']) => text);
+const ways = blocks.filter((block) => block.endsWith('keychaindb demo'));
+const packing = blocks.find((block) => block.endsWith('npm pack')) ?? 'false';
+const tarball = `keychaindb-${version()}.tgz`;
+
+/** An empty directory, with a place of its own for `--global`. */
+function machine(t: Test) {
+  const cwd = mkdtempSync(join(tmpdir(), 'keychaindb-install-'));
+  t.teardown(() => rmSync(cwd, { recursive: true, maxRetries: 5 }));
+  const global = join(cwd, 'global');
+  // `npm test` names its own project in variables, and puts the programs of that project on the PATH.
+  const inherited = Object.entries(process.env).filter(
+    ([name]) => !/^npm_(package|lifecycle|config_(local_|global_)?prefix)/.test(name),
+  );
+  const path = (process.env['PATH'] ?? '').split(delimiter).filter((dir) => !dir.endsWith('.bin'));
+  const env = {
+    ...Object.fromEntries(inherited),
+    PATH: [join(global, 'bin'), ...path].join(delimiter),
+    npm_config_prefix: global,
+    npm_config_prefer_offline: 'true',
+  };
+  const run = (line: string) =>
+    execFileSync('sh', ['-ec', line], { cwd, env, encoding: 'utf8', stdio: 'pipe' });
+  return { cwd, env, run };
+}
+
+t.test('the ways to install', needsHistory, async (t) => {
+  t.equal(ways.length, 4);
+  const checkout = machine(t);
+  checkout.run(`git clone -q '${root}' .\n${packing}`);
+  for (const way of ways) {
+    const [install = '', demo = ''] = way.split('\n');
+    await t.test(install, async (t) => {
+      const { cwd, env, run } = machine(t);
+      copyFileSync(join(checkout.cwd, tarball), join(cwd, tarball));
+      run(`echo '{}' > package.json\n${install.replace('REPOSITORY_URL', `file://${root}`)}`);
+      const line = `${demo} --json --grpc-port 0 --base-port 0`;
+      const child = spawn('sh', ['-c', line], { cwd, env, detached: true, stdio: 'pipe' });
+      const closed = once(child, 'close');
+      try {
+        const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+        const [{ grpc }] = JSON.parse((await lines.next()).value).processes;
+        const command = demo.replace(/ demo$/, '');
+        run(`${command} put greeting hello --endpoints ${grpc}`);
+        t.match(run(`${command} get greeting --endpoints ${grpc}`), /^hello/);
+        t.match(await (await fetch(`http://${grpc}/`)).text(), /<script/, 'the console');
+      } finally {
+        if (child.exitCode === null) process.kill(-(child.pid ?? Number.NaN), 'SIGINT');
+        await closed;
+      }
+    });
+  }
+});

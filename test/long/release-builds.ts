@@ -1,0 +1,40 @@
+/* The released commits, built from this repository's history with their own locked packages. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync, mkdirSync, mkdtempSync, renameSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+export const root = fileURLToPath(new URL('../../../', import.meta.url));
+
+export const releases = { '0.1.0': '0f00d29', '0.2.0': 'da37742' } as const;
+export type Release = keyof typeof releases;
+
+export const needsHistory = {
+  skip:
+    spawnSync('git', ['cat-file', '-e', releases['0.1.0']], { cwd: root }).status !== 0 &&
+    'needs git and the whole history of the repository',
+};
+
+/** The directory of a built release. It is built once, and kept until the next `npm ci`. */
+export function built(release: Release): string {
+  const cache = join(root, 'node_modules/.cache/keychaindb');
+  const place = join(cache, releases[release]);
+  if (existsSync(place)) return place;
+  mkdirSync(cache, { recursive: true });
+  const cwd = mkdtempSync(join(cache, 'building-'));
+  const input = execFileSync('git', ['archive', releases[release]], {
+    cwd: root,
+    maxBuffer: 2 ** 28,
+  });
+  execFileSync('tar', ['-x'], { cwd, input });
+  execFileSync('npm', ['ci', '--omit=dev', '--ignore-scripts', '--prefer-offline'], { cwd });
+  // Today's compiler emits the same JavaScript in a twentieth of the time.
+  const compiler = join(root, 'node_modules/typescript-native/bin/tsc');
+  execFileSync(process.execPath, [compiler, '-p', '.', '--noCheck'], { cwd });
+  renameSync(cwd, place);
+  return place;
+}
+
+export function mainOf(release: Release): string {
+  return join(built(release), 'dist/src/cmd/main.js');
+}
