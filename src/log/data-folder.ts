@@ -165,8 +165,12 @@ export class DataFolder {
   }
 }
 
-/** Makes the folder if it doesn't exist. */
+/**
+ * Makes a data directory if it doesn't exist. From here on only the owner can read the files that this process creates: RocksDB
+ * takes no mode, so the umask is the only way.
+ */
 export async function makeFolder(dir: string): Promise<void> {
+  process.umask(0o077);
   try {
     await mkdir(dir, { recursive: true });
   } catch (thrown) {
