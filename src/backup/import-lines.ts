@@ -2,7 +2,7 @@ import { equalBytes, toMapKey } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import type { KeychainClient } from '../client/keychain-client.js';
 import { atOnce } from '../import/at-once.js';
-import { type KeyLine, parseLine } from './key-line.js';
+import { type KeyLine, parseLine } from './parse-line.js';
 
 export interface LinesImport {
   /** Names the lines in errors: a file, or stdin. */

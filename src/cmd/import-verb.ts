@@ -2,7 +2,7 @@ import { type ReadStream, readFileSync, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import type { Command } from 'commander';
 import { shown } from '../../tools/log/text.js';
-import { type Imported, importLines } from '../backup/import-lines.js';
+import type { Imported } from '../backup/import-lines.js';
 import { systemClock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { exitCodes } from '../base/exit-codes.js';
@@ -68,6 +68,7 @@ function runLines(file: string, flags: ImportFlags): Promise<number> {
       steps.progress(done, size > 0 ? Math.ceil((done * size) / input.bytesRead) : undefined);
     };
     const options = { name, lines, client, overwrite: flags.overwrite, progress };
+    const { importLines } = await import('../backup/import-lines.js');
     const imported = await importLines(options);
     if (flags.output === 'json') print(JSON.stringify(imported));
     const { written, equal, kept, leased } = imported;

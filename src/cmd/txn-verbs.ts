@@ -2,7 +2,6 @@ import { exitCodes } from '../base/exit-codes.js';
 import { say } from '../base/terminal-text.js';
 import { decodeText } from '../base/text-file.js';
 import type { PutResponse, TxnResponse, TxnResult } from '../client/client.js';
-import { jsonObject } from '../proxy/http/http-fields.js';
 import { putJson } from '../proxy/http/json.js';
 import { transactionOf, txnJson } from '../proxy/http/txn-json.js';
 import { readStdin } from './stdin.js';
@@ -12,7 +11,12 @@ import { type ClientFlags, print, stdin, withClient } from './verbs.js';
 export function txn(flags: ClientFlags): Promise<number> {
   return withClient(flags, async (client) => {
     const text = decodeText(await readStdin('the transaction'), 'stdin');
-    const response = await client.txn(transactionOf(jsonObject(Buffer.from(text), 'POST /v1/txn')));
+    const { checked, parseJson } = await import('../base/json-input.js');
+    const { Txn } = await import('../proxy/http/api-schemas.js');
+    const wording = { name: 'stdin' };
+    const response = await client.txn(
+      transactionOf(checked(Txn, parseJson(text, wording), wording)),
+    );
     print(flags.output === 'json' ? txnJson(response) : textOf(response));
     return exitCodes.ok;
   });

@@ -1,7 +1,8 @@
 import fc from 'fast-check';
 import t from 'tap';
 import { importLines } from '../../src/backup/import-lines.js';
-import { lineOf, parseLine } from '../../src/backup/key-line.js';
+import { lineOf } from '../../src/backup/key-line.js';
+import { parseLine } from '../../src/backup/parse-line.js';
 
 function entryOf(key: Uint8Array, value: Uint8Array) {
   return { key, value, revision: 9, createRevision: 8, version: 2, lease: undefined };
@@ -35,15 +36,17 @@ t.test('a key without a lease is imported, however the line says so', async (t) 
 
 t.test('an error names the line, and the lines before it are imported', async (t) => {
   for (const [wrong, message] of [
-    ['{"key":"b"', /no JSON/],
+    ['{"key":"b"', /not JSON: .* at column 11/],
     ['{"key":"YQ==","value":"MQ==","revision":"5","createRevision":"5","version":"1"}', /`export`/],
-    ['[]', /an object with key and value/],
+    ['[]', /not a JSON object/],
     ['{"key":"b"}', /one of value and valueBase64/],
     ['{"value":"b"}', /one of key and keyBase64/],
     ['{"key":"","value":"b"}', /at least one byte/],
     ['{"key":"b","valueBase64":"?"}', /valueBase64: this is no base64/],
-    ['{"key":"\\ud800","value":""}', /half of a character/],
-    ['{"key":"b","value":1}', /value: a text is wanted/],
+    ['{"key":"\\ud800","value":""}', /lone surrogate/],
+    ['{"key":"b","value":1}', /value: it is not a string/],
+    ['{"key":"b","value":"","leese":"7"}', /leese: unknown field: did you mean "lease"/],
+    ['{"key":"b","value":"","key":"c"}', /key: it is given twice at column 23/],
   ] as const) {
     const keys: unknown[] = [];
     const client = {

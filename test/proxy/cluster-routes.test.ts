@@ -92,7 +92,7 @@ t.test('the chain gets another order and another length', async (t) => {
   t.same((await order('{"ids":["b","a"],"expectedEpoch":"9"}')).body, {});
   t.same(fake.changes, ['reorder b,a at 9']);
   for (const body of ['{}', '{"ids":"a"}', '{"ids":[1]}']) {
-    t.match((await order(body)).body, { code: 3, message: /^ids: / }, body);
+    t.match((await order(body)).body, { code: 3, message: /^ids(\[0\])?: / }, body);
   }
   const length = (body: string) => ask(fake, 'PUT', '/v1/chain/length', { body });
   t.same((await length('{"length":3}')).body, {});

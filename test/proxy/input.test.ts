@@ -1,21 +1,53 @@
+import type { TSchema } from '@sinclair/typebox';
 import t from 'tap';
 import { encodeRequest } from '../../src/etcd/http/json-messages.js';
-import { apiCalls } from '../../src/proxy/http/api-calls.js';
+import { callsByName } from '../../src/proxy/http/api-calls.js';
+import { Txn } from '../../src/proxy/http/api-schemas.js';
 import { ask, startFake } from './fake-gateway.js';
 
-t.test('every route refuses an unknown parameter and an unknown field', async (t) => {
-  const fake = await startFake(t);
-  for (const [call, { rest = '', body }] of Object.entries(apiCalls)) {
-    const [method = '', path = ''] = call.split(' ');
-    if (!path.startsWith('/v1/')) continue;
-    const url = path + rest.replace(/\{\w+\}/, '1');
-    t.match((await ask(fake, method, `${url}?zz=1`)).body, { message: /^zz: unknown param/ }, call);
-    if (body === undefined) continue;
-    const reply = await ask(fake, method, url, { body: '{"zz":1}' });
-    t.match(reply.body, { message: /^zz: unknown field/ }, call);
+/** For each object that a schema allows, a value with the field `zz` there, and the path of that field. */
+function* withUnknownField(schema: TSchema, nesting = 0): Generator<[unknown, string]> {
+  const { $ref, anyOf = [], items, properties } = schema;
+  if ($ref !== undefined && nesting < 2) yield* withUnknownField(Txn, nesting + 1);
+  for (const variant of anyOf) yield* withUnknownField(variant, nesting);
+  if (items !== undefined) {
+    for (const [value, path] of withUnknownField(items, nesting)) yield [[value], `[0]${path}`];
   }
-  t.same([fake.operations, fake.changes], [[], []]);
-});
+  if (properties === undefined) return;
+  yield [{ zz: 1 }, '.zz'];
+  for (const [name, field] of Object.entries<TSchema>(properties)) {
+    for (const [value, path] of withUnknownField(field, nesting)) {
+      yield [{ [name]: value }, `.${name}${path}`];
+    }
+  }
+}
+
+t.test(
+  'every route refuses an unknown parameter, and an unknown field in every object',
+  async (t) => {
+    const fake = await startFake(t);
+    const paths: string[] = [];
+    for (const [call, { rest = '', body }] of Object.entries(callsByName)) {
+      const [method = '', path = ''] = call.split(' ');
+      if (!path.startsWith('/v1/')) continue;
+      const url = path + rest.replace(/\{\w+\}/, '1');
+      t.match(
+        (await ask(fake, method, `${url}?zz=1`)).body,
+        { message: /^zz: unknown param/ },
+        call,
+      );
+      if (body === undefined) continue;
+      for (const [value, at] of withUnknownField(body)) {
+        const reply = await ask(fake, method, url, { body: JSON.stringify(value) });
+        const message = `${at.slice(1)}: unknown field`;
+        t.match(reply, { status: 400, body: { message } }, `${call} ${at}`);
+        paths.push(at);
+      }
+    }
+    t.ok(paths.includes('.failure[0].txn.compare[0].keys.zz'), 'nested objects are reached');
+    t.same([fake.operations, fake.changes], [[], []]);
+  },
+);
 
 t.test('input that would be misread is refused with its path', async (t) => {
   const fake = await startFake(t);
@@ -25,6 +57,13 @@ t.test('input that would be misread is refused with its path', async (t) => {
     ['txn', '{"success":[{"deleteRange":{}}]}', /names no keys/],
     ['txn', '{"compares":[]}', /did you mean "compare"/],
     ['txn', '{"compare":[{"key":"a","revision":1,"valueText":""}]}', /stands beside/],
+    ['txn', '{"success":[\n{"get":{"key":"a"}},]}', /value expected at line 2, column 21$/],
+    ['txn', '{"compare":[],\n"compare":[]}', /^compare: it is given twice at line 2, column 1/],
+    ['txn', '{"success":[{}]}', /^success\[0\]: it is empty: send one of get, put/],
+    ['txn', '{"failure":[{"get":{"key":1}}]}', /^failure\[0\].get.key: it is not a string/],
+    ['auth', '{"revokePermission":{"role":"a","key":"k","to":"z"}}', /^to: it stands beside key/],
+    ['keys?limit=x', '', /^limit: it is not a whole number/],
+    ['keys?__proto__=x', '', /^__proto__: unknown parameter/],
     ['txn', deep, /nested more than 64/],
     ['auth', '{"grantPermission":{"role":"a","access":"both","keys":{}}}', /\.keys: unknown/],
     ['auth', '{"grantPermission":{"role":"a","access":"both"}}', /names no keys/],
@@ -38,7 +77,7 @@ t.test('input that would be misread is refused with its path', async (t) => {
     t.match(reply, { status: 400, body: { message } }, message.source);
   }
   t.same(fake.operations, []);
-  const body = '{"success":[{"deleteRange":{"prefix":""}}]}';
+  const body = '{"compare":null,"success":[{"deleteRange":{"prefix":""}}],"failure":null}';
   t.equal((await ask(fake, 'POST', '/v1/txn', { body })).status, 200);
 });
 
@@ -47,4 +86,9 @@ t.test('/v3 changes no digits inside a text', async (t) => {
     const encoded = encodeRequest('/etcdserverpb.Auth/UserAdd', JSON.stringify({ password }));
     t.ok(Buffer.from(encoded).includes(password), password);
   }
+});
+
+t.test('/v3 names the line and column of wrong JSON', async (t) => {
+  const json = '{\n"ID": 1234567890123456789, }';
+  t.throws(() => encodeRequest('/etcdserverpb.Lease/LeaseGrant', json), /line 2, column 28/);
 });

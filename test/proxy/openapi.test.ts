@@ -1,55 +1,27 @@
+import type { TSchema } from '@sinclair/typebox';
+import { Value } from '@sinclair/typebox/value';
 import t from 'tap';
-import { apiCalls } from '../../src/proxy/http/api-calls.js';
-import { type Schema, schemas } from '../../src/proxy/http/api-schemas.js';
+import { callsByName } from '../../src/proxy/http/api-calls.js';
+import { Failure, Written } from '../../src/proxy/http/api-schemas.js';
 import { openapi } from '../../src/proxy/http/openapi.js';
 import { routes } from '../../src/proxy/http/routes.js';
 import { ask, startFake } from './fake-gateway.js';
 
-/** Where a value is not as its schema says; undefined: nowhere. Knows the parts of JSON Schema that our document uses for answers. */
-function fault(value: unknown, schema: Schema, at = 'answer'): string | undefined {
-  const {
-    $ref,
-    type,
-    required = [],
-    properties = {},
-    items,
-  } = schema as {
-    readonly $ref?: string;
-    readonly type?: string;
-    readonly required?: readonly string[];
-    readonly properties?: Readonly<Record<string, Schema>>;
-    readonly items?: Schema;
-  };
-  if ($ref !== undefined) {
-    const name = $ref.replace('#/components/schemas/', '');
-    const named = Object.entries(schemas).find(([known]) => known === name)?.[1];
-    return named === undefined ? `${at}: ${$ref} is missing` : fault(value, named, at);
-  }
-  if (Array.isArray(value)) {
-    if (type !== 'array') return `${at}: no array was promised`;
-    return value.map((each, i) => fault(each, items ?? {}, `${at}[${i}]`)).find(Boolean);
-  }
-  if (typeof value !== 'object' || value === null) {
-    const found = typeof value === 'number' ? 'integer' : typeof value;
-    return type === found ? undefined : `${at}: ${found} in place of ${type}`;
-  }
-  const missing = required.find((name) => !(name in value));
-  if (missing !== undefined) return `${at}: ${missing} is missing`;
-  return Object.entries(value)
-    .map(([name, part]) => {
-      const known = properties[name] ?? schema['additionalProperties'];
-      if (known !== undefined) return fault(part, known as Schema, `${at}.${name}`);
-      return type === 'object' && Object.keys(properties).length === 0
-        ? undefined
-        : `${at}.${name} is not described`;
-    })
-    .find(Boolean);
+/** Where a value is not as its schema says, or has more than it says; undefined: nowhere. */
+function fault(value: unknown, schema: TSchema): string | undefined {
+  const error = Value.Errors(schema, value).First();
+  if (error !== undefined) return `${error.path}: ${error.message}`;
+  const isOpen = JSON.stringify(schema).includes('"additionalProperties":true');
+  const [extra] = Value.Diff(value, Value.Clean(schema, Value.Clone(value)));
+  return isOpen ? undefined : extra?.path;
 }
 
 t.test('every route is described, and nothing else', async (t) => {
   const known = routes.map(({ method, path }) => `${method} ${path}`);
-  t.same(Object.keys(apiCalls).sort(), known.sort());
+  t.same(Object.keys(callsByName).sort(), known.sort());
   const text = JSON.stringify(openapi(routes));
+  const { schemas } = JSON.parse(text).components;
+  t.notMatch(text, /"\$id"|"\$ref":"[^#]/);
   for (const [, name = ''] of text.matchAll(/"\$ref":"#\/components\/schemas\/(\w+)"/g))
     t.ok(Object.hasOwn(schemas, name), name);
   const ids = [...text.matchAll(/"operationId":"(\w+)"/g)].map(([, id]) => id);
@@ -73,9 +45,9 @@ t.test('answers are as described', async (t) => {
     const sent = body === undefined ? {} : { body: JSON.stringify(body) };
     const reply = await ask(fake, method, `${path}${rest}`, sent);
     t.equal(reply.status, 200, call);
-    t.equal(fault(reply.body, apiCalls[call]?.answer ?? {}), undefined, call);
+    t.equal(fault(reply.body, callsByName[call]?.answer ?? Failure), undefined, call);
   }
   const refused = await ask(fake, 'GET', '/v1/keys/');
-  t.equal(fault(refused.body, schemas.Error), undefined);
-  t.match(fault({ revision: 1 }, schemas.Written), /served is missing/);
+  t.equal(fault(refused.body, Failure), undefined);
+  t.match(fault({ revision: 1 }, Written), /served: Expected required/);
 });

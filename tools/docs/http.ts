@@ -8,6 +8,8 @@ interface Schema {
   readonly $ref?: string;
   readonly type?: string;
   readonly items?: Schema;
+  readonly anyOf?: readonly Schema[];
+  readonly additionalProperties?: unknown;
   readonly enum?: readonly string[];
   readonly properties?: Readonly<Record<string, Schema>>;
   readonly description?: string;
@@ -58,13 +60,15 @@ function jsonOf(part: Content | undefined): string {
 }
 
 /** The names of the fields; empty for a scalar or an object without described fields. */
-function shapeOf({ $ref, type, items, properties, enum: words }: Schema): string {
+function shapeOf(schema: Schema): string {
+  const { $ref, type, items, properties = {}, additionalProperties, anyOf, enum: words } = schema;
+  if (anyOf?.[0] !== undefined) return shapeOf(anyOf[0]);
   if ($ref !== undefined) return $ref.slice($ref.lastIndexOf('/') + 1);
   if (words !== undefined) return words.join('|');
   if (type === 'array') return `[${(items && shapeOf(items)) || '…'}]`;
-  if (properties === undefined) return '';
-  const fields = Object.entries(properties).map(([name, schema]) => {
-    const shape = shapeOf(schema);
+  if (type !== 'object' || additionalProperties) return '';
+  const fields = Object.entries(properties).map(([name, field]) => {
+    const shape = shapeOf(field);
     return shape === '' ? name : `${name}: ${shape}`;
   });
   return `{${fields.join(', ')}}`;

@@ -68,6 +68,8 @@ const { metafile } = await build({
   target: 'node20',
   // Native code, and a package that starts files of its own as threads.
   external: ['rocksdb', 'pino'],
+  // Its main file is UMD, whose calls of `require` esbuild cannot follow.
+  alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' },
   banner: {
     // The global Buffer is a getter, which V8 calls at each use.
     js: "import{Buffer}from'node:buffer';import{createRequire as requireOf}from'node:module';const require=requireOf(import.meta.url);const placeOf=require.resolve;",

@@ -9,6 +9,7 @@ import {
 } from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { status } from '@grpc/grpc-js';
+import { parseJson } from '../../base/json-input.js';
 import { descriptors } from '../../gen/etcdserverpb/descriptors.js';
 import { EtcdError } from '../errors.js';
 
@@ -36,7 +37,10 @@ function withLongNumbersQuoted(json: string): string {
 export function encodeRequest(path: string, json: string): Uint8Array {
   const { input } = methodAt(path);
   try {
-    const value = JSON.parse(withLongNumbersQuoted(json) || '{}') as JsonValue;
+    // Errors name their place in the text as it was sent.
+    const parsed = parseJson(json || '{}');
+    const quoted = withLongNumbersQuoted(json);
+    const value = (quoted === json ? parsed : JSON.parse(quoted)) as JsonValue;
     return toBinary(input, fromJson(input, value, { ignoreUnknownFields: true }));
   } catch (thrown) {
     const reason = thrown instanceof Error ? thrown.message : String(thrown);

@@ -73,10 +73,11 @@ async function serve(
 
 /** Clients write one JSON object, or one in each line. */
 function requestsIn(body: string): readonly string[] {
+  const lines = body.split('\n').filter((line) => line.trim() !== '');
   try {
-    JSON.parse(body);
-    return [body];
+    JSON.parse(lines[0] ?? '{}');
+    return lines;
   } catch {
-    return body.split('\n').filter((line) => line.trim() !== '');
+    return [body];
   }
 }

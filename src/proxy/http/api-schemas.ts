@@ -1,37 +1,41 @@
-/* The JSON of requests and answers, as JSON Schema. Answers have all their fields, unless a line says otherwise. */
+import { type Static, type TProperties, type TSchema, Type } from '@sinclair/typebox';
 
-export type Schema = Readonly<Record<string, unknown>>;
-type Fields = Readonly<Record<string, Schema>>;
+/*
+ * The JSON of requests and responses. The checks of requests, their static types and the OpenAPI document come from these
+ * schemas. A schema with an `$id` is a named component of that document.
+ */
 
-export const text: Schema = { type: 'string' };
-export const flag: Schema = { type: 'boolean' };
-export const whole: Schema = { type: 'integer', minimum: 0 };
+export const { Array: listOf, Object: answer, Optional: optional } = Type;
+export const text = Type.String();
+export const flag = Type.Boolean();
+export const whole = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER });
 /** Numbers of 64 bits: JavaScript would round them. */
-export const long: Schema = { type: 'string', pattern: '^[0-9]+$' };
-export const bytes: Schema = { type: 'string', contentEncoding: 'base64' };
-/** Requests may give a number as a number, too. */
-const number: Schema = { oneOf: [whole, long] };
+export const long = Type.String({ pattern: '^[0-9]+$' });
+export const bytes = Type.String({ contentEncoding: 'base64' });
+/** Requests may give a number as a number or as text. */
+export const number = Type.Union([whole, long]);
+export const anyObject = Type.Object({}, { additionalProperties: true });
+export const textMap = Type.Object({}, { additionalProperties: text });
 
-export const listOf = (items: Schema): Schema => ({ type: 'array', items });
-export const ref = (name: keyof typeof schemas): Schema => ({
-  $ref: `#/components/schemas/${name}`,
-});
-export const oneOf = (...words: readonly string[]): Schema => ({ type: 'string', enum: words });
+/** Go and other languages write null for an empty list and for an unset number or switch. */
+export const orNull = <S extends TSchema>(schema: S) => Type.Union([schema, Type.Null()]);
 
-/** An object with all of these fields. */
-export function answer(fields: Fields, sometimes: Fields = {}): Schema {
-  const properties = { ...fields, ...sometimes };
-  return { type: 'object', required: Object.keys(fields), properties };
+export function oneOf<const Word extends string>(...words: readonly Word[]) {
+  const literals = words.map((word) => Type.Literal(word));
+  return Type.Unsafe<Word>(Type.Union(literals, { type: 'string', enum: words }));
 }
 
-/** An object with any of these fields. */
-export function body(properties: Fields, ...required: readonly string[]): Schema {
-  return { type: 'object', properties, ...(required.length > 0 && { required }) };
+/** An object of a request: it has these fields, and no others. */
+export function closed<P extends TProperties>(fields: P, options: object = {}) {
+  return Type.Object(fields, { ...options, additionalProperties: false });
 }
 
-const served: Schema = { $ref: '#/components/schemas/Served' };
-const stored = { value: bytes, revision: long, createRevision: long, version: long };
-const ofLease = { lease: long };
+/** An object of a request with any of these fields. */
+export function partial<P extends TProperties>(fields: P, options: object = {}) {
+  return Type.Partial(Type.Object(fields), { ...options, additionalProperties: false });
+}
+
+const exactlyOne = { minProperties: 1, maxProperties: 1 };
 const keyFields = { key: text, keyBase64: bytes };
 const valueFields = { value: bytes, valueText: text };
 const rangeFields = {
@@ -42,120 +46,153 @@ const rangeFields = {
   fromBase64: bytes,
   toBase64: bytes,
 };
-const steps = listOf({ $ref: '#/components/schemas/TxnStep' });
-const txnFields = {
-  compare: listOf({ $ref: '#/components/schemas/Comparison' }),
-  success: steps,
-  failure: steps,
-};
+const putFields = { ...keyFields, ...valueFields, lease: number };
 
-export const schemas = {
-  Error: answer({
-    code: { type: 'integer', description: 'The status of gRPC.' },
+export const Value = partial({ ...valueFields, lease: number }, { $id: 'Value' });
+export type ValueJson = Static<typeof Value>;
+export const Put = partial(putFields, { $id: 'Put' });
+
+const Keys = partial(rangeFields);
+export type KeysJson = Static<typeof Keys>;
+
+const Comparison = partial(
+  {
+    ...keyFields,
+    ...valueFields,
+    keys: Keys,
+    is: oneOf('=', '!=', '<', '>'),
+    revision: orNull(number),
+    createRevision: orNull(number),
+    version: orNull(number),
+    lease: number,
+  },
+  {
+    $id: 'Comparison',
+    description:
+      'One of value, revision, createRevision, version and lease of a key, or of all keys of a range.',
+  },
+);
+export type ComparisonJson = Static<typeof Comparison>;
+
+const safeInteger = Type.Integer({
+  minimum: Number.MIN_SAFE_INTEGER,
+  maximum: Number.MAX_SAFE_INTEGER,
+});
+const operations = partial({
+  get: partial(keyFields),
+  put: partial({ ...putFields, keepValue: orNull(flag), keepLease: orNull(flag) }),
+  delete: partial(keyFields),
+  increment: partial({ ...keyFields, by: Type.Union([safeInteger, text]) }),
+  append: partial({ ...keyFields, ...valueFields }),
+  range: partial({
+    ...rangeFields,
+    limit: orNull(number),
+    descending: orNull(flag),
+    keysOnly: orNull(flag),
+  }),
+  deleteRange: Keys,
+});
+export type StepJson = Static<typeof operations> & { txn?: TxnJson };
+
+export const Txn = Type.Recursive(
+  (txn) => {
+    const fields = { ...operations.properties, txn: optional(txn) };
+    const steps = optional(orNull(listOf(closed(fields, { $id: 'TxnStep', ...exactlyOne }))));
+    const compare = optional(orNull(listOf(Comparison)));
+    return closed({ compare, success: steps, failure: steps });
+  },
+  { $id: 'Txn' },
+);
+export type TxnJson = Static<typeof Txn>;
+
+const named = closed({ name: text });
+const withPassword = closed({ name: text, password: optional(text) });
+const roleOfUser = closed({ user: text, role: text });
+const permitted = partial({ ...keyFields, ...rangeFields }).properties;
+
+export const AuthChange = partial(
+  {
+    addUser: withPassword,
+    removeUser: named,
+    setPassword: withPassword,
+    grantRole: roleOfUser,
+    revokeRole: roleOfUser,
+    addRole: named,
+    removeRole: named,
+    grantPermission: closed({ role: text, access: oneOf('read', 'write', 'both'), ...permitted }),
+    revokePermission: closed({ role: text, access: optional(text), ...permitted }),
+    enable: closed({}),
+    disable: closed({}),
+  },
+  { $id: 'AuthChange', ...exactlyOne },
+);
+export type AuthChangeJson = Static<typeof AuthChange>;
+
+export const Failure = answer(
+  {
+    code: Type.Integer({ description: 'The status of gRPC.' }),
     message: text,
     details: listOf(
       answer({
         '@type': text,
-        reason: { type: 'string', description: 'Programs decide by this name.' },
+        reason: Type.String({ description: 'Programs decide by this name.' }),
         domain: text,
-        metadata: { type: 'object', additionalProperties: text },
+        metadata: textMap,
       }),
     ),
-  }),
-  Served: {
-    ...answer(
-      { node: text, epoch: long, watermark: long, askedTail: flag, chainId: whole },
-      { revision: long },
-    ),
-    description: 'The node that answered, and the state of its data.',
   },
-  Stored: answer({ ...stored, served }, ofLease),
-  Entry: answer({ key: bytes, ...stored }, ofLease),
-  Range: answer({
-    entries: listOf({ $ref: '#/components/schemas/Entry' }),
-    revision: long,
-    count: long,
-    page: { ...bytes, description: 'Names the next page; empty after the last one.' },
-    served,
-  }),
-  History: answer({
-    versions: listOf(answer({ deleted: flag, ...stored }, ofLease)),
-    revision: long,
-    more: flag,
-    historyFrom: long,
-    served,
-  }),
-  Changes: answer({
-    revision: long,
-    changes: listOf(
-      answer(
-        { key: bytes, deleted: flag, ...stored },
-        { ...ofLease, previous: answer(stored, ofLease) },
-      ),
-    ),
-  }),
-  Written: answer({ revision: long, served }),
-  Value: body({ ...valueFields, lease: number }),
-  Put: body({ ...keyFields, ...valueFields, lease: number }),
-  Deleted: answer({ revision: long, existed: flag, served }),
-  Comparison: {
-    ...body({
-      ...keyFields,
-      ...valueFields,
-      keys: body(rangeFields),
-      is: oneOf('=', '!=', '<', '>'),
-      revision: number,
-      createRevision: number,
-      version: number,
-      lease: number,
-    }),
-    description:
-      'One of value, revision, createRevision, version and lease of a key, or of all keys of a range.',
+  { $id: 'Error' },
+);
+
+export const served = answer(
+  {
+    node: text,
+    epoch: long,
+    watermark: long,
+    askedTail: flag,
+    chainId: whole,
+    revision: optional(long),
   },
-  TxnStep: {
-    ...body({
-      get: body(keyFields),
-      put: body({ ...keyFields, ...valueFields, lease: number, keepValue: flag, keepLease: flag }),
-      delete: body(keyFields),
-      increment: body({ ...keyFields, by: { type: ['integer', 'string'] } }),
-      append: body({ ...keyFields, ...valueFields }),
-      range: body({ ...rangeFields, limit: number, descending: flag, keysOnly: flag }),
-      deleteRange: body(rangeFields),
-      txn: body(txnFields),
-    }),
-    minProperties: 1,
-    maxProperties: 1,
-  },
-  Txn: body(txnFields),
-  AuthChange: {
-    ...body({
-      addUser: body({ name: text, password: text }, 'name'),
-      removeUser: body({ name: text }, 'name'),
-      setPassword: body({ name: text, password: text }, 'name'),
-      grantRole: body({ user: text, role: text }, 'user', 'role'),
-      revokeRole: body({ user: text, role: text }, 'user', 'role'),
-      addRole: body({ name: text }, 'name'),
-      removeRole: body({ name: text }, 'name'),
-      grantPermission: body(
-        { role: text, access: oneOf('read', 'write', 'both'), ...keyFields, ...rangeFields },
-        'role',
-        'access',
-      ),
-      revokePermission: body({ role: text, access: text, ...keyFields, ...rangeFields }, 'role'),
-      enable: body({}),
-      disable: body({}),
-    }),
-    minProperties: 1,
-    maxProperties: 1,
-  },
-  TxnAnswer: answer({
-    succeeded: flag,
-    revision: long,
-    results: listOf({ type: 'object', description: 'One for each step that ran.' }),
-    served,
-  }),
-  Lease: answer({ id: long, ttlSeconds: long, leftMs: long, keyCount: long }),
-  Member: answer({
+  { $id: 'Served', description: 'The node that answered, and the state of its data.' },
+);
+const stored = {
+  value: bytes,
+  revision: long,
+  createRevision: long,
+  version: long,
+  lease: optional(long),
+};
+const page = Type.String({
+  contentEncoding: 'base64',
+  description: 'Names the next page; empty after the last one.',
+});
+const Entry = answer({ key: bytes, ...stored }, { $id: 'Entry' });
+const versions = listOf(answer({ deleted: flag, ...stored }));
+const change = answer({ key: bytes, deleted: flag, ...stored, previous: optional(answer(stored)) });
+const results = listOf(anyObject, { description: 'One for each step that ran.' });
+
+export const Stored = answer({ ...stored, served }, { $id: 'Stored' });
+export const Range = answer(
+  { entries: listOf(Entry), revision: long, count: long, page, served },
+  { $id: 'Range' },
+);
+export const History = answer(
+  { versions, revision: long, more: flag, historyFrom: long, served },
+  { $id: 'History' },
+);
+export const Changes = answer({ revision: long, changes: listOf(change) }, { $id: 'Changes' });
+export const Written = answer({ revision: long, served }, { $id: 'Written' });
+export const Deleted = answer({ revision: long, existed: flag, served }, { $id: 'Deleted' });
+export const TxnAnswer = answer(
+  { succeeded: flag, revision: long, results, served },
+  { $id: 'TxnAnswer' },
+);
+export const Lease = answer(
+  { id: long, ttlSeconds: long, leftMs: long, keyCount: long },
+  { $id: 'Lease' },
+);
+export const Member = answer(
+  {
     id: text,
     address: text,
     state: oneOf('SERVING', 'JOINING', 'SYNCING', 'WAITING', 'OFFLINE', 'LASTSRV'),
@@ -163,5 +200,6 @@ export const schemas = {
     drained: flag,
     spare: flag,
     note: text,
-  }),
-} as const satisfies Record<string, Schema>;
+  },
+  { $id: 'Member' },
+);

@@ -4,62 +4,51 @@ import { KeychainError } from '../../base/errors.js';
 import { keyRangeOf } from '../../data/key-range.js';
 import { Access, type AuthChange, type Permission } from '../../gen/keychaindb/v1/auth.js';
 import type { GetAuthResponse } from '../../gen/keychaindb/v1/kv.js';
-import { isObject, type JsonObject, keyField, textField } from './http-fields.js';
+import type { AuthChangeJson, KeysJson } from './api-schemas.js';
+import { badRequest, type KeyJson, keyField } from './http-fields.js';
 import { servedJson } from './json.js';
 import { namedKeysField } from './txn-json.js';
 
 type Change = NonNullable<AuthChange['change']>;
 
-const accesses: Readonly<Record<string, Access>> = {
+const accesses = {
   read: Access.READ,
   write: Access.WRITE,
   both: Access.READ_WRITE,
 };
 
-/** The changes that a request may name, by their names. */
-const changes: Readonly<Record<string, (fields: JsonObject) => Change>> = {
-  addUser: (fields) => ({ $case: 'addUser', value: named(fields) }),
-  removeUser: (fields) => ({ $case: 'removeUser', value: { name: textField(fields, 'name') } }),
-  setPassword: (fields) => ({ $case: 'setPassword', value: named(fields) }),
-  grantRole: (fields) => ({ $case: 'grantRole', value: ofUser(fields) }),
-  revokeRole: (fields) => ({ $case: 'revokeRole', value: ofUser(fields) }),
-  addRole: (fields) => ({ $case: 'addRole', value: { name: textField(fields, 'name') } }),
-  removeRole: (fields) => ({ $case: 'removeRole', value: { name: textField(fields, 'name') } }),
-  grantPermission: (fields) => {
-    const access = accesses[textField(fields, 'access')] ?? Access.UNSPECIFIED;
-    const permission = { access, ...rangeIn(fields) };
-    return { $case: 'grantPermission', value: { role: textField(fields, 'role'), permission } };
-  },
-  revokePermission: (fields) => {
-    const role = textField(fields, 'role');
-    return { $case: 'revokePermission', value: { role, ...rangeIn(fields) } };
-  },
-  enable: () => ({ $case: 'enable', value: { tokenKey: new Uint8Array(0) } }),
-  disable: () => ({ $case: 'disable', value: {} }),
-};
-
-/** `{"addUser":{"name":"ann","password":"…"}}` */
-export function authChangeOf(body: JsonObject): Change {
-  const [[name, fields] = ['', undefined], ...others] = Object.entries(body);
-  const read = Object.hasOwn(changes, name) ? changes[name] : undefined;
-  if (read !== undefined && isObject(fields) && others.length === 0) return read(fields);
-  const message = `a change is one of ${Object.keys(changes).join(', ')}, with an object`;
-  throw new KeychainError('BAD_REQUEST', message, { field: name });
+/** The schema lets the body have exactly one field: `{"addUser":{"name":"ann","password":"…"}}`. */
+export function authChangeOf(body: AuthChangeJson): Change {
+  if (body.addUser) return { $case: 'addUser', value: withPassword(body.addUser) };
+  if (body.removeUser) return { $case: 'removeUser', value: body.removeUser };
+  if (body.setPassword) return { $case: 'setPassword', value: withPassword(body.setPassword) };
+  if (body.grantRole) return { $case: 'grantRole', value: body.grantRole };
+  if (body.revokeRole) return { $case: 'revokeRole', value: body.revokeRole };
+  if (body.addRole) return { $case: 'addRole', value: body.addRole };
+  if (body.removeRole) return { $case: 'removeRole', value: body.removeRole };
+  if (body.grantPermission) {
+    const { role, access, ...keys } = body.grantPermission;
+    const permission = { access: accesses[access], ...rangeIn(keys) };
+    return { $case: 'grantPermission', value: { role, permission } };
+  }
+  if (body.revokePermission) {
+    const { role, ...keys } = body.revokePermission;
+    return { $case: 'revokePermission', value: { role, ...rangeIn(keys) } };
+  }
+  if (body.enable) return { $case: 'enable', value: { tokenKey: new Uint8Array(0) } };
+  if (body.disable) return { $case: 'disable', value: {} };
+  throw new KeychainError('INTERNAL', `the change ${Object.keys(body)} has no reader`);
 }
 
-function named(fields: JsonObject) {
-  const name = textField(fields, 'name');
-  if (fields['password'] === undefined) return { name, password: undefined };
-  return { name, password: { text: textField(fields, 'password'), hash: undefined } };
-}
-
-function ofUser(fields: JsonObject) {
-  return { user: textField(fields, 'user'), role: textField(fields, 'role') };
+function withPassword({ name, password: text }: { name: string; password?: string }) {
+  return { name, password: text === undefined ? undefined : { text, hash: undefined } };
 }
 
 /** A key, or a range as in transactions. */
-function rangeIn(fields: JsonObject): Range {
+function rangeIn(fields: KeyJson & KeysJson): Range {
   const isKey = 'key' in fields || 'keyBase64' in fields;
+  const end = Object.keys(fields).find((name) => /^(prefix|from|to)/.test(name));
+  if (isKey && end !== undefined) throw badRequest(end, 'it stands beside key: send one of them');
   return isKey ? keyAlone(keyField(fields)) : keyRangeOf(namedKeysField(fields, 'permission'));
 }
 

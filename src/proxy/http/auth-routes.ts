@@ -1,8 +1,8 @@
 import { authChangeOf, authJson } from './auth-json.js';
 import { readJsonBody } from './http-body.js';
-import { jsonObject, textField } from './http-fields.js';
 import { putJson, servedJson } from './json.js';
 import { requestIn, run } from './key-routes.js';
+import { bodyOf } from './request-input.js';
 import { type HttpReply, type HttpRequest, json, type Route, type RouteContext } from './route.js';
 
 /** Logins, users and roles. */
@@ -13,8 +13,7 @@ export const authRoutes: readonly Route[] = [
 ];
 
 async function login(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context), 'POST /v1/login');
-  const [user, password] = [textField(body, 'user'), textField(body, 'password')];
+  const { user, password } = bodyOf('POST /v1/login', await readJsonBody(message, context));
   const asked = { user, password, key: new Uint8Array(0), local: false };
   const { response, headers } = await run(context, message, 'login', asked);
   const { token, expiresAt, served } = response;
@@ -32,7 +31,7 @@ async function getAuth(context: RouteContext, { message }: HttpRequest): Promise
 
 async function changeAuth(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
   const change = {
-    change: authChangeOf(jsonObject(await readJsonBody(message, context), 'POST /v1/auth')),
+    change: authChangeOf(bodyOf('POST /v1/auth', await readJsonBody(message, context))),
   };
   const asked = { change, request: requestIn(message) };
   const { response, headers } = await run(context, message, 'changeAuth', asked);

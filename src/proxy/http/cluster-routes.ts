@@ -4,19 +4,9 @@ import { uint32Max } from '../../base/limits.js';
 import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
 import { statusReport } from '../status.js';
 import { readJsonBody } from './http-body.js';
-import {
-  badRequest,
-  flagField,
-  jsonObject,
-  percentDecoded,
-  textField,
-  textOf,
-  textsField,
-  timeoutMsOf,
-  wholeField,
-  wholeIn,
-} from './http-fields.js';
+import { badRequest, percentDecoded, textOf, timeoutMsOf, wholeOf } from './http-fields.js';
 import { membersJson, statusJson } from './json.js';
+import { bodyOf, queryOf } from './request-input.js';
 import {
   type HttpReply,
   type HttpRequest,
@@ -55,16 +45,15 @@ export const clusterRoutes: readonly Route[] = [
 ];
 
 async function getMembers({ cluster }: RouteContext, request: HttpRequest): Promise<HttpReply> {
-  const stale = new URLSearchParams(request.query).get('stale') === 'true';
+  const { stale = false } = queryOf('GET /v1/chain/members', request.query);
   return json(membersJson(await cluster.members(clusterTimeoutMs(request.message), stale)));
 }
 
 async function addMember(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context), 'POST /v1/chain/members');
-  const id = textField(body, 'id');
-  const address = textField(body, 'address');
-  const expectedEpoch = wholeField(body, 'expectedEpoch');
-  const spare = flagField(body, 'spare');
+  const body = bodyOf('POST /v1/chain/members', await readJsonBody(message, context));
+  const { id, address } = body;
+  const expectedEpoch = wholeOf(body.expectedEpoch, 'expectedEpoch');
+  const spare = body.spare === true;
   await context.cluster.addMember({ id, address, spare, expectedEpoch }, clusterTimeoutMs(message));
   return json('{}');
 }
@@ -74,7 +63,8 @@ async function removeMember(
   { message, rest, query }: HttpRequest,
 ): Promise<HttpReply> {
   const id = textOf(percentDecoded(rest, 'id'), 'id');
-  const expectedEpoch = wholeIn(new URLSearchParams(query), 'expectedEpoch');
+  const asked = queryOf('DELETE /v1/chain/members/', query);
+  const expectedEpoch = wholeOf(asked.expectedEpoch, 'expectedEpoch');
   await cluster.removeMember({ id, expectedEpoch }, clusterTimeoutMs(message));
   return json('{}');
 }
@@ -89,44 +79,38 @@ async function drainMember(
     throw new KeychainError('ROUTE_NOT_FOUND', `there is no POST /v1/chain/members/${rest}`);
   }
   const id = textOf(percentDecoded(rest.slice(0, end), 'id'), 'id');
-  const expectedEpoch = wholeField(await optionalJson(message, context), 'expectedEpoch');
+  const bytes = await readJsonBody(message, context);
+  const body = bytes.byteLength === 0 ? {} : bodyOf('POST /v1/chain/members/', bytes);
+  const expectedEpoch = wholeOf(body.expectedEpoch, 'expectedEpoch');
   await context.cluster.drainMember({ id, expectedEpoch }, clusterTimeoutMs(message));
   return json('{}');
 }
 
 async function putOrder(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context), 'PUT /v1/chain/order');
-  const order = { ids: textsField(body, 'ids'), expectedEpoch: wholeField(body, 'expectedEpoch') };
+  const body = bodyOf('PUT /v1/chain/order', await readJsonBody(message, context));
+  const order = { ids: body.ids, expectedEpoch: wholeOf(body.expectedEpoch, 'expectedEpoch') };
   await context.cluster.reorderChain(order, clusterTimeoutMs(message));
   return json('{}');
 }
 
 async function recover(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context), 'POST /v1/chain/recover');
-  const id = textField(body, 'id');
-  const lostIds = textsField(body, 'lostIds');
-  const expectedEpoch = wholeField(body, 'expectedEpoch');
+  const body = bodyOf('POST /v1/chain/recover', await readJsonBody(message, context));
+  const { id, lostIds } = body;
+  const expectedEpoch = wholeOf(body.expectedEpoch, 'expectedEpoch');
   await context.cluster.recoverChain({ id, lostIds, expectedEpoch }, clusterTimeoutMs(message));
   return json('{}');
 }
 
 async function putLength(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context), 'PUT /v1/chain/length');
-  if (body['length'] === undefined) throw badRequest('length', 'it is missing');
-  const length = wholeField(body, 'length');
+  const body = bodyOf('PUT /v1/chain/length', await readJsonBody(message, context));
+  const length = wholeOf(body.length, 'length');
   if (length > uint32Max) throw badRequest('length', `at most ${uint32Max}`);
-  const expectedEpoch = wholeField(body, 'expectedEpoch');
+  const expectedEpoch = wholeOf(body.expectedEpoch, 'expectedEpoch');
   await context.cluster.setChainLength({ length, expectedEpoch }, clusterTimeoutMs(message));
   return json('{}');
 }
 
 const drainSuffix = '/drain';
-
-/** The body of a request that may come without one. */
-async function optionalJson(message: IncomingMessage, context: RouteContext) {
-  const body = await readJsonBody(message, context);
-  return body.byteLength === 0 ? {} : jsonObject(body, 'POST /v1/chain/members/');
-}
 
 async function getStatus({ cluster }: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
   return json(statusJson(await cluster.status(clusterTimeoutMs(message))));
@@ -140,9 +124,8 @@ async function getReport({ cluster }: RouteContext, { message }: HttpRequest): P
 }
 
 async function joinCluster(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context), 'POST /v1/cluster/members');
-  const id = textField(body, 'id');
-  await context.cluster.joinCluster(id, textField(body, 'address'), clusterTimeoutMs(message));
+  const body = bodyOf('POST /v1/cluster/members', await readJsonBody(message, context));
+  await context.cluster.joinCluster(body.id, body.address, clusterTimeoutMs(message));
   return json('{}');
 }
 
@@ -160,8 +143,8 @@ async function transferLeadership(
   context: RouteContext,
   { message }: HttpRequest,
 ): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context), 'POST /v1/cluster/leader');
-  const id = 'id' in body ? textField(body, 'id') : '';
+  const body = bodyOf('POST /v1/cluster/leader', await readJsonBody(message, context));
+  const { id = '' } = body;
   const leader = await context.cluster.transferLeadership(id, clusterTimeoutMs(message));
   return json(JSON.stringify({ leader }));
 }

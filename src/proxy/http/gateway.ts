@@ -5,14 +5,13 @@ import { KeychainError } from '../../base/errors.js';
 import type { AuditLog } from '../../telemetry/audit-log.js';
 import { errorJson } from '../../wire/error-json.js';
 import { Http1Server } from '../../wire/http1-server.js';
-import { apiCalls } from './api-calls.js';
 import { httpStatusOf } from './json.js';
 import { refuseMalformed } from './malformed.js';
 import { Pipeline } from './pipeline.js';
+import { refuseNeedlessQuery } from './request-input.js';
 import { originForm } from './request-target.js';
 import { type HttpReply, type Route, type RouteContext, tokenOf } from './route.js';
 import { routes } from './routes.js';
-import { checkQuery } from './schema-check.js';
 import { allowPage, foreignPage, noPages, normalizedRules, type PageRules } from './web-pages.js';
 
 export interface GatewayOptions extends RouteContext {
@@ -135,7 +134,7 @@ function answer(context: GatewayOptions, message: IncomingMessage): ReturnType<R
     const why = route.isHealth ? undefined : forbidden(context, message, route);
     if (why !== undefined) return refusal(why);
     if (query !== '' && path.startsWith('/v1/')) {
-      checkQuery(query, apiCalls[`${method} ${route.path}`]?.query);
+      refuseNeedlessQuery(`${method} ${route.path}`, query);
     }
     const run = () => route.run(context, { message, rest: path.slice(route.path.length), query });
     return route.call === undefined ? run() : permitted(context, message, route.call, run);

@@ -3,9 +3,7 @@ import { KeychainError } from '../../base/errors.js';
 import { deadlineMsDefault, deadlineMsMax } from '../../base/limits.js';
 import { leaseIdOf } from '../../data/lease.js';
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
-import { apiCalls } from './api-calls.js';
 import { fromBase64 } from './json.js';
-import { checkBody } from './schema-check.js';
 
 /** Readers for the paths, headers and bodies of the HTTP gateway. All throw BAD_REQUEST. */
 
@@ -69,8 +67,6 @@ export function requestIdOf(header: string | undefined): RequestId | undefined {
   return { clientId, seq: Number(parts[2]), answeredBelow: Number(parts[3] ?? 1) };
 }
 
-export type JsonObject = Readonly<Record<string, unknown>>;
-
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true });
 
 /** Text as it was sent. Bytes that are no UTF-8 are refused: if they were replaced, different texts would become one. */
@@ -82,93 +78,53 @@ export function textOf(bytes: Uint8Array, field: string, hint = ''): string {
   }
 }
 
-/** The body of a call, which is named as in `apiCalls`. */
-export function jsonObject(body: Uint8Array, call: string): JsonObject {
-  const schema = apiCalls[call]?.body;
-  if (schema === undefined) throw new KeychainError('INTERNAL', `${call} has no schema for a body`);
-  const text = textOf(body, 'body', ': send a key of other bytes as keyBase64');
-  let parsed: unknown;
-  try {
-    parsed = JSON.parse(text);
-  } catch (error) {
-    const hint = call.includes('/v1/keys')
-      ? '; to store the bytes as they are, send content-type: application/octet-stream to PUT /v1/keys/KEY'
-      : '';
-    throw badRequest('body', `it is not JSON: ${(error as Error).message}${hint}`);
-  }
-  if (!isObject(parsed)) throw badRequest('body', 'it is not a JSON object');
-  checkBody(parsed, schema);
-  return parsed;
+/** A number that its schema has checked, perhaps as text; an unset one is 0. */
+export function wholeOf(value: number | string | null | undefined, field: string): number {
+  const number = Number(value ?? 0);
+  if (Number.isSafeInteger(number)) return number;
+  throw badRequest(field, `at most ${Number.MAX_SAFE_INTEGER}`);
 }
 
-export function textField(object: JsonObject, field: string): string {
-  const value = object[field];
-  if (typeof value === 'string') return value;
-  throw badRequest(field, value === undefined ? 'it is missing' : 'it is not a string');
+export function leaseOf(id: number | string | undefined, field = 'lease'): string | undefined {
+  return leaseIdOf(id?.toString(), field);
 }
 
-export function textsField(object: JsonObject, field: string): readonly string[] {
-  const value = object[field];
-  if (Array.isArray(value) && value.every((each) => typeof each === 'string')) return value;
-  throw badRequest(field, value === undefined ? 'it is missing' : 'it is not a list of strings');
-}
-
-/** An unset field is an empty list. */
-export function objectsField(object: JsonObject, field: string): readonly JsonObject[] {
-  const value = object[field] ?? [];
-  if (Array.isArray(value) && value.every(isObject)) return value;
-  throw badRequest(field, 'it is not a list of objects');
-}
-
-export function isObject(value: unknown): value is JsonObject {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
-/** An unset field is false. */
-export function flagField(object: JsonObject, field: string): boolean {
-  const value = object[field] ?? false;
-  if (typeof value === 'boolean') return value;
-  throw badRequest(field, 'it is neither true nor false');
-}
-
-/** An unset field is 0; a uint64 comes as a number or as text. */
-export function wholeField(object: JsonObject, field: string): number {
-  const value = object[field] ?? 0;
-  const number = typeof value === 'string' && /^\d{1,16}$/.test(value) ? Number(value) : value;
-  if (typeof number === 'number' && Number.isSafeInteger(number) && number >= 0) return number;
-  throw badRequest(field, 'it is not a whole number');
-}
-
-/** The id of a lease, as text, or as a number if it is not above 2^53; an unset field is none. */
-export function leaseField(object: JsonObject, field = 'lease'): string | undefined {
-  const id = object[field];
-  if (id === undefined) return undefined;
-  if (typeof id === 'string' || Number.isSafeInteger(id)) return leaseIdOf(String(id), field);
-  throw badRequest(field, 'send a number that is so large as text');
-}
-
-/** A number in a query, by the same rules. */
-export function wholeIn(query: URLSearchParams, name: string): number {
-  return wholeField({ [name]: query.get(name) ?? undefined }, name);
-}
-
-export function bytesField(object: JsonObject, field: string): Uint8Array {
-  const bytes = fromBase64(textField(object, field));
+function bytesOf(base64: string, field: string): Uint8Array {
+  const bytes = fromBase64(base64);
   if (bytes !== undefined) return bytes;
   throw badRequest(field, 'it is not base64: text goes into valueText as it is');
 }
 
 /** `value` in base64, or `valueText` as it is. */
-export function valueField(object: JsonObject): Uint8Array {
-  if (object['valueText'] === undefined) return bytesField(object, 'value');
-  if (object['value'] === undefined) return Buffer.from(textField(object, 'valueText'));
-  throw badRequest('valueText', 'it stands beside value: send one of them');
+export function valueField({
+  value,
+  valueText,
+}: {
+  value?: string;
+  valueText?: string;
+}): Uint8Array {
+  if (valueText !== undefined) {
+    if (value === undefined) return Buffer.from(valueText);
+    throw badRequest('valueText', 'it stands beside value: send one of them');
+  }
+  if (value === undefined) throw badRequest('value', 'it is missing');
+  return bytesOf(value, 'value');
 }
 
-/** `key` as text, or `keyBase64` for one that is not UTF-8; the same for keys under other names. */
-export function keyField(object: JsonObject, name = 'key'): Uint8Array {
-  const inBase64 = `${name}Base64`;
-  if (object[inBase64] === undefined) return Buffer.from(textField(object, name));
-  if (object[name] === undefined) return bytesField(object, inBase64);
-  throw badRequest(inBase64, `it stands beside ${name}: send one of them`);
+export interface KeyJson {
+  readonly key?: string;
+  readonly keyBase64?: string;
+}
+
+export function keyField({ key, keyBase64 }: KeyJson): Uint8Array {
+  const bytes = textOrBase64('key', key, keyBase64);
+  if (bytes === undefined) throw badRequest('key', 'it is missing');
+  return bytes;
+}
+
+/** A key comes as text in the field `name`, or as base64 in `nameBase64` if it is not UTF-8. */
+export function textOrBase64(name: string, text?: string, base64?: string): Uint8Array | undefined {
+  if (base64 === undefined) return text === undefined ? undefined : Buffer.from(text);
+  if (text === undefined) return bytesOf(base64, `${name}Base64`);
+  throw badRequest(`${name}Base64`, `it stands beside ${name}: send one of them`);
 }

@@ -21,21 +21,19 @@ import { fromOperationError } from '../../wire/operation-error.js';
 import { traceIdOf } from '../../wire/trace-context.js';
 import { callerWaits } from '../caller-waits.js';
 import type { ProxyHandle } from '../runtime.js';
+import type { ValueJson } from './api-schemas.js';
 import { conditionOf, etagOf } from './condition.js';
 import { readJsonBody, readValueBody, txnSlackBytes } from './http-body.js';
 import {
   badRequest,
-  type JsonObject,
-  jsonObject,
   keyField,
   keyIn,
-  leaseField,
+  leaseOf,
   percentDecoded,
   requestIdOf,
   timeoutMsOf,
   valueField,
-  wholeField,
-  wholeIn,
+  wholeOf,
 } from './http-fields.js';
 import {
   compactJson,
@@ -46,6 +44,7 @@ import {
   putJson,
   rangeJson,
 } from './json.js';
+import { bodyOf, queryOf } from './request-input.js';
 import {
   type HttpReply,
   type HttpRequest,
@@ -92,10 +91,10 @@ async function getKey(
   { message, rest, query }: HttpRequest,
 ): Promise<HttpReply> {
   const key = percentDecoded(rest, 'key');
-  const asked = query === '' ? undefined : new URLSearchParams(query);
-  const revision = (asked && wholeIn(asked, 'revision')) || undefined;
-  const local = asked?.get('local') === 'true' || undefined;
-  const request = { key, node: asked?.get('node') ?? '', revision, local };
+  const asked = query === '' ? undefined : queryOf('GET /v1/keys/', query);
+  const revision = wholeOf(asked?.revision, 'revision') || undefined;
+  const local = asked?.local || undefined;
+  const request = { key, node: asked?.node ?? '', revision, local };
   const { response, headers, sent } = await run(context, message, 'get', request);
   const etag = etagOf(response.revision);
   if (message.headers.accept?.includes('application/octet-stream') !== true) {
@@ -115,17 +114,17 @@ async function getRange(
   context: RouteContext,
   { message, query }: HttpRequest,
 ): Promise<HttpReply> {
-  const asked = new URLSearchParams(query);
-  const page = fromBase64(asked.get('page') ?? '');
+  const asked = queryOf('GET /v1/keys', query);
+  const page = fromBase64(asked.page ?? '');
   if (page === undefined) throw badRequest('page', 'it is not base64');
   const request = {
     ...{ from: keyIn(query, 'from'), to: keyIn(query, 'to'), prefix: keyIn(query, 'prefix'), page },
-    ...{ limit: wholeIn(asked, 'limit'), revision: wholeIn(asked, 'revision') },
-    descending: asked.get('order') === 'desc',
-    keysOnly: asked.get('keysOnly') === 'true',
-    count: asked.get('count') === 'true',
-    node: asked.get('node') ?? '',
-    local: asked.get('local') === 'true',
+    ...{ limit: asked.limit ?? 0, revision: wholeOf(asked.revision, 'revision') },
+    descending: asked.order === 'desc',
+    keysOnly: asked.keysOnly === true,
+    count: asked.count === true,
+    node: asked.node ?? '',
+    local: asked.local === true,
   };
   const { response, headers, sent } = await run(context, message, 'range', request);
   return json(rangeJson(response), headers, sent);
@@ -135,13 +134,13 @@ async function getHistory(
   context: RouteContext,
   { message, rest, query }: HttpRequest,
 ): Promise<HttpReply> {
-  const asked = new URLSearchParams(query);
+  const asked = queryOf('GET /v1/history/', query);
   const request = {
     key: percentDecoded(rest, 'key'),
-    limit: wholeIn(asked, 'limit'),
-    before: wholeIn(asked, 'before'),
-    node: asked.get('node') ?? '',
-    local: asked.get('local') === 'true',
+    limit: asked.limit ?? 0,
+    before: wholeOf(asked.before, 'before'),
+    node: asked.node ?? '',
+    local: asked.local === true,
   };
   const { response, headers, sent } = await run(context, message, 'history', request);
   return json(historyJson(response), headers, sent);
@@ -167,31 +166,31 @@ async function putKey(context: RouteContext, request: HttpRequest): Promise<Http
   const isRaw = message.headers['content-type']?.startsWith('application/octet-stream') === true;
   const body = await (isRaw ? readValueBody : readJsonBody)(message, context);
   const { query } = request;
-  const lease = query === '' ? undefined : (new URLSearchParams(query).get('lease') ?? undefined);
+  const lease = query === '' ? undefined : queryOf('PUT /v1/keys/', query).lease;
   if (isRaw) return put(context, message, { key, value: body, lease: leaseIdOf(lease) });
   if (lease !== undefined) throw badRequest('lease', 'beside a JSON body it belongs in the body');
-  return put(context, message, entryIn(jsonObject(body, 'PUT /v1/keys/'), key));
+  return put(context, message, entryIn(bodyOf('PUT /v1/keys/', body), key));
 }
 
 async function postKey(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context), 'POST /v1/keys');
+  const body = bodyOf('POST /v1/keys', await readJsonBody(message, context));
   return put(context, message, entryIn(body, keyField(body)));
 }
 
-function entryIn(body: JsonObject, key: Uint8Array): TxnPut {
-  return { key, value: valueField(body), lease: leaseField(body) };
+function entryIn(body: ValueJson, key: Uint8Array): TxnPut {
+  return { key, value: valueField(body), lease: leaseOf(body.lease) };
 }
 
 async function postTxn(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context, txnSlackBytes), 'POST /v1/txn');
+  const body = bodyOf('POST /v1/txn', await readJsonBody(message, context, txnSlackBytes));
   const request = { ...txnRequestOf(transactionOf(body)), request: requestIn(message) };
   const { response, headers, sent } = await run(context, message, 'txn', request);
   return json(txnJson(response), headers, sent);
 }
 
 async function postCompact(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context), 'POST /v1/compact');
-  const request = { revision: wholeField(body, 'revision'), request: requestIn(message) };
+  const body = bodyOf('POST /v1/compact', await readJsonBody(message, context));
+  const request = { revision: wholeOf(body.revision, 'revision'), request: requestIn(message) };
   const { response, headers } = await run(context, message, 'compact', request);
   return json(compactJson(response), headers);
 }

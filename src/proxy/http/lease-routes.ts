@@ -1,9 +1,10 @@
 import { KeychainError } from '../../base/errors.js';
 import { leaseIdOf } from '../../data/lease.js';
 import { readJsonBody } from './http-body.js';
-import { jsonObject, leaseField, wholeField } from './http-fields.js';
+import { leaseOf, wholeOf } from './http-fields.js';
 import { getLeaseJson, grantLeaseJson, keepAliveJson, listLeasesJson, putJson } from './json.js';
 import { requestIn, run } from './key-routes.js';
+import { bodyOf, queryOf } from './request-input.js';
 import { type HttpReply, type HttpRequest, json, type Route, type RouteContext } from './route.js';
 
 /** Leases of clients (R25). */
@@ -21,9 +22,9 @@ async function listLeases(context: RouteContext, { message }: HttpRequest): Prom
 }
 
 async function grantLease(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = jsonObject(await readJsonBody(message, context), 'POST /v1/leases');
-  const ttlSeconds = wholeField(body, 'ttlSeconds');
-  const asked = { ttlSeconds, id: leaseField(body, 'id'), request: requestIn(message) };
+  const body = bodyOf('POST /v1/leases', await readJsonBody(message, context));
+  const ttlSeconds = wholeOf(body.ttlSeconds, 'ttlSeconds');
+  const asked = { ttlSeconds, id: leaseOf(body.id, 'id'), request: requestIn(message) };
   const { response, headers } = await run(context, message, 'grantLease', asked);
   return json(grantLeaseJson(response), headers);
 }
@@ -32,7 +33,7 @@ async function getLease(
   context: RouteContext,
   { message, rest, query }: HttpRequest,
 ): Promise<HttpReply> {
-  const withKeys = new URLSearchParams(query).get('keys') === 'true';
+  const withKeys = queryOf('GET /v1/leases/', query).keys ?? false;
   const { response, headers } = await run(context, message, 'getLease', {
     id: leaseIdOf(rest, 'id'),
     withKeys,

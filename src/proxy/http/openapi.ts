@@ -1,6 +1,6 @@
 import { version } from '../../base/version.js';
-import { type ApiCall, apiCalls } from './api-calls.js';
-import { schemas } from './api-schemas.js';
+import { type ApiCall, callsByName } from './api-calls.js';
+import { Failure } from './api-schemas.js';
 import { json, type Route } from './route.js';
 
 const octets = { 'application/octet-stream': {} };
@@ -20,12 +20,13 @@ export function openapiRoute(routes: readonly Route[]): Route {
 export function openapi(routes: readonly Route[]): object {
   const paths: Record<string, Record<string, object>> = {};
   for (const { method, path, isHealth } of routes) {
-    const call = apiCalls[`${method} ${path}`];
+    const call = callsByName[`${method} ${path}`];
     if (call === undefined) continue;
     const whole = `${path}${call.rest ?? ''}`;
     const operation = { ...operationOf(method, whole, call), ...(isHealth && { security: [] }) };
     paths[whole] = { ...paths[whole], [method.toLowerCase()]: operation };
   }
+  const schemas: Record<string, unknown> = {};
   return {
     openapi: '3.1.0',
     info: {
@@ -37,21 +38,38 @@ export function openapi(routes: readonly Route[]): object {
     },
     servers: [{ url: '/' }],
     security: [{}, { user: [] }],
-    paths,
+    paths: withReferences(paths, schemas),
     components: { schemas, securitySchemes: { user: { type: 'http', scheme: 'bearer' } } },
   };
 }
 
+/** A copy in which a reference stands for each named schema. Adds these schemas to `named`. */
+function withReferences(part: unknown, named: Record<string, unknown>): unknown {
+  if (typeof part !== 'object' || part === null) return part;
+  if (Array.isArray(part)) return part.map((each) => withReferences(each, named));
+  const { $id, $ref = $id, ...rest } = part as Record<string, unknown>;
+  // `enum` says the same, and generators of clients understand it better.
+  if ('enum' in rest) delete rest['anyOf'];
+  const fields = Object.entries(rest).map(([name, each]) => [name, withReferences(each, named)]);
+  const copy = Object.fromEntries(fields);
+  if (typeof $id === 'string') named[$id] = copy;
+  return $ref === undefined ? copy : { $ref: `#/components/schemas/${$ref}` };
+}
+
 function operationOf(method: string, path: string, call: ApiCall): object {
-  const { says, query = {}, body, answer, isRaw } = call;
+  const { says, query, body, answer, isRaw } = call;
   const inPath = [...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => ({
     ...{ name, in: 'path', required: true, schema: { type: 'string' } },
   }));
-  const inQuery = Object.entries(query).map(([name, schema]) => ({ name, in: 'query', schema }));
+  const inQuery = Object.entries(query?.properties ?? {}).map(([name, schema]) => ({
+    name,
+    in: 'query',
+    schema,
+  }));
   const raw = isRaw ? octets : {};
   const content =
     answer === undefined ? { 'text/plain': {} } : { 'application/json': { schema: answer } };
-  const failure = { 'application/json': { schema: { $ref: '#/components/schemas/Error' } } };
+  const failure = { 'application/json': { schema: Failure } };
   return {
     operationId: `${method.toLowerCase()}${path.replaceAll(/\W+(\w?)/g, (_, first: string) => first.toUpperCase())}`,
     summary: says,

@@ -1,114 +1,65 @@
 import { noBytes } from '../../base/bytes.js';
 import { noLease } from '../../data/lease.js';
-import {
-  type Comparison,
-  isRelation,
-  relations,
-  type Transaction,
-  type TxnStep,
-} from '../../data/transaction.js';
+import type { Comparison, Transaction, TxnStep } from '../../data/transaction.js';
 import type { Keys, TxnResponse, TxnResult } from '../../gen/keychaindb/v1/kv.js';
-import {
-  badRequest,
-  flagField,
-  isObject,
-  type JsonObject,
-  keyField,
-  leaseField,
-  objectsField,
-  textField,
-  valueField,
-  wholeField,
-} from './http-fields.js';
+import type { ComparisonJson, KeysJson, StepJson, TxnJson } from './api-schemas.js';
+import { badRequest, keyField, leaseOf, textOrBase64, valueField, wholeOf } from './http-fields.js';
 import { objectFields, rangeEntryJson, servedJson } from './json.js';
 
 /* Transactions as JSON: the body of POST /v1/txn, which the command line reads, too (docs/http.md). */
 
 /** Throws BAD_REQUEST. */
-export function transactionOf(body: JsonObject): Transaction {
+export function transactionOf({ compare, success, failure }: TxnJson): Transaction {
   return {
-    compare: objectsField(body, 'compare').map(comparisonOf),
-    success: objectsField(body, 'success').map(stepOf),
-    failure: objectsField(body, 'failure').map(stepOf),
+    compare: compare?.map(comparisonOf) ?? [],
+    success: success?.map(stepOf) ?? [],
+    failure: failure?.map(stepOf) ?? [],
   };
 }
 
-function comparisonOf(body: JsonObject): Comparison {
-  const is = body['is'] === undefined ? '=' : textField(body, 'is');
-  if (!isRelation(is)) throw badRequest('is', `it is none of ${relations.join(' ')}`);
-  const { keys } = body;
-  if (keys !== undefined && !isObject(keys)) throw badRequest('keys', 'it is no object');
-  const targets = ['value', 'valueText', 'revision', 'createRevision', 'version', 'lease'];
+const targets = ['value', 'valueText', 'revision', 'createRevision', 'version', 'lease'];
+
+function comparisonOf(body: ComparisonJson): Comparison {
+  const { is = '=', keys, revision, createRevision, version, lease } = body;
   const [first, second] = targets.filter((name) => name in body);
   if (second !== undefined)
     throw badRequest(second, `it stands beside ${first}: send a comparison for each`);
   if (keys !== undefined && ('key' in body || 'keyBase64' in body))
     throw badRequest('keys', 'it stands beside key: send one of them');
   const side = keys === undefined ? { key: keyField(body), is } : { keys: keysField(keys), is };
-  if ('revision' in body) return { ...side, revision: wholeField(body, 'revision') };
-  if ('version' in body) return { ...side, version: wholeField(body, 'version') };
-  if ('lease' in body) {
-    const isNone = String(body['lease']) === noLease;
-    return { ...side, lease: (isNone ? undefined : leaseField(body)) ?? noLease };
+  if (revision !== undefined) return { ...side, revision: wholeOf(revision, 'revision') };
+  if (version !== undefined) return { ...side, version: wholeOf(version, 'version') };
+  if (lease !== undefined) {
+    return { ...side, lease: (String(lease) === noLease ? undefined : leaseOf(lease)) ?? noLease };
   }
-  if (!('createRevision' in body)) return { ...side, value: valueField(body) };
-  return { ...side, createRevision: wholeField(body, 'createRevision') };
+  if (createRevision === undefined) return { ...side, value: valueField(body) };
+  return { ...side, createRevision: wholeOf(createRevision, 'createRevision') };
 }
 
-/** `{"put":{"key","value"}}`: an object with one field, the name of the operation. */
-function stepOf(body: JsonObject): TxnStep {
-  const [verb = '', ...others] = Object.keys(body);
-  const of = body[verb];
-  if (others.length > 0 || !isObject(of)) {
-    throw badRequest(verb, 'an operation is an object with one field, e.g. {"get":{"key":"k"}}');
-  }
-  switch (verb) {
-    case 'range': {
-      const limit = wholeField(of, 'limit');
-      const [descending, keysOnly] = [flagField(of, 'descending'), flagField(of, 'keysOnly')];
-      return { range: { ...keysField(of), limit, descending, keysOnly } };
-    }
-    case 'deleteRange':
-      return { deleteRange: namedKeysField(of, verb) };
-    case 'txn':
-      return { txn: transactionOf(of) };
-    default:
-      return keyStepOf(verb, of);
-  }
+/** The schema lets a step have exactly one field, the name of its operation. */
+function stepOf(step: StepJson): TxnStep {
+  const { get, put, increment, append, range, deleteRange, txn = {} } = step;
+  if (get) return { get: keyField(get) };
+  if (put) return putOf(put);
+  if (step.delete) return { delete: keyField(step.delete) };
+  if (increment) return { increment: keyField(increment), by: String(increment.by ?? 1) };
+  if (append) return { append: keyField(append), value: valueField(append) };
+  if (deleteRange) return { deleteRange: namedKeysField(deleteRange, 'deleteRange') };
+  if (range === undefined) return { txn: transactionOf(txn) };
+  const limit = wholeOf(range.limit, 'limit');
+  const [descending, keysOnly] = [range.descending === true, range.keysOnly === true];
+  return { range: { ...keysField(range), limit, descending, keysOnly } };
 }
 
-function keyStepOf(verb: string, of: JsonObject): TxnStep {
-  const key = keyField(of);
-  switch (verb) {
-    case 'get':
-      return { get: key };
-    case 'delete':
-      return { delete: key };
-    case 'put':
-      return putOf(key, of);
-    case 'append':
-      return { append: key, value: valueField(of) };
-    case 'increment':
-      return { increment: key, by: integerField(of) };
-    default:
-      throw badRequest(
-        verb,
-        'an operation is get, put, delete, increment, append, range, deleteRange or txn',
-      );
-  }
-}
-
-function putOf(put: Uint8Array, of: JsonObject): TxnStep {
-  const others = { put, lease: leaseField(of), keepLease: flagField(of, 'keepLease') };
-  if (!flagField(of, 'keepValue')) return { ...others, value: valueField(of) };
-  if (of['value'] === undefined && of['valueText'] === undefined) {
-    return { ...others, keepValue: true };
-  }
+function putOf(of: NonNullable<StepJson['put']>): TxnStep {
+  const others = { put: keyField(of), lease: leaseOf(of.lease), keepLease: of.keepLease === true };
+  if (!of.keepValue) return { ...others, value: valueField(of) };
+  if (of.value === undefined && of.valueText === undefined) return { ...others, keepValue: true };
   throw badRequest('keepValue', 'it stands beside a value: send one of them');
 }
 
 /** A range to delete or to grant. An empty object is more often a lost variable than a wish for all keys. */
-export function namedKeysField(body: JsonObject, field: string): Keys {
+export function namedKeysField(body: KeysJson, field: string): Keys {
   if (Object.keys(body).some((name) => /^(prefix|from|to)(Base64)?$/.test(name)))
     return keysField(body);
   throw badRequest(
@@ -117,18 +68,10 @@ export function namedKeysField(body: JsonObject, field: string): Keys {
   );
 }
 
-function keysField(body: JsonObject): Keys {
-  const end = (name: string): Uint8Array =>
-    body[name] === undefined && body[`${name}Base64`] === undefined
-      ? noBytes
-      : keyField(body, name);
+function keysField(body: KeysJson): Keys {
+  const end = (name: 'from' | 'to' | 'prefix'): Uint8Array =>
+    textOrBase64(name, body[name], body[`${name}Base64`]) ?? noBytes;
   return { from: end('from'), to: end('to'), prefix: end('prefix') };
-}
-
-/** A number, or text for one above 2^53; absent: 1. */
-function integerField({ by = 1 }: JsonObject): string {
-  if (typeof by === 'string' || Number.isSafeInteger(by)) return String(by);
-  throw badRequest('by', 'it is no integer');
 }
 
 export function txnJson({ succeeded, revision, results, served }: TxnResponse): string {

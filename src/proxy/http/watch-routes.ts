@@ -5,8 +5,9 @@ import type { KeyChange, WatchStart } from '../../gen/keychaindb/v1/kv.js';
 import type { WatchReader } from '../../retry/watches.js';
 import { errorJson } from '../../wire/error-json.js';
 import { byRevision } from '../../wire/watch-parts.js';
-import { keyIn, wholeIn } from './http-fields.js';
+import { keyIn, wholeOf } from './http-fields.js';
 import { changesJson, httpStatusOf } from './json.js';
+import { queryOf } from './request-input.js';
 import {
   type HttpRequest,
   type HttpStream,
@@ -60,17 +61,17 @@ function watch(
 }
 
 function startOf(query: string, next: number | undefined): WatchStart {
-  const asked = new URLSearchParams(query);
+  const asked = queryOf('GET /v1/watch', query);
   const [from, to] = [keyIn(query, 'from'), keyIn(query, 'to')];
   const range = { from, to, prefix: keyIn(query, 'prefix') };
   return {
     id: 0,
     key: keyIn(query, 'key'),
-    keys: asked.has('key') ? undefined : range,
-    revision: next ?? wholeIn(asked, 'revision'),
-    previous: asked.get('previous') === 'true',
-    noPuts: asked.get('puts') === 'false',
-    noDeletions: asked.get('deletions') === 'false',
+    keys: 'key' in asked ? undefined : range,
+    revision: next ?? wholeOf(asked.revision, 'revision'),
+    previous: asked.previous === true,
+    noPuts: asked.puts === false,
+    noDeletions: asked.deletions === false,
   };
 }
 

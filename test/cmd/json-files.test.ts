@@ -1,0 +1,56 @@
+import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import t from 'tap';
+import { connect } from '../../src/client/client.js';
+import { Lab } from '../../tools/lab/processes/cluster.js';
+
+const main = fileURLToPath(new URL('../../src/cmd/main.js', import.meta.url));
+
+t.test('a client command starts without the libraries for JSON and YAML', async (t) => {
+  const files = new Set([new URL('../../program/program.js', import.meta.url).href]);
+  for (const file of files) {
+    const text = readFileSync(new URL(file), 'utf8');
+    t.equal(/node_modules\/(@sinclair|jsonc-parser|yaml)\//.exec(text)?.[1], undefined, file);
+    for (const [, path = ''] of text.matchAll(/(?:from|^import) "(\.\/[^"]+)"/gm)) {
+      files.add(new URL(path, file).href);
+    }
+  }
+  t.ok(files.size > 1, 'the imports were followed');
+});
+
+t.test('files as users save them mean what they say, or are refused by name', async (t) => {
+  const lab = await Lab.start({ servers: 1 });
+  const address = lab.of('proxy')[0]?.grpc ?? '';
+  const client = connect({ endpoints: [address] });
+  t.teardown(() => {
+    client.close();
+    return lab.stop();
+  });
+  const utf16 = (text: string): Buffer => Buffer.from(`\ufeff${text}\r\n`, 'utf16le');
+  const put = (key: string): string => `"success":[{"put":{"key":"${key}","valueText":"2"}}]`;
+  const noLeases = [null, '', '0'].map((lease, i) => ({ key: `n${i}`, value: '3', lease }));
+  const ofGet = { key: 'eA==', value: 'MQ==', revision: '2', createRevision: '2', version: '1' };
+  const cases: readonly (readonly [command: string, input: string | Buffer, error?: RegExp])[] = [
+    ['import -', '\ufeff{"key":"bom","value":"Köln"}\r\n'],
+    ['import -', utf16('{"key":"utf16","value":"Köln"}')],
+    ['import -', noLeases.map((line) => JSON.stringify(line)).join('\n')],
+    ['import -', Buffer.from('{"key":"müller","value":""}', 'latin1'), /line 1 is not valid UTF-8/],
+    ['import -', JSON.stringify(ofGet), /line 1: .*`export`/],
+    ['txn', utf16(`{${put('txn')}}`)],
+    ['txn', '{"success":[{"deleteRange":{"key":"bom"}}]}', /deleteRange.key: unknown field/],
+    ['txn', `{"compares":[],${put('bom')}}`, /compares: unknown field: did you mean "compare"/],
+    ['txn', '{"success":[{"get":{"key":"a"}},]}', /stdin: .* at line 1, column 33$/m],
+  ];
+  for (const [command, input, error] of cases) {
+    const words = [main, ...command.split(' '), '--endpoints', address];
+    const { status, stderr } = spawnSync(process.execPath, words, { input, encoding: 'utf8' });
+    t.equal(status, error === undefined ? 0 : 2, stderr);
+    if (error !== undefined) t.match(stderr, error);
+  }
+  const stored: string[] = [];
+  for await (const { key, value } of client.entries({ prefix: '' })) {
+    stored.push(`${Buffer.from(key)}=${Buffer.from(value)}`);
+  }
+  t.same(stored, ['bom=Köln', 'n0=3', 'n1=3', 'n2=3', 'txn=2', 'utf16=Köln']);
+});
