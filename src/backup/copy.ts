@@ -10,8 +10,14 @@ import { CopiedPages } from './copied-pages.js';
 import { lackingChanges } from './saved-changes.js';
 import { UnreadChanges } from './unread-changes.js';
 
+/** The part of a client that a backup needs. */
+export interface CopiedCluster extends Pick<KeychainClient, 'range' | 'watch' | 'members'> {
+  readonly leases: Pick<KeychainClient['leases'], 'list'>;
+  readonly auth: Pick<KeychainClient['auth'], 'save'>;
+}
+
 export interface CopyOptions {
-  readonly client: KeychainClient;
+  readonly client: CopiedCluster;
   readonly clock: Clock;
   readonly write: (part: NonNullable<SnapshotPart['part']>) => Promise<void>;
   /** Part of the time in which the copy reads: 1 is as fast as it can. Slow pages take a larger part, because a rest has a limit. */
@@ -122,13 +128,13 @@ async function copyPages(
 
 /** Reads from a node that has less to do than the head; from another one if that one goes. */
 class PageReader {
-  readonly #client: KeychainClient;
+  readonly #client: CopiedCluster;
   readonly #clock: Clock;
   #node: string | undefined;
   /** Of the newest page, without the tries before: a failover is no reason to rest. */
   tookMs = 0;
 
-  constructor(client: KeychainClient, clock: Clock) {
+  constructor(client: CopiedCluster, clock: Clock) {
     this.#client = client;
     this.#clock = clock;
   }
@@ -165,7 +171,7 @@ export function quietNode({ members }: Pick<View, 'members'>): string {
  * After the keys were read: a lease that has ended since then is not among the leases, and its keys are. The restored cluster
  * grants them a lease that ends soon.
  */
-async function othersOf(client: KeychainClient): Promise<SavedOthers> {
+async function othersOf(client: CopiedCluster): Promise<SavedOthers> {
   const { leases } = await client.leases.list({ timeoutMs: answerMs });
   const { saved: users } = await client.auth.save({ timeoutMs: answerMs });
   if (users === undefined) {

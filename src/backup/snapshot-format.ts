@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import { KeychainError } from '../base/errors.js';
 import { SnapshotPart } from '../gen/keychaindb/v1/backup.js';
@@ -6,6 +7,8 @@ import { SnapshotPart } from '../gen/keychaindb/v1/backup.js';
  * The file of `snapshot save`: one line of text, then parts. Before each part stand its length and a checksum, 4 bytes each,
  * big-endian. The checksum goes on from that of the part before, so a part that is missing, doubled or in another place is
  * noticed, too.
+ *
+ * A file that came through etcd's API has a trailer, because etcdctl keeps only whole blocks that their SHA-256 follows.
  */
 
 const kind = 'keychaindb-snapshot ';
@@ -14,6 +17,11 @@ const firstLine = Buffer.from(`${kind}${format}\n`);
 const headBytes = 8;
 /** Bounds the memory that a damaged length can ask for, if the size of the source is unknown. */
 const pipedPartMax = 2 ** 30;
+
+const etcdBlockBytes = 512;
+const sha256Bytes = 32;
+/** The mark of bbolt, the format of etcd's snapshots, and its place in a file. */
+const bboltMagic = { at: 16, bytes: Buffer.from([0xed, 0xda, 0x0c, 0xed]) };
 
 type Part = NonNullable<SnapshotPart['part']>;
 
@@ -29,6 +37,7 @@ export interface Source {
 /** Makes the bytes of a file, part by part. */
 export class PartEncoder {
   #sum = crc32(firstLine);
+  readonly #trailer = new EtcdTrailer();
 
   begin(): Uint8Array {
     return firstLine;
@@ -40,7 +49,29 @@ export class PartEncoder {
     head.writeUInt32BE(bytes.byteLength, 0);
     this.#sum = crc32(bytes, crc32(head.subarray(0, 4), this.#sum));
     head.writeUInt32BE(this.#sum, 4);
+    this.#trailer.add(head, bytes);
     return [head, bytes];
+  }
+
+  /** May follow the last part. */
+  etcdTrailer(): Uint8Array {
+    return this.#trailer.finish();
+  }
+}
+
+/** Zeros up to a whole block, then the SHA-256 of all bytes before. */
+class EtcdTrailer {
+  readonly #hash = createHash('sha256').update(firstLine);
+  #bytes = firstLine.byteLength;
+
+  add(head: Uint8Array, part: Uint8Array): void {
+    this.#hash.update(head).update(part);
+    this.#bytes += head.byteLength + part.byteLength;
+  }
+
+  finish(): Buffer {
+    const zeros = Buffer.alloc(etcdBlockBytes - (this.#bytes % etcdBlockBytes));
+    return Buffer.concat([zeros, this.#hash.update(zeros).digest()]);
   }
 }
 
@@ -54,6 +85,7 @@ export async function* partsOf(source: Source): AsyncIterable<Part> {
   let at = firstLine.byteLength;
   let sum = crc32(firstLine);
   let last: Part['$case'] | undefined;
+  const trailer = new EtcdTrailer();
   while (last !== 'end') {
     const head = Buffer.from(await source.read(headBytes));
     const length = head.byteLength < headBytes ? 0 : head.readUInt32BE(0);
@@ -68,20 +100,27 @@ export async function* partsOf(source: Source): AsyncIterable<Part> {
     if (part === undefined || (part.$case === 'begin') !== (last === undefined)) {
       throw changed(name, `the order of the parts, at byte ${at}`);
     }
+    trailer.add(head, bytes);
     yield part;
     last = part.$case;
     at += headBytes + length;
   }
-  if (size === undefined && (await source.read(1)).byteLength > 0) {
-    throw changed(name, 'bytes follow its end');
-  }
-  if (size !== undefined && at < size)
-    throw changed(name, `${size - at} bytes stand after its end`);
+  const rest = await source.read(etcdBlockBytes + sha256Bytes + 1);
+  if (rest.byteLength === 0 || trailer.finish().equals(rest)) return;
+  throw changed(
+    name,
+    size === undefined ? 'bytes follow its end' : `${size - at} bytes stand after its end`,
+  );
 }
 
 async function readFirstLine({ name, read }: Source): Promise<void> {
-  const line = Buffer.from(await read(firstLine.byteLength)).toString('latin1');
+  const bytes = Buffer.from(await read(firstLine.byteLength));
+  const line = bytes.toString('latin1');
   if (line === firstLine.toString()) return;
+  if (bytes.indexOf(bboltMagic.bytes) === bboltMagic.at) {
+    const message = `${name} is a snapshot of etcd. Restore it with \`etcdutl snapshot restore\`, start etcd on the result, and copy the data with \`keychaindb import --from-etcd\``;
+    throw new KeychainError('BAD_REQUEST', message);
+  }
   if (!line.startsWith(kind)) {
     throw new KeychainError('BAD_REQUEST', `${name} is no snapshot of keychaindb`);
   }

@@ -9,6 +9,7 @@ import { unaryCalls } from '../etcd/unary-calls.js';
 import type { Route } from '../proxy/http/route.js';
 import type { Watching } from '../retry/watches.js';
 import type { GrpcService } from '../wire/grpc-service.js';
+import { etcdBackup } from './etcd-backup.js';
 
 interface EtcdOptions extends CallsOptions {
   readonly cluster: ClusterOptions;
@@ -25,7 +26,7 @@ export function etcdApi(options: EtcdOptions): {
   const calls = new Calls(options);
   const served = {
     unary: [...unaryCalls, ...clusterCalls(options.cluster), ...lockCalls(options.watches)],
-    streams: streamCalls(calls, options),
+    streams: streamCalls(calls, options, etcdBackup(options.watches, options.clock)),
   };
   return { services: grpcServices(calls, served, options), routes: httpRoutes(calls, served) };
 }

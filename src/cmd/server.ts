@@ -1,10 +1,11 @@
-import { distinctUntilChanged, map, of, switchMap } from 'rxjs';
+import { distinctUntilChanged, filter, map, of, switchMap } from 'rxjs';
 import { addressOf } from '../base/address.js';
 import { systemClock } from '../base/clock.js';
 import { describeNode } from '../chain/describe.js';
 import type { NodeHandle } from '../chain/node.js';
 import { NodeMeter } from '../chain/telemetry/meter.js';
 import { askStatus } from '../coordinator/status-call.js';
+import { etcdGauges, headOf } from '../etcd/metrics.js';
 import { defaultClientUrl } from '../etcd/servers.js';
 import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
@@ -62,6 +63,7 @@ export async function runServer(flags: ServerFlags): Promise<number> {
   });
   const find = findSpans(() => role.current);
   const describe = (): DescribeResponse => describeServer(parts, node, role.current, listen);
+  etcdMetrics(parts, roles, describe);
   const clients: ServesClients =
     workers ?? (await ClientsHere.listen(proxy, { memory, names, find, describe }));
   const started = clients.start();
@@ -103,6 +105,38 @@ function describeServer(
     clientUrls: [...(flags.advertiseClientUrls ?? defaults)],
     ...describeNode({ state: current?.state, engine, storeBytes: storeBytes(dataDir), now }),
   };
+}
+
+function etcdMetrics(
+  { telemetry: { metrics } }: ServerParts,
+  { decider, node, proxy: { proxy } }: Roles,
+  describe: () => DescribeResponse,
+): void {
+  for (const [name, help, read] of etcdGauges) {
+    metrics.gauge(name, help, () => {
+      const lacksMajority = decider !== undefined && decider.raft.status.leader === undefined;
+      return read({ id: node.flags.id, view: proxy.view, own: describe(), lacksMajority });
+    });
+  }
+  let heads = 0;
+  const heads$ = proxy.view$.pipe(
+    map(headOf),
+    filter((id) => id !== undefined),
+    distinctUntilChanged(),
+  );
+  heads$.subscribe(() => {
+    heads += 1;
+  });
+  metrics.counter(
+    'etcd_server_leader_changes_seen_total',
+    'Heads that this server has seen.',
+    () => heads,
+  );
+  metrics.histogram(
+    'etcd_disk_wal_fsync_duration_seconds',
+    'The time that a write of the log takes, with its sync.',
+    () => [{ histogram: node.meter.syncs }],
+  );
 }
 
 async function openRoles(parts: ServerParts): Promise<Roles> {

@@ -1,13 +1,12 @@
 import { TLSSocket } from 'node:tls';
-import {
-  type handleServerStreamingCall,
-  type handleUnaryCall,
-  type MethodDefinition,
-  type ServerUnaryCall,
-  type ServerWritableStream,
-  type StatusObject,
-  status,
-  type UntypedServiceImplementation,
+import type {
+  handleServerStreamingCall,
+  handleUnaryCall,
+  MethodDefinition,
+  ServerUnaryCall,
+  ServerWritableStream,
+  StatusObject,
+  UntypedServiceImplementation,
 } from '@grpc/grpc-js';
 import { noBytes } from '../base/bytes.js';
 import type { Cancel, Clock } from '../base/clock.js';
@@ -86,7 +85,6 @@ export function grpcServices(
     ...unary.map((call) => [call.method.path, served(call, begin, rooms)] as const),
     [KVService.range.path, servedRange(begin)],
     [KVService.rangeStream.path, streamed(begin)],
-    [MaintenanceService.snapshot.path, refuseSnapshot],
   ]);
   return definitions.map((definition) => serviceOf(definition, handlers));
 }
@@ -164,13 +162,6 @@ function served(
     );
   };
 }
-
-/** `etcdctl snapshot save` would take any bytes for a database of etcd, which only etcd restores. */
-const refuseSnapshot: handleServerStreamingCall<unknown, unknown> = (call) => {
-  const what = 'this is KeychainDB, which has files of its own';
-  const message = `etcdserver: ${what}: use \`keychaindb snapshot save FILE\``;
-  call.emit('error', statusOf(new EtcdError(status.UNIMPLEMENTED, message)));
-};
 
 /** Reads the next part of a range when the client has taken the one before. */
 function streamed(

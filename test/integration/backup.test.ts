@@ -1,10 +1,12 @@
 import { execFile } from 'node:child_process';
-import { once } from 'node:events';
+import { createHash } from 'node:crypto';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDeepStrictEqual, promisify } from 'node:util';
-import { credentials, status } from '@grpc/grpc-js';
+import { credentials } from '@grpc/grpc-js';
 import t from 'tap';
 import { continuationOf } from '../../src/backup/continuation.js';
+import { statusOf } from '../../src/backup/snapshot-file.js';
 import { connect, type KeychainClient, type RangeEntry } from '../../src/client/client.js';
 import { MaintenanceClient } from '../../src/gen/etcdserverpb/maintenance.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
@@ -58,12 +60,38 @@ t.test('lines of JSON take keys from one cluster to another', async (t) => {
   t.match(await client.get(Buffer.of(255, 0)), { value: Buffer.of(1, 254), version: 1 });
 });
 
-t.test('etcdctl is told which command saves a snapshot', async (t) => {
+async function etcdSnapshot(): Promise<Buffer> {
   const maintenance = new MaintenanceClient(endpoint, credentials.createInsecure());
-  t.teardown(() => maintenance.close());
-  const [error] = await once(maintenance.snapshot({}), 'error');
-  t.match(error, { code: status.UNIMPLEMENTED, details: /keychaindb snapshot save FILE/ });
-});
+  try {
+    const blobs: Uint8Array[] = [];
+    for await (const { blob } of maintenance.snapshot({})) blobs.push(blob);
+    return Buffer.concat(blobs);
+  } finally {
+    maintenance.close();
+  }
+}
+
+t.test(
+  'the Snapshot call of etcd gives a file that etcdctl keeps, and that restores',
+  async (t) => {
+    await lab.client().put('large', Buffer.alloc(600_000, 'v'));
+    const bytes = await etcdSnapshot();
+    t.equal(bytes.byteLength % 512, 32);
+    t.same(bytes.subarray(-32), createHash('sha256').update(bytes.subarray(0, -32)).digest());
+    await writeFile(file, bytes);
+    const restored = await restoredLab(file, join(dir, 'through-etcd'), 1);
+    t.teardown(() => restored.stop());
+    t.same(await all(restored.client()), await all(lab.client()));
+
+    await writeFile(file, bytes.subarray(0, -1));
+    await t.rejects(statusOf(file), refusal('CORRUPT'), 'the trailer is checked');
+    await writeFile(
+      file,
+      Buffer.concat([Buffer.alloc(16), Buffer.from('edda0ced02000000', 'hex')]),
+    );
+    await t.rejects(statusOf(file), /is a snapshot of etcd.*import --from-etcd/);
+  },
+);
 
 t.test('a backup under load is restored elsewhere, and old watches are told', async (t) => {
   const plain = lab.client();
@@ -81,6 +109,7 @@ t.test('a backup under load is restored elsewhere, and old watches are told', as
   const guest = ['--user', 'guest', '--password-file', join(dir, 'password')];
   const refused = await runVerb('snapshot', 'save', file, ...at, ...guest).catch((e: unknown) => e);
   t.match(refused, { stderr: /NOT_PERMITTED.*a backup needs the role root/ });
+  await t.rejects(etcdSnapshot(), /user name is empty|permission denied/);
 
   let isSaved = false;
   const write = async (writer: number): Promise<void> => {

@@ -1,6 +1,8 @@
 import { execFile } from 'node:child_process';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
+import { statusOf } from '../../src/backup/snapshot-file.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { needs, programPath } from '../support/programs.js';
 
@@ -41,6 +43,11 @@ t.test('etcdctl finds all servers from one endpoint', needs('etcdctl'), async (t
     [target],
   );
 
+  const file = join(lab.dir, 'backup.db');
+  await etcdctl(`snapshot save ${file}`);
+  t.match(await statusOf(file), { keys: 1, revision: 2 }, 'etcdctl has saved a backup');
+  t.match(await metricsOf(first.grpc), /^etcd_server_has_leader\{.*\} 1$/m);
+
   await lab.kill(third.id);
   const unhealthy = new RegExp(`${third.grpc} is unhealthy`);
   await t.rejects(etcdctl('endpoint health --cluster --command-timeout=2s'), unhealthy);
@@ -54,4 +61,9 @@ t.test('etcdctl finds all servers from one endpoint', needs('etcdctl'), async (t
     status = (await etcdctl('endpoint status')).join();
   }
   t.match(status, /etcdserver: no leader/);
+  t.match(await metricsOf(first.grpc), /^etcd_server_has_leader\{.*\} 0$/m);
 });
+
+async function metricsOf(address: string): Promise<string> {
+  return (await fetch(`http://${address}/metrics`)).text();
+}

@@ -30,6 +30,7 @@ const methods: Readonly<Record<string, Method>> = {
   'maintenance/status': MaintenanceService.status,
   'maintenance/alarm': MaintenanceService.alarm,
   'maintenance/defragment': MaintenanceService.defragment,
+  'maintenance/snapshot': MaintenanceService.snapshot,
   'maintenance/hash': MaintenanceService.hash,
   'maintenance/hashkv': MaintenanceService.hashKv,
   'maintenance/transfer-leadership': MaintenanceService.moveLeader,

@@ -1,0 +1,51 @@
+import { type CopiedCluster, copyState, readShareDefault } from '../backup/copy.js';
+import { PartEncoder } from '../backup/snapshot-format.js';
+import type { Clock } from '../base/clock.js';
+import { KeychainError } from '../base/errors.js';
+import { rangeRequestOf, watchStartOf } from '../client/read-requests.js';
+import type { Call } from '../etcd/call.js';
+import type { SaveBackup } from '../etcd/snapshot.js';
+import { watchedChanges } from '../retry/watched-changes.js';
+import type { Watching } from '../retry/watches.js';
+
+/** Serves `etcdctl snapshot save` with the code of `keychaindb snapshot save`. */
+export function etcdBackup(watches: Watching, clock: Clock): SaveBackup {
+  return async (call, send) => {
+    const parts = new PartEncoder();
+    let first: readonly Uint8Array[] = [parts.begin()];
+    await copyState({
+      client: clusterOf(call, watches),
+      clock,
+      share: readShareDefault,
+      progress: () => undefined,
+      write: (part) => {
+        // The first line waits for the first part, so that a refused call sends no bytes.
+        const bytes = Buffer.concat([...first, ...parts.encode(part)]);
+        first = [];
+        return send(bytes);
+      },
+    });
+    await send(parts.etcdTrailer());
+  };
+}
+
+/** Each operation has a deadline of its own, and the token of the caller. */
+function clusterOf(call: Call, watches: Watching): CopiedCluster {
+  return {
+    range: (options = {}) => call.renewed(options.timeoutMs).run('range', rangeRequestOf(options)),
+    watch: (options = {}) =>
+      watchedChanges(watches, { ...watchStartOf(options), token: call.token }, options),
+    members: async () => {
+      const { view } = call.server;
+      if (view === undefined) throw new KeychainError('NO_CHAIN', 'no chain is known yet');
+      return view;
+    },
+    leases: { list: (options) => call.renewed(options?.timeoutMs).run('listLeases', {}) },
+    auth: {
+      save: (options) =>
+        call
+          .renewed(options?.timeoutMs)
+          .run('getAuth', { local: false, summary: false, save: true }),
+    },
+  };
+}

@@ -1,0 +1,57 @@
+import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
+import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
+
+export interface ServerFacts {
+  /** The id of the server's node. */
+  readonly id: string;
+  readonly view: View | undefined;
+  readonly own: DescribeResponse;
+  /** The server's coordinator, if it has one, knows no Raft leader. */
+  readonly lacksMajority: boolean;
+}
+
+export function headOf(view: View | undefined): string | undefined {
+  return view?.members.find(({ state }) => state === MemberState.SERVING)?.id;
+}
+
+/** A serving node knows by its read lease that the head lives. A node that catches up relies on the coordinators. */
+function hasLeader({ id, view, own, lacksMajority }: ServerFacts): boolean {
+  const isServing = view?.members.some((m) => m.id === id && m.state === MemberState.SERVING);
+  return isServing ? own.hasReadLease : headOf(view) !== undefined && !lacksMajority;
+}
+
+type Gauge = readonly [name: string, help: string, read: (facts: ServerFacts) => number];
+
+/** The gauges that etcd's alerts and dashboard read, under etcd's names. The head stands for the leader. */
+export const etcdGauges: readonly Gauge[] = [
+  [
+    'etcd_server_has_leader',
+    '1 while the chain has a head that serves.',
+    (facts) => Number(hasLeader(facts)),
+  ],
+  [
+    'etcd_server_is_leader',
+    '1 at the head.',
+    (facts) => Number(hasLeader(facts) && headOf(facts.view) === facts.id),
+  ],
+  [
+    'etcd_mvcc_db_total_size_in_bytes',
+    'The size of the store’s files.',
+    ({ own }) => own.storeBytes,
+  ],
+  [
+    'etcd_mvcc_db_total_size_in_use_in_bytes',
+    'The estimated size of the live data in the store.',
+    ({ own }) => own.liveBytes,
+  ],
+  [
+    'etcd_debugging_mvcc_current_revision',
+    'The revision of the committed data.',
+    ({ own }) => own.revision,
+  ],
+  [
+    'etcd_debugging_mvcc_compact_revision',
+    'The oldest revision that can be read.',
+    ({ own }) => own.historyFrom,
+  ],
+];
