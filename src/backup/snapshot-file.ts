@@ -89,9 +89,11 @@ async function sourceOf(name: string, handle: FileHandle): Promise<Source> {
 /** What a snapshot says of itself. Reads and checks the whole file. */
 export async function statusOf(file: string): Promise<SnapshotBegin & SnapshotEnd> {
   let begin: SnapshotBegin | undefined;
+  let end: SnapshotEnd | undefined;
   for await (const part of readSnapshot(file)) {
     if (part.$case === 'begin') begin = part.value;
-    if (part.$case === 'end' && begin !== undefined) return { ...begin, ...part.value };
+    if (part.$case === 'end') end = part.value;
   }
+  if (begin !== undefined && end !== undefined) return { ...begin, ...end };
   throw new KeychainError('INTERNAL', `${file} has no end, and nobody has noticed`);
 }
