@@ -1,6 +1,8 @@
 import { Command } from 'commander';
+import { shown } from '../../tools/log/text.js';
 import { keyAlone } from '../auth/need.js';
 import { equalBytes, noBytes } from '../base/bytes.js';
+import { KeychainError } from '../base/errors.js';
 import { exitCodes } from '../base/exit-codes.js';
 import type { AccessName, KeychainClient, PermittedKeys } from '../client/client.js';
 import { Access, type Permission, type Role } from '../gen/keychaindb/v1/auth.js';
@@ -10,7 +12,7 @@ import { client, verb } from './client-command.js';
 import { explicitFlag, flag } from './options.js';
 import { passwordFrom } from './password.js';
 import { table } from './table.js';
-import { type ClientFlags, cell, print, withClient } from './verbs.js';
+import { type ClientFlags, print, withClient } from './verbs.js';
 
 interface NewPasswordFlags extends ClientFlags {
   readonly newPasswordFile?: string;
@@ -124,7 +126,15 @@ function ranged(command: Command): Command {
     .addOption(flag('--from-key', 'all keys from this one on').default(false));
 }
 
+/** Throws BAD_REQUEST where a flag would be ignored: the permission would cover other keys than the user named. */
 function keysOf(key: string | undefined, { prefix, to, fromKey }: RangeFlags): PermittedKeys {
+  if ([prefix, to !== undefined, fromKey].filter(Boolean).length > 1) {
+    throw new KeychainError('BAD_REQUEST', 'give only one of --prefix, --to and --from-key');
+  }
+  if (key === undefined && to !== undefined) {
+    const message = "--to needs the first key of the range; '' stands for the first of all keys";
+    throw new KeychainError('BAD_REQUEST', message);
+  }
   if (key === undefined) return {};
   if (prefix) return { prefix: key };
   if (to !== undefined) return { from: key, to };
@@ -234,7 +244,7 @@ const accessNames = { [Access.READ]: 'read', [Access.WRITE]: 'write', [Access.RE
 
 function textOf({ access, from, to }: Permission): string {
   const name = access === Access.UNSPECIFIED ? '' : accessNames[access];
-  const key = (bytes: Uint8Array): string => cell(bytes, 80);
+  const key = (bytes: Uint8Array): string => shown(bytes, 80);
   if (to === undefined)
     return from.byteLength === 0 ? `${name} all keys` : `${name} from ${key(from)} on`;
   if (equalBytes(to, keyAlone(from).to ?? noBytes)) return `${name} ${key(from)}`;

@@ -14,7 +14,7 @@ import { failed } from './process.js';
 import type { RestoreFlags } from './restore.js';
 import { table } from './table.js';
 import { connectorOf } from './untrusted-cluster.js';
-import type { ClientFlags } from './verbs.js';
+import { type ClientFlags, print } from './verbs.js';
 
 /* `keychaindb cluster …`: the coordinators themselves. */
 
@@ -62,10 +62,6 @@ async function withVerbs(
   } finally {
     verbs.close();
   }
-}
-
-function print(text: string): void {
-  process.stdout.write(text.endsWith('\n') ? text : `${text}\n`);
 }
 
 function members(flags: ClientFlags): Promise<number> {

@@ -64,7 +64,7 @@ complete -F _keychaindb keychaindb
 
 function fish(root: Command): string {
   const lines = ['complete -c keychaindb -e'];
-  const quoted = (text: string): string => `'${text.replaceAll("'", "\\'")}'`;
+  const fishString = (text: string): string => `'${text.replaceAll("'", "\\'")}'`;
   const visit = (command: Command, path: readonly string[]): void => {
     const names = command.commands.map((c) => c.name());
     const seen = path.map((verb) => `__fish_seen_subcommand_from ${verb}`);
@@ -72,19 +72,21 @@ function fish(root: Command): string {
     const when = [...seen, ...none].join('; and ') || 'true';
     for (const c of command.commands) {
       lines.push(
-        `complete -c keychaindb -f -n ${quoted(when)} -a ${c.name()} -d ${quoted(c.description())}`,
+        `complete -c keychaindb -f -n ${fishString(when)} -a ${c.name()} -d ${fishString(c.description())}`,
       );
     }
     for (const { argChoices } of command.registeredArguments) {
       if (argChoices === undefined) continue;
-      lines.push(`complete -c keychaindb -f -n ${quoted(when)} -a ${quoted(argChoices.join(' '))}`);
+      lines.push(
+        `complete -c keychaindb -f -n ${fishString(when)} -a ${fishString(argChoices.join(' '))}`,
+      );
     }
     for (const { long, short, description, argChoices } of command.options) {
       if (long === undefined || long === null) continue;
       const names = `-l ${long.slice(2)}${short ? ` -s ${short.slice(1)}` : ''}`;
-      const takes = argChoices === undefined ? '' : ` -x -a ${quoted(argChoices.join(' '))}`;
+      const takes = argChoices === undefined ? '' : ` -x -a ${fishString(argChoices.join(' '))}`;
       lines.push(
-        `complete -c keychaindb -n ${quoted(when)} ${names}${takes} -d ${quoted(description)}`,
+        `complete -c keychaindb -n ${fishString(when)} ${names}${takes} -d ${fishString(description)}`,
       );
     }
     for (const c of command.commands) visit(c, [...path, c.name()]);

@@ -1,5 +1,6 @@
 import { type Cancel, systemClock } from '../base/clock.js';
 import { systemRandom } from '../base/random.js';
+import { commandLine } from '../base/shell-command.js';
 import { version } from '../base/version.js';
 import { CoordinatorGroup } from '../coordinator/group.js';
 import { coordinatorMetrics } from '../coordinator/metrics.js';
@@ -70,7 +71,7 @@ export function startDecider(voter: Voter): Decider {
     fatal,
   });
   const stopWatching = watchFolder(dataDir, systemClock, () => {
-    const message = `the files of ${id} in ${dataDir} are deleted, or their disk is gone: it votes on until it ends, and can't start again. Replace it while it runs: start another one under a new --id with --join, then keychaindb cluster remove ${id}`;
+    const message = `the files of ${id} in ${dataDir} are deleted, or their disk is gone: it votes on until it ends, and can't start again. Replace it while it runs: start another one under a new --id with --join, then ${commandLine(['cluster', 'remove'], [id])}`;
     log.error({ reason: 'CORRUPT' }, message);
   });
   const micros = () => wall.micros(systemClock.monotonic());

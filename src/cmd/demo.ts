@@ -4,6 +4,7 @@ import { join, resolve } from 'node:path';
 import { type Cancel, pause, systemClock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { recordLevelKnown } from '../base/record-level.js';
+import { quoted } from '../base/shell-command.js';
 import { say } from '../base/terminal-text.js';
 import {
   CoordinatorService,
@@ -364,10 +365,6 @@ const stepsIn: readonly MemberState[] = [
   MemberState.SERVING,
 ];
 
-function quoted(word: string): string {
-  return /^[\w./:=,@-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
-}
-
 /** A table, and lines to copy. */
 function welcome(
   processes: readonly DemoProcess[],
@@ -376,7 +373,7 @@ function welcome(
 ): string {
   const rows = processes.map((p) => [p.id, p.role, `${p.pid}`, p.grpc, p.peer ?? '']);
   const { grpc = '' } = processes.find(isForClients) ?? {};
-  const at = grpc === '127.0.0.1:7400' ? '' : ` --endpoints ${grpc}`;
+  const at = grpc === '127.0.0.1:7400' ? '' : ` --endpoints ${quoted(grpc)}`;
   const place = { name: ownName(), at, http: grpc };
   const lines = tls === undefined ? plainLines(place) : secureLines(place, tls, hasUsers);
   return `${table(['ID', 'ROLE', 'PID', 'ADDRESS', 'PEERS'], rows)}

@@ -1,4 +1,5 @@
 import { Command } from 'commander';
+import { shown } from '../../tools/log/text.js';
 import { exitCodes } from '../base/exit-codes.js';
 import { say } from '../base/terminal-text.js';
 import { ttlSecondsMax } from '../data/lease.js';
@@ -13,7 +14,7 @@ import {
 import { client, verb } from './client-command.js';
 import { explicitFlag, flag, wholeNumber } from './options.js';
 import { table } from './table.js';
-import { type ClientFlags, cell, print, terminalWidth, withClient } from './verbs.js';
+import { type ClientFlags, print, terminalWidth, withClient } from './verbs.js';
 
 /** The verbs of leases. */
 export function lease(): Command {
@@ -94,7 +95,7 @@ function show(id: string, flags: ClientFlags): Promise<number> {
       const { lease, keys } = response;
       print(tableOf(lease === undefined ? [] : [lease]));
       say(`hexadecimal id, as in etcdctl: 0x${BigInt(id).toString(16).padStart(16, '0')}`);
-      for (const key of keys) print(cell(key, terminalWidth()));
+      for (const key of keys) print(shown(key, terminalWidth()));
     }
     return exitCodes.ok;
   });

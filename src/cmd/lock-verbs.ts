@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { shown } from '../../tools/log/text.js';
 import { toBase64 } from '../base/bytes.js';
 import { exitCodes } from '../base/exit-codes.js';
 import { padded } from '../base/terminal-text.js';
@@ -8,7 +9,7 @@ import { client, verb } from './client-command.js';
 import { runGuarded } from './guarded-command.js';
 import { durationTo, flag, millisecondsOf, wholeNumber } from './options.js';
 import { failed, untilStopped } from './process.js';
-import { type ClientFlags, cell, print, terminalWidth, withClient } from './verbs.js';
+import { type ClientFlags, print, terminalWidth, withClient } from './verbs.js';
 
 interface LockFlags extends ClientFlags {
   readonly ttl: number;
@@ -93,7 +94,7 @@ function hold(
       if (command.length > 0) return await runGuarded(lock, command);
       const { key, fence } = lock;
       const json = JSON.stringify({ key: toBase64(key), fence: String(fence) });
-      print(output === 'json' ? json : `${fence} ${cell(key, terminalWidth())}`);
+      print(output === 'json' ? json : `${fence} ${shown(key, terminalWidth())}`);
       await Promise.race([stopped, untilAborted(lock.signal)]);
       return lock.signal.aborted ? failed(lock.signal.reason) : exitCodes.ok;
     } finally {
@@ -114,7 +115,7 @@ function printLeaders(name: string, flags: ClientFlags): Promise<number> {
   return withClient(flags, async ({ locks }) => {
     for await (const leader of locks.leaders(name)) {
       const { createRevision, value } = leader;
-      const text = `${padded(`${createRevision}`, 10)}  ${cell(value, terminalWidth() - 12)}`;
+      const text = `${padded(`${createRevision}`, 10)}  ${shown(value, terminalWidth() - 12)}`;
       print(flags.output === 'json' ? rangeEntryJson(leader) : text);
     }
     return exitCodes.ok;

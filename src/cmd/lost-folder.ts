@@ -1,5 +1,6 @@
 import { type Clock, pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
+import { commandLine } from '../base/shell-command.js';
 import type { AskStatus } from '../coordinator/group.js';
 import type { ClusterStatusResponse } from '../gen/keychaindb/v1/coordinator.js';
 import { admittedIn, isOfOtherGroup, type Witness } from '../raft/admission.js';
@@ -99,7 +100,7 @@ export async function admission(
     if (!isTold && clock.monotonic() - since > tellMs) {
       isTold = true;
       tell(
-        `${id}'s folder ${dataDir} is empty, and too few others say that ${id} is new (${answers.length} of ${addressesOf(own).length} answer; those of 0.1.0 can't): it takes no part yet. Start them; where they are gone for ever: keychaindb cluster remove ${id}, and another one under a new --id with --join`,
+        `${id}'s folder ${dataDir} is empty, and too few others say that ${id} is new (${answers.length} of ${addressesOf(own).length} answer; those of 0.1.0 can't): it takes no part yet. Start them; where they are gone for ever: ${commandLine(['cluster', 'remove'], [id])}, and another one under a new --id with --join`,
       );
     }
     await pause(clock, askPauseMs);

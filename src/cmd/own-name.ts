@@ -1,5 +1,6 @@
 import { basename, delimiter, dirname, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { quoted } from '../base/shell-command.js';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 
@@ -8,7 +9,7 @@ export function ownName(folder = process.cwd(), installed = root): string {
   if (isOnPath(process.argv[1] ?? '', process.env['PATH'] ?? '')) return 'keychaindb';
   const home = resolve(installed);
   if (/\/node_modules\/[^/]+$/.test(home)) return 'npx keychaindb';
-  return resolve(folder) === home ? './keychaindb' : `${home}/keychaindb`;
+  return resolve(folder) === home ? './keychaindb' : quoted(`${home}/keychaindb`);
 }
 
 /** npx and npm's scripts put `node_modules/.bin` on the PATH of their own command only. */

@@ -1,5 +1,6 @@
 import { Argument, Command, CommanderError } from 'commander';
 import { exitCodes } from '../base/exit-codes.js';
+import { textFor } from '../base/terminal-text.js';
 import { version } from '../base/version.js';
 import { keptEntriesDefault, snapshotEntriesDefault } from '../raft/limits.js';
 import { logLevels } from '../telemetry/log-levels.js';
@@ -103,7 +104,9 @@ export function program(): Command {
     .version(version(), '-V, --version', 'print the version')
     .showSuggestionAfterError()
     .showHelpAfterError('(--help shows what there is)')
-    .configureOutput({ outputError: (text, write) => write(withoutWildGuess(text)) })
+    .configureOutput({
+      outputError: (text, write) => write(textFor(process.stderr, withoutWildGuess(text))),
+    })
     .exitOverride();
   for (const command of [server(), coordinator(), node(), proxy(), demo()])
     root.addCommand(command);

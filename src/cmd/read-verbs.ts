@@ -1,4 +1,5 @@
 import type { Command, Option } from 'commander';
+import { shown } from '../../tools/log/text.js';
 import { exitCodes } from '../base/exit-codes.js';
 import { escaped, padded, say, textFor } from '../base/terminal-text.js';
 import type { KeychainClient, KeyVersion, RangeOptions, ReadOptions } from '../client/client.js';
@@ -6,15 +7,7 @@ import { getJson, keyVersionJson, rangeEntryJson } from '../proxy/http/json.js';
 import { client, verb } from './client-command.js';
 import { explicitFlag, flag, wholeNumber } from './options.js';
 import { shellCall } from './shell-call.js';
-import {
-  type ClientFlags,
-  cell,
-  output,
-  print,
-  rangeOf,
-  terminalWidth,
-  withClient,
-} from './verbs.js';
+import { type ClientFlags, output, print, rangeOf, terminalWidth, withClient } from './verbs.js';
 
 /** The verbs that read keys. */
 export function reads(): readonly Command[] {
@@ -188,7 +181,7 @@ function history(key: string, flags: ReadFlags): Promise<number> {
 
 function row({ revision, deleted, version, value }: KeyVersion): string {
   if (deleted) return line(`${revision}`, '', 'deleted');
-  return line(`${revision}`, `${version}`, cell(value, terminalWidth() - 22));
+  return line(`${revision}`, `${version}`, shown(value, terminalWidth() - 22));
 }
 
 function line(revision: string, version: string, value: string): string {

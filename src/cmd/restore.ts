@@ -2,6 +2,7 @@ import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { toHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
+import { commandLine, option } from '../base/shell-command.js';
 import { foundLoneGroup } from '../coordinator/lone-group.js';
 import { checkMember } from '../coordinator/registry/member-name.js';
 import { decodeRegistry, encodeRegistry } from '../coordinator/registry/snapshot.js';
@@ -67,7 +68,14 @@ export async function restoreCluster(
     removed: [...group.removed, ...old],
     term: generation + termsAhead,
   });
-  return `${id} knows cluster ${toHex(clusterId)} as of entry ${index}, at epoch ${epoch}. Start it: keychaindb coordinator --id ${id} --listen ${listen} --initial-cluster ${id}=${listen} --data-dir ${dataDir} …; then point nodes and proxies at it, and add more coordinators with --join`;
+  const start = commandLine([
+    'coordinator',
+    ...option('--id', id),
+    ...option('--listen', listen),
+    ...option('--initial-cluster', `${id}=${listen}`),
+    ...option('--data-dir', dataDir),
+  ]);
+  return `${id} knows cluster ${toHex(clusterId)} as of entry ${index}, at epoch ${epoch}. Start it: ${start} …; then point nodes and proxies at it, and add more coordinators with --join`;
 }
 
 function rethrow(error: unknown): never {

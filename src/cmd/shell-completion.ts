@@ -1,5 +1,6 @@
 import type { Command, Option } from 'commander';
-import { quoted, wordsOf } from './shell-words.js';
+import { quoted } from '../base/shell-command.js';
+import { wordsOf } from './shell-words.js';
 
 /** What may stand at the end of a line: words that are known, or keys that begin so. */
 export interface Wanted {

@@ -36,8 +36,3 @@ export function wordsOf(line: string): Words {
   if (word === undefined) return { words, lastAt: line.length, isOpen: false };
   return { words: [...words, word], lastAt, isOpen: quote !== '' || isEscaped };
 }
-
-/** The word as it must be typed. */
-export function quoted(word: string): string {
-  return /^[\w./:@%+=,-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
-}

@@ -19,13 +19,13 @@ import { systemClock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { exitCodes } from '../base/exit-codes.js';
 import { systemRandom } from '../base/random.js';
+import { commandLine, option, quoted } from '../base/shell-command.js';
 import { say } from '../base/terminal-text.js';
 import type { SnapshotBegin, SnapshotEnd } from '../gen/keychaindb/v1/backup.js';
 import { client, verb } from './client-command.js';
 import { Steps } from './long-verb.js';
 import { flag, hostPort, part, processId, wholeNumber } from './options.js';
 import { failed } from './process.js';
-import { quoted } from './shell-words.js';
 import { claimStdin, isStdin } from './stdin.js';
 import { table } from './table.js';
 import { type ClientFlags, countKeys, print, withClient } from './verbs.js';
@@ -215,12 +215,18 @@ function makeServerFolder(
       ...{ clock: systemClock, random: systemRandom, progress: steps.progress },
       fatal: (error) => process.exit(failed(error)),
     });
-    const [own, group] = [`--id ${id} --data-dir ${quoted(dataDir)}`, quoted(`${id}=${address}`)];
+    const start = commandLine([
+      'server',
+      ...option('--id', id),
+      ...option('--data-dir', dataDir),
+      ...option('--peer-listen', address),
+      ...option('--initial-cluster', `${id}=${address}`),
+    ]);
     for (const line of [
       `${dataDir}: ${keys} keys as of revision ${revision}, in the new cluster ${toHex(clusterId)}`,
       `new revisions begin after ${newRevision}`,
-      `start ${id} now: keychaindb server ${own} --peer-listen ${quoted(address)} --initial-cluster ${group} --listen HOST:PORT`,
-      `then start the other servers, each with an empty folder and --join ${address}`,
+      `start ${id} now: ${start} --listen HOST:PORT`,
+      `then start the other servers, each with an empty folder and --join ${quoted(address)}`,
     ]) {
       say(line);
     }

@@ -1,7 +1,7 @@
 import { pause, systemClock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { exitCodes } from '../base/exit-codes.js';
-import { say } from '../base/terminal-text.js';
+import { say, textFor } from '../base/terminal-text.js';
 import { type StatusReport, statusReport } from '../proxy/status.js';
 import { clusterVerbs } from '../retry/cluster-verbs.js';
 import { coordinatorsTable } from './cluster-verbs.js';
@@ -93,15 +93,20 @@ export function status(flags: StatusFlags): Promise<number> {
   });
 }
 
+function jsonLine(report: StatusReport): string {
+  return textFor(process.stdout, `${JSON.stringify(report)}\n`);
+}
+
 function print({ report, table: text }: Seen, { watch, wide, output }: StatusFlags): void {
   // Move to the top and clear the screen below: unchanged lines don't flicker.
   if (watch === true && process.stdout.isTTY) process.stdout.write('\u001b[H\u001b[J');
   if (output === 'json') {
-    process.stdout.write(`${JSON.stringify(report)}\n`);
+    process.stdout.write(jsonLine(report));
     return;
   }
   if (process.stdout.isTTY) {
-    process.stdout.write(statusScreen(report, wide === true ? text : undefined));
+    const screen = statusScreen(report, wide === true ? text : undefined);
+    process.stdout.write(textFor(process.stdout, screen));
     return;
   }
   process.stdout.write(`${headline(report)}\n\n${text}`);
@@ -162,7 +167,7 @@ export function wait(flags: WaitFlags): Promise<number> {
       try {
         const { report } = await look();
         if (isSo(report, flags.for)) {
-          if (flags.output === 'json') process.stdout.write(`${JSON.stringify(report)}\n`);
+          if (flags.output === 'json') process.stdout.write(jsonLine(report));
           else say(headline(report));
           return exitCodes.ok;
         }

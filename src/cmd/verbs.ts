@@ -1,9 +1,8 @@
-import { shown, textOrNot } from '../../tools/log/text.js';
 import { toHex } from '../base/bytes.js';
 import { pause, systemClock } from '../base/clock.js';
 import { exitCodes } from '../base/exit-codes.js';
 import { systemRandom } from '../base/random.js';
-import { escaped, say, textFor } from '../base/terminal-text.js';
+import { say, textFor } from '../base/terminal-text.js';
 import {
   type ChangeOptions,
   connect,
@@ -86,13 +85,6 @@ export function output(): NodeJS.WriteStream {
 
 export function print(text: string): void {
   output().write(textFor(output(), text.endsWith('\n') ? text : `${text}\n`));
-}
-
-/** A key or value as a cell of a line: text, or hexadecimal after 0x. Only a terminal gets it escaped, and cut to `columns`. */
-export function cell(bytes: Uint8Array, columns: number): string {
-  const text = textOrNot(bytes);
-  if (!output().isTTY) return text ?? `0x${toHex(bytes)}`;
-  return shown(text === undefined ? bytes : Buffer.from(escaped(text)), columns);
 }
 
 /** The keys of `KEY --prefix`, or of `KEY END`. Throws BAD_REQUEST. */

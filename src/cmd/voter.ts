@@ -1,6 +1,7 @@
 import { systemClock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { systemRandom } from '../base/random.js';
+import { commandLine } from '../base/shell-command.js';
 import { RegistryMachine } from '../coordinator/registry-machine.js';
 import { askStatus } from '../coordinator/status-call.js';
 import { RaftService } from '../gen/keychaindb/v1/raft.js';
@@ -60,7 +61,7 @@ export async function openCoordinator(flags: CoordinatorFlags): Promise<OpenCoor
   const folder = await openFolder('coordinator', flags);
   const tls = startTls(flags, telemetry);
   const handshake = startHandshake('coordinator', id, telemetry, protocolVersion, tls);
-  const remedy = `Replace it: keychaindb cluster remove ${id}, then start another one under a new --id, with an empty --data-dir and --join`;
+  const remedy = `Replace it: ${commandLine(['cluster', 'remove'], [id])}, then start another one under a new --id, with an empty --data-dir and --join`;
   return openVote({ flags, address, founders, remedy, telemetry, folder, handshake, tls });
 }
 

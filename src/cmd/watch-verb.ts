@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import type { Command } from 'commander';
-import { textOrNot } from '../../tools/log/text.js';
+import { shown, textOrNot } from '../../tools/log/text.js';
 import { KeychainError } from '../base/errors.js';
 import { exitCodes } from '../base/exit-codes.js';
 import { padded, say } from '../base/terminal-text.js';
@@ -9,7 +9,7 @@ import { changesJson } from '../proxy/http/json.js';
 import { client, verb } from './client-command.js';
 import { exitCodeOf } from './guarded-command.js';
 import { explicitFlag, flag, wholeNumber } from './options.js';
-import { type ClientFlags, cell, print, terminalWidth, withClient } from './verbs.js';
+import { type ClientFlags, print, terminalWidth, withClient } from './verbs.js';
 
 interface WatchFlags extends ClientFlags {
   readonly prefix: boolean;
@@ -86,7 +86,7 @@ async function runFor(
 /** Revision, key and value on one line. */
 function textOf({ revision, key, deleted, value, previous }: KeyChange): string {
   const room = Math.floor((terminalWidth() - 16) / (previous === undefined ? 2 : 3));
-  const now = deleted ? 'deleted' : cell(value, room);
-  const before = previous === undefined ? '' : `  before: ${cell(previous.value, room)}`;
-  return `${padded(`${revision}`, 10)}  ${cell(key, room)}  ${now}${before}`;
+  const now = deleted ? 'deleted' : shown(value, room);
+  const before = previous === undefined ? '' : `  before: ${shown(previous.value, room)}`;
+  return `${padded(`${revision}`, 10)}  ${shown(key, room)}  ${now}${before}`;
 }

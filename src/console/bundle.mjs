@@ -7,6 +7,7 @@ import { basename } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
+import { noticesOf } from '../../dist/tools/release/notices.js';
 
 const from = new URL('./', import.meta.url);
 const root = new URL('../../', from);
@@ -46,14 +47,6 @@ for (const [name, contents] of files) {
 
 /** The licences of everything that ends up in the bundle. */
 async function licences() {
-  const inputs = Object.keys(metafile.inputs).join('\n');
-  const packages = [...new Set(inputs.match(/(?<=node_modules\/)(@[^/]+\/)?[^/]+/g))].sort();
-  const texts = packages.map((name) =>
-    readFile(new URL(`node_modules/${name}/LICENSE`, root), 'utf8'),
-  );
-  const fonts = readFile(new URL('fonts/LICENSE', from), 'utf8');
-  const names = [...packages, 'IBM Plex'];
-  return (await Promise.all([...texts, fonts]))
-    .map((text, at) => `${names[at]}\n\n${text}`)
-    .join('\n\n');
+  const fonts = await readFile(new URL('fonts/LICENSE', from), 'utf8');
+  return `${noticesOf(Object.keys(metafile.inputs))}\n## IBM Plex\n\n${fonts}`;
 }

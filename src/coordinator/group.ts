@@ -1,5 +1,6 @@
 import { type Clock, pause } from '../base/clock.js';
 import { KeychainError, type Reason } from '../base/errors.js';
+import { commandLine } from '../base/shell-command.js';
 import type {
   ClusterStatusResponse,
   CoordinatorStatus,
@@ -214,7 +215,7 @@ function messageOf(
       const unheard = members.find(({ learner, seen }) => !learner && !seen)?.id;
       if (unheard === undefined)
         return 'another new coordinator has not caught up yet: one at a time';
-      return `${unheard} has not been heard since the group was founded: start it, or take it out first: keychaindb cluster remove ${unheard}`;
+      return `${unheard} has not been heard since the group was founded: start it, or take it out first: ${commandLine(['cluster', 'remove'], [unheard])}`;
     }
     case 'CHANGE_PENDING':
       return 'another change of the coordinators is under way, or their leader has just begun: nothing was done';

@@ -1,3 +1,4 @@
+import { commandLine, option } from '../base/shell-command.js';
 import {
   type ChainStatusResponse,
   type ClusterStatusResponse,
@@ -107,25 +108,12 @@ function irreversible(text: string, command: string): Step {
   return { text, command, irreversible: true };
 }
 
-/** Operands that begin with a dash follow `--`. */
-function shellCommand(words: readonly string[], operands: readonly string[]): string {
-  const end = operands.some((operand) => operand.startsWith('-')) ? ['--'] : [];
-  return [...words, ...end, ...operands]
-    .map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`))
-    .join(' ');
-}
-
 function clientCommand({ connection }: Situation, words: string[], operands: string[]): string {
-  return shellCommand(['keychaindb', ...words, ...connection], operands);
-}
-
-/** A value that begins with a dash would be read as another flag. */
-function option(name: string, value: string): string[] {
-  return value.startsWith('-') ? [`${name}=${value}`] : [name, value];
+  return commandLine([...words, ...connection], operands);
 }
 
 function processCommand(...words: string[]): string {
-  return `${shellCommand(['keychaindb', ...words], [])} …`;
+  return `${commandLine(words)} …`;
 }
 
 function hasServers({ participants }: Situation): boolean {
@@ -347,16 +335,13 @@ function restoreStep(running: readonly CoordinatorStatus[], situation: Situation
   const name = server?.member.id ?? survivor.id;
   const newId = `restored-${term}`;
   const [all, directory] = server ? ['servers', 'DIR/coordinator'] : ['coordinators', 'DIR'];
-  const restore = ['keychaindb', 'cluster', 'restore', '--from', 'OLD', '--data-dir', directory];
+  const restore = ['cluster', 'restore', '--from', 'OLD', '--data-dir', directory];
   const rest = server ? 'replace the other servers' : 'add coordinators';
   const text =
     `if their disks are lost, stop all ${all}. At ${name}, whose --data-dir is DIR, move ${directory} to OLD and run this command. ` +
     `Then start ${name} with ${server ? '' : `--id ${newId} `}--initial-cluster ${newId}=${address}, and ${rest}`;
   return [
-    irreversible(
-      text,
-      shellCommand([...restore, '--id', newId, '--listen', address, '--lossy'], []),
-    ),
+    irreversible(text, commandLine([...restore, '--id', newId, '--listen', address, '--lossy'])),
   ];
 }
 

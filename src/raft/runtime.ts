@@ -5,6 +5,7 @@ import { type Cancel, type Clock, every } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { Lateness } from '../base/lateness.js';
 import type { Random } from '../base/random.js';
+import { commandLine } from '../base/shell-command.js';
 import type { Timing } from '../base/timing.js';
 import { Loop } from '../flow/loop.js';
 import type { Subscribers } from '../flow/subscribers.js';
@@ -432,7 +433,7 @@ class RaftRuntime implements RaftHandle {
 function olderCopy(id: string, index: number): KeychainError {
   return new KeychainError(
     'CORRUPT',
-    `the folder of ${id} is an older copy: entry ${index}, which ${id} has acknowledged, is not in it, and votes may be missing too (or another process runs as ${id}, with a copy). ${id} takes no part with it. Replace it: keychaindb cluster remove ${id}, then start another one under a new --id, with an empty --data-dir and --join`,
+    `the folder of ${id} is an older copy: entry ${index}, which ${id} has acknowledged, is not in it, and votes may be missing too (or another process runs as ${id}, with a copy). ${id} takes no part with it. Replace it: ${commandLine(['cluster', 'remove'], [id])}, then start another one under a new --id, with an empty --data-dir and --join`,
   );
 }
 

@@ -3,10 +3,11 @@ import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
+import { quoted } from '../../src/base/shell-command.js';
 import { program } from '../../src/cmd/program.js';
 import { completeLine } from '../../src/cmd/shell-completion.js';
 import { historyFile, readHistory, writeHistory } from '../../src/cmd/shell-history.js';
-import { quoted, wordsOf } from '../../src/cmd/shell-words.js';
+import { wordsOf } from '../../src/cmd/shell-words.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { needs } from '../support/programs.js';
 

@@ -10,6 +10,7 @@ import { connect } from '../../src/client/client.js';
 import { leaseId } from '../../src/cmd/lease-verbs.js';
 import { passwordFrom } from '../../src/cmd/password.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
+import { filled } from '../../tools/log/text.js';
 
 const main = fileURLToPath(new URL('../../src/cmd/main.js', import.meta.url));
 
@@ -28,6 +29,11 @@ t.test('a password file means its first line in every encoding, and is never emp
 t.test('control characters are escaped for a terminal alone', async (t) => {
   t.equal(textFor({ isTTY: true }, 'a\x1b\x9b\r\n\tö'), 'a\\u001b\\u009b\\u000d\n\tö');
   t.equal(textFor({}, 'a\x1b\r'), 'a\x1b\r');
+});
+
+t.test('a table of a log has whole cells in a pipe, and one line for each entry', async (t) => {
+  t.equal(filled(`${'k'.repeat(99)}\n`, 8), `${'k'.repeat(99)}\\u000a`);
+  t.equal(filled('k', 3), 'k  ');
 });
 
 t.test('progress has total, rate and time left; lease ids may be hexadecimal', async (t) => {
@@ -67,6 +73,11 @@ t.test('commands against a server', async (t) => {
   t.match(run('put k - --user u --password-file -', 'p\n').stderr.toString(), /cannot both come/);
   t.equal(run('del  --prefix').status, 2);
   t.match(printed('delete a/ --prefix'), /^3 deleted/);
+  await client.auth.addRole('r');
+  t.match(run('role grant r read --to m').stderr.toString(), /--to needs the first key/);
+  t.match(run('role grant r read a --prefix --to ab').stderr.toString(), /only one of/);
+  t.equal(run('role grant r read  --to m').status, 0);
+  t.match(printed('role list'), /\nr +read from {2}to m\n$/);
 
   const script = 'echo "$ETCD_WATCH_EVENT_TYPE $(cat)"; kill $PPID';
   const words = ['watch', 'b/', '--prefix', '--revision', `${revision}`, '--', 'sh', '-c', script];

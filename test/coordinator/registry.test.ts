@@ -242,7 +242,7 @@ t.test('a chain is recovered without members that are named, each of them', asyn
   for (const named of ['', 'a', 'b']) {
     const { reason, message } = decide(state, recover('c', named));
     t.equal(reason, 'LAST_SERVING', named);
-    t.match(message, 'keychaindb chain recover c --lose a,b');
+    t.match(message, 'keychaindb chain recover --lose a,b c');
   }
   t.match(decide(state, recover('c', 'a,b,c')).message, /c is not given up; those that are: a,b/);
   t.equal(apply(state, recover('d', 'a,b')).reason, 'MEMBER_NOT_FOUND');

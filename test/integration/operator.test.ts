@@ -122,7 +122,7 @@ tap.test(
     );
     await t.rejects(client.recoverChain('node-3', []), {
       ...refusal('LAST_SERVING'),
-      message: /keychaindb chain recover node-3 --lose node-1,node-2/,
+      message: /keychaindb chain recover --lose node-1,node-2 node-3/,
     });
     await client.recoverChain('node-3', ['node-1', 'node-2']);
     await client.recoverChain('node-3', ['node-1', 'node-2']);

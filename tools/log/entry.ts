@@ -1,6 +1,5 @@
 import { noBytes, toHex } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
-import { cut, padded } from '../../src/base/terminal-text.js';
 import { revisionOf } from '../../src/chain/ledger/fold.js';
 import {
   detailsOf,
@@ -19,7 +18,7 @@ import {
 } from '../../src/gen/keychaindb/v1/log.js';
 import type { FolderKind } from '../../src/log/data-folder.js';
 import { traceIdOf } from '../../src/wire/trace-context.js';
-import { jsonOf, shown, timeOf } from './text.js';
+import { filled, jsonOf, shown, timeOf } from './text.js';
 
 /** The content of an entry, for people and filters. */
 export interface EntryView {
@@ -240,11 +239,11 @@ export function entryRow(kind: FolderKind, view: EntryView): string {
   const names = partsOf(view).flatMap(({ name }) => {
     return name === undefined ? [] : shown(name, columns.name);
   });
-  const what = cut(names.join(', '), columns.name);
+  const what = names.join(', ');
   const revision = kind === 'node' ? `${revisionOf(entry)}` : undefined;
   const cells = [`${entry.index}`, revision, `${entry.generation}`, timeOf(entry.at), type, what];
   return kind === 'node'
-    ? row([...cells, cut(whatOf(view), columns.what)], requestText(entry.request))
+    ? row([...cells, whatOf(view)], requestText(entry.request))
     : row(cells, whatOf(view));
 }
 
@@ -252,7 +251,7 @@ export function entryRow(kind: FolderKind, view: EntryView): string {
 function row(cells: readonly (string | undefined)[], last: string): string {
   const widths = Object.values(columns);
   const line = cells
-    .flatMap((cell, i) => (cell === undefined ? [] : padded(cell, widths[i] ?? 0)))
+    .flatMap((cell, i) => (cell === undefined ? [] : filled(cell, widths[i] ?? 0)))
     .join('  ');
   return `${line}  ${last}`.trimEnd();
 }

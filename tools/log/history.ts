@@ -1,12 +1,11 @@
 import { equalBytes, toHex } from '../../src/base/bytes.js';
 import { exitCodes } from '../../src/base/exit-codes.js';
-import { padded } from '../../src/base/terminal-text.js';
 import type { FolderKind } from '../../src/log/data-folder.js';
 import { traceIdOf } from '../../src/wire/trace-context.js';
 import { type EntryView, entryJson, partsOf, viewOf, whatOf } from './entry.js';
 import { type FilterFlags, filterOf } from './filter.js';
 import { describeDamage, LogFolder } from './folder.js';
-import { shown, timeOf } from './text.js';
+import { filled, shown, timeOf } from './text.js';
 import type { LogIo } from './verb.js';
 
 export interface HistoryFlags extends FilterFlags {
@@ -76,5 +75,5 @@ function row(view: EntryView): string {
 }
 
 function line(cells: readonly string[], last: string): string {
-  return `${cells.map((cell, i) => padded(cell, widths[i] ?? 0)).join('  ')}  ${last}`.trimEnd();
+  return `${cells.map((cell, i) => filled(cell, widths[i] ?? 0)).join('  ')}  ${last}`.trimEnd();
 }

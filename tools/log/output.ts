@@ -1,19 +1,22 @@
 import type { Writable } from 'node:stream';
+import { textFor } from '../../src/base/terminal-text.js';
 
 /** Characters collected before they go out. */
 const chunkMax = 64 << 10;
 
+type Stream = Writable & { readonly isTTY?: boolean };
+
 /** The reader of a pipe has gone: nothing more is wanted. */
 export class PipeClosed extends Error {}
 
-/** Writes lines to a stream, as fast as the stream takes them and never faster. */
+/** Writes lines to a stream, as fast as the stream takes them and never faster. A terminal gets control characters escaped. */
 export class Output {
-  readonly #stream: Writable;
+  readonly #stream: Stream;
   #chunk: string[] = [];
   #size = 0;
   #failure: Error | undefined;
 
-  constructor(stream: Writable) {
+  constructor(stream: Stream) {
     this.#stream = stream;
     stream.on('error', (error: NodeJS.ErrnoException) => {
       this.#failure = error.code === 'EPIPE' ? new PipeClosed() : error;
@@ -33,7 +36,7 @@ export class Output {
   }
 
   async flush(): Promise<void> {
-    const text = this.#chunk.join('');
+    const text = textFor(this.#stream, this.#chunk.join(''));
     this.#chunk = [];
     this.#size = 0;
     if (this.#failure !== undefined) throw this.#failure;

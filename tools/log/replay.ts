@@ -23,6 +23,8 @@ export interface ReplayFlags {
   readonly state: boolean;
   /** gRPC address of a running node that must have the same hash. */
   readonly live?: string;
+  /** Names "--live" if its address began with https://. */
+  readonly https?: readonly string[];
   /** Files for a node with TLS. */
   readonly liveCacert?: string | undefined;
   readonly liveCert?: string | undefined;
@@ -163,9 +165,13 @@ const hashMs = 60_000;
 
 function hashOf(
   address: string,
-  { liveCacert: ca, liveCert: cert, liveKey: key }: ReplayFlags,
+  { liveCacert: ca, liveCert: cert, liveKey: key, https }: ReplayFlags,
 ): Promise<InspectResponse> {
-  const connector = ca === undefined ? undefined : clientConnector({ ca, cert, key });
+  if ((cert === undefined) !== (key === undefined)) {
+    throw badFlag('--live-cert', 'it belongs together with --live-key');
+  }
+  const isTls = (ca ?? cert) !== undefined || https?.includes('--live') === true;
+  const connector = isTls ? clientConnector({ ca, cert, key }) : undefined;
   const client = new ChainClient(address, credentialsOf(connector));
   const deadline = new Date(Date.now() + hashMs);
   return new Promise<InspectResponse>((resolve, reject) => {

@@ -1,4 +1,5 @@
 import { equalBytes, toHex } from '../../base/bytes.js';
+import { commandLine } from '../../base/shell-command.js';
 import {
   type Member,
   MemberState,
@@ -58,7 +59,7 @@ export function noticeFor({ registry, isInformed }: Known, beat: NodeHeartbeat):
   const full = whyFull(registry.view);
   if (full !== '') return `${id} is not taken in: ${full}`;
   if (beat.join && !wasRemoved) return '';
-  return `${id} is not a member of the chain: keychaindb chain add ${id} ${address}`;
+  return `${id} is not a member of the chain: ${commandLine(['chain', 'add'], [id, address])}`;
 }
 
 function all({ members, others }: RegistryState['view']): readonly Member[] {

@@ -1,4 +1,5 @@
 import { equalBytes, noBytes } from '../../base/bytes.js';
+import { commandLine, option } from '../../base/shell-command.js';
 import {
   type AddMemberRequest,
   type DrainMemberRequest,
@@ -173,9 +174,10 @@ export function recoverChain(state: RegistryState, command: RecoverChainRequest)
   }
   if (lost.some((each) => !lostIds.includes(each))) {
     const names = lost.join(',');
+    const command = commandLine(['chain', 'recover', ...option('--lose', names)], [id]);
     return refused(
       'LAST_SERVING',
-      `what only ${names} had is lost, and a process of theirs that lives yet would answer stale: make sure that they are dead, then: keychaindb chain recover ${id} --lose ${names}`,
+      `what only ${names} had is lost, and a process of theirs that lives yet would answer stale: make sure that they are dead, then: ${command}`,
     );
   }
   const gone = members
