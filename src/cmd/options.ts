@@ -103,7 +103,7 @@ export function processId(text: string): string {
 
 /** Among the flags of every command that takes addresses (flag-input.ts). */
 export interface HttpsFlags {
-  /** The flags, such as "--endpoints", whose address began with https://. That asks for TLS. */
+  /** The flags, such as "--endpoints", that got an address with https://. That asks for TLS. */
   readonly https?: readonly string[];
 }
 

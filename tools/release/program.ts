@@ -68,7 +68,7 @@ const { metafile } = await build({
   target: 'node20',
   // Native code, and a package that starts files of its own as threads.
   external: ['rocksdb', 'pino'],
-  // Its main file is UMD, whose calls of `require` esbuild cannot follow.
+  // Its main file is UMD, and esbuild cannot follow the calls of `require` there.
   alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' },
   banner: {
     // The global Buffer is a getter, which V8 calls at each use.

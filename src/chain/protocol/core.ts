@@ -87,22 +87,12 @@ export function step(state: NodeState, input: ChainInput, changes?: StoreChanges
       onPeerSaid(turn, input.message, input.now);
       break;
     case 'PredecessorSaid':
-      onPredecessorSaid(turn, input.message, input.blocks, input.chunks, input.now);
-      break;
     case 'UpLinkClosed':
-      onUpLinkClosed(turn, input.dial);
-      break;
     case 'UpLinkBeat':
-      onUpLinkBeat(turn, input.dial, input.now);
-      break;
     case 'SuccessorSaid':
-      onSuccessorSaid(turn, input.link, input.message, input.now);
-      break;
     case 'DownLinkClosed':
-      onDownLinkClosed(turn, input.link);
-      break;
     case 'DownLinkBeat':
-      onDownLinkBeat(turn, input.link, input.now);
+      onLinkInput(turn, input);
       break;
     case 'LogSynced':
       onLogSynced(turn, input.through, input.blocks, input.now);
@@ -130,6 +120,35 @@ export function step(state: NodeState, input: ChainInput, changes?: StoreChanges
       break;
   }
   return turn;
+}
+
+type LinkInput = Extract<
+  ChainInput,
+  { type: 'PredecessorSaid' | 'SuccessorSaid' | `${'Up' | 'Down'}Link${string}` }
+>;
+
+/** An input from the link to the predecessor, or from the link to the successor. */
+function onLinkInput(turn: Turn, input: LinkInput): void {
+  switch (input.type) {
+    case 'PredecessorSaid':
+      onPredecessorSaid(turn, input.message, input.blocks, input.chunks, input.now);
+      break;
+    case 'UpLinkClosed':
+      onUpLinkClosed(turn, input.dial);
+      break;
+    case 'UpLinkBeat':
+      onUpLinkBeat(turn, input.dial, input.now);
+      break;
+    case 'SuccessorSaid':
+      onSuccessorSaid(turn, input.link, input.message, input.now);
+      break;
+    case 'DownLinkClosed':
+      onDownLinkClosed(turn, input.link);
+      break;
+    case 'DownLinkBeat':
+      onDownLinkBeat(turn, input.link, input.now);
+      break;
+  }
 }
 
 function onTick(turn: Turn, now: number, wall: number): void {

@@ -83,7 +83,7 @@ export type ReadAnswer =
     }
   | ({ readonly type: 'refused' } & Refusal);
 
-/** A write whose answer needs more than its outcome. */
+/** A write that needs more than its outcome for the answer. */
 export interface Evaluated {
   readonly asked: AskedWrite;
   /**

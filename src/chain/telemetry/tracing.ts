@@ -45,7 +45,7 @@ export interface NodeTelemetry {
   readonly contentBytes?: number;
 }
 
-/** The trace, the entry or the request whose spans are looked for: one of the three is set. */
+/** Selects the spans of a trace, an entry or a request: one of the three is set. */
 interface Wanted {
   readonly traceId?: string | undefined;
   readonly id?: EntryId | undefined;

@@ -38,7 +38,7 @@ export interface WatchesOptions extends Omit<FeedOptions, 'meter'> {
 
 /**
  * The watches of a node (R24). One feed follows the commits for all watches that are up to date. Those that begin in the past, or
- * whose clients are slow, share other feeds, which read the log until they have caught up.
+ * that have slow clients, share other feeds, which read the log until they have caught up.
  */
 export class Watches {
   readonly accept: Acceptor<WatchResponse, WatchRequest>;

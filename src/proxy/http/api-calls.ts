@@ -236,5 +236,5 @@ export const apiCalls = {
   'GET /v1/openapi.json': { says: 'This document', answer: anyObject },
 } satisfies Record<string, ApiCall>;
 
-/** The same table, for a call whose name is known only at run time. */
+/** The same table, for a call that is named only at run time. */
 export const callsByName: Readonly<Record<string, ApiCall>> = apiCalls;
