@@ -11,6 +11,8 @@ const codeNames = new Map([
   [status.UNAUTHENTICATED, 'Unauthenticated'],
 ]);
 
+const transient: ReadonlySet<string> = new Set(['UNAVAILABLE', 'DEADLINE_EXCEEDED']);
+
 /** Is it an error about a user? */
 export function isAboutUser(thrown: unknown): boolean {
   const kind = KeychainError.from(thrown).status;
@@ -41,6 +43,8 @@ export async function whyNoWatch(call: Call, keys: Keys): Promise<string | undef
     return undefined;
   } catch (thrown) {
     if (isAboutUser(thrown)) return refusalText(thrown);
-    throw thrown;
+    // Another server may do better. Any other error is about these keys alone, and must not end the stream: the node decides.
+    if (transient.has(KeychainError.from(thrown).status)) throw thrown;
+    return undefined;
   }
 }

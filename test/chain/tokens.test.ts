@@ -101,3 +101,10 @@ t.test('beside older processes a token stays valid where it is used, with no ent
   }
   t.equal(c.node('a').state.ledger.last.index, 0);
 });
+
+t.test('the token of a resumed watch is valid at any age', async (t) => {
+  const tickets = new Tickets(() => ({ users, tokens: new Map() }), { wall: () => 9_000 }, ttlMs);
+  const token = tokenOf(users, ann, 1_000);
+  t.match(tickets.claimOf(token, () => [])?.ticket, { reason: 'TOKEN_EXPIRED' });
+  t.match(tickets.claimOf(token, () => [], true)?.ticket, { user: 'ann' });
+});

@@ -26,6 +26,8 @@ interface Opened {
 /** A stream of a client; the test is the node behind it. */
 class Stream {
   readonly opened: Opened[] = [];
+  /** Begins the calls of the stream. */
+  begin: (token: string | undefined) => Call = () => call;
   readonly clock = new ManualClock();
   readonly channel: FakeChannel<WatchResponse, WatchRequest>;
   readonly #handler: ReturnType<ReturnType<typeof acceptWatches>>;
@@ -43,7 +45,11 @@ class Stream {
         return { resume: () => undefined, askProgress, close: () => undefined };
       },
     };
-    const accept = acceptWatches({ watches, clock: this.clock, begin: () => call });
+    const accept = acceptWatches({
+      watches,
+      clock: this.clock,
+      begin: (token) => this.begin(token),
+    });
     this.#handler = accept(this.channel);
   }
 
@@ -237,4 +243,37 @@ t.test('a quiet watch that asks for it hears of its progress every five seconds'
   await stream.clock.pass(5_000);
   for (const each of stream.opened) each.asked.shift()?.(12);
   t.same(stream.told.slice(2), [['told', '0', 12]]);
+});
+
+/** A call of a user, in which these operations fail. */
+function failingCall(error: KeychainError, ...verbs: readonly string[]): Call {
+  const run: Call['run'] = (verb, request) =>
+    verbs.includes(verb) ? Promise.reject(error) : call.run(verb, request);
+  return { ...call, token: 'token', run };
+}
+
+t.test('a new watch with an expired token is refused alone', async (t) => {
+  const stream = new Stream();
+  await stream.watch();
+  const calls = [failingCall(new KeychainError('TOKEN_EXPIRED', ''), 'get', 'range')];
+  stream.begin = () => calls.shift() ?? call;
+  await stream.watch();
+  t.match(stream.channel.sent.at(-1), { canceled: true, cancelReason: /invalid auth token/ });
+  t.notOk(stream.channel.isClosed);
+});
+
+t.test('a new watch of keys that can not be read does not end the stream', async (t) => {
+  const stream = new Stream();
+  stream.begin = () => failingCall(new KeychainError('CORRUPT', ''), 'range');
+  await stream.watch();
+  t.same(stream.told, [['created', '0', newest]]);
+  t.notOk(stream.channel.isClosed);
+});
+
+t.test('a short replay asks where it ends, and does not wait for a mark', async (t) => {
+  const stream = new Stream();
+  await stream.watch(2);
+  stream.opened[0]?.reader.tell([change(3)], 3);
+  stream.opened[0]?.asked.shift()?.(newest);
+  t.same(stream.told.slice(1), [['told', '0', newest, 3]]);
 });
