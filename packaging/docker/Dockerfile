@@ -11,7 +11,7 @@ RUN npm run build \
   && find dist node_modules -name '*.map' -delete
 
 FROM node:24-bookworm-slim
-# Two arenas for malloc: docs/operations.md, Memory.
+# Two arenas for malloc: docs/deploy.md, Sizing.
 ENV NODE_ENV=production MALLOC_ARENA_MAX=2 PATH=/opt/keychaindb/bin:$PATH
 WORKDIR /opt/keychaindb
 COPY --from=build /source/package.json /source/LICENSE ./

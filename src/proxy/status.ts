@@ -48,7 +48,7 @@ export interface NodeRow {
   readonly lag: number | null;
   readonly stagedKeys: number | null;
   readonly readLeaseMs: number | null;
-  /** The former name of `readLeaseMs`, for one release. */
+  /** The deprecated name of `readLeaseMs`. */
   readonly leaseMs: number | null;
   readonly activeEpoch: string | null;
   readonly silentMs: number | null;
@@ -59,7 +59,7 @@ export interface NodeRow {
   readonly outlier: string;
   /** The whole state was equal to the predecessor's at this log index or later ones; '0': not compared yet. */
   readonly comparedIndex: string | null;
-  /** The former name of `comparedIndex`, for one release. */
+  /** The deprecated name of `comparedIndex`. */
   readonly comparedRevision: string | null;
   readonly version: string;
 }

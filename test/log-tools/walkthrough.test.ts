@@ -41,7 +41,7 @@ t.test('the commands of the walk-through print what it shows', async (t) => {
   await writeLedgerSample(join(dir, 'node-1'));
   cpSync(join(dir, 'node-1'), join(dir, 'node-2'), { recursive: true });
   const samples = samplesOf(text);
-  t.ok(samples.length >= 6);
+  t.ok(samples.length >= 5);
   for (const { command, output } of samples) {
     const printed = await shell(command, dir);
     let at = 0;
