@@ -1,11 +1,13 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import t, { type Test } from 'tap';
 import type { KeychainClient } from '../../src/client/client.js';
 import { chromiumPath, errorsOf, startChromium } from '../../tools/lab/browser/chromium.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 
+t.setTimeout(800_000);
 const path = chromiumPath();
 const skip = path === undefined && 'there is no Chromium: install it, or name it in CHROMIUM';
 
@@ -122,7 +124,12 @@ async function needsNoMouse(t: Test, { page, client, see }: Scene): Promise<void
 async function fitsDarkPhone(t: Test, { page }: Scene): Promise<void> {
   await page.getByRole('button', { name: 'Use dark colours' }).click();
   await page.setViewportSize({ width: 400, height: 800 });
-  const texts = { Chain: 'Coordinators', Keys: 'All keys', Writes: 'Slow and', Locks: 'Watches' };
+  const texts = {
+    Chain: 'Coordinators',
+    Keys: 'All keys',
+    Writes: 'Slow and',
+    Locks: 'Watches',
+  };
   for (const [name, text] of Object.entries(texts)) {
     await page.getByRole('link', { name, exact: true }).click();
     await page.getByText(text).first().waitFor();
@@ -259,4 +266,55 @@ t.test('the console in a browser', { skip }, async (t) => {
   await t.test('changes and hides nothing in a store of real size', (t) => bearsRealData(t, scene));
   t.same(scene.errors, []);
   await t.test('asks for a login where the cluster needs users', (t) => logsIn(t, scene));
+});
+
+t.test('over TLS a user sees only one prefix', { skip }, async (t) => {
+  t.setTimeout(200_000);
+  const lab = await Lab.start({ servers: 1, args: ['--secure'] });
+  t.teardown(() => lab.stop());
+  const file = (name: string): string => join(lab.dir, 'certs', name);
+  lab.tls = { ca: file('ca.crt'), cert: file('admin.crt'), key: file('admin.key') };
+  const client = lab.client();
+  await client.auth.revokePermission('reader', { prefix: '' });
+  await client.auth.grantPermission('reader', 'read', { prefix: 'app/' });
+  for (const key of ['app/a', 'secret/b']) await client.put(key, 'one\r\ntwo\r\n');
+  for (const name of ['app/leader', 'secret/leader'])
+    await client.locks.elect(name, `host of ${name}`, { ttlSeconds: 600 });
+  const browser = await startChromium(path ?? '');
+  t.teardown(() => browser.close());
+  const origin = `https://${lab.named('server-1').grpc}`;
+  const pageOf = (name: string) =>
+    browser.newPage({
+      ignoreHTTPSErrors: true,
+      clientCertificates: [{ origin, certPath: file(`${name}.crt`), keyPath: file(`${name}.key`) }],
+    });
+  const reader = await pageOf('reader');
+  const views = {
+    keys: '2 keys',
+    usage: 'Largest',
+    locks: 'host of app/leader',
+  };
+  for (const [view, text] of Object.entries(views)) {
+    await reader.goto(`${origin}/#/${view}`);
+    await reader.getByText(text).first().waitFor();
+    if (view === 'usage') await reader.getByText('2 keys').waitFor();
+    t.notMatch(await reader.locator('main').textContent(), 'secret', view);
+  }
+  const admin = await pageOf('admin');
+  await admin.goto(`${origin}/#/keys?key=app/a`);
+  const save = async (): Promise<Buffer> => {
+    await admin.getByRole('button', { name: 'Save' }).click();
+    await admin.getByText('Saved as').waitFor();
+    return Buffer.from((await client.get('app/a'))?.value ?? []);
+  };
+  await admin.getByRole('textbox', { name: 'Value' }).press('Enter');
+  t.equal(String(await save()), '\r\none\r\ntwo\r\n', 'line endings are kept');
+  const buffer = Buffer.from([0, 255, 13, 10]);
+  await admin.getByLabel('Upload').setInputFiles({ name: 'a', mimeType: 'text/plain', buffer });
+  t.same(await save(), buffer);
+  const [download] = await Promise.all([
+    admin.waitForEvent('download'),
+    admin.getByRole('button', { name: 'Download' }).click(),
+  ]);
+  t.same(readFileSync(await download.path()), buffer);
 });

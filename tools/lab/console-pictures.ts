@@ -123,6 +123,7 @@ async function main(path: string): Promise<void> {
     await pause(part);
     for (const { take } of both) await take('loss');
     lab.start(head);
+    await lab.serving(lab.processes.map(({ id }) => id));
     await pause(part);
     for (const { take } of both) await take('chain');
     const written = await fetch(`${address}/v1/keys/greeting`, {
