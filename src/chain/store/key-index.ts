@@ -370,7 +370,7 @@ function sliceOf({ names }: Leaf, { from, to }: NameRange): { begin: number; end
   return { begin: search(names, from), end: to === undefined ? names.length : search(names, to) };
 }
 
-/** The first place whose name is not below `name`. */
+/** Binary search: returns the index of the first name that is not below `name`. */
 function search(names: readonly string[], name: string): number {
   let low = 0;
   let high = names.length;

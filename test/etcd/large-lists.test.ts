@@ -1,0 +1,66 @@
+import { credentials } from '@grpc/grpc-js';
+import t from 'tap';
+import { noBytes } from '../../src/base/bytes.js';
+import {
+  KVClient,
+  RangeRequest_SortOrder as Order,
+  RangeRequest,
+  type RangeResponse,
+  RangeRequest_SortTarget as Target,
+} from '../../src/gen/etcdserverpb/kv.js';
+import { Lab } from '../../tools/lab/processes/cluster.js';
+
+const lab = await Lab.start({ servers: 1 });
+const own = lab.client({ timeoutMs: 60_000 });
+const etcd = new KVClient(lab.of('proxy')[0]?.grpc ?? '', credentials.createInsecure(), {
+  'grpc.max_receive_message_length': -1,
+});
+t.teardown(() => {
+  etcd.close();
+  return lab.stop();
+});
+
+const keys = Array.from({ length: 70 }, (_, i) => `big/${String(i).padStart(2, '0')}`);
+const contentOf = (key: string): Buffer => Buffer.alloc(1_000_000, key);
+for (const key of keys) await own.put(key, contentOf(key));
+
+function range(asked: Partial<RangeRequest>): Promise<RangeResponse> {
+  const all = { key: Buffer.from('big/'), rangeEnd: Buffer.from('big0') };
+  return new Promise((resolve, reject) => {
+    etcd.range({ ...RangeRequest.decode(noBytes), ...all, ...asked }, (error, response) =>
+      error === null ? resolve(response) : reject(error),
+    );
+  });
+}
+
+/** The keys of an answer that have their right values, then `more` and the count. */
+function shown({ kvs, more, count }: RangeResponse): readonly unknown[] {
+  const names = kvs.map(({ key, value }) => {
+    const name = Buffer.from(key).toString();
+    return contentOf(name).equals(value) ? name : `${name} is wrong`;
+  });
+  return [...names, more, count];
+}
+
+t.test('a list of more than 64 MiB comes in one answer', async (t) => {
+  t.same(shown(await range({})), [...keys, false, 70]);
+});
+
+t.test('a limit ends a list after several pages, in both directions', async (t) => {
+  t.same(shown(await range({ limit: 5 })), [...keys.slice(0, 5), true, 70]);
+  const last = await range({ limit: 5, sortOrder: Order.DESCEND });
+  t.same(shown(last), [...keys.slice(-5).reverse(), true, 70]);
+});
+
+t.test('a sort or a filter over a large range answers with few keys', async (t) => {
+  const newest = await range({ limit: 1, sortTarget: Target.MOD, sortOrder: Order.DESCEND });
+  t.same(shown(newest), ['big/69', true, 70]);
+  const minModRevision = (newest.kvs[0]?.modRevision ?? 0) - 1;
+  t.same(shown(await range({ minModRevision })), ['big/68', 'big/69', false, 70]);
+});
+
+t.test('reads beyond the memory budget of a connection wait, and are all answered', async (t) => {
+  const one = { key: Buffer.from('big/07'), rangeEnd: noBytes };
+  const answers = await Promise.all(Array.from({ length: 80 }, () => range(one).then(shown)));
+  t.same(new Set(answers.map(String)), new Set(['big/07,false,1']));
+});
