@@ -1,14 +1,16 @@
 import {
   createFileRegistry,
+  type DescField,
   type DescMessage,
   fromBinary,
   fromJson,
   type JsonValue,
   toBinary,
-  toJson,
 } from '@bufbuild/protobuf';
+import { isReflectList, isReflectMessage, reflect } from '@bufbuild/protobuf/reflect';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { status } from '@grpc/grpc-js';
+import { toBase64 } from '../../base/bytes.js';
 import { parseJson } from '../../base/json-input.js';
 import { descriptors } from '../../gen/etcdserverpb/descriptors.js';
 import { EtcdError } from '../errors.js';
@@ -51,7 +53,19 @@ export function encodeRequest(path: string, json: string): Uint8Array {
 /** The response of a method as JSON. */
 export function decodeResponse(path: string, bytes: Uint8Array): string {
   const { output } = methodAt(path);
-  return JSON.stringify(toJson(output, fromBinary(output, bytes), { useProtoFieldName: true }));
+  return JSON.stringify(jsonOf(reflect(output, fromBinary(output, bytes))));
+}
+
+/** The library's `toJson` builds base64 character by character, in 40 times the memory of a value. etcd's messages have no maps. */
+function jsonOf(value: unknown, field?: DescField): unknown {
+  if (isReflectMessage(value)) {
+    const set = value.sortedFields.filter((each) => value.isSet(each));
+    return Object.fromEntries(set.map((each) => [each.name, jsonOf(value.get(each), each)]));
+  }
+  if (isReflectList(value)) return Array.from(value, (item) => jsonOf(item, field));
+  if (value instanceof Uint8Array) return toBase64(value);
+  if (typeof value === 'bigint') return String(value);
+  return (typeof value === 'number' ? field?.enum?.value[value]?.name : undefined) ?? value;
 }
 
 /** @param path as in gRPC: /PACKAGE.SERVICE/METHOD */
