@@ -8,8 +8,6 @@ export interface ProxyFlags extends TimingFlags, LimitFlags, TelemetryFlags, Tls
   /** One more address for HTTP. */
   readonly http?: string;
   readonly coordinators: readonly string[];
-  /** The URLs that etcd's MemberList names for this process. */
-  readonly advertiseClientUrls?: readonly string[];
   readonly workers?: number;
   /** Milliseconds. */
   readonly watchProgressNotifyInterval?: number;

@@ -238,14 +238,13 @@ export interface ProxySurroundings {
 
 /** What etcd's calls about the cluster need. The directory follows the views from now on. */
 function clusterOf(opened: OpenProxy, { describe: own }: ProxySurroundings): ClusterOptions {
-  const { flags, proxy, peers, cluster, node: id, nodeAddress: address } = opened;
+  const { proxy, peers, cluster, node: id, nodeAddress: address } = opened;
   const describe: Describe = async (member) =>
     own !== undefined && member.id === id ? own() : peers.describe(member.address);
   const directory = new ServerDirectory(describe);
   const node = id === undefined || address === undefined ? undefined : { id, address };
   if (node !== undefined) proxy.view$.subscribe((view) => void directory.refresh(view));
-  const advertised = flags.advertiseClientUrls;
-  return { clock: systemClock, node, advertised, describe, directory, coordinators: cluster };
+  return { clock: systemClock, node, describe, directory, coordinators: cluster };
 }
 
 /** Listens for HTTP and gRPC. */

@@ -93,16 +93,16 @@ export async function runServer(flags: ServerFlags): Promise<number> {
 
 /** @param listen host:port for clients; the port is 0 until the kernel has chosen one */
 function describeServer(
-  { flags, address: peer, tls }: ServerParts,
+  { address: peer, tls }: ServerParts,
   { flags: { dataDir }, folder: { engine } }: OpenNode,
   current: NodeHandle | undefined,
   listen: string,
 ): DescribeResponse {
   const hasTls = tls.clients !== undefined;
-  const defaults = addressOf(listen).port === 0 ? [] : [defaultClientUrl({ listen, peer, hasTls })];
+  const urls = addressOf(listen).port === 0 ? [] : [defaultClientUrl({ listen, peer, hasTls })];
   const now = systemClock.monotonic();
   return {
-    clientUrls: [...(flags.advertiseClientUrls ?? defaults)],
+    clientUrls: urls,
     ...describeNode({ state: current?.state, engine, storeBytes: storeBytes(dataDir), now }),
   };
 }

@@ -31,8 +31,6 @@ export interface ClusterOptions {
   readonly clock: Clock;
   /** The node of the asked server; undefined at a separate proxy. */
   readonly node: { readonly id: string; readonly address: string } | undefined;
-  /** --advertise-client-urls of the asked process. */
-  readonly advertised: readonly string[] | undefined;
   readonly describe: Describe;
   readonly directory: ServerDirectory;
   readonly coordinators: Pick<ClusterVerbs, 'reorderChain'>;
@@ -60,11 +58,11 @@ export function clusterCalls(options: ClusterOptions): readonly UnaryCall[] {
 
 /**
  * Clients replace their endpoints by the URLs in this list. A client that came through a load balancer or a forwarded port may reach
- * none of the default URLs, so the asked server also lists the address that the client has used.
+ * none of the servers' URLs, so the asked server also lists the address that the client has used.
  */
 async function listMembers(call: Call, options: ClusterOptions): Promise<MemberListResponse> {
   await needUser(call);
-  const { node, advertised, directory, clock } = options;
+  const { node, directory, clock } = options;
   const { name, address, hasTls, view } = call.server;
   const scheme = hasTls === true ? 'https' : 'http';
   const used = `${scheme}://${address}`;
@@ -77,13 +75,13 @@ async function listMembers(call: Call, options: ClusterOptions): Promise<MemberL
   });
   const servers = membersOf(view).toSorted((a, b) => (a.id < b.id ? -1 : 1));
   if (node === undefined || !servers.some(({ id }) => id === node.id)) {
-    const alone = member(name, node?.address ?? address, advertised ?? [used]);
+    const alone = member(name, node?.address ?? address, [used]);
     return { header: call.header(0), members: [alone] };
   }
   await Promise.race([directory.refresh(view), pause(clock, waitMs)]);
   const listed = servers.flatMap(({ id }) => directory.urlsOf(id));
   const isListed = listed.includes(used) || listed.includes(used.replace('localhost', '127.0.0.1'));
-  const extra = advertised !== undefined || isListed ? [] : [used];
+  const extra = isListed ? [] : [used];
   const members = servers.map(({ id, address: peer }) =>
     id === node.id
       ? member(name, peer, [...extra, ...directory.urlsOf(id)])

@@ -63,7 +63,7 @@ export interface ClientAddress {
   readonly hasTls: boolean;
 }
 
-/** The URL of a server without --advertise-client-urls. If it listens on all addresses, the host is the one that its peers dial. */
+/** The client URL of a server. If it listens on all addresses, the host is the one that its peers dial. */
 export function defaultClientUrl({ listen, peer, hasTls }: ClientAddress): string {
   const port = listen.slice(listen.lastIndexOf(':'));
   const address = isWildcard(listen) ? peer.slice(0, peer.lastIndexOf(':')) + port : listen;
