@@ -1,10 +1,11 @@
-import { type Command, CommanderError, type Option } from 'commander';
+import type { Command, Option } from 'commander';
 import { KeychainError } from '../base/errors.js';
-import { nearestName } from '../base/nearest-name.js';
 import { readTextFile } from '../base/text-file.js';
+import type { Setting } from './config-settings.js';
+import { switchValue } from './options.js';
 
 /*
- * A file that gives flags their values: a JSON object with flags, without their dashes, as keys: `{"listen":
+ * A file that gives flags their values: a JSON or YAML object with flags, without their dashes, as keys: `{"listen":
  * "127.0.0.1:7100", "heartbeat-ms": 50}`. Named by --config or KEYCHAINDB_CONFIG. A flag wins over the environment, the
  * environment over the file, and the file over the default.
  */
@@ -12,13 +13,26 @@ import { readTextFile } from '../base/text-file.js';
 const configVariable = 'KEYCHAINDB_CONFIG';
 
 /** Applies the config file to the command that `argv` (without node and script) names. Throws KeychainError BAD_REQUEST. */
-export function applyConfigFile(root: Command, argv: readonly string[]): void {
+export async function applyConfigFile(root: Command, argv: readonly string[]): Promise<void> {
   const typed = fileIn(argv);
   const file = typed ?? process.env[configVariable];
   if (file === undefined || file === '') return;
   const command = commandIn(root, argv);
-  for (const [key, value] of Object.entries(objectIn(file))) {
-    if (typed !== undefined || !isForOthers(root, command, key)) give(command, key, value, file);
+  const text = readTextFile(file, `the config file ${file}`);
+  const { parseConfig, settingsOf } = await import('./config-settings.js');
+  const options = command.options.filter(({ long }) => long !== '--config');
+  try {
+    const own = Object.entries(parseConfig(text, file)).filter(
+      ([key]) => typed !== undefined || !isForOthers(root, command, key),
+    );
+    for (const [key, value] of Object.entries(settingsOf(options, Object.fromEntries(own)))) {
+      const option = options.find(({ long }) => long === `--${key}`);
+      if (option === undefined || value === undefined) continue;
+      command.setOptionValueWithSource(option.attributeName(), parsed(option, value), 'config');
+    }
+  } catch (error) {
+    const message = `the config file ${file}: ${(error as Error).message}`;
+    throw new KeychainError('BAD_REQUEST', message, { field: 'config' }, error);
   }
 }
 
@@ -51,61 +65,17 @@ function commandIn(root: Command, argv: readonly string[]): Command {
   return command;
 }
 
-function objectIn(file: string): Readonly<Record<string, unknown>> {
-  const text = readTextFile(file, `the config file ${file}`);
-  let value: unknown;
+/** A setting is read as its flag is. The items of a list are joined with commas. */
+function parsed(option: Option, value: Setting): unknown {
+  const { argChoices } = option;
+  const text = String(value);
   try {
-    value = JSON.parse(text);
+    if (option.isBoolean()) return switchValue(text) !== option.negate;
+    if (argChoices?.includes(text) === false)
+      throw new Error(`it is one of ${argChoices.join(', ')}`);
+    return option.parseArg === undefined ? text : option.parseArg(text, undefined);
   } catch (error) {
-    throw bad(`the config file ${file} is not JSON: ${String(error)}`, error);
+    const message = `${option.long?.slice(2)}: "${text}" is not taken: ${(error as Error).message}`;
+    throw new KeychainError('BAD_REQUEST', message, {}, error);
   }
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-    throw bad(`the config file ${file} holds no JSON object`);
-  }
-  return value as Readonly<Record<string, unknown>>;
-}
-
-function give(command: Command, key: string, value: unknown, file: string): void {
-  const options = command.options.filter((o) => o.long !== '--config');
-  const option = options.find((o) => o.long === `--${key}`);
-  if (option === undefined) {
-    const names = options.map((o) => o.long?.slice(2) ?? '');
-    const near = nearestName(key, names);
-    const hint = near === undefined ? `it may have ${names.join(', ')}` : `is "${near}" meant?`;
-    throw bad(`${file}: ${command.name()} has no setting "${key}": ${hint}`);
-  }
-  command.setOptionValueWithSource(
-    option.attributeName(),
-    parsed(option, key, value, file),
-    'config',
-  );
-}
-
-function parsed(option: Option, key: string, value: unknown, file: string): unknown {
-  if (option.isBoolean()) {
-    if (typeof value === 'boolean') return option.negate ? !value : value;
-    throw bad(`${file}: "${key}" is true or false`);
-  }
-  const text = textOf(value);
-  if (text === undefined) throw bad(`${file}: "${key}" is a text, a number or a list of texts`);
-  if (option.argChoices !== undefined && !option.argChoices.includes(text)) {
-    throw bad(`${file}: "${key}" is one of ${option.argChoices.join(', ')}, not "${text}"`);
-  }
-  if (option.parseArg === undefined) return text;
-  try {
-    return option.parseArg(text, undefined);
-  } catch (error) {
-    const why = error instanceof CommanderError || error instanceof Error ? error.message : '';
-    throw bad(`${file}: "${key}": "${text}" is not taken: ${why}`, error);
-  }
-}
-
-function textOf(value: unknown): string | undefined {
-  if (typeof value === 'string' || typeof value === 'number') return String(value);
-  if (!Array.isArray(value) || !value.every((item) => typeof item === 'string')) return undefined;
-  return value.join(',');
-}
-
-function bad(message: string, cause?: unknown): KeychainError {
-  return new KeychainError('BAD_REQUEST', message, { field: 'config' }, cause);
 }

@@ -64,7 +64,7 @@ export async function run(argv: readonly string[]): Promise<void> {
   dropForeignVariables(process.env);
   try {
     const root = program();
-    applyConfigFile(root, argv.slice(2));
+    await applyConfigFile(root, argv.slice(2));
     await root.parseAsync([...argv]);
   } catch (error) {
     if (error instanceof CommanderError) {

@@ -13,8 +13,8 @@ const main = fileURLToPath(new URL('../../src/cmd/main.js', import.meta.url));
 const dir = mkdtempSync(join(tmpdir(), 'keychaindb-config-'));
 t.teardown(() => rmSync(dir, { recursive: true }));
 
-function fileOf(content: unknown): string {
-  const file = join(dir, `${Math.random()}.json`);
+function fileOf(content: unknown, ending: string): string {
+  const file = join(dir, `${Math.random()}${ending}`);
   writeFileSync(file, typeof content === 'string' ? content : JSON.stringify(content));
   return file;
 }
@@ -24,11 +24,12 @@ async function valuesOf(
   verb: string,
   content: unknown,
   args: readonly string[] = [],
+  ending = '.json',
 ): Promise<Readonly<Record<string, unknown>>> {
   const root = program();
-  const file = fileOf(content);
+  const file = fileOf(content, ending);
   const argv = [verb, ...args, '--config', file];
-  applyConfigFile(root, argv);
+  await applyConfigFile(root, argv);
   const command = root.commands.find((c) => c.name() === verb);
   let values: Record<string, unknown> = {};
   command?.action(function (this: typeof command) {
@@ -67,10 +68,13 @@ t.test('--lease-ms still sets the read lease', async (t) => {
 });
 
 t.test('a key that there is not is refused, with the one that was meant', async (t) => {
-  await t.rejects(valuesOf('node', { ...node, 'hartbeat-ms': 70 }), /is "heartbeat-ms" meant\?/);
+  await t.rejects(
+    valuesOf('node', { ...node, 'hartbeat-ms': 70 }),
+    /did you mean "heartbeat-ms"\?/,
+  );
   await t.rejects(
     valuesOf('node', { ...node, colour: 'red' }),
-    /no setting "colour": it may have id/,
+    /colour: unknown setting: known are id/,
   );
   await t.rejects(valuesOf('get', { listen: '127.0.0.1:1' }, ['key']), refusal('BAD_REQUEST'));
 });
@@ -78,11 +82,31 @@ t.test('a key that there is not is refused, with the one that was meant', async 
 t.test('what a flag would not take a file may not say', async (t) => {
   await t.rejects(valuesOf('node', { ...node, 'heartbeat-ms': 'often' }), /a duration is wanted/);
   await t.rejects(valuesOf('node', { ...node, listen: 'nowhere' }), /HOST:PORT/);
-  await t.rejects(valuesOf('node', { ...node, join: 'yes' }), /true or false/);
-  await t.rejects(valuesOf('node', { ...node, id: { name: 'n1' } }), /a text, a number/);
+  await t.rejects(valuesOf('node', { ...node, join: 'maybe' }), /true, false, 1, 0, yes or no/);
+  await t.rejects(
+    valuesOf('node', { ...node, id: { name: 'n1' } }),
+    /id: it is not a string or a number or a list/,
+  );
   await t.rejects(valuesOf('get', { output: 'xml' }, ['key']), /one of table, json/);
-  await t.rejects(valuesOf('node', '{"id": '), /is not JSON/);
-  await t.rejects(valuesOf('node', '[]'), /no JSON object/);
+  await t.rejects(valuesOf('node', '{"id": '), /is not JSON: value expected at line 1, column 8/);
+  await t.rejects(valuesOf('node', '[]'), /not a JSON object/);
+});
+
+t.test('switches take their words, and a file may be YAML or have a byte order mark', async (t) => {
+  const words = { Yes: true, '1': true, FALSE: false, no: false };
+  for (const [join, value] of Object.entries(words)) {
+    t.equal((await valuesOf('node', { ...node, join }))['join'], value, join);
+  }
+  const yaml = `# n1\r\nid: 007\nlisten: 127.0.0.1:1\ndata-dir: d\njoin: yes\nheartbeat-ms: 70\ncoordinators:\n- a:3\n- b:4\n`;
+  for (const ending of ['.yaml', '.conf']) {
+    const { id, join, heartbeatMs, coordinators } = await valuesOf('node', yaml, [], ending);
+    t.strictSame([id, join, heartbeatMs, coordinators], ['007', true, 70, ['a:3', 'b:4']]);
+  }
+  await t.rejects(valuesOf('node', 'id: a\nid: b', [], '.yml'), /unique at line 2, column 1$/);
+  await t.rejects(valuesOf('node', 'id:', [], '.yml'), /id: it is not a string/);
+  await t.rejects(valuesOf('node', '{"id":"a","id":"b"}'), /id: it is given twice/);
+  t.match(await valuesOf('ls', '\ufeff{"timeout":"9s"}'), { timeout: 9_000 });
+  await t.rejects(valuesOf('get', { timeout: 5 }, ['a']), /5ms or 5s/);
 });
 
 t.test('a file that is not there ends the program with 2', async (t) => {

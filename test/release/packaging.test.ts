@@ -22,7 +22,7 @@ async function serverFlags(words: readonly string[]): Promise<ServerFlags> {
   server?.action((flags: ServerFlags) => {
     found = flags;
   });
-  applyConfigFile(all, argv);
+  await applyConfigFile(all, argv);
   await all.parseAsync(argv, { from: 'user' });
   if (found === undefined) throw new Error('the server was not started');
   return found;
