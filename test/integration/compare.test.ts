@@ -147,7 +147,7 @@ t.test('what is wrong in a store is found, shown, and mended', async (t) => {
     );
     const found = problems.find(({ kind }) => kind === 'state-differs');
     t.match(found, { id: 'node-2', message: /differs from that of node-1/ });
-    t.match(found?.command, /synced anew/);
+    t.match(found?.command, /evicted and resynced/);
     lab.signal('coordinator-2', 'SIGCONT');
     await servesAnother(lab, before);
     t.not(storeIn(await lab.serving(all), 'node-2'), before, 'it is no copy of the old store');
@@ -182,7 +182,7 @@ t.test('what is wrong in a store is found, shown, and mended', async (t) => {
     await t.rejects(client.get('key-9', { timeoutMs: 2_000 }));
     const found = problems.find(({ kind }) => kind === 'store-damaged');
     t.match(found, { id: 'node-2', passing: false, message: /key-9/ });
-    t.match(found?.command, /keychaindb chain add/);
+    t.match(found?.command, /start another node/);
     t.equal(await at2('key-8'), 'value-8', 'the rest is served on');
     // Once another node serves, node-2 is synced anew.
     const before = (await lab.serving(['node-2'])).members[0]?.incarnation ?? 0;
