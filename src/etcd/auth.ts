@@ -1,3 +1,4 @@
+import { status } from '@grpc/grpc-js';
 import { KeychainError } from '../base/errors.js';
 import type {
   AuthDisableResponse,
@@ -10,7 +11,7 @@ import type { AuthChange } from '../gen/keychaindb/v1/auth.js';
 import type { GetAuthResponse } from '../gen/keychaindb/v1/kv.js';
 import type { Call } from './call.js';
 import { noRoot } from './callers.js';
-import { etcdError } from './errors.js';
+import { EtcdError, etcdError } from './errors.js';
 
 /** All answers to changes have a header, and nothing else. */
 type Changed = AuthEnableResponse;
@@ -50,8 +51,17 @@ export async function authenticate(
   // A login without a password would ask a node for a key.
   if (user === '' || password === '') throw await whyNoLogin(call);
   const key = new Uint8Array(0);
-  const { token, revision } = await call.run('login', { user, password, key, local: false });
+  const login = call.run('login', { user, password, key, local: false });
+  const { token, revision } = await login.catch(retryIfOverloaded);
   return { header: call.header(revision), token };
+}
+
+/** The Go client logs in whenever it reopens a watch stream. It tries again after UNAVAILABLE; after any other code it ends all watches. */
+function retryIfOverloaded(thrown: unknown): never {
+  const { reason, message } = KeychainError.from(thrown);
+  throw reason === 'OVERLOADED'
+    ? new EtcdError(status.UNAVAILABLE, `etcdserver: ${message}`)
+    : thrown;
 }
 
 async function whyNoLogin(call: Call): Promise<Error> {

@@ -1,4 +1,5 @@
 import { type Cancel, type Clock, every } from '../base/clock.js';
+import { KeychainError } from '../base/errors.js';
 import {
   WatchCreateRequest_FilterType as Filter,
   type WatchCreateRequest,
@@ -126,7 +127,9 @@ class WatchStream implements ChannelHandler<WatchRequest> {
 
   /** The client goes on at another server. */
   #end(thrown: unknown): void {
-    const error = toStreamError(thrown);
+    // The Go client takes RESOURCE_EXHAUSTED as the end of all its watches.
+    const isBusy = KeychainError.from(thrown).reason === 'OVERLOADED';
+    const error = toStreamError(isBusy ? new KeychainError('NOT_SERVING', 'overloaded') : thrown);
     this.#channel.close(error.message, error);
   }
 
