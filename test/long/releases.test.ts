@@ -76,7 +76,7 @@ class OldCluster {
     const file = join(this.lab.dir, 'password');
     writeFileSync(file, 'secret');
     await this.command('user', 'add', 'root', '--new-password-file', file);
-    await this.command('user', 'grant-role', 'root', 'root');
+    await this.command('user', 'grant', 'root', 'root');
     await this.command('auth', 'enable');
     this.login = ['--user', 'root', '--password-file', file];
     this.client.close();
