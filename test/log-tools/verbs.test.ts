@@ -359,7 +359,7 @@ t.test('history shows every write of a key', async (t) => {
 });
 
 t.test('what is not a folder of ours, or newer, or not there, is refused', async (t) => {
-  const dir = t.testdir({ empty: {}, demo: { 'cluster.json': '{}' } });
+  const dir = t.testdir({ empty: {}, demo: { 'cluster.json': '{}' }, server: { node: {} } });
   for (const verb of [dumped, verified, replayed] as const) {
     const cases: readonly [string, RegExp][] = [
       [
@@ -368,6 +368,7 @@ t.test('what is not a folder of ours, or newer, or not there, is refused', async
       ],
       [join(dir, 'empty'), /it has no store/],
       [join(dir, 'demo'), /it is a demo's; the folders in it are, .*node-1 for one/],
+      [join(dir, 'server'), /one log for each role: name .*server\/node$/],
     ];
     for (const [path, message] of cases) {
       const { reason, message: text } = await verb(path);

@@ -320,7 +320,13 @@ async function refuseForeign(dir: string): Promise<void> {
   const hasStore = await stat(join(dir, 'store', 'CURRENT')).catch(() => undefined);
   if (hasStore !== undefined) return;
   if (entries.includes('cluster.json')) {
-    throw foreign(dir, `it is a demo's; the folders in it are, ${join(dir, 'node-1')} for one`);
+    const example = join(dir, entries.includes('server-1') ? 'server-1/node' : 'node-1');
+    throw foreign(dir, `it is a demo's; the folders in it are, ${example} for one`);
+  }
+  const roles = ['node', 'coordinator'].filter((role) => entries.includes(role));
+  if (roles.length > 0) {
+    const names = roles.map((role) => join(dir, role)).join(' or ');
+    throw foreign(dir, `a server has one log for each role: name ${names}`);
   }
   throw foreign(dir, 'it has no store');
 }
