@@ -142,7 +142,10 @@ async function transactions(t: Test, at: readonly string[]): Promise<void> {
   t.match(await run(['txn', ...at], input), { code: 0, stdout: /^failure, revision \d+\n$/ });
   const json = await run(['txn', ...at, '-o', 'json'], input);
   t.match(JSON.parse(json.stdout), { succeeded: false, results: [] });
-  t.match(await run(['txn', ...at], 'compare'), { code: 2, stderr: /BAD_REQUEST: body/ });
+  t.match(await run(['txn', ...at], 'compare'), {
+    code: 2,
+    stderr: /BAD_REQUEST: stdin: it is not JSON: .* line 1, column 1/,
+  });
   const compacted = { code: 0, stdout: 'history begins at revision 2\n' };
   t.match(await run(['compact', '2', ...at]), compacted);
   t.match(await run(['compact', '999', ...at]), { code: 3, stderr: /REVISION_NOT_FOUND/ });
