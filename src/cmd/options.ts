@@ -115,6 +115,18 @@ export function hostPort(text: string): string {
   throw new InvalidArgumentError('HOST:PORT is wanted, or http://HOST:PORT or https://HOST:PORT.');
 }
 
+/** Reads URLs that clients can dial. */
+export function clientUrls(text: string): readonly string[] {
+  const urls = list(text).map((url) => {
+    const scheme = /^https?:\/\//i.exec(url)?.[0].toLowerCase();
+    return scheme === undefined || isWildcard(hostPort(url)) ? '' : scheme + hostPort(url);
+  });
+  if (urls.length > 0 && !urls.includes('')) return urls;
+  throw new InvalidArgumentError(
+    'http://HOST:PORT or https://HOST:PORT is wanted, with a host that clients can dial.',
+  );
+}
+
 /**
  * The address that others dial: as advertised, otherwise the one that this process listens on. Throws KeychainError
  * BAD_REQUEST if nobody can dial it.

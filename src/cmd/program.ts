@@ -32,6 +32,7 @@ import {
   addTokenFlags,
   addWatchFlags,
   addWorkersFlag,
+  clientUrls,
   demoTiming,
   durationTo,
   flag,
@@ -198,6 +199,12 @@ function server(): Command {
       flag('--peer-listen <host:port>', 'where it serves the other servers')
         .argParser(hostPort)
         .makeOptionMandatory(),
+    )
+    .addOption(
+      flag(
+        '--advertise-client-urls <url,…>',
+        "where clients reach it, for etcd's member list (default: as --listen)",
+      ).argParser(clientUrls),
     )
     .addOption(
       flag('--replace <id>', 'take the place of this server, whose disk is lost').argParser(

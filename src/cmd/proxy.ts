@@ -234,17 +234,21 @@ export interface ProxySurroundings {
   readonly find?: TelemetryServiceOptions['find'];
   /** Describes the server that runs in this process. */
   readonly describe?: () => DescribeResponse;
+  readonly reclaim?: ClusterOptions['reclaim'];
 }
 
 /** What etcd's calls about the cluster need. The directory follows the views from now on. */
-function clusterOf(opened: OpenProxy, { describe: own }: ProxySurroundings): ClusterOptions {
+function clusterOf(
+  opened: OpenProxy,
+  { describe: own, reclaim }: ProxySurroundings,
+): ClusterOptions {
   const { proxy, peers, cluster, node: id, nodeAddress: address } = opened;
   const describe: Describe = async (member) =>
     own !== undefined && member.id === id ? own() : peers.describe(member.address);
   const directory = new ServerDirectory(describe);
   const node = id === undefined || address === undefined ? undefined : { id, address };
   if (node !== undefined) proxy.view$.subscribe((view) => void directory.refresh(view));
-  return { clock: systemClock, node, describe, directory, coordinators: cluster };
+  return { clock: systemClock, node, describe, directory, reclaim, coordinators: cluster };
 }
 
 /** Listens for HTTP and gRPC. */

@@ -11,6 +11,8 @@ export interface ServerFlags
   readonly peerListen: string;
   /** host:port at which the other servers reach this one, if not at `peerListen`. */
   readonly advertise?: string;
+  /** The URLs that etcd's member list names for this server. */
+  readonly advertiseClientUrls?: readonly string[];
   /** The id of a server with a lost disk: this server takes its place. */
   readonly replace?: string;
   /** Processes that serve the clients; 1: the process of the server does. */

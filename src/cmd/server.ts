@@ -64,8 +64,9 @@ export async function runServer(flags: ServerFlags): Promise<number> {
   const find = findSpans(() => role.current);
   const describe = (): DescribeResponse => describeServer(parts, node, role.current, listen);
   etcdMetrics(parts, roles, describe);
+  const reclaim = async (): Promise<void> => role.current?.reclaim();
   const clients: ServesClients =
-    workers ?? (await ClientsHere.listen(proxy, { memory, names, find, describe }));
+    workers ?? (await ClientsHere.listen(proxy, { memory, names, find, describe, reclaim }));
   const started = clients.start();
   void untilStopped().then((signal) => {
     clients.leave();
@@ -93,7 +94,7 @@ export async function runServer(flags: ServerFlags): Promise<number> {
 
 /** @param listen host:port for clients; the port is 0 until the kernel has chosen one */
 function describeServer(
-  { address: peer, tls }: ServerParts,
+  { address: peer, tls, flags }: ServerParts,
   { flags: { dataDir }, folder: { engine } }: OpenNode,
   current: NodeHandle | undefined,
   listen: string,
@@ -102,7 +103,7 @@ function describeServer(
   const urls = addressOf(listen).port === 0 ? [] : [defaultClientUrl({ listen, peer, hasTls })];
   const now = systemClock.monotonic();
   return {
-    clientUrls: urls,
+    clientUrls: flags.advertiseClientUrls ?? urls,
     ...describeNode({ state: current?.state, engine, storeBytes: storeBytes(dataDir), now }),
   };
 }

@@ -15,7 +15,7 @@ import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
 import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
 import type { ClusterVerbs } from '../retry/cluster-verbs.js';
 import type { Call } from './call.js';
-import { needConfirmedRoot, needUser } from './callers.js';
+import { needConfirmedRoot, needRoot, needUser } from './callers.js';
 import { etcdError } from './errors.js';
 import { findKey } from './find-key.js';
 import { memberIdOf } from './header.js';
@@ -33,6 +33,8 @@ export interface ClusterOptions {
   readonly node: { readonly id: string; readonly address: string } | undefined;
   readonly describe: Describe;
   readonly directory: ServerDirectory;
+  /** Frees the disk space that history does not need; undefined if the node runs in another process. */
+  readonly reclaim?: (() => Promise<void>) | undefined;
   readonly coordinators: Pick<ClusterVerbs, 'reorderChain'>;
 }
 
@@ -49,6 +51,11 @@ export function clusterCalls(options: ClusterOptions): readonly UnaryCall[] {
     unary(MaintenanceService.hash, async (call) => {
       const { header, hash } = await hashOwnKeys(call, 0, options);
       return { header, hash };
+    }),
+    unary(MaintenanceService.defragment, async (call) => {
+      await needRoot(call);
+      await options.reclaim?.();
+      return { header: undefined };
     }),
     unary(MaintenanceService.moveLeader, (call, { targetID }) =>
       moveLeader(call, targetID, options),

@@ -1,21 +1,14 @@
 import { createHash } from 'node:crypto';
 import { noBytes } from '../base/bytes.js';
-import type { AlarmResponse, DefragmentResponse } from '../gen/etcdserverpb/maintenance.js';
+import type { AlarmResponse } from '../gen/etcdserverpb/maintenance.js';
 import type { RangeRequest } from '../gen/keychaindb/v1/kv.js';
 import type { Call } from './call.js';
-import { needRoot } from './callers.js';
 import { etcdError } from './errors.js';
 import { newestRevision } from './revision.js';
 
 /** The detector takes a node with a full disk out of the chain, so no alarm is ever on. */
 export async function alarm(call: Call): Promise<AlarmResponse> {
   return { header: call.header(await newestRevision(call)), alarms: [] };
-}
-
-/** The stores tidy up by themselves. Cron jobs call this. */
-export async function defragment(call: Call): Promise<DefragmentResponse> {
-  await needRoot(call);
-  return { header: undefined };
 }
 
 /**

@@ -8,7 +8,7 @@ import type { Call } from './call.js';
 import { compact } from './compact.js';
 import { deleteRange } from './delete-range.js';
 import { grantLease, leaseTimeToLive, listLeases, revokeLease } from './lease.js';
-import { alarm, defragment } from './maintenance.js';
+import { alarm } from './maintenance.js';
 import { put } from './put.js';
 import { range } from './range.js';
 import {
@@ -60,7 +60,6 @@ export const unaryCalls: readonly UnaryCall[] = [
   unary(LeaseService.leaseTimeToLive, leaseTimeToLive),
   unary(LeaseService.leaseLeases, listLeases),
   unary(MaintenanceService.alarm, alarm),
-  unary(MaintenanceService.defragment, defragment),
   unary(AuthService.authStatus, authStatus),
   unary(AuthService.authenticate, authenticate),
   unary(AuthService.authEnable, enableAuth),
