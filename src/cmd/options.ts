@@ -227,7 +227,7 @@ export interface TimingFlags {
   readonly heartbeatMs: number;
   readonly detectionMs: number;
   readonly readLeaseMs: number;
-  /** The former name of `readLeaseMs`, for one release. */
+  /** The deprecated name of `readLeaseMs`. */
   readonly leaseMs?: number;
   readonly drift: number;
   readonly electionMs: number;
