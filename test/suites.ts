@@ -11,11 +11,18 @@ const long = [
   /^long\//,
   /^etcd\/clients\/(etcdctl|loads)$/,
   /^integration\/(beside-etcd|beside-etcd-api|import|jaeger|packaging)$/,
-  /^console\/browser$/,
+  /^integration\/(upgrade|upgrade-to-servers|mixed-versions)$/,
+  /^integration\/(compare|coordinator-group|coordinators|failover|log-tools|operator|ranges)$/,
+  /^integration\/(server-workers|tracing|workers)$/,
+  /^(search\/search|sim\/(sim|new-seeds|failover|users|etcd-streams))$/,
 ];
 
 /** Files without a cluster that take more than a few seconds. */
-const slow = [/^(sim|search|log-tools|bench|release|cmd)\//];
+const slow = [
+  /^(sim|search|log-tools|bench|release|cmd|docs|history)\//,
+  /^(package|tidy|monitoring|log\/(damage|dropped-blocks)|locks\/locks|raft\/random)$/,
+  /^(chain\/(expiry|many-watches|conversion)|wire\/access|retry\/cluster-verbs)$/,
+];
 
 /** The sources decide, since dist/ keeps the files of tests that were deleted. */
 export function allFiles(): readonly string[] {

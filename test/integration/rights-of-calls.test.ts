@@ -200,8 +200,7 @@ const ofEtcd: Readonly<Record<string, Rule>> = {
   defragment: ['root', {}],
   hash: ['root', {}],
   hashKv: ['root', {}],
-  moveLeader: ['none', {}],
-  // It is always refused.
+  moveLeader: ['root', {}],
   snapshot: 'elsewhere',
   authStatus: ['root', {}],
   authenticate: ['none', { ...user, password }],
@@ -316,7 +315,12 @@ t.test('every service has a table, unless certificates alone decide on its calls
       if (name.endsWith('Service') && !listed.has(value)) others.push(name);
     }
   }
-  t.same(others.sort(), ['ChainService', 'RaftService', 'ServerReflectionService']);
+  t.same(others.sort(), [
+    'ChainService',
+    'RaftService',
+    'ServerReflectionService',
+    'ServerService',
+  ]);
 });
 
 for (const [name, client, services, rules] of tables) {
@@ -336,7 +340,7 @@ for (const [name, client, services, rules] of tables) {
           const token = tokens[caller] || undefined;
           const fields = typeof request === 'function' ? request(place, token) : request;
           // These calls serve callers without a token, and refuse a bad one.
-          const isAsked = method === 'getAuth' || method === 'alarm' || method === 'moveLeader';
+          const isAsked = method === 'getAuth' || method === 'alarm';
           if (caller === 'stranger' && isAsked) continue;
           const seen = await call(client, definition, fields, caller);
           t.equal(seen, expected(right, caller, place), `${method} ${place} by ${caller}`);

@@ -40,7 +40,7 @@ t.test(
   'etcdctl works with certificates, with --user, and with its verbs for users',
   needs('etcdctl'),
   async (t) => {
-    const program = `ETCDCTL_API=3 ${programPath('etcdctl')}`;
+    const program = programPath('etcdctl');
     for (const [name, line, expected] of [
       ['admin', 'member list', /https:..127/],
       ['admin', 'endpoint health --cluster', /is healthy/],
