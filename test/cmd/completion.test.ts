@@ -31,9 +31,10 @@ _keychaindb; printf '%s\\n' "\${COMPREPLY[@]}"`;
 });
 
 t.test('fish does', needs('fish'), async (t) => {
+  const cwd = t.testdir({ 'script.fish': completion(program(), 'fish') });
   for (const [line, offered] of lines) {
-    const script = `${completion(program(), 'fish')}\ncomplete -C '${line}'`;
-    const { stdout } = spawnSync('fish', ['--no-config', '-c', script], { encoding: 'utf8' });
+    const script = `source script.fish; complete -C '${line}'`;
+    const { stdout } = spawnSync('fish', ['--no-config', '-c', script], { cwd, encoding: 'utf8' });
     t.ok(
       stdout.split('\n').some((each) => each.split('\t')[0] === offered),
       `${line}: ${stdout}`,
@@ -45,6 +46,6 @@ for (const shell of shellNames) {
   t.test(`${shell} reads its script`, needs(shell), async (t) => {
     const script = completion(program(), shell);
     t.match(script, 'keychaindb');
-    t.equal(spawnSync(shell, ['-n'], { input: script }).status, 0);
+    t.equal(spawnSync(shell, ['-n', 'script'], { cwd: t.testdir({ script }) }).status, 0);
   });
 }
