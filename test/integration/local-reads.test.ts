@@ -124,9 +124,10 @@ t.test('a server that is started alone answers from its disk', async (t) => {
   t.teardown(() => group.stop());
   const client = group.client();
   await client.put('key', 'value');
-  // Before a node answers a range it stores all commits.
-  await client.range({ node: 'server-2' });
-  await Promise.all(group.processes.map(({ id }) => group.kill(id)));
+  await client.get('key', { node: 'server-2' });
+  // At SIGINT a node stores all commits that it knows of, and keeps its place.
+  for (const { id } of group.processes) group.signal(id, 'SIGINT');
+  await Promise.all(group.processes.map(({ id }) => group.gone(id)));
   startLogged(group, 'server-2');
   const alone = group.client({ endpoints: [group.named('server-2').grpc], timeoutMs: 30_000 });
   t.equal(text((await alone.get('key', { local: true }))?.value), 'value');
