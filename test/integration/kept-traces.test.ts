@@ -168,9 +168,5 @@ t.test('every process shows its metrics, valid and with its own id', async (t) =
   const listed = [...metricNames()].filter((name) => !name.startsWith('etcd_'));
   // Only processes with TLS show it (test/integration/tls.test.ts).
   shown.add('keychaindb_certificate_expires_timestamp_seconds');
-  t.strictSame(
-    [...shown].sort(),
-    listed.sort(),
-    'those that the reference lists, and no others',
-  );
+  t.strictSame([...shown].sort(), listed.sort(), 'those that the reference lists, and no others');
 });
