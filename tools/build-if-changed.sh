@@ -11,5 +11,5 @@ else
 fi
 npm run --silent build && exit 0
 [ -d node_modules/typescript-native ] ||
-  echo 'The build needs the development dependencies. In a checkout run `npm ci`; with --global and a git URL add --install-links.' >&2
+  echo 'The build needs the development dependencies. In a checkout run `npm ci`; npm leaves them out with --global and a git URL: run `npm pack URL`, and install that file.' >&2
 exit 1
