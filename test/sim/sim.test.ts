@@ -9,7 +9,7 @@ import { allHold } from './all-hold.js';
  * These seeds meet every situation of coverage.ts. When a change of the simulator gives seeds another meaning,
  * `npm run sim -- --seed 1 --seeds 200 --cover` prints a new set. new-seeds.test.ts tries others.
  */
-const covering = [6, 9, 21, 27, 41, 56, 72, 108, 115, 167, 183];
+const covering = [6, 9, 21, 27, 41, 56, 72, 108, 115, 167, 183, 227, 263];
 
 tap.test(
   'clusters keep their promises in every situation that a fixed set of seeds meets',
