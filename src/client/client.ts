@@ -185,6 +185,10 @@ class Client implements KeychainClient {
     return this.#run(this.#reading({ $case: 'login', value }, 0, {}, readAnswer('login')));
   }
 
+  token(): Promise<string | undefined> {
+    return this.#asUser(async () => this.#login?.token());
+  }
+
   /** Does some work as the user of this client. */
   #asUser<Result>(work: () => Promise<Result>): Promise<Result> {
     return this.#login === undefined ? work() : this.#login.during(work);

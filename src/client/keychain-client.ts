@@ -282,6 +282,8 @@ export interface KeychainClient {
   readonly auth: AuthClient;
   readonly leases: LeaseClient;
   readonly locks: LockClient;
+  /** The user's token, for requests over HTTP; logs in if needed. Undefined without a user, or while access control is off. */
+  token(): Promise<string | undefined>;
   /** The state of the coordinators. */
   status(options?: OperationOptions): Promise<ClusterStatusResponse>;
   /** The state of the nodes, as they report it to a coordinator. */

@@ -6,6 +6,7 @@ import { say } from '../base/terminal-text.js';
 import type { CoordinatorStatus } from '../gen/keychaindb/v1/coordinator.js';
 import { statusJson } from '../proxy/http/json.js';
 import { type ClusterVerbs, clusterVerbs as connectTo } from '../retry/cluster-verbs.js';
+import { removeServer } from '../retry/remove-server.js';
 import { client, verb } from './client-command.js';
 import { decodeSnapshot, encodeSnapshot, saveNew } from './cluster-snapshot.js';
 import { type ConfirmFlags, confirm, yesFlag } from './confirm.js';
@@ -14,9 +15,21 @@ import { failed } from './process.js';
 import type { RestoreFlags } from './restore.js';
 import { table } from './table.js';
 import { connectorOf } from './untrusted-cluster.js';
-import { type ClientFlags, print } from './verbs.js';
+import { type ClientFlags, members as chainMembers, print, withClient } from './verbs.js';
 
-/* `keychaindb cluster …`: the coordinators themselves. */
+/* `keychaindb member …` is about whole servers, `keychaindb cluster …` about the coordinators. */
+
+export function member(): Command {
+  return new Command('member')
+    .description('the servers')
+    .addCommand(client('list', 'print the members of the chain').action(verb(chainMembers)))
+    .addCommand(
+      client('remove', 'remove a server for good, unless that costs the majority or the last copy')
+        .argument('<id>')
+        .addOption(yesFlag())
+        .action(verb(removeMember)),
+    );
+}
 
 export function cluster(): Command {
   const command = new Command('cluster').description('the coordinators');
@@ -47,21 +60,20 @@ export function cluster(): Command {
   return command;
 }
 
-async function withVerbs(
+function withVerbs(
   flags: ClientFlags,
   work: (verbs: ClusterVerbs) => Promise<number>,
 ): Promise<number> {
-  const verbs = connectTo({
-    ...{ addresses: flags.endpoints, clock: systemClock },
-    connector: connectorOf(flags),
+  return withClient(flags, async (client) => {
+    const token = await client.token();
+    const verbs = connectTo({
+      addresses: flags.endpoints,
+      clock: systemClock,
+      connector: connectorOf(flags),
+      token: () => token,
+    });
+    return work(verbs).finally(() => verbs.close());
   });
-  try {
-    return await work(verbs);
-  } catch (error) {
-    return failed(error);
-  } finally {
-    verbs.close();
-  }
 }
 
 function members(flags: ClientFlags): Promise<number> {
@@ -91,15 +103,29 @@ function add(id: string, address: string, flags: ClientFlags): Promise<number> {
   });
 }
 
+function confirmRemoval(id: string, flags: ConfirmFlags): Promise<void> {
+  return confirm(
+    `Once ${id} is removed, it can never start again with its data directory. If it is only down, start it instead.`,
+    flags,
+  );
+}
+
 function remove(id: string, flags: ClientFlags & ConfirmFlags): Promise<number> {
   return withVerbs(flags, async (verbs) => {
-    await confirm(
-      `Once ${id} is removed, it can never start again with its data directory. If it is only down, start it instead.`,
-      flags,
-    );
+    await confirmRemoval(id, flags);
     await verbs.removeFromCluster(id, flags.timeout);
     if (flags.output === 'json') print('{}');
     else say(`${id} was removed`);
+    return exitCodes.ok;
+  });
+}
+
+function removeMember(id: string, flags: ClientFlags & ConfirmFlags): Promise<number> {
+  return withVerbs(flags, async (verbs) => {
+    await confirmRemoval(id, flags);
+    await removeServer(verbs, id, flags.timeout);
+    if (flags.output === 'json') print('{}');
+    else say(`${id} was removed: stop its service, and delete its data directory`);
     return exitCodes.ok;
   });
 }

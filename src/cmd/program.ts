@@ -8,7 +8,7 @@ import { auth } from './auth-verbs.js';
 import type { CertsFlags } from './certs.js';
 import { check } from './check-perf.js';
 import { client, patientVerb, verb } from './client-command.js';
-import { cluster } from './cluster-verbs.js';
+import { cluster, member } from './cluster-verbs.js';
 import { completion, type ShellName, shellNames } from './completion.js';
 import { applyConfigFile } from './config-file.js';
 import { type ConfirmFlags, confirm, yesFlag } from './confirm.js';
@@ -141,7 +141,7 @@ export function program(): Command {
       .action(patientVerb(wait)),
   );
   root.addCommand(chain());
-  for (const command of [cluster(), ...etcdctlNames()]) root.addCommand(command);
+  for (const command of [cluster(), member(), endpoint()]) root.addCommand(command);
   root.addCommand(trace());
   root.addCommand(logLevel());
   root.addCommand(log());
@@ -365,16 +365,10 @@ function demo(): Command {
   });
 }
 
-/** etcdctl's names for two commands. */
-function etcdctlNames(): readonly Command[] {
-  return [
-    new Command('member')
-      .description("etcdctl's name for `chain members`")
-      .addCommand(client('list', 'print the members of the chain').action(verb(verbs.members))),
-    new Command('endpoint')
-      .description("etcdctl's name for `status`")
-      .addCommand(client('health', 'print the state of the cluster').action(verb(status))),
-  ];
+function endpoint(): Command {
+  return new Command('endpoint')
+    .description("etcdctl's name for `status`")
+    .addCommand(client('health', 'print the state of the cluster').action(verb(status)));
 }
 
 /** Writes that depend on the value that is there. */

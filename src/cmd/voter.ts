@@ -1,4 +1,4 @@
-import { systemClock } from '../base/clock.js';
+import { pause, systemClock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { systemRandom } from '../base/random.js';
 import { commandLine } from '../base/shell-command.js';
@@ -25,6 +25,9 @@ import { fatal } from './process.js';
 import { type ProcessTls, startTls } from './process-tls.js';
 import { openFolder, warnIfReadable } from './role-folder.js';
 import { type ProcessTelemetry, startTelemetry } from './telemetry.js';
+
+/** A removed coordinator exits after this time: the request for its removal may have come through it, and waits for the answer. */
+const removedExitMs = 1_000;
 
 /** A coordinator that has opened its log, and may vote with it. */
 export interface OpenCoordinator {
@@ -151,14 +154,11 @@ export async function startVoter(
     if (clusterId.byteLength > 0) folder.bindCluster(clusterId).catch(fatal);
     if (view.records > 0) raiseRecords(folder, view.records).catch(fatal);
   });
-  void raft.removed.then(() =>
-    fatal(
-      new KeychainError(
-        'MEMBER_REMOVED',
-        `${id} votes no more: another coordinator says that it was removed. If \`keychaindb cluster members\` does not name it, start another one under a new --id with an empty --data-dir`,
-      ),
-    ),
-  );
+  void raft.removed.then(async () => {
+    await pause(systemClock, removedExitMs);
+    const message = `${id} votes no more: another coordinator says that it was removed. If \`keychaindb cluster members\` does not name it, start another one under a new --id with an empty --data-dir`;
+    fatal(new KeychainError('MEMBER_REMOVED', message));
+  });
   return { ...opened, connections, raft, registry };
 }
 

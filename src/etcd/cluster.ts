@@ -1,9 +1,11 @@
+import { status as grpcStatus, type MethodDefinition } from '@grpc/grpc-js';
 import { type Clock, pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import {
   ClusterService,
   type Member,
   type MemberListResponse,
+  type MemberRemoveResponse,
 } from '../gen/etcdserverpb/cluster.js';
 import {
   type HashKVResponse,
@@ -14,9 +16,10 @@ import {
 import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
 import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
 import type { ClusterVerbs } from '../retry/cluster-verbs.js';
+import { removeServer } from '../retry/remove-server.js';
 import type { Call } from './call.js';
 import { needConfirmedRoot, needRoot, needUser } from './callers.js';
-import { etcdError } from './errors.js';
+import { EtcdError, etcdError } from './errors.js';
 import { findKey } from './find-key.js';
 import { memberIdOf } from './header.js';
 import { hashKeys } from './maintenance.js';
@@ -25,7 +28,7 @@ import { type Describe, membersOf, type ServerDirectory } from './servers.js';
 import { type UnaryCall, unary } from './unary-calls.js';
 import { etcdVersion, storageVersion } from './version.js';
 
-/* The calls that describe the cluster and the asked server. Only MoveLeader needs the chain or a coordinator. */
+/* The calls that describe the cluster and the asked server. Only MoveLeader and MemberRemove need the chain or a coordinator. */
 
 export interface ClusterOptions {
   readonly clock: Clock;
@@ -35,13 +38,13 @@ export interface ClusterOptions {
   readonly directory: ServerDirectory;
   /** Frees the disk space that history does not need; undefined if the node runs in another process. */
   readonly reclaim?: (() => Promise<void>) | undefined;
-  readonly coordinators: Pick<ClusterVerbs, 'reorderChain'>;
+  readonly coordinators: ClusterVerbs;
 }
 
 /** Milliseconds that these calls wait for another server before they answer without it. */
 const waitMs = 500;
-/** Milliseconds that the coordinators may take to reorder the chain. */
-const reorderMs = 5_000;
+/** Milliseconds that the coordinators may take for a change. */
+const changeMs = 5_000;
 
 export function clusterCalls(options: ClusterOptions): readonly UnaryCall[] {
   return [
@@ -60,7 +63,35 @@ export function clusterCalls(options: ClusterOptions): readonly UnaryCall[] {
     unary(MaintenanceService.moveLeader, (call, { targetID }) =>
       moveLeader(call, targetID, options),
     ),
+    unary(ClusterService.memberRemove, (call, { ID }) => removeMember(call, ID, options)),
+    refused(
+      ClusterService.memberAdd,
+      'a server adds itself: start it with `keychaindb server --join PEER_ADDRESS`',
+    ),
+    refused(
+      ClusterService.memberUpdate,
+      'a server reports its own address: restart it with `keychaindb server --advertise HOST:PORT`',
+    ),
+    refused(
+      ClusterService.memberPromote,
+      'a new server gets its vote when it has caught up: `keychaindb wait --for healthy` waits for that',
+    ),
+    refused(
+      MaintenanceService.downgrade,
+      'KeychainDB has its own versions: see "Going back" in docs/upgrade.md, and `keychaindb snapshot save`',
+    ),
   ];
+}
+
+/** A call for a task that KeychainDB does in another way. */
+function refused<Request, Response>(
+  method: MethodDefinition<Request, Response>,
+  advice: string,
+): UnaryCall {
+  return unary(method, () => {
+    const name = method.path.slice(method.path.lastIndexOf('/') + 1);
+    throw new EtcdError(grpcStatus.UNIMPLEMENTED, `etcdserver: ${name} is not served; ${advice}`);
+  });
 }
 
 /**
@@ -182,6 +213,23 @@ async function moveLeader(
   const head = serving.find((id) => memberIdOf(id) === target);
   if (head === undefined) throw etcdError('badTransferee');
   const ids = [head, ...serving.filter((id) => id !== head)];
-  await coordinators.reorderChain({ ids, expectedEpoch: 0 }, reorderMs);
+  await coordinators.reorderChain({ ids, expectedEpoch: 0 }, changeMs);
   return { header: call.header(await newestRevision(call)) };
+}
+
+async function removeMember(
+  call: Call,
+  target: string,
+  options: ClusterOptions,
+): Promise<MemberRemoveResponse> {
+  await needConfirmedRoot(call);
+  const { members } = await listMembers(call, options);
+  const { coordinators } = options;
+  // A removal that was interrupted has left the coordinator.
+  const voters = Object.keys((await coordinators.status(changeMs)).members);
+  const ids = [...membersOf(call.server.view).map(({ id }) => id), ...voters];
+  const id = ids.find((each) => memberIdOf(each) === target);
+  if (id === undefined) throw etcdError('memberNotFound');
+  await removeServer(coordinators, id, changeMs);
+  return { header: call.header(0), members: members.filter(({ ID }) => ID !== target) };
 }

@@ -36,6 +36,16 @@ t.test('a later start finds the users, or finishes their setup', async (t) => {
   t.match(await auth.status(), { enabled: true, caller: 'admin', isRoot: true });
 });
 
+t.test('commands about the coordinators log in with --user', async (t) => {
+  await lab.client().auth.addUser('ops', 'secret');
+  const files = '--cacert ca.crt --cert reader.crt --key reader.key';
+  const command = `${process.execPath} ${main} cluster transfer server-1 --endpoints ${grpc} ${files}`;
+  const asOps = `echo secret | ${command} --user ops --password-file -`;
+  t.match(await shell(asOps), /NOT_PERMITTED/);
+  await lab.client().auth.grantRole('ops', 'root');
+  t.match(await shell(asOps), /server-1 leads/);
+});
+
 t.test(
   'etcdctl works with certificates, with --user, and with its verbs for users',
   needs('etcdctl'),

@@ -1,7 +1,10 @@
+import { execFile } from 'node:child_process';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import t from 'tap';
 import { freePorts } from '../../src/cmd/demo-plan.js';
+import { memberIdOf } from '../../src/etcd/header.js';
 import { Lab, type LabProcess, main } from '../../tools/lab/processes/cluster.js';
 import { startLogged } from '../../tools/lab/processes/faults.js';
 import { Load } from '../../tools/lab/processes/load.js';
@@ -85,4 +88,47 @@ t.test('the death of the server with the leading coordinator fails no request', 
   startLogged(lab, leader);
   await lab.serving(serverIds());
   await endsAllRight(t, lab, load, recorder);
+});
+
+t.test('a server is removed for good, unless that costs the majority', async (t) => {
+  const { grpc, http } = lab.named('server-1');
+  const remove = (id: string, at = grpc) =>
+    promisify(execFile)(process.execPath, [main, 'member', 'remove', id, '--endpoints', at]);
+  const post = async (call: string, id: string): Promise<unknown> => {
+    const body = JSON.stringify({ ID: memberIdOf(id) });
+    return (
+      await fetch(`http://${http}/v3/cluster/member/${call}`, { method: 'POST', body })
+    ).json();
+  };
+  const client = lab.client({ endpoints: [grpc] });
+  const roles = async (): Promise<readonly string[]> => {
+    const { members, others } = await client.members();
+    const nodes = [...members, ...others].map(({ id }) => id);
+    return [
+      nodes.sort().join(),
+      Object.keys((await client.status()).members)
+        .sort()
+        .join(),
+    ];
+  };
+  await t.rejects(remove('server'), /MEMBER_NOT_FOUND: server is not a server of this cluster/);
+  t.match(await post('remove', 'server'), { message: 'etcdserver: member not found' });
+  t.match(await post('add', 'server'), { message: /keychaindb server --join/ });
+
+  await remove('server-6');
+  await remove('server-2', lab.named('server-2').grpc);
+  await lab.gone('server-2');
+  const four = 'server-1,server-3,server-4,server-5';
+  t.same(await roles(), [four, four], 'also through itself, and with a renamed coordinator');
+  t.match(await post('remove', 'server-5'), { members: { length: 3 } });
+
+  await lab.kill('server-4');
+  await t.rejects(remove('server-3'), /LAST_MAJORITY: .* Start or remove server-4 first/);
+  const three = 'server-1,server-3,server-4';
+  t.same(await roles(), [three, three], 'a refusal changes nothing');
+  await remove('server-4');
+  await remove('server-3');
+  await t.rejects(remove('server-1'), /it is the last coordinator/);
+  t.same(await roles(), ['server-1', 'server-1']);
+  t.ok(await client.put('alone', 'yes'), 'the last server takes writes');
 });

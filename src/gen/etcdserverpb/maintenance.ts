@@ -128,6 +128,12 @@ export interface SnapshotResponse {
   readonly version: string;
 }
 
+export interface DowngradeRequest {
+}
+
+export interface DowngradeResponse {
+}
+
 function createBaseAlarmRequest(): AlarmRequest {
   return { action: 0, memberID: "0", alarm: 0 };
 }
@@ -1098,6 +1104,76 @@ export const SnapshotResponse: MessageFns<SnapshotResponse> = {
   },
 };
 
+function createBaseDowngradeRequest(): DowngradeRequest {
+  return {};
+}
+
+export const DowngradeRequest: MessageFns<DowngradeRequest> = {
+  encode(_: DowngradeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DowngradeRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDowngradeRequest() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDowngradeResponse(): DowngradeResponse {
+  return {};
+}
+
+export const DowngradeResponse: MessageFns<DowngradeResponse> = {
+  encode(_: DowngradeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DowngradeResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDowngradeResponse() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 export type MaintenanceService = typeof MaintenanceService;
 export const MaintenanceService = {
   alarm: {
@@ -1163,6 +1239,16 @@ export const MaintenanceService = {
     responseSerialize: (value: SnapshotResponse): Buffer => encoded(SnapshotResponse, value),
     responseDeserialize: (value: Buffer): SnapshotResponse => SnapshotResponse.decode(value),
   },
+  /** Refused, and the error says what to do. Its messages are never read. */
+  downgrade: {
+    path: "/etcdserverpb.Maintenance/Downgrade" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: DowngradeRequest): Buffer => encoded(DowngradeRequest, value),
+    requestDeserialize: (value: Buffer): DowngradeRequest => DowngradeRequest.decode(value),
+    responseSerialize: (value: DowngradeResponse): Buffer => encoded(DowngradeResponse, value),
+    responseDeserialize: (value: Buffer): DowngradeResponse => DowngradeResponse.decode(value),
+  },
 } as const;
 
 export interface MaintenanceServer extends UntypedServiceImplementation {
@@ -1173,6 +1259,8 @@ export interface MaintenanceServer extends UntypedServiceImplementation {
   hashKv: handleUnaryCall<HashKVRequest, HashKVResponse>;
   moveLeader: handleUnaryCall<MoveLeaderRequest, MoveLeaderResponse>;
   snapshot: handleServerStreamingCall<SnapshotRequest, SnapshotResponse>;
+  /** Refused, and the error says what to do. Its messages are never read. */
+  downgrade: handleUnaryCall<DowngradeRequest, DowngradeResponse>;
 }
 
 export interface MaintenanceClient extends Client {
@@ -1269,6 +1357,22 @@ export interface MaintenanceClient extends Client {
     metadata?: Metadata,
     options?: Partial<CallOptions>,
   ): ClientReadableStream<SnapshotResponse>;
+  /** Refused, and the error says what to do. Its messages are never read. */
+  downgrade(
+    request: DowngradeRequest,
+    callback: (error: ServiceError | null, response: DowngradeResponse) => void,
+  ): ClientUnaryCall;
+  downgrade(
+    request: DowngradeRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: DowngradeResponse) => void,
+  ): ClientUnaryCall;
+  downgrade(
+    request: DowngradeRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: DowngradeResponse) => void,
+  ): ClientUnaryCall;
 }
 
 export const MaintenanceClient = makeGenericClientConstructor(

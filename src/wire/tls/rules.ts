@@ -137,12 +137,12 @@ const rules: ReadonlyMap<string, Rule> = new Map([
 
 const ofEtcd: Rule = { callers: ['operator'], isForClients: true, answerers: ['proxy'] };
 const ofEtcdForOperators: Rule = { callers: ['operator'], answerers: ['proxy'] };
-const moveLeader = '/etcdserverpb.Maintenance/MoveLeader';
+const changesCluster = /^\/etcdserverpb\.(Maintenance\/MoveLeader|Cluster\/MemberRemove)$/;
 const etcdPath = /^\/(etcdserverpb|v3lockpb|v3electionpb)\./;
 
 /** Undefined: nobody may make this call. @param path of the gRPC method */
 export function ruleFor(path: string): Rule | undefined {
   // etcd's API is served only at addresses for clients.
-  if (path === moveLeader) return ofEtcdForOperators;
+  if (changesCluster.test(path)) return ofEtcdForOperators;
   return etcdPath.test(path) ? ofEtcd : rules.get(path);
 }
