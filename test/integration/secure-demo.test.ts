@@ -44,6 +44,7 @@ t.test('commands about the coordinators log in with --user', async (t) => {
   t.match(await shell(asOps), /NOT_PERMITTED/);
   await lab.client().auth.grantRole('ops', 'root');
   t.match(await shell(asOps), /server-1 leads/);
+  await lab.client().auth.removeUser('ops');
 });
 
 t.test(
