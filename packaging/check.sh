@@ -18,8 +18,8 @@ else
   unchecked=", but docker/compose.yaml is not checked: Docker Compose is not installed"
 fi
 if [ -f ../dist/built ]; then
-  node -e "import('../dist/src/proxy/http/openapi.js').then(async ({ openapi }) =>
-    console.log(JSON.stringify(openapi((await import('../dist/src/proxy/http/routes.js')).routes))))" > "$tools/openapi.json"
+  node -e "import('../dist/src/api/rest/openapi.js').then(async ({ openapi }) =>
+    console.log(JSON.stringify(openapi((await import('../dist/src/api/rest/routes.js')).routes))))" > "$tools/openapi.json"
   "$tools/bin/openapi-spec-validator" "$tools/openapi.json"
 fi
 echo "packaging: no complaints${unchecked:-}"

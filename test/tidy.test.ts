@@ -18,9 +18,9 @@ const sources = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf
 
 /** Folders that only decide, and the shells in the rooms that are not split yet. */
 const pureFolders =
-  /^(chain\/(ledger|protocol)|coordinator\/(registry|detector)|proxy\/routing|raft|telemetry|wire\/(hpack|http2))\//;
+  /^(chain\/(ledger|protocol)|coordinator\/(registry|detector)|proxy\/routing|raft|telemetry|net\/(hpack|http2))\//;
 const shells =
-  /^(raft\/(runtime|peer-links|durable-record|raft)|telemetry\/(exporter|ended-span|otlp-json|log|metrics|metrics-sum|peers|service|traces|wall-time))\.ts$/;
+  /^(net\/http2\/server|raft\/(runtime|peer-links|durable-record|raft)|telemetry\/(exporter|ended-span|otlp-json|log|metrics|metrics-sum|peers|service|traces|wall-time))\.ts$/;
 
 t.test('cores know no clock, no chance, no I/O and no RxJS', async (t) => {
   for (const { file, text } of sources) {
@@ -76,7 +76,7 @@ t.test('published files import no file of the lab', async (t) => {
 t.test('time and chance come through the ports alone', async (t) => {
   // Code that talks to the world by itself: the ports, the edges of gRPC and HTTP, the binary, and the pages in a browser.
   const edges =
-    /^(base\/(clock|random)|wire\/|cmd\/|log\/(rocks-engine|data-folder)|chain\/service|console\/page\/)/;
+    /^(base\/(clock|random)|wire\/|net\/|rpc\/|cmd\/|log\/(rocks-engine|data-folder)|chain\/service|console\/page\/)/;
   for (const { file, text } of sources) {
     if (edges.test(file)) continue;
     t.notMatch(

@@ -1,8 +1,8 @@
 import { deadlineMsDefault, deadlineMsMax } from '../base/limits.js';
 import type { ChainServer } from '../gen/keychaindb/v1/chain.js';
-import { answer } from '../wire/grpc-answer.js';
-import { serveBidi } from '../wire/grpc-channel.js';
-import type { KvHandler, KvStreams } from '../wire/kv-service.js';
+import { serveBidi } from '../net/dial/connections.js';
+import { answer } from '../net/grpc/grpc-answer.js';
+import type { KvHandler, KvStreams } from '../rpc/operations.js';
 import type { NodeHandle } from './node.js';
 
 /** KV at a node: Get is answered here; Put and Delete only by the head. `node`: the present incarnation. */

@@ -28,10 +28,10 @@ import {
   TelemetryService,
 } from '../gen/keychaindb/v1/telemetry.js';
 import { Locks } from '../locks/locks.js';
+import { sendingToken } from '../net/grpc/bearer-token.js';
+import { clientConnector } from '../net/tls/secure-connector.js';
 import { type ClusterVerbs, clusterVerbs } from '../retry/cluster-verbs.js';
 import { failureOf, isReady, noMetadata } from '../retry/grpc-call.js';
-import { sendingToken } from '../wire/bearer-token.js';
-import { clientConnector } from '../wire/tls/secure-connector.js';
 import { parseTraceparent } from '../wire/trace-context.js';
 import { type AttemptResult, runOperation } from './attempts.js';
 import { Auth } from './auth-client.js';

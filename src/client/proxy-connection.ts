@@ -9,11 +9,11 @@ import {
   type WatchRequest,
   type WatchResponse,
 } from '../gen/keychaindb/v1/kv.js';
+import { openBidi, StreamConnection } from '../net/dial/connections.js';
+import { credentialsOf } from '../net/tls/grpc-credentials.js';
+import type { SecureConnector } from '../net/tls/secure-connector.js';
 import { clientOptions, isReady, newConnection } from '../retry/grpc-call.js';
 import type { Channel, ChannelHandler } from '../wire/channel.js';
-import { openBidi, StreamConnection } from '../wire/grpc-channel.js';
-import { credentialsOf } from '../wire/tls/grpc-credentials.js';
-import type { SecureConnector } from '../wire/tls/secure-connector.js';
 import type { Connection } from './endpoint.js';
 
 /** The connection to one proxy over gRPC. */

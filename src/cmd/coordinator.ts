@@ -12,20 +12,20 @@ import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
 import { type RaftServer, RaftService } from '../gen/keychaindb/v1/raft.js';
 import { TelemetryService } from '../gen/keychaindb/v1/telemetry.js';
 import { watchFolder } from '../log/folder-watch.js';
+import { serveBidi } from '../net/dial/connections.js';
+import type { GrpcService } from '../net/grpc/grpc-service.js';
+import { type GrpcListener, listen } from '../net/listener.js';
 import type { RaftMember } from '../raft/raft.js';
 import { RequestMeter } from '../telemetry/request-meter.js';
 import { telemetryService } from '../telemetry/service.js';
 import { storageMetrics } from '../telemetry/storage-metrics.js';
-import { serveBidi } from '../wire/grpc-channel.js';
-import { type GrpcListener, listen } from '../wire/grpc-server.js';
-import type { GrpcService } from '../wire/grpc-service.js';
 import { tcpProber } from '../wire/probe.js';
-import type { CoordinatorFlags } from './coordinator-flags.js';
+import type { CoordinatorFlags } from './flags/coordinator-flags.js';
+import { timingOf } from './flags/options.js';
 import { startHealthServer } from './health-server.js';
 import { joinGroup } from './join-group.js';
-import { timingOf } from './options.js';
-import { announce, untilStopped } from './process.js';
 import { requestMemory } from './request-memory.js';
+import { announce, untilStopped } from './terminal/process.js';
 import { openCoordinator, raiseRecords, startVoter, type Voter } from './voter.js';
 
 /** Runs one coordinator until a signal stops it. */

@@ -1,3 +1,4 @@
+import type { Route } from '../api/rest/route.js';
 import type { Random } from '../base/random.js';
 import { Calls, type CallsOptions } from '../etcd/client-call.js';
 import { type ClusterOptions, clusterCalls } from '../etcd/cluster.js';
@@ -6,9 +7,8 @@ import { httpRoutes } from '../etcd/http/routes.js';
 import { lockCalls } from '../etcd/lock-calls.js';
 import { streamCalls } from '../etcd/stream-calls.js';
 import { unaryCalls } from '../etcd/unary-calls.js';
-import type { Route } from '../proxy/http/route.js';
+import type { GrpcService } from '../net/grpc/grpc-service.js';
 import type { Watching } from '../retry/watches.js';
-import type { GrpcService } from '../wire/grpc-service.js';
 import { etcdBackup } from './etcd-backup.js';
 
 interface EtcdOptions extends CallsOptions {

@@ -1,8 +1,8 @@
 import { systemClock } from '../base/clock.js';
-import { Handshake } from '../wire/handshake.js';
+import { Handshake } from '../net/grpc/handshake.js';
 import type { ProtocolVersion } from '../wire/protocol-version.js';
-import type { ProcessTls } from './process-tls.js';
-import type { ProcessTelemetry } from './telemetry.js';
+import type { ProcessTls } from './host/process-tls.js';
+import type { ProcessTelemetry } from './host/telemetry.js';
 
 /** Introduces a process to the others. Logs each process of another major version once, and counts them. */
 export function startHandshake(

@@ -1,12 +1,12 @@
 import { createServer } from 'node:http';
 import type { Socket } from 'node:net';
+import { httpStatusOf } from '../api/json/json.js';
 import { KeychainError } from '../base/errors.js';
-import { httpStatusOf } from '../proxy/http/json.js';
-import { originForm } from '../proxy/http/request-target.js';
+import { errorJson } from '../net/http/error-json.js';
+import { originForm } from '../net/http/request-target.js';
+import { Http1Server } from '../net/http1-server.js';
+import type { PortSecurity } from '../net/secure-port.js';
 import { type Metrics, metricsContentType } from '../telemetry/metrics.js';
-import { errorJson } from '../wire/error-json.js';
-import { Http1Server } from '../wire/http1-server.js';
-import type { PortSecurity } from '../wire/secure-port.js';
 
 export interface HealthCheck {
   readonly name: string;

@@ -9,10 +9,10 @@ import { startNode } from '../chain/runtime.js';
 import { ChainService } from '../gen/keychaindb/v1/chain.js';
 import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
 import type { EventLog } from '../log/event-log.js';
+import { dialStream } from '../net/dial/framed-dialer.js';
 import { clusterVerbs } from '../retry/cluster-verbs.js';
-import { dialStream } from '../wire/framed-dialer.js';
+import { compactionOf, comparePaceOf, limitsOf, timingOf } from './flags/options.js';
 import type { ListeningNode } from './node-listener.js';
-import { compactionOf, comparePaceOf, limitsOf, timingOf } from './options.js';
 
 /** @param numbers the number of this incarnation, and that of the first one in this process */
 export function startIncarnation(

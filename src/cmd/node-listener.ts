@@ -11,24 +11,24 @@ import { ChainService } from '../gen/keychaindb/v1/chain.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
 import { type GetTraceRequest, TelemetryService } from '../gen/keychaindb/v1/telemetry.js';
 import type { DataFolder } from '../log/data-folder.js';
+import { Connections } from '../net/dial/connections.js';
+import { DirectCalls } from '../net/grpc/direct-calls.js';
+import type { GrpcService } from '../net/grpc/grpc-service.js';
+import type { Handshake } from '../net/grpc/handshake.js';
+import { type GrpcListener, listen } from '../net/listener.js';
 import { telemetryService } from '../telemetry/service.js';
 import type { Span } from '../telemetry/span.js';
-import { DirectCalls } from '../wire/direct-calls.js';
-import { Connections } from '../wire/grpc-channel.js';
-import { type GrpcListener, listen } from '../wire/grpc-server.js';
-import type { GrpcService } from '../wire/grpc-service.js';
-import type { Handshake } from '../wire/handshake.js';
 import type { ProtocolVersion } from '../wire/protocol-version.js';
+import type { NodeFlags } from './flags/node-flags.js';
+import { dialableAddress, limitsOf } from './flags/options.js';
 import { startHandshake } from './handshake.js';
 import { startHealthServer } from './health-server.js';
-import type { NodeFlags } from './node-flags.js';
+import { startTls } from './host/process-tls.js';
+import { openFolder, warnIfReadable } from './host/role-folder.js';
+import { type ProcessTelemetry, startTelemetry } from './host/telemetry.js';
 import { checkOpenAddress } from './open-address.js';
-import { dialableAddress, limitsOf } from './options.js';
-import { fatal } from './process.js';
-import { startTls } from './process-tls.js';
 import { type RequestMemory, requestMemory } from './request-memory.js';
-import { openFolder, warnIfReadable } from './role-folder.js';
-import { type ProcessTelemetry, startTelemetry } from './telemetry.js';
+import { fatal } from './terminal/process.js';
 
 /** A node that has its folder, but listens nowhere yet. */
 export interface OpenNode {

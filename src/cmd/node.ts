@@ -13,10 +13,10 @@ import { RocksEngine } from '../log/rocks-engine.js';
 import { copiesIn, setAside } from '../log/set-aside.js';
 import { protocolVersion } from '../wire/protocol-version.js';
 import { ChainWatcher } from './chain-watcher.js';
+import type { NodeFlags } from './flags/node-flags.js';
 import { leaveChain, startIncarnation } from './incarnation.js';
-import type { NodeFlags } from './node-flags.js';
 import { type CurrentNode, type ListeningNode, listenAsNode, openNode } from './node-listener.js';
-import { announce, untilStopped } from './process.js';
+import { announce, untilStopped } from './terminal/process.js';
 
 /**
  * Runs one chain node until a signal stops it.

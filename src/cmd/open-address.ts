@@ -2,7 +2,7 @@ import { isIP } from 'node:net';
 import { addressOf } from '../base/address.js';
 import { KeychainError } from '../base/errors.js';
 import type { Logger } from '../telemetry/log.js';
-import { type TlsFiles, type TlsFlags, tlsFilesOf } from './tls-flags.js';
+import { type TlsFiles, type TlsFlags, tlsFilesOf } from './flags/tls-flags.js';
 
 type Addresses = Readonly<Record<string, string | undefined>>;
 

@@ -4,24 +4,12 @@ import { textFor } from '../base/terminal-text.js';
 import { version } from '../base/version.js';
 import { keptEntriesDefault, snapshotEntriesDefault } from '../raft/limits.js';
 import { logLevels } from '../telemetry/log-levels.js';
-import { auth } from './auth-verbs.js';
-import type { CertsFlags } from './certs.js';
-import { check } from './check-perf.js';
-import { client, patientVerb, verb } from './client-command.js';
-import { cluster, member } from './cluster-verbs.js';
-import { completion, type ShellName, shellNames } from './completion.js';
-import { applyConfigFile } from './config-file.js';
-import { type ConfirmFlags, confirm, yesFlag } from './confirm.js';
-import type { CoordinatorFlags } from './coordinator-flags.js';
-import type { DemoFlags } from './demo-plan.js';
-import { exportVerb } from './export-verb.js';
-import { extendFlags } from './flag-input.js';
-import { arrangeHelp } from './help.js';
-import { importVerb } from './import-verb.js';
-import { lease } from './lease-verbs.js';
-import { locks } from './lock-verbs.js';
-import { log } from './log-verbs.js';
-import type { NodeFlags } from './node-flags.js';
+import type { DemoFlags } from './demo/plan.js';
+import { completion, type ShellName, shellNames } from './flags/completion.js';
+import { applyConfigFile } from './flags/config-file.js';
+import type { CoordinatorFlags } from './flags/coordinator-flags.js';
+import { extendFlags } from './flags/flag-input.js';
+import type { NodeFlags } from './flags/node-flags.js';
 import {
   addCacheFlags,
   addCompactionFlags,
@@ -43,20 +31,32 @@ import {
   list,
   processId,
   wholeNumber,
-} from './options.js';
-import { collectGarbageRarely, failed, keepDebuggerShut } from './process.js';
-import type { ProxyFlags } from './proxy-flags.js';
-import { reads } from './read-verbs.js';
-import type { ServerFlags } from './server-flags.js';
-import { shell } from './shell.js';
-import { snapshot } from './snapshot-verbs.js';
-import { status, wait, waits } from './status.js';
-import { addTelemetryFlags } from './telemetry-flags.js';
-import { addTlsFlags } from './tls-flags.js';
-import * as txnVerbs from './txn-verbs.js';
-import * as verbs from './verbs.js';
-import { watch } from './watch-verb.js';
-import { del, put } from './write-verbs.js';
+} from './flags/options.js';
+import type { ProxyFlags } from './flags/proxy-flags.js';
+import type { ServerFlags } from './flags/server-flags.js';
+import { addTelemetryFlags } from './flags/telemetry-flags.js';
+import { addTlsFlags } from './flags/tls-flags.js';
+import { shell } from './shell/shell.js';
+import { type ConfirmFlags, confirm, yesFlag } from './terminal/confirm.js';
+import { arrangeHelp } from './terminal/help.js';
+import { collectGarbageRarely, failed, keepDebuggerShut } from './terminal/process.js';
+import { auth } from './verbs/auth-verbs.js';
+import type { CertsFlags } from './verbs/certs.js';
+import { check } from './verbs/check-perf.js';
+import { client, patientVerb, verb } from './verbs/client-command.js';
+import { cluster, member } from './verbs/cluster-verbs.js';
+import { exportVerb } from './verbs/export-verb.js';
+import { importVerb } from './verbs/import-verb.js';
+import { lease } from './verbs/lease-verbs.js';
+import { locks } from './verbs/lock-verbs.js';
+import { log } from './verbs/log-verbs.js';
+import { reads } from './verbs/read-verbs.js';
+import { snapshot } from './verbs/snapshot-verbs.js';
+import { status, wait, waits } from './verbs/status.js';
+import * as txnVerbs from './verbs/txn-verbs.js';
+import * as verbs from './verbs/verbs.js';
+import { watch } from './verbs/watch-verb.js';
+import { del, put } from './verbs/write-verbs.js';
 
 /** Parses the arguments and runs a verb; sets the exit code (docs/reference/errors.md). */
 export async function run(argv: readonly string[]): Promise<void> {
@@ -302,7 +302,7 @@ function proxy(): Command {
   return addTlsFlags(addTelemetryFlags(addLimitFlags(addTimingFlags(command)))).action(
     async (flags: ProxyFlags) => {
       if ((flags.workers ?? 1) > 1) {
-        const { runWorkers } = await import('./workers.js');
+        const { runWorkers } = await import('./workers/workers.js');
         process.exit(await runWorkers(flags));
       }
       const { runProxy } = await import('./proxy.js');
@@ -359,7 +359,7 @@ function demo(): Command {
   const timed = addTimingFlags(addWorkersFlag(command), demoTiming);
   const withLimits = addCacheFlags(addLimitFlags(timed));
   return addTelemetryFlags(addCompactionFlags(withLimits)).action(async (flags: DemoFlags) => {
-    const { runDemo } = await import('./demo.js');
+    const { runDemo } = await import('./demo/demo.js');
     await runDemo(flags);
     process.exit(exitCodes.ok);
   });
@@ -480,7 +480,7 @@ function certs(): Command {
         .default(365),
     )
     .action(async (holders: readonly string[], flags: CertsFlags) => {
-      const { certs } = await import('./certs.js');
+      const { certs } = await import('./verbs/certs.js');
       process.exitCode = await certs(holders, flags);
     });
 }

@@ -1,4 +1,9 @@
 import { BehaviorSubject, type Observable } from 'rxjs';
+import { Operators } from '../api/operators.js';
+import { reflection } from '../api/reflection.js';
+import { type GatewayHandle, startGateway } from '../api/rest/gateway.js';
+import type { TraceReader } from '../api/rest/trace-reader.js';
+import { coordinatorService, kvHandler, kvService } from '../api/service.js';
 import { noBytes } from '../base/bytes.js';
 import { type Cancel, every, systemClock } from '../base/clock.js';
 import { systemRandom } from '../base/random.js';
@@ -14,14 +19,16 @@ import {
 import { KVService } from '../gen/keychaindb/v1/kv.js';
 import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
 import { TelemetryService } from '../gen/keychaindb/v1/telemetry.js';
+import { Connections } from '../net/dial/connections.js';
+import { dialStream } from '../net/dial/framed-dialer.js';
+import type { OwnCluster } from '../net/grpc/cluster-name.js';
+import { DirectCalls } from '../net/grpc/direct-calls.js';
+import { withPermit } from '../net/grpc/guarded-service.js';
+import type { Handshake } from '../net/grpc/handshake.js';
+import { type GrpcListener, listen } from '../net/listener.js';
 import { Audit } from '../proxy/audit.js';
-import { type GatewayHandle, startGateway } from '../proxy/http/gateway.js';
-import type { TraceReader } from '../proxy/http/trace-reader.js';
 import { proxyMetrics } from '../proxy/metrics.js';
-import { Operators } from '../proxy/operators.js';
-import { reflection } from '../proxy/reflection.js';
 import { type ProxyHandle, startProxy } from '../proxy/runtime.js';
-import { coordinatorService, kvHandler, kvService } from '../proxy/service.js';
 import type { ProxyTelemetry } from '../proxy/tracing.js';
 import { ProxyWatches } from '../proxy/watches.js';
 import { type ClusterVerbs, clusterVerbs } from '../retry/cluster-verbs.js';
@@ -33,26 +40,19 @@ import {
   type TelemetryServiceOptions,
   telemetryService,
 } from '../telemetry/service.js';
-import type { OwnCluster } from '../wire/cluster-name.js';
-import { DirectCalls } from '../wire/direct-calls.js';
-import { dialStream } from '../wire/framed-dialer.js';
-import { Connections } from '../wire/grpc-channel.js';
-import { type GrpcListener, listen } from '../wire/grpc-server.js';
-import { withPermit } from '../wire/guarded-service.js';
-import type { Handshake } from '../wire/handshake.js';
 import { protocolVersion } from '../wire/protocol-version.js';
 import { traceIdOf } from '../wire/trace-context.js';
 import { watchedViews } from '../wire/view-streams.js';
 import { etcdApi } from './etcd.js';
+import { limitsOf, timingOf } from './flags/options.js';
+import type { ProxyFlags, ProxyPlan } from './flags/proxy-flags.js';
 import { startHandshake } from './handshake.js';
+import { type ProcessTls, startTls } from './host/process-tls.js';
+import { type ProcessTelemetry, startTelemetry } from './host/telemetry.js';
 import { checkOpenAddress } from './open-address.js';
-import { limitsOf, timingOf } from './options.js';
-import { announce, fatal, untilStopped } from './process.js';
-import { type ProcessTls, startTls } from './process-tls.js';
-import type { ProxyFlags, ProxyPlan } from './proxy-flags.js';
 import { type RequestMemory, requestMemory } from './request-memory.js';
-import { type ProcessTelemetry, startTelemetry } from './telemetry.js';
-import type { WorkerLink } from './worker-link.js';
+import { announce, fatal, untilStopped } from './terminal/process.js';
+import type { WorkerLink } from './workers/worker-link.js';
 
 /**
  * Runs one proxy until it is told to stop.

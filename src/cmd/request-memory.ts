@@ -1,7 +1,7 @@
 import { systemClock } from '../base/clock.js';
+import { Arriving } from '../rpc/request-memory.js';
+import { AnswerMemory } from '../rpc/response-budget.js';
 import type { Metrics } from '../telemetry/metrics.js';
-import { AnswerMemory } from '../wire/answer-memory.js';
-import { Arriving } from '../wire/arriving.js';
 
 /** Limits the memory of a process for requests and answers, over gRPC and HTTP. */
 export interface RequestMemory {

@@ -7,7 +7,7 @@ import {
   type ProxySurroundings,
 } from './proxy.js';
 import type { ServerParts } from './server-parts.js';
-import { type Addresses, Workers } from './workers.js';
+import { type Addresses, Workers } from './workers/workers.js';
 
 /** Serves the clients of a server: `Workers`, or the process of the server itself. */
 export interface ServesClients {

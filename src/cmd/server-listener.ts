@@ -1,3 +1,4 @@
+import { coordinatorService } from '../api/service.js';
 import { systemClock } from '../base/clock.js';
 import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
 import {
@@ -6,11 +7,10 @@ import {
   ServerService,
 } from '../gen/keychaindb/v1/server.js';
 import { TelemetryService } from '../gen/keychaindb/v1/telemetry.js';
-import { coordinatorService } from '../proxy/service.js';
+import { answer } from '../net/grpc/grpc-answer.js';
+import type { GrpcService } from '../net/grpc/grpc-service.js';
+import { type GrpcListener, listen } from '../net/listener.js';
 import { type TelemetrySiblings, telemetryService } from '../telemetry/service.js';
-import { answer } from '../wire/grpc-answer.js';
-import { type GrpcListener, listen } from '../wire/grpc-server.js';
-import type { GrpcService } from '../wire/grpc-service.js';
 import { type Decider, offerOfCoordinator } from './coordinator.js';
 import type { ListeningNode, NodeOffer } from './node-listener.js';
 import type { OpenProxy } from './proxy.js';

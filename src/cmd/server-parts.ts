@@ -1,13 +1,13 @@
-import { Connections } from '../wire/grpc-channel.js';
-import type { Handshake } from '../wire/handshake.js';
+import { Connections } from '../net/dial/connections.js';
+import type { Handshake } from '../net/grpc/handshake.js';
 import { LocalStreams } from '../wire/local-channel.js';
 import { protocolVersion } from '../wire/protocol-version.js';
+import { dialableAddress } from './flags/options.js';
+import type { ServerFlags } from './flags/server-flags.js';
 import { startHandshake } from './handshake.js';
-import { dialableAddress } from './options.js';
-import { type ProcessTls, startTls } from './process-tls.js';
+import { type ProcessTls, startTls } from './host/process-tls.js';
+import { type ProcessTelemetry, startTelemetry } from './host/telemetry.js';
 import { type RequestMemory, requestMemory } from './request-memory.js';
-import type { ServerFlags } from './server-flags.js';
-import { type ProcessTelemetry, startTelemetry } from './telemetry.js';
 
 /** The parts that the roles of a server share. */
 export interface ServerParts {

@@ -2,12 +2,12 @@ import { pause, systemClock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import type { AskStatus } from '../coordinator/group.js';
 import type { DataFolder } from '../log/data-folder.js';
+import type { Handshake } from '../net/grpc/handshake.js';
 import { type ClusterVerbs, clusterVerbs } from '../retry/cluster-verbs.js';
 import type { Logger } from '../telemetry/log.js';
-import type { Handshake } from '../wire/handshake.js';
-import { hasStore, openFolder } from './role-folder.js';
-import type { ServerFlags } from './server-flags.js';
-import { dropBlank } from './server-folders.js';
+import type { ServerFlags } from './flags/server-flags.js';
+import { hasStore, openFolder } from './host/role-folder.js';
+import { dropBlank } from './host/server-folders.js';
 
 /** Servers that run a coordinator; more coordinators would make every decision slower, and bear little more. */
 export const coordinatorsMax = 5;

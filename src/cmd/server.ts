@@ -11,21 +11,21 @@ import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
 import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
 import { storeBytes } from '../log/store-size.js';
-import type { GrpcListener } from '../wire/grpc-server.js';
+import type { GrpcListener } from '../net/listener.js';
 import { beginCoordinator, type Decider, startDecider, stopCoordinator } from './coordinator.js';
+import type { ServerFlags } from './flags/server-flags.js';
+import { hasStore, openFolder, warnIfReadable } from './host/role-folder.js';
+import { roleFolders } from './host/server-folders.js';
+import { telemetryOfRole } from './host/telemetry.js';
 import { NodeRole } from './node.js';
 import { findSpans, type OpenNode, offerOfNode } from './node-listener.js';
 import { checkOpenAddress } from './open-address.js';
-import { announce, fatal, untilStopped } from './process.js';
 import { closeProxy, type NearRoles, type OpenProxy, openProxyWith } from './proxy.js';
-import { hasStore, openFolder, warnIfReadable } from './role-folder.js';
 import { ClientsHere, type ServesClients, workersOf } from './server-clients.js';
-import type { ServerFlags } from './server-flags.js';
-import { roleFolders } from './server-folders.js';
 import { listenForPeers, shared } from './server-listener.js';
 import { connected, openParts, type ServerParts } from './server-parts.js';
 import { findPlace, type ServerPlace } from './server-place.js';
-import { telemetryOfRole } from './telemetry.js';
+import { announce, fatal, untilStopped } from './terminal/process.js';
 import { openVote, startVoter } from './voter.js';
 
 interface Roles {

@@ -2,9 +2,9 @@
  * A worker of a proxy or a server, as the primary of workers.ts starts it.
  */
 import { exitCodes } from '../base/exit-codes.js';
-import { collectGarbageRarely, failed, keepDebuggerShut } from './process.js';
 import { runProxy } from './proxy.js';
-import { WorkerLink } from './worker-link.js';
+import { collectGarbageRarely, failed, keepDebuggerShut } from './terminal/process.js';
+import { WorkerLink } from './workers/worker-link.js';
 
 keepDebuggerShut();
 collectGarbageRarely();

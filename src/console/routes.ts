@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
+import type { HttpReply, HttpRequest, Route } from '../api/rest/route.js';
 import { KeychainError } from '../base/errors.js';
-import type { HttpReply, HttpRequest, Route } from '../proxy/http/route.js';
 
 /** The files of the console, which `bundle.mjs` makes. */
 const folder = new URL('./page/', import.meta.url);

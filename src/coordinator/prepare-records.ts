@@ -3,10 +3,10 @@ import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { recordLevelKnown } from '../base/record-level.js';
 import { RaftClient, type RaftServer } from '../gen/keychaindb/v1/raft.js';
-import { answer } from '../wire/grpc-answer.js';
-import { introducing } from '../wire/grpc-handshake.js';
-import type { Handshake } from '../wire/handshake.js';
-import { credentialsOf } from '../wire/tls/grpc-credentials.js';
+import { answer } from '../net/grpc/grpc-answer.js';
+import { introducing } from '../net/grpc/grpc-handshake.js';
+import type { Handshake } from '../net/grpc/handshake.js';
+import { credentialsOf } from '../net/tls/grpc-credentials.js';
 import { callOnce } from './one-call.js';
 
 /**

@@ -1,9 +1,9 @@
 import { Metadata } from '@grpc/grpc-js';
 import type { Clock } from '../base/clock.js';
 import { CoordinatorClient } from '../gen/keychaindb/v1/coordinator.js';
-import { introducing } from '../wire/grpc-handshake.js';
-import type { Handshake } from '../wire/handshake.js';
-import { credentialsOf } from '../wire/tls/grpc-credentials.js';
+import { introducing } from '../net/grpc/grpc-handshake.js';
+import type { Handshake } from '../net/grpc/handshake.js';
+import { credentialsOf } from '../net/tls/grpc-credentials.js';
 import type { AskStatus } from './group.js';
 import { callOnce } from './one-call.js';
 

@@ -3,7 +3,7 @@ import { askedOf, responseTo } from '../data/lookup.js';
 import type { RequestOf, ResponseOf, Verb } from '../data/operation.js';
 import type { ResponseHeader } from '../gen/etcdserverpb/header.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
-import { failureOf, type KvHandler } from '../wire/kv-service.js';
+import { failureOf, type KvHandler } from '../rpc/operations.js';
 import type { AskedServer, Call } from './call.js';
 import { Headers } from './header.js';
 

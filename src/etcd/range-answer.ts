@@ -6,7 +6,7 @@ import {
   RangeResponse,
   RangeRequest_SortTarget as Target,
 } from '../gen/etcdserverpb/kv.js';
-import { MessageInParts } from '../wire/served-call.js';
+import { MessageInParts } from '../net/grpc/served-call.js';
 import type { Call } from './call.js';
 import { EtcdError, toEtcdError } from './errors.js';
 import { keyValueOf } from './key-value.js';

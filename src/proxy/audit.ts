@@ -4,9 +4,9 @@ import { keysOf } from '../data/lookup.js';
 import type { Asked } from '../data/operation.js';
 import type { AuthChange } from '../gen/keychaindb/v1/auth.js';
 import type { Operation } from '../gen/keychaindb/v1/kv.js';
+import { certifiedUser } from '../rpc/certified-user.js';
 import type { AuditLog } from '../telemetry/audit-log.js';
 import { keysText } from '../telemetry/write-spans.js';
-import { certifiedUser } from '../wire/tls/certified-user.js';
 
 type Change = NonNullable<AuthChange['change']>;
 

@@ -4,7 +4,7 @@ import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { askedOf, responseTo } from '../data/lookup.js';
 import type { Operation, OperationResult } from '../gen/keychaindb/v1/kv.js';
-import { failureOf } from '../wire/kv-service.js';
+import { failureOf } from '../rpc/operations.js';
 import { errorResult } from '../wire/operation-error.js';
 import { callerWaits } from './caller-waits.js';
 import type { Caller } from './tracing.js';

@@ -25,11 +25,11 @@ import type {
   SessionRequest,
   SessionResponse,
 } from '../gen/keychaindb/v1/kv.js';
+import { certifiedUser } from '../rpc/certified-user.js';
 import type { Dialer } from '../wire/channel.js';
 import { emptyMessages } from '../wire/empty-messages.js';
 import { LinkWatch } from '../wire/link-watch.js';
 import { errorResult } from '../wire/operation-error.js';
-import { certifiedUser } from '../wire/tls/certified-user.js';
 import { contextBytes } from '../wire/trace-context.js';
 import { isRefusal } from './audit.js';
 import { callerWaits } from './caller-waits.js';

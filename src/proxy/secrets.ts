@@ -13,7 +13,7 @@ import type {
   Operation,
   OperationResult,
 } from '../gen/keychaindb/v1/kv.js';
-import { failureOf } from '../wire/kv-service.js';
+import { failureOf } from '../rpc/operations.js';
 import { errorResult } from '../wire/operation-error.js';
 import type { Audit } from './audit.js';
 import { newPasswords, PasswordTurns } from './password-turns.js';

@@ -11,10 +11,10 @@ import {
   type Watching,
   type WatchReader,
 } from '../retry/watches.js';
+import { certifiedUser } from '../rpc/certified-user.js';
 import type { Acceptor, ChannelHandler, Dialer } from '../wire/channel.js';
 import { emptyMessages } from '../wire/empty-messages.js';
 import { LinkWatch } from '../wire/link-watch.js';
-import { certifiedUser } from '../wire/tls/certified-user.js';
 import type { Audit } from './audit.js';
 import { CertifiedWatch, type CertifiedWatchOptions } from './certified-watch.js';
 import { servingOf } from './routing/route.js';

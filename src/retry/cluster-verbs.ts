@@ -15,12 +15,12 @@ import {
   type TransferLeadershipResponse,
   type View,
 } from '../gen/keychaindb/v1/coordinator.js';
-import { sendingToken } from '../wire/bearer-token.js';
-import { meantFor, type OwnCluster } from '../wire/cluster-name.js';
-import { introducing } from '../wire/grpc-handshake.js';
-import type { Handshake } from '../wire/handshake.js';
-import { credentialsOf } from '../wire/tls/grpc-credentials.js';
-import type { SecureConnector } from '../wire/tls/secure-connector.js';
+import { sendingToken } from '../net/grpc/bearer-token.js';
+import { meantFor, type OwnCluster } from '../net/grpc/cluster-name.js';
+import { introducing } from '../net/grpc/grpc-handshake.js';
+import type { Handshake } from '../net/grpc/handshake.js';
+import { credentialsOf } from '../net/tls/grpc-credentials.js';
+import type { SecureConnector } from '../net/tls/secure-connector.js';
 import { clientOptions, failureOf, isReady, newConnection, noMetadata } from './grpc-call.js';
 import { meanings } from './retry.js';
 

@@ -1,7 +1,7 @@
 import { type Client, connectivityState, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { KeychainError } from '../base/errors.js';
 import { messageBytesMax } from '../base/limits.js';
-import { fromServiceError } from '../wire/grpc-errors.js';
+import { fromServiceError } from '../net/grpc/errors.js';
 
 /** Options of a client with our own retries: it reconnects soon, and takes the largest message. */
 export const clientOptions = {

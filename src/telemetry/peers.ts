@@ -10,9 +10,9 @@ import {
   type SetLogLevelResponse,
   TelemetryService,
 } from '../gen/keychaindb/v1/telemetry.js';
-import type { Connections } from '../wire/grpc-channel.js';
-import { fromServiceError } from '../wire/grpc-errors.js';
-import { introducing } from '../wire/grpc-handshake.js';
+import type { Connections } from '../net/dial/connections.js';
+import { fromServiceError } from '../net/grpc/errors.js';
+import { introducing } from '../net/grpc/grpc-handshake.js';
 import type { TelemetryOthers } from './service.js';
 
 /** Milliseconds that one process may take to answer. */

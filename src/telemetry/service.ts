@@ -7,7 +7,7 @@ import type {
   SetLogLevelResponse,
   TelemetryServer,
 } from '../gen/keychaindb/v1/telemetry.js';
-import { answer } from '../wire/grpc-answer.js';
+import { answer } from '../net/grpc/grpc-answer.js';
 import type { Logger } from './log.js';
 import { isLogLevel, type LogLevel, logLevels } from './log-levels.js';
 import { notedAmong } from './noted-requests.js';

@@ -181,7 +181,7 @@ t.test('of 20 values the 6th and the 15th bound the median', async (t) => {
 
 t.test('the end of a profile names the modules inside a bundle', async (t) => {
   const bundle =
-    '// dist/src/log/keys.js\nfunction a() {}\n// dist/src/wire/rpc.js\nfunction b() {}';
+    '// dist/src/log/keys.js\nfunction a() {}\n// dist/src/net/grpc/call.js\nfunction b() {}';
   const url = 'file:///k/dist/program/chunk.js';
   const nodes = [1, 3].map((id) => ({ id, callFrame: { functionName: '', url, lineNumber: id } }));
   const profile = unbundled(

@@ -1,6 +1,6 @@
 import t from 'tap';
-import { checkPerf, type PerfFlags } from '../../src/cmd/check-perf.js';
-import { judged, perfLoads, WriteTimes } from '../../src/cmd/perf.js';
+import { checkPerf, type PerfFlags } from '../../src/cmd/verbs/check-perf.js';
+import { judged, perfLoads, WriteTimes } from '../../src/cmd/verbs/perf.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 
 function timesOf(milliseconds: readonly number[], failed = 0): WriteTimes {

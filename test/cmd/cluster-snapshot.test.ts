@@ -2,10 +2,10 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { saveNew } from '../../src/cmd/cluster-snapshot.js';
+import { saveNew } from '../../src/backup/cluster-snapshot.js';
 import { refusal } from '../support/refusal.js';
 
-const module_ = new URL('../../src/cmd/cluster-snapshot.js', import.meta.url).href;
+const module_ = new URL('../../src/backup/cluster-snapshot.js', import.meta.url).href;
 
 t.test('a file that the disk has no room for is an error, and is not left behind', async (t) => {
   const file = join(t.testdir(), 'saved');

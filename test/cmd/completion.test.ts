@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import t from 'tap';
-import { completion, shellNames } from '../../src/cmd/completion.js';
+import { completion, shellNames } from '../../src/cmd/flags/completion.js';
 import { program } from '../../src/cmd/program.js';
 import { needs } from '../support/programs.js';
 

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
-import { applyConfigFile } from '../../src/cmd/config-file.js';
-import { type TimingFlags, timingOf } from '../../src/cmd/options.js';
+import { applyConfigFile } from '../../src/cmd/flags/config-file.js';
+import { type TimingFlags, timingOf } from '../../src/cmd/flags/options.js';
 import { program } from '../../src/cmd/program.js';
 import { refusal } from '../support/refusal.js';
 

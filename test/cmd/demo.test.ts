@@ -6,7 +6,7 @@ import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
-import { type DemoFlags, plan } from '../../src/cmd/demo-plan.js';
+import { type DemoFlags, plan } from '../../src/cmd/demo/plan.js';
 import { program } from '../../src/cmd/program.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
 

@@ -1,7 +1,7 @@
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import t from 'tap';
-import { firstTrace } from '../../src/cmd/demo.js';
+import { firstTrace } from '../../src/cmd/demo/demo.js';
 
 t.test('a first write that fails has no link to a trace', async (t) => {
   const proxy = createServer((_, response) => response.writeHead(503).end());

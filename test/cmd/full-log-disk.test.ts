@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { closeSync, existsSync, openSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
-import type { ReadyNotice } from '../../src/cmd/process.js';
+import type { ReadyNotice } from '../../src/cmd/terminal/process.js';
 
 const main = fileURLToPath(new URL('../../src/cmd/main.js', import.meta.url));
 

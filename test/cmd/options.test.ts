@@ -8,10 +8,10 @@ import {
   millisecondsOf,
   size,
   switchValue,
-} from '../../src/cmd/options.js';
+} from '../../src/cmd/flags/options.js';
+import { tlsFilesOf } from '../../src/cmd/flags/tls-flags.js';
 import { program } from '../../src/cmd/program.js';
-import { tlsFilesOf } from '../../src/cmd/tls-flags.js';
-import { clientTls } from '../../src/cmd/untrusted-cluster.js';
+import { clientTls } from '../../src/cmd/verbs/untrusted-cluster.js';
 
 /* fast-check prints the seed of a failure. */
 

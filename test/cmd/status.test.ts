@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { createServer } from 'node:net';
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
-import { isSo } from '../../src/cmd/status.js';
+import { isSo } from '../../src/cmd/verbs/status.js';
 import {
   ClusterStatusResponse,
   MemberState,

@@ -11,7 +11,7 @@ import {
   type KeychainClient,
   KeychainError,
 } from '../../src/client/client.js';
-import { makeCerts } from '../../src/cmd/certs.js';
+import { makeCerts } from '../../src/cmd/verbs/certs.js';
 import { KVClient, RangeRequest } from '../../src/gen/etcdserverpb/kv.js';
 import { LoginRequest, KVClient as OwnClient } from '../../src/gen/keychaindb/v1/kv.js';
 import { Attacker, attacksOn } from '../../tools/lab/processes/attacks.js';

@@ -1,6 +1,6 @@
 import t from 'tap';
-import { freePorts } from '../../src/cmd/demo-plan.js';
-import { findJaeger, startJaeger } from '../../src/cmd/jaeger.js';
+import { findJaeger, startJaeger } from '../../src/cmd/demo/jaeger.js';
+import { freePorts } from '../../src/cmd/demo/plan.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { until } from '../support/asking.js';
 

@@ -6,7 +6,7 @@ import t from 'tap';
 import { pause, systemClock } from '../../src/base/clock.js';
 import { keyBytesMaxDefault, valueBytesMaxDefault } from '../../src/base/limits.js';
 import { timingDefault } from '../../src/base/timing.js';
-import type { NodeFlags } from '../../src/cmd/node-flags.js';
+import type { NodeFlags } from '../../src/cmd/flags/node-flags.js';
 import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type { StatusReport } from '../../src/proxy/status.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';

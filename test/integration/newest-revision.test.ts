@@ -7,7 +7,7 @@ import {
   type WatchResponse,
   WatchStart,
 } from '../../src/gen/keychaindb/v1/kv.js';
-import { fromServiceError } from '../../src/wire/grpc-errors.js';
+import { fromServiceError } from '../../src/net/grpc/errors.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 
 /*

@@ -9,6 +9,7 @@ import {
   status,
 } from '@grpc/grpc-js';
 import t from 'tap';
+import { routes } from '../../src/api/rest/routes.js';
 import { systemClock } from '../../src/base/clock.js';
 import { connect, type KeychainClient } from '../../src/client/client.js';
 import { etcdApi } from '../../src/cmd/etcd.js';
@@ -24,7 +25,6 @@ import { KVService, Operation, WatchStart } from '../../src/gen/keychaindb/v1/kv
 import { TelemetryService } from '../../src/gen/keychaindb/v1/telemetry.js';
 import { ElectionClient, ElectionService } from '../../src/gen/v3electionpb/election.js';
 import { LockService } from '../../src/gen/v3lockpb/lock.js';
-import { routes } from '../../src/proxy/http/routes.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { refusal } from '../support/refusal.js';
 

@@ -3,7 +3,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
-import { freePorts } from '../../src/cmd/demo-plan.js';
+import { freePorts } from '../../src/cmd/demo/plan.js';
 import { memberIdOf } from '../../src/etcd/header.js';
 import { Lab, type LabProcess, main } from '../../tools/lab/processes/cluster.js';
 import { startLogged } from '../../tools/lab/processes/faults.js';

@@ -5,7 +5,7 @@ import { Agent } from 'node:http';
 import { join } from 'node:path';
 import { ChannelCredentials, Metadata } from '@grpc/grpc-js';
 import t from 'tap';
-import type { ReadyNotice } from '../../src/cmd/process.js';
+import type { ReadyNotice } from '../../src/cmd/terminal/process.js';
 import { KVClient } from '../../src/gen/keychaindb/v1/kv.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
 import { childrenOf } from '../../tools/lab/processes/usage.js';

@@ -5,7 +5,7 @@ import { type IncomingMessage, request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { heartbeatMs } from '../../src/proxy/http/streamed-answer.js';
+import { heartbeatMs } from '../../src/net/http/streamed-answer.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { needs, programPath } from '../support/programs.js';
 

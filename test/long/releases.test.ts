@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { version } from '../../src/base/version.js';
 import type { connect, KeychainClient } from '../../src/client/client.js';
-import { freePorts } from '../../src/cmd/demo-plan.js';
+import { freePorts } from '../../src/cmd/demo/plan.js';
 import { Lab, type LabProcess, main } from '../../tools/lab/processes/cluster.js';
 import { built, mainOf, needsHistory, type Release, releases } from './release-builds.js';
 

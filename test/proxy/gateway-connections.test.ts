@@ -1,8 +1,8 @@
 import { connect } from 'node:net';
 import t from 'tap';
 import { type Clock, systemClock } from '../../src/base/clock.js';
-import { pipelinedMax } from '../../src/proxy/http/pipeline.js';
-import { Arriving } from '../../src/wire/arriving.js';
+import { pipelinedMax } from '../../src/net/http/pipeline.js';
+import { Arriving } from '../../src/rpc/request-memory.js';
 import { keyOf } from '../support/operations.js';
 import { ask, startFake } from './fake-gateway.js';
 

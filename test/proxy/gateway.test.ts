@@ -1,9 +1,9 @@
 import t from 'tap';
+import { startGateway } from '../../src/api/rest/gateway.js';
+import { routes } from '../../src/api/rest/routes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { type Comparison, txnRequestOf } from '../../src/data/transaction.js';
-import { startGateway } from '../../src/proxy/http/gateway.js';
-import { originForm } from '../../src/proxy/http/request-target.js';
-import { routes } from '../../src/proxy/http/routes.js';
+import { originForm } from '../../src/net/http/request-target.js';
 import { keyOf } from '../support/operations.js';
 import { refusal } from '../support/refusal.js';
 import { viewOf } from '../support/views.js';

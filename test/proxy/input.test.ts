@@ -1,8 +1,8 @@
 import type { TSchema } from '@sinclair/typebox';
 import t from 'tap';
+import { Txn } from '../../src/api/json/schemas.js';
+import { callsByName } from '../../src/api/rest/api-calls.js';
 import { encodeRequest } from '../../src/etcd/http/json-messages.js';
-import { callsByName } from '../../src/proxy/http/api-calls.js';
-import { Txn } from '../../src/proxy/http/api-schemas.js';
 import { ask, startFake } from './fake-gateway.js';
 
 /** For each object that a schema allows, a value with the field `zz` there, and the path of that field. */

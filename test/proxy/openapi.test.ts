@@ -1,10 +1,10 @@
 import type { TSchema } from '@sinclair/typebox';
 import { Value } from '@sinclair/typebox/value';
 import t from 'tap';
-import { callsByName } from '../../src/proxy/http/api-calls.js';
-import { Failure, Written } from '../../src/proxy/http/api-schemas.js';
-import { openapi } from '../../src/proxy/http/openapi.js';
-import { routes } from '../../src/proxy/http/routes.js';
+import { Failure, Written } from '../../src/api/json/schemas.js';
+import { callsByName } from '../../src/api/rest/api-calls.js';
+import { openapi } from '../../src/api/rest/openapi.js';
+import { routes } from '../../src/api/rest/routes.js';
 import { ask, startFake } from './fake-gateway.js';
 
 /** Where a value is not as its schema says, or has more than it says; undefined: nowhere. */

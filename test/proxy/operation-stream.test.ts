@@ -1,9 +1,9 @@
 import t from 'tap';
+import { acceptOperations } from '../../src/api/operation-stream.js';
 import type { OperationResult, SessionResponse } from '../../src/gen/keychaindb/v1/kv.js';
-import { acceptOperations } from '../../src/proxy/operation-stream.js';
 import { streamOperationsMax } from '../../src/proxy/routing/limits.js';
 import type { ProxyHandle } from '../../src/proxy/runtime.js';
-import { AnswerMemory } from '../../src/wire/answer-memory.js';
+import { AnswerMemory } from '../../src/rpc/response-budget.js';
 import { FakeChannel } from '../support/fake-channel.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
 import { getOf } from '../support/operations.js';

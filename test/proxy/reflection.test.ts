@@ -1,12 +1,12 @@
 import { EventEmitter, once } from 'node:events';
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import t from 'tap';
+import { reflection } from '../../src/api/reflection.js';
 import type {
   ServerReflectionRequest,
   ServerReflectionResponse,
 } from '../../src/gen/grpc/reflection/v1/reflection.js';
 import { KVService } from '../../src/gen/keychaindb/v1/kv.js';
-import { reflection } from '../../src/proxy/reflection.js';
 
 type Asked = NonNullable<ServerReflectionRequest['messageRequest']>;
 

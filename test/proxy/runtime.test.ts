@@ -1,9 +1,9 @@
 import { of } from 'rxjs';
 import t from 'tap';
+import { Operators } from '../../src/api/operators.js';
 import { timingDefault } from '../../src/base/timing.js';
 import type { View, WatchViewsRequest } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type { Operation, SessionRequest, SessionResponse } from '../../src/gen/keychaindb/v1/kv.js';
-import { Operators } from '../../src/proxy/operators.js';
 import { messageLimits } from '../../src/proxy/routing/limits.js';
 import { startProxy } from '../../src/proxy/runtime.js';
 import { FakeDialer } from '../support/fake-channel.js';

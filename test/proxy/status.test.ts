@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import t from 'tap';
-import { statusScreen } from '../../src/cmd/status-screen.js';
+import { statusScreen } from '../../src/cmd/verbs/status-screen.js';
 import {
   type CoordinatorStatus,
   type Member,

@@ -3,14 +3,14 @@ import { request } from 'node:http';
 import { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import t from 'tap';
-import { tokenOf } from '../../src/proxy/http/route.js';
+import { tokenOf } from '../../src/api/rest/route.js';
 import {
   foreignPage,
   noPages,
   normalizedRules,
   type PageRules,
-} from '../../src/proxy/http/web-pages.js';
-import { certifiedUser } from '../../src/wire/tls/certified-user.js';
+} from '../../src/net/http/web-pages.js';
+import { certifiedUser } from '../../src/rpc/certified-user.js';
 import { ask, startFake } from './fake-gateway.js';
 
 /** The reason for which a request, by default of a browser, is refused; '' if it is served. */

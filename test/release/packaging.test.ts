@@ -3,11 +3,11 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import protobuf from 'protobufjs';
 import t from 'tap';
-import { applyConfigFile } from '../../src/cmd/config-file.js';
+import { routes } from '../../src/api/rest/routes.js';
+import { applyConfigFile } from '../../src/cmd/flags/config-file.js';
+import type { ServerFlags } from '../../src/cmd/flags/server-flags.js';
 import { program } from '../../src/cmd/program.js';
-import type { ServerFlags } from '../../src/cmd/server-flags.js';
 import { KVService } from '../../src/gen/keychaindb/v1/kv.js';
-import { routes } from '../../src/proxy/http/routes.js';
 
 /* Files that start our program name flags, ports and paths that it has. `packaging/check.sh` looks at their own syntax. */
 const root = fileURLToPath(new URL('../../..', import.meta.url));

@@ -3,10 +3,10 @@ import t from 'tap';
 import { noBytes, toHex } from '../../src/base/bytes.js';
 import { systemClock } from '../../src/base/clock.js';
 import { CoordinatorService, View } from '../../src/gen/keychaindb/v1/coordinator.js';
+import type { OwnCluster } from '../../src/net/grpc/cluster-name.js';
+import { Handshake } from '../../src/net/grpc/handshake.js';
+import { listen } from '../../src/net/listener.js';
 import { type ClusterVerbs, clusterVerbs } from '../../src/retry/cluster-verbs.js';
-import type { OwnCluster } from '../../src/wire/cluster-name.js';
-import { listen } from '../../src/wire/grpc-server.js';
-import { Handshake } from '../../src/wire/handshake.js';
 import { Relay } from '../../tools/lab/processes/relay.js';
 import { refusal } from '../support/refusal.js';
 

@@ -2,9 +2,14 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import { Authority, type Holder, type Lifetime, lifetimeOf } from '../../src/cmd/authority.js';
-import { Certificates } from '../../src/wire/tls/certificates.js';
-import { SecureConnector } from '../../src/wire/tls/secure-connector.js';
+import {
+  Authority,
+  type Holder,
+  type Lifetime,
+  lifetimeOf,
+} from '../../src/cmd/verbs/authority.js';
+import { Certificates } from '../../src/net/tls/certificates.js';
+import { SecureConnector } from '../../src/net/tls/secure-connector.js';
 
 /** The files of one holder of a certificate. */
 export interface Files {

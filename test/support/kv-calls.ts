@@ -3,11 +3,11 @@ import type { Random } from '../../src/base/random.js';
 import { askedOf, unaryCalls } from '../../src/data/lookup.js';
 import type { Answer, Asked, Verb } from '../../src/data/operation.js';
 import type { KVServer, KVService } from '../../src/gen/keychaindb/v1/kv.js';
-import { heldBytes } from '../../src/wire/answer-memory.js';
-import { AnswerRooms } from '../../src/wire/answer-rooms.js';
-import { toServiceError } from '../../src/wire/grpc-errors.js';
-import { traceOfCall } from '../../src/wire/grpc-trace.js';
-import { failureOf, type KvHandler, leftMsOf } from '../../src/wire/kv-service.js';
+import { AnswerRooms } from '../../src/net/grpc/answer-rooms.js';
+import { toServiceError } from '../../src/net/grpc/errors.js';
+import { traceOfCall } from '../../src/net/grpc/grpc-trace.js';
+import { failureOf, type KvHandler, leftMsOf } from '../../src/rpc/operations.js';
+import { heldBytes } from '../../src/rpc/response-budget.js';
 
 /** The unary methods of KV. */
 type KvCalls = {

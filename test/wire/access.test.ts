@@ -13,15 +13,15 @@ import {
 } from '../../src/gen/keychaindb/v1/chain.js';
 import { CoordinatorService, NodeHeartbeat } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { RaftMessage, RaftService } from '../../src/gen/keychaindb/v1/raft.js';
-import { dialStream } from '../../src/wire/framed-dialer.js';
-import { Connections, dialBidi, serveBidi } from '../../src/wire/grpc-channel.js';
-import { fromServiceError } from '../../src/wire/grpc-errors.js';
-import { listen } from '../../src/wire/grpc-server.js';
-import type { GrpcService } from '../../src/wire/grpc-service.js';
-import { Handshake } from '../../src/wire/handshake.js';
-import { Access, type AccessOptions } from '../../src/wire/tls/access.js';
-import { Certificates } from '../../src/wire/tls/certificates.js';
-import { ruleFor } from '../../src/wire/tls/rules.js';
+import { Connections, dialBidi, serveBidi } from '../../src/net/dial/connections.js';
+import { dialStream } from '../../src/net/dial/framed-dialer.js';
+import { fromServiceError } from '../../src/net/grpc/errors.js';
+import type { GrpcService } from '../../src/net/grpc/grpc-service.js';
+import { Handshake } from '../../src/net/grpc/handshake.js';
+import { listen } from '../../src/net/listener.js';
+import { Certificates } from '../../src/net/tls/certificates.js';
+import { Access, type AccessOptions } from '../../src/rpc/access.js';
+import { ruleFor } from '../../src/rpc/rules.js';
 import { Certified, connectorOf, type Files } from '../support/certified.js';
 
 /* Every call of every service, made over TLS with different certificates. */

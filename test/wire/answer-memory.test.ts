@@ -1,7 +1,7 @@
 import t from 'tap';
 import type { KeychainError } from '../../src/base/errors.js';
 import type { OperationResult } from '../../src/gen/keychaindb/v1/kv.js';
-import { AnswerMemory, AnswerRoom, unfetchedBytesMax } from '../../src/wire/answer-memory.js';
+import { AnswerMemory, AnswerRoom, unfetchedBytesMax } from '../../src/rpc/response-budget.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
 
 const megabyte = 1 << 20;

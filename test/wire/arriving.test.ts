@@ -1,6 +1,6 @@
 import t from 'tap';
 import type { KeychainError } from '../../src/base/errors.js';
-import { type Arrival, Arriving, arriveWithinSeconds } from '../../src/wire/arriving.js';
+import { type Arrival, Arriving, arriveWithinSeconds } from '../../src/rpc/request-memory.js';
 
 /** A request on a connection; remembers why it was refused. */
 class FakeArrival implements Arrival {

@@ -32,14 +32,14 @@ import {
   type OperationResult,
   PutRequest,
 } from '../../src/gen/keychaindb/v1/kv.js';
-import { AnswerMemory } from '../../src/wire/answer-memory.js';
-import { Arriving } from '../../src/wire/arriving.js';
-import { DirectCalls } from '../../src/wire/direct-calls.js';
-import { serveBidi } from '../../src/wire/grpc-channel.js';
-import { fromServiceError } from '../../src/wire/grpc-errors.js';
-import { listen } from '../../src/wire/grpc-server.js';
-import { Handshake } from '../../src/wire/handshake.js';
-import type { KvHandler } from '../../src/wire/kv-service.js';
+import { serveBidi } from '../../src/net/dial/connections.js';
+import { DirectCalls } from '../../src/net/grpc/direct-calls.js';
+import { fromServiceError } from '../../src/net/grpc/errors.js';
+import { Handshake } from '../../src/net/grpc/handshake.js';
+import { listen } from '../../src/net/listener.js';
+import type { KvHandler } from '../../src/rpc/operations.js';
+import { Arriving } from '../../src/rpc/request-memory.js';
+import { AnswerMemory } from '../../src/rpc/response-budget.js';
 import { errorResult } from '../../src/wire/operation-error.js';
 import { formatTraceparent } from '../../src/wire/trace-context.js';
 import { kvCalls } from '../support/kv-calls.js';

@@ -5,19 +5,19 @@ import { systemClock } from '../../src/base/clock.js';
 import { messageBytesMax } from '../../src/base/limits.js';
 import { RaftMessage, RaftService } from '../../src/gen/keychaindb/v1/raft.js';
 import { StreamClosing, StreamOpening } from '../../src/gen/keychaindb/v1/stream.js';
-import { Arriving } from '../../src/wire/arriving.js';
-import type { Channel } from '../../src/wire/channel.js';
+import { serveBidi } from '../../src/net/dial/connections.js';
 import {
   type Frame,
   type FrameKind,
   frameHeadBytes,
   frameKind,
   writeHead,
-} from '../../src/wire/frames/frame.js';
-import { FrameReader } from '../../src/wire/frames/frame-reader.js';
-import { serveBidi } from '../../src/wire/grpc-channel.js';
-import { listen } from '../../src/wire/grpc-server.js';
-import { Handshake } from '../../src/wire/handshake.js';
+} from '../../src/net/frames/frame.js';
+import { FrameReader } from '../../src/net/frames/frame-reader.js';
+import { Handshake } from '../../src/net/grpc/handshake.js';
+import { listen } from '../../src/net/listener.js';
+import { Arriving } from '../../src/rpc/request-memory.js';
+import type { Channel } from '../../src/wire/channel.js';
 
 const framed = (kind: number, body: Uint8Array, length = body.byteLength): Buffer => {
   const head = Buffer.alloc(frameHeadBytes);

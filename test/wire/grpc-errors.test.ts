@@ -2,8 +2,8 @@ import { status } from '@grpc/grpc-js';
 import t from 'tap';
 import { KeychainError } from '../../src/base/errors.js';
 import { checkMember } from '../../src/coordinator/registry/member-name.js';
-import { answer } from '../../src/wire/grpc-answer.js';
-import { errorHeaders, toServiceError } from '../../src/wire/grpc-errors.js';
+import { errorHeaders, toServiceError } from '../../src/net/grpc/errors.js';
+import { answer } from '../../src/net/grpc/grpc-answer.js';
 import { refusal } from '../support/refusal.js';
 
 t.test('a message that was cut within a character travels all the same', async (t) => {

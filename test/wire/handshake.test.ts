@@ -4,11 +4,11 @@ import { systemClock } from '../../src/base/clock.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { RaftMessage, type RaftServer, RaftService } from '../../src/gen/keychaindb/v1/raft.js';
 import { type TelemetryServer, TelemetryService } from '../../src/gen/keychaindb/v1/telemetry.js';
+import { Connections, dialBidi, serveBidi } from '../../src/net/dial/connections.js';
+import { dialStream } from '../../src/net/dial/framed-dialer.js';
+import { Handshake, type RefusedPeer } from '../../src/net/grpc/handshake.js';
+import { listen } from '../../src/net/listener.js';
 import { TelemetryPeers } from '../../src/telemetry/peers.js';
-import { dialStream } from '../../src/wire/framed-dialer.js';
-import { Connections, dialBidi, serveBidi } from '../../src/wire/grpc-channel.js';
-import { listen } from '../../src/wire/grpc-server.js';
-import { Handshake, type RefusedPeer } from '../../src/wire/handshake.js';
 import { ManualClock } from '../support/manual-clock.js';
 
 /* Processes of different versions on this machine. Their streams are dialed over gRPC, and as frames first. */

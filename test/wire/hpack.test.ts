@@ -1,6 +1,6 @@
 import t from 'tap';
-import { HeaderDecoder } from '../../src/wire/hpack/header-decoder.js';
-import { encodedHeaders, type Header } from '../../src/wire/hpack/header-encoder.js';
+import { HeaderDecoder } from '../../src/net/hpack/header-decoder.js';
+import { encodedHeaders, type Header } from '../../src/net/hpack/header-encoder.js';
 
 const limits = { bytesMax: 64 << 10, countMax: 128 };
 

@@ -5,12 +5,12 @@ import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { systemClock } from '../../src/base/clock.js';
 import { KVService } from '../../src/gen/keychaindb/v1/kv.js';
-import { listen } from '../../src/wire/grpc-server.js';
-import { Handshake } from '../../src/wire/handshake.js';
-import { encodedHeaders } from '../../src/wire/hpack/header-encoder.js';
-import { flag, frameType } from '../../src/wire/http2/codes.js';
-import type { Http2Stream } from '../../src/wire/http2/stream.js';
-import { Http2Server, type OpenStream } from '../../src/wire/http2-server.js';
+import { Handshake } from '../../src/net/grpc/handshake.js';
+import { encodedHeaders } from '../../src/net/hpack/header-encoder.js';
+import { flag, frameType } from '../../src/net/http2/codes.js';
+import { Http2Server, type OpenStream } from '../../src/net/http2/server.js';
+import type { Http2Stream } from '../../src/net/http2/stream.js';
+import { listen } from '../../src/net/listener.js';
 import {
   callHeaders,
   frame,

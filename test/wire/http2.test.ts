@@ -1,8 +1,8 @@
 import t from 'tap';
-import { encodedHeaders, type Header } from '../../src/wire/hpack/header-encoder.js';
-import { errorCode, flag, frameType } from '../../src/wire/http2/codes.js';
-import { Http2Connection } from '../../src/wire/http2/connection.js';
-import type { Http2Stream, StreamOwner } from '../../src/wire/http2/stream.js';
+import { encodedHeaders, type Header } from '../../src/net/hpack/header-encoder.js';
+import { errorCode, flag, frameType } from '../../src/net/http2/codes.js';
+import { Http2Connection } from '../../src/net/http2/connection.js';
+import type { Http2Stream, StreamOwner } from '../../src/net/http2/stream.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import {
   callHeaders,

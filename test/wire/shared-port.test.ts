@@ -3,8 +3,8 @@ import { createServer } from 'node:http';
 import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import t, { type Test } from 'tap';
-import { Http1Server } from '../../src/wire/http1-server.js';
-import { SharedPort, type SilenceLimits } from '../../src/wire/shared-port.js';
+import { Http1Server } from '../../src/net/http1-server.js';
+import { SharedPort, type SilenceLimits } from '../../src/net/shared-port.js';
 import { refusal } from '../support/refusal.js';
 
 interface Shared {

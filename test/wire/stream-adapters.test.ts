@@ -2,6 +2,10 @@ import t, { type Test } from 'tap';
 import { systemClock } from '../../src/base/clock.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { RaftMessage, RaftService } from '../../src/gen/keychaindb/v1/raft.js';
+import { Connections, dialBidi, serveBidi } from '../../src/net/dial/connections.js';
+import { dialStream } from '../../src/net/dial/framed-dialer.js';
+import { Handshake } from '../../src/net/grpc/handshake.js';
+import { listen } from '../../src/net/listener.js';
 import {
   type Acceptor,
   type Channel,
@@ -9,10 +13,6 @@ import {
   channelQueueMax,
 } from '../../src/wire/channel.js';
 import { emptyMessages } from '../../src/wire/empty-messages.js';
-import { dialStream } from '../../src/wire/framed-dialer.js';
-import { Connections, dialBidi, serveBidi } from '../../src/wire/grpc-channel.js';
-import { listen } from '../../src/wire/grpc-server.js';
-import { Handshake } from '../../src/wire/handshake.js';
 import { LinkWatch } from '../../src/wire/link-watch.js';
 import { Relay } from '../../tools/lab/processes/relay.js';
 

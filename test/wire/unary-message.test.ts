@@ -3,8 +3,8 @@ import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { MessageWriter } from '../../src/base/message-writer.js';
 import { GetResponse } from '../../src/gen/keychaindb/v1/kv.js';
-import { parseGrpcTimeout } from '../../src/wire/grpc-timeout.js';
-import { UnaryMessage } from '../../src/wire/unary-message.js';
+import { parseGrpcTimeout } from '../../src/net/grpc/timeout.js';
+import { UnaryMessage } from '../../src/net/grpc/unary-message.js';
 
 function frame(message: Uint8Array): Buffer {
   const head = Buffer.alloc(5);

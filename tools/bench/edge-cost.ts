@@ -5,7 +5,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { parseArgs } from 'node:util';
-import type { ReadyNotice } from '../../src/cmd/process.js';
+import type { ReadyNotice } from '../../src/cmd/terminal/process.js';
 import { KVService } from '../../src/gen/keychaindb/v1/kv.js';
 import { Lab, main } from '../lab/processes/cluster.js';
 import { cpuOf } from '../lab/processes/usage.js';

@@ -9,10 +9,10 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { systemClock } from '../../src/base/clock.js';
 import { RaftMessage, RaftService } from '../../src/gen/keychaindb/v1/raft.js';
-import { dialStream } from '../../src/wire/framed-dialer.js';
-import { Connections, dialBidi, serveBidi } from '../../src/wire/grpc-channel.js';
-import { listen } from '../../src/wire/grpc-server.js';
-import { Handshake } from '../../src/wire/handshake.js';
+import { Connections, dialBidi, serveBidi } from '../../src/net/dial/connections.js';
+import { dialStream } from '../../src/net/dial/framed-dialer.js';
+import { Handshake } from '../../src/net/grpc/handshake.js';
+import { listen } from '../../src/net/listener.js';
 import { median } from './trials/median.js';
 
 const { values } = parseArgs({

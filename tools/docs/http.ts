@@ -1,5 +1,5 @@
-import { openapi } from '../../src/proxy/http/openapi.js';
-import { routes } from '../../src/proxy/http/routes.js';
+import { openapi } from '../../src/api/rest/openapi.js';
+import { routes } from '../../src/api/rest/routes.js';
 import { code, page, prose, table } from './markdown.js';
 
 /* The parts of OpenAPI that the page shows. */

@@ -5,7 +5,7 @@
  * plain: the cluster has no TLS. Then the messages are taken, and the cluster breaks.
  */
 import { join } from 'node:path';
-import { makeCerts } from '../../src/cmd/certs.js';
+import { makeCerts } from '../../src/cmd/verbs/certs.js';
 import { Attacker, attacksOn } from './processes/attacks.js';
 import { Lab } from './processes/cluster.js';
 

@@ -7,8 +7,8 @@ import { readFileSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { createServer as createSecureServer } from 'node:tls';
 import { noBytes } from '../../src/base/bytes.js';
-import { encodedHeaders } from '../../src/wire/hpack/header-encoder.js';
-import { Http2Server } from '../../src/wire/http2-server.js';
+import { encodedHeaders } from '../../src/net/hpack/header-encoder.js';
+import { Http2Server } from '../../src/net/http2/server.js';
 
 const head = encodedHeaders([
   [':status', '200'],

@@ -8,7 +8,7 @@ import { openSync } from 'node:fs';
 import { appendFile, copyFile, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ClientTls, KeychainClient } from '../../src/client/client.js';
-import { makeCerts } from '../../src/cmd/certs.js';
+import { makeCerts } from '../../src/cmd/verbs/certs.js';
 import { Lab } from './processes/cluster.js';
 import { Load } from './processes/load.js';
 

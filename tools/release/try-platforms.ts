@@ -9,7 +9,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { freePorts } from '../../src/cmd/demo-plan.js';
+import { freePorts } from '../../src/cmd/demo/plan.js';
 import { isLevelStore } from '../../src/log/level-files.js';
 import { buildClient } from './client-folder.js';
 

@@ -10,7 +10,7 @@ import type {
   SessionRequest,
   SessionResponse,
 } from '../../gen/keychaindb/v1/kv.js';
-import { smallBytes } from '../../wire/answer-memory.js';
+import { smallBytes } from '../../rpc/response-budget.js';
 import type { Acceptor, Channel } from '../../wire/channel.js';
 import { errorResult } from '../../wire/operation-error.js';
 import { resultsMax, streamReadsMax, streamResultBytesMax, streamWaitingMax } from './limits.js';

@@ -1,10 +1,10 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { status } from '@grpc/grpc-js';
+import { type HttpReply, type Route, tokenOf, traceOf } from '../../api/rest/route.js';
 import { noBytes } from '../../base/bytes.js';
 import type { Cancel } from '../../base/clock.js';
-import { readJsonBody, txnSlackBytes } from '../../proxy/http/http-body.js';
-import { type HttpReply, type Route, tokenOf, traceOf } from '../../proxy/http/route.js';
+import { readJsonBody, txnSlackBytes } from '../../net/http/body.js';
 import type { Call } from '../call.js';
 import type { Calls } from '../client-call.js';
 import { EtcdError, toEtcdError } from '../errors.js';

@@ -1,7 +1,7 @@
 import type { ServerResponse } from 'node:http';
+import type { HttpStream } from '../../api/rest/route.js';
 import type { Clock } from '../../base/clock.js';
-import type { HttpStream } from '../../proxy/http/route.js';
-import { beginStream, isProxied, sendHeartbeats } from '../../proxy/http/streamed-answer.js';
+import { beginStream, isProxied, sendHeartbeats } from '../../net/http/streamed-answer.js';
 import { StreamChannel } from '../../wire/stream-channel.js';
 import { toEtcdError } from '../errors.js';
 import type { StreamCall } from '../stream-calls.js';

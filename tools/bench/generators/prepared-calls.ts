@@ -1,15 +1,15 @@
 import { connect, type Socket } from 'node:net';
 import { addressOf } from '../../../src/base/address.js';
-import { readsTo } from '../../../src/wire/frames/shared-reads.js';
+import { readsTo } from '../../../src/net/frames/shared-reads.js';
 import {
   flag,
   frameBytesDefault,
   frameType,
   windowDefault,
   windowMax,
-} from '../../../src/wire/http2/codes.js';
-import { FrameReader } from '../../../src/wire/http2/frame-reader.js';
-import { Output } from '../../../src/wire/http2/output.js';
+} from '../../../src/net/http2/codes.js';
+import { FrameReader } from '../../../src/net/http2/frame-reader.js';
+import { Output } from '../../../src/net/http2/output.js';
 import { grpcFrame } from '../protocols/frame.js';
 import type { Generated } from './generator.js';
 

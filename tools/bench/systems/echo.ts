@@ -1,7 +1,7 @@
 import { createServer } from 'node:http';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
+import { getJson, putJson } from '../../../src/api/json/json.js';
 import { GetResponse, PutResponse } from '../../../src/gen/keychaindb/v1/kv.js';
-import { getJson, putJson } from '../../../src/proxy/http/json.js';
 import { protocols } from '../protocols/protocols.js';
 
 /*

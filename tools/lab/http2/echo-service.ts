@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import type { ServerDuplexStream, ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
-import { Arriving } from '../../../src/wire/arriving.js';
-import { GrpcCalls } from '../../../src/wire/grpc-calls.js';
+import { GrpcCalls } from '../../../src/net/grpc/server.js';
+import { Arriving } from '../../../src/rpc/request-memory.js';
 
 function raw(bytes: unknown): Buffer {
   return bytes as Buffer;

@@ -1,7 +1,7 @@
-import { errorCode, flag, frameType } from '../../../src/wire/http2/codes.js';
-import { Http2Connection } from '../../../src/wire/http2/connection.js';
-import type { RequestHead } from '../../../src/wire/http2/request-head.js';
-import type { Http2Stream } from '../../../src/wire/http2/stream.js';
+import { errorCode, flag, frameType } from '../../../src/net/http2/codes.js';
+import { Http2Connection } from '../../../src/net/http2/connection.js';
+import type { RequestHead } from '../../../src/net/http2/request-head.js';
+import type { Http2Stream } from '../../../src/net/http2/stream.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import {
   callHeaders,

@@ -7,12 +7,12 @@ import { CoordinatorService, MemberState } from '../../../src/gen/keychaindb/v1/
 import { KVService } from '../../../src/gen/keychaindb/v1/kv.js';
 import { RaftService } from '../../../src/gen/keychaindb/v1/raft.js';
 import { TelemetryService } from '../../../src/gen/keychaindb/v1/telemetry.js';
-import { dialStream } from '../../../src/wire/framed-dialer.js';
-import { Connections } from '../../../src/wire/grpc-channel.js';
-import { fromServiceError } from '../../../src/wire/grpc-errors.js';
-import { Handshake } from '../../../src/wire/handshake.js';
-import { type CertificateFiles, Certificates } from '../../../src/wire/tls/certificates.js';
-import { SecureConnector } from '../../../src/wire/tls/secure-connector.js';
+import { Connections } from '../../../src/net/dial/connections.js';
+import { dialStream } from '../../../src/net/dial/framed-dialer.js';
+import { fromServiceError } from '../../../src/net/grpc/errors.js';
+import { Handshake } from '../../../src/net/grpc/handshake.js';
+import { type CertificateFiles, Certificates } from '../../../src/net/tls/certificates.js';
+import { SecureConnector } from '../../../src/net/tls/secure-connector.js';
 
 type Method = MethodDefinition<unknown, unknown>;
 type Fields = Readonly<Record<string, unknown>>;

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { freePorts } from '../../../src/cmd/demo-plan.js';
+import { freePorts } from '../../../src/cmd/demo/plan.js';
 import { Lab, type LabProcess, main } from './cluster.js';
 import { startLogged } from './faults.js';
 

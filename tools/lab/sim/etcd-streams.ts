@@ -1,3 +1,4 @@
+import { kvHandler } from '../../../src/api/service.js';
 import { tokenOf } from '../../../src/auth/token.js';
 import { noBytes } from '../../../src/base/bytes.js';
 import { KeychainError } from '../../../src/base/errors.js';
@@ -5,7 +6,6 @@ import { Calls } from '../../../src/etcd/client-call.js';
 import { acceptWatches } from '../../../src/etcd/watch-stream.js';
 import type { WatchRequest, WatchResponse } from '../../../src/gen/etcdserverpb/watch.js';
 import type { ProxyHandle } from '../../../src/proxy/runtime.js';
-import { kvHandler } from '../../../src/proxy/service.js';
 import { ProxyWatches } from '../../../src/proxy/watches.js';
 import { check } from '../base/check.js';
 import { SeededRandom } from '../base/seeded-random.js';

@@ -1,0 +1,122 @@
+import type { Socket } from 'node:net';
+import { whyNoOperator } from '../auth/claim.js';
+import { noBytes } from '../base/bytes.js';
+import { KeychainError } from '../base/errors.js';
+import { askedOf, responseTo } from '../data/lookup.js';
+import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
+import type { GetAuthResponse } from '../gen/keychaindb/v1/kv.js';
+import { TelemetryService } from '../gen/keychaindb/v1/telemetry.js';
+import { claimedUser } from '../proxy/audit.js';
+import type { ProxyHandle } from '../proxy/runtime.js';
+import type { Access } from '../rpc/access.js';
+import { certifiedUser } from '../rpc/certified-user.js';
+import { failureOf } from '../rpc/operations.js';
+import type { AuditLog } from '../telemetry/audit-log.js';
+
+/** Calls about the cluster that anybody may make: they show its processes, no key, and change nothing. All others are for operators. */
+const openCalls: ReadonlySet<string> = new Set([
+  CoordinatorService.getMembers.path,
+  CoordinatorService.chainStatus.path,
+  CoordinatorService.clusterStatus.path,
+  CoordinatorService.watchViews.path,
+  CoordinatorService.heartbeat.path,
+]);
+
+/** Milliseconds that the chain may take to identify the caller, and then any node. */
+const strongMs = 1_000;
+const localMs = 500;
+
+/** Keeps the verbs of operators for operators. Coordinators know no users, so the proxy asks a node. */
+export class Operators {
+  readonly #proxy: Pick<ProxyHandle, 'execute' | 'state' | 'needsUsers'>;
+  readonly #access: Pick<Access, 'notOperator'> | undefined;
+  readonly #report: AuditLog;
+
+  /**
+   * @param access of the address for clients; undefined: it has no TLS
+   * @param report writes the audit log
+   */
+  constructor(
+    proxy: Pick<ProxyHandle, 'execute' | 'state' | 'needsUsers'>,
+    access?: Pick<Access, 'notOperator'>,
+    report: AuditLog = () => undefined,
+  ) {
+    this.#proxy = proxy;
+    this.#access = access;
+    this.#report = report;
+  }
+
+  /** Throws the reason why the caller may not make a call. @param path of the gRPC method */
+  async permit(path: string, token: string | undefined, socket: Socket | undefined): Promise<void> {
+    if (openCalls.has(path)) return;
+    const uncertified = this.#access?.notOperator(socket, path);
+    const caller = { verb: path, user: claimedUser(token) };
+    try {
+      if (uncertified !== undefined) await this.#permitRoot(token, uncertified);
+      else if (!(await this.#permitCertified(token))) caller.user = certifiedUser(token) ?? '';
+    } catch (thrown) {
+      this.#report({ ...caller, reason: KeychainError.from(thrown).reason });
+      throw thrown;
+    }
+    // The console asks for traces again and again: without a name these lines would tell nothing.
+    if (caller.user === '' && path === TelemetryService.getTrace.path) return;
+    this.#report({ ...caller, reason: '' });
+  }
+
+  /**
+   * The login of an operator stands for the certificate of one, if the cluster needs users. The chain has to say so now: the users of a
+   * node that was left behind may be old.
+   */
+  async #permitRoot(token: string | undefined, uncertified: KeychainError): Promise<void> {
+    const status = await this.#statusOf(token, false);
+    if (status?.enabled !== true) throw uncertified;
+    this.#decide(status);
+  }
+
+  /** False: the call is permitted, though no node has checked the token. */
+  async #permitCertified(token: string | undefined): Promise<boolean> {
+    const status = await this.#ask(token);
+    if (status === undefined && !this.#proxy.needsUsers) return false;
+    if (status === undefined) throw nobodyKnows();
+    this.#decide(status);
+    return status.enabled;
+  }
+
+  #decide(status: GetAuthResponse): void {
+    const refusal = whyNoOperator(status);
+    if (refusal !== undefined) throw refusal;
+  }
+
+  /**
+   * Undefined: no node answers. Operators repair such a cluster with these verbs. So a proxy that has never heard of users lets them
+   * through.
+   */
+  async #ask(token: string | undefined): Promise<GetAuthResponse | undefined> {
+    const isReachable = [...this.#proxy.state.nodes.values()].some(({ connected }) => connected);
+    if (!isReachable) return undefined;
+    return (await this.#statusOf(token, false)) ?? this.#statusOf(token, true);
+  }
+
+  async #statusOf(token: string | undefined, local: boolean): Promise<GetAuthResponse | undefined> {
+    const operation = askedOf('getAuth', { local, summary: true });
+    const timeoutMs = local ? localMs : strongMs;
+    const { result } = await this.#proxy.execute({
+      id: 0,
+      timeoutMs,
+      trace: noBytes,
+      token,
+      operation,
+    });
+    const status = responseTo('getAuth', result);
+    if (status !== undefined) return status;
+    const error = failureOf(result);
+    if (error.status === 'UNAUTHENTICATED') throw error;
+    return undefined;
+  }
+}
+
+function nobodyKnows(): KeychainError {
+  const message =
+    'no node answers, so nobody can say whether you are an operator: send this to a coordinator directly';
+  return new KeychainError('NOT_SERVING', message);
+}

@@ -1,0 +1,155 @@
+import type { ServerResponse } from 'node:http';
+import type { KeychainError } from '../../base/errors.js';
+import { checkWatch } from '../../data/watch.js';
+import type { KeyChange, WatchStart } from '../../gen/keychaindb/v1/kv.js';
+import { errorJson } from '../../net/http/error-json.js';
+import { beginStream, sendHeartbeats } from '../../net/http/streamed-answer.js';
+import type { WatchReader } from '../../retry/watches.js';
+import { byRevision } from '../../wire/watch-parts.js';
+import { keyIn, wholeOf } from '../json/fields.js';
+import { changesJson, httpStatusOf } from '../json/json.js';
+import { queryOf } from './request-input.js';
+import {
+  type HttpRequest,
+  type HttpStream,
+  headerOf,
+  type Route,
+  type RouteContext,
+  tokenOf,
+} from './route.js';
+
+export const watchRoutes: readonly Route[] = [{ method: 'GET', path: '/v1/watch', run: watch }];
+
+/** Bytes that may wait for one client. */
+const unsentBytesMax = 1 << 20;
+/** Bytes that may wait for all clients together, about. */
+const unsentBytesMaxOfAll = 64 << 20;
+/** Responses that wait for their clients. */
+const waiting = new Set<ServerResponse>();
+
+function watch(
+  { watches, limits, clock }: RouteContext,
+  { message, query }: HttpRequest,
+): HttpStream {
+  // A browser that connects again names the last revision that it has.
+  const last = headerOf(message, 'last-event-id') ?? '';
+  const next = /^\d{1,15}$/.test(last) ? Number(last) + 1 : undefined;
+  const start = { ...startOf(query, next), token: tokenOf(message) };
+  const error = checkWatch(start, limits);
+  if (error !== undefined) throw error;
+  const isEvents = message.headers.accept?.includes('text/event-stream') === true;
+  return {
+    open: (response) => {
+      // Nothing follows the headers of an answer to HEAD.
+      if (message.method === 'HEAD') {
+        response.end();
+        return;
+      }
+      const reader = new HttpReader(response, isEvents ? events : lines);
+      const open = watches.open(start, reader);
+      sendHeartbeats(response, clock, () => reader.progress());
+      response.on('drain', () => {
+        waiting.delete(response);
+        open.resume();
+      });
+      response.on('close', () => {
+        waiting.delete(response);
+        open.close();
+      });
+    },
+  };
+}
+
+function startOf(query: string, next: number | undefined): WatchStart {
+  const asked = queryOf('GET /v1/watch', query);
+  const [from, to] = [keyIn(query, 'from'), keyIn(query, 'to')];
+  const range = { from, to, prefix: keyIn(query, 'prefix') };
+  return {
+    id: 0,
+    key: keyIn(query, 'key'),
+    keys: 'key' in asked ? undefined : range,
+    revision: next ?? wholeOf(asked.revision, 'revision'),
+    previous: asked.previous === true,
+    noPuts: asked.puts === false,
+    noDeletions: asked.deletions === false,
+  };
+}
+
+/** How changes are written. */
+interface Format {
+  readonly contentType: string;
+  /** No changes: the client has every change through this revision. */
+  changes(revision: number, changes: readonly KeyChange[]): string;
+  error(error: KeychainError): string;
+}
+
+const lines: Format = {
+  contentType: 'application/x-ndjson',
+  changes: (revision, changes) => `${changesJson(revision, changes)}\n`,
+  error: (error) => `${errorJson(error)}\n`,
+};
+
+/** Server-sent events. An event without data only tells the browser how far it has come. */
+const events: Format = {
+  contentType: 'text/event-stream',
+  changes: (revision, changes) => {
+    const data = changes.length === 0 ? '' : `data: ${changesJson(revision, changes)}\n`;
+    return `id: ${revision}\n${data}\n`;
+  },
+  error: (error) => `event: error\ndata: ${errorJson(error)}\n\n`,
+};
+
+/** The texts of changes: all clients that are told of the same changes share the bytes, also while these wait. */
+const texts = new Map([lines, events].map((format) => [format, new WeakMap<object, Buffer>()]));
+
+function textOf(format: Format, changes: readonly KeyChange[]): Buffer {
+  const known = texts.get(format)?.get(changes);
+  if (known !== undefined) return known;
+  const groups = byRevision(changes);
+  const text = Buffer.from(
+    groups.map((each) => format.changes(each.revision, each.changes)).join(''),
+  );
+  texts.get(format)?.set(changes, text);
+  return text;
+}
+
+class HttpReader implements WatchReader {
+  readonly #response: ServerResponse;
+  readonly #format: Format;
+  /** The client was sent every change through this revision. */
+  #revision = 0;
+
+  constructor(response: ServerResponse, format: Format) {
+    this.#response = response;
+    this.#format = format;
+  }
+
+  isFull(): boolean {
+    const { writableLength, writableNeedDrain } = this.#response;
+    // Without a "drain" to come the watch would never go on.
+    if (!writableNeedDrain) return false;
+    return writableLength > Math.min(unsentBytesMax, unsentBytesMaxOfAll / waiting.size);
+  }
+
+  tell(changes: readonly KeyChange[], revision: number): void {
+    const format = this.#format;
+    const response = this.#response;
+    beginStream(response, format.contentType);
+    this.#revision = revision;
+    const text = changes.length === 0 ? this.progress() : textOf(format, changes);
+    if (!response.write(text)) waiting.add(response);
+  }
+
+  progress(): string {
+    return this.#format.changes(this.#revision, []);
+  }
+
+  refuse(error: KeychainError): void {
+    const response = this.#response;
+    if (response.headersSent) response.end(this.#format.error(error));
+    else {
+      response.writeHead(httpStatusOf(error), { 'content-type': 'application/json' });
+      response.end(errorJson(error));
+    }
+  }
+}

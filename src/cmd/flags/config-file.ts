@@ -1,0 +1,81 @@
+import type { Command, Option } from 'commander';
+import { KeychainError } from '../../base/errors.js';
+import { readTextFile } from '../../base/text-file.js';
+import type { Setting } from './config-settings.js';
+import { switchValue } from './options.js';
+
+/*
+ * A file that gives flags their values: a JSON or YAML object with flags, without their dashes, as keys: `{"listen":
+ * "127.0.0.1:7100", "heartbeat-ms": 50}`. Named by --config or KEYCHAINDB_CONFIG. A flag wins over the environment, the
+ * environment over the file, and the file over the default.
+ */
+
+const configVariable = 'KEYCHAINDB_CONFIG';
+
+/** Applies the config file to the command that `argv` (without node and script) names. Throws KeychainError BAD_REQUEST. */
+export async function applyConfigFile(root: Command, argv: readonly string[]): Promise<void> {
+  const typed = fileIn(argv);
+  const file = typed ?? process.env[configVariable];
+  if (file === undefined || file === '') return;
+  const command = commandIn(root, argv);
+  const text = readTextFile(file, `the config file ${file}`);
+  const { parseConfig, settingsOf } = await import('./config-settings.js');
+  const options = command.options.filter(({ long }) => long !== '--config');
+  try {
+    const own = Object.entries(parseConfig(text, file)).filter(
+      ([key]) => typed !== undefined || !isForOthers(root, command, key),
+    );
+    for (const [key, value] of Object.entries(settingsOf(options, Object.fromEntries(own)))) {
+      const option = options.find(({ long }) => long === `--${key}`);
+      if (option === undefined || value === undefined) continue;
+      command.setOptionValueWithSource(option.attributeName(), parsed(option, value), 'config');
+    }
+  } catch (error) {
+    const message = `the config file ${file}: ${(error as Error).message}`;
+    throw new KeychainError('BAD_REQUEST', message, { field: 'config' }, error);
+  }
+}
+
+/** The variable may name the file of a server in the same container. Its settings must not reach, or stop, a client command. */
+function isForOthers(root: Command, command: Command, key: string): boolean {
+  const takes = ({ options }: Command): boolean =>
+    options.some(({ long, envVar }) => long === `--${key}` && envVar !== undefined);
+  const isKnown = (each: Command): boolean => takes(each) || each.commands.some(isKnown);
+  return !takes(command) && isKnown(root);
+}
+
+function fileIn(all: readonly string[]): string | undefined {
+  // The words after -- belong to a command that this process runs.
+  const end = all.indexOf('--');
+  const argv = end < 0 ? all : all.slice(0, end);
+  const at = argv.findIndex((word) => word === '--config' || word.startsWith('--config='));
+  if (at < 0) return undefined;
+  const word = argv[at] ?? '';
+  return word === '--config' ? argv[at + 1] : word.slice('--config='.length);
+}
+
+/** Subcommands come before anything else. */
+function commandIn(root: Command, argv: readonly string[]): Command {
+  let command = root;
+  for (const word of argv) {
+    const next = command.commands.find((c) => c.name() === word || c.aliases().includes(word));
+    if (next === undefined) break;
+    command = next;
+  }
+  return command;
+}
+
+/** A setting is read as its flag is. The items of a list are joined with commas. */
+function parsed(option: Option, value: Setting): unknown {
+  const { argChoices } = option;
+  const text = String(value);
+  try {
+    if (option.isBoolean()) return switchValue(text) !== option.negate;
+    if (argChoices?.includes(text) === false)
+      throw new Error(`it is one of ${argChoices.join(', ')}`);
+    return option.parseArg === undefined ? text : option.parseArg(text, undefined);
+  } catch (error) {
+    const message = `${option.long?.slice(2)}: "${text}" is not taken: ${(error as Error).message}`;
+    throw new KeychainError('BAD_REQUEST', message, {}, error);
+  }
+}

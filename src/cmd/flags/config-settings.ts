@@ -1,0 +1,41 @@
+import { Type } from '@sinclair/typebox';
+import type { Option } from 'commander';
+import { parseDocument } from 'yaml';
+import { KeychainError } from '../../base/errors.js';
+import { checked, parseJson } from '../../base/json-input.js';
+
+/* The syntax and the schema of the config file. Loaded only if there is such a file. All errors are BAD_REQUEST. */
+
+export type Setting = boolean | number | string | readonly string[];
+
+const anyObject = Type.Record(Type.String(), Type.Unknown());
+const ofSwitch = Type.Union([Type.Boolean(), Type.String(), Type.Number()]);
+const ofValue = Type.Union([Type.String(), Type.Number(), Type.Array(Type.String())]);
+
+/** The name of the file decides between JSON and YAML; if it does not, an opening brace means JSON. */
+export function parseConfig(text: string, file: string): Readonly<Record<string, unknown>> {
+  const isJson = /\.json$/i.test(file) || (!/\.ya?ml$/i.test(file) && /^\s*\{/.test(text));
+  return checked(anyObject, isJson ? parseJson(text) : parseYaml(text));
+}
+
+/** Scalars stay text, as on the command line: the id 007 does not become 7. */
+function parseYaml(text: string): unknown {
+  const document = parseDocument(text, { schema: 'failsafe', customTags: ['null'] });
+  const [error] = [...document.errors, ...document.warnings];
+  if (error === undefined) return document.toJS();
+  // The first line names line and column. The others quote the file, which may hold a password.
+  throw new KeychainError('BAD_REQUEST', `it is not YAML: ${error.message.split(/:?\n/, 1)}`);
+}
+
+/** The values of these options, under their names without dashes. */
+export function settingsOf(
+  options: readonly Option[],
+  values: unknown,
+): Readonly<Record<string, Setting | undefined>> {
+  const fields = options.map((option) => {
+    const schema = Type.Optional(option.isBoolean() ? ofSwitch : ofValue);
+    return [option.long?.slice(2) ?? '', schema] as const;
+  });
+  const schema = Type.Object(Object.fromEntries(fields), { additionalProperties: false });
+  return checked(schema, values, { member: 'setting' });
+}

@@ -1,0 +1,66 @@
+import { setFlagsFromString } from 'node:v8';
+import { KeychainError } from '../../base/errors.js';
+import { exitCodeOf, exitCodes } from '../../base/exit-codes.js';
+import { say } from '../../base/terminal-text.js';
+import type { Logger } from '../../telemetry/log.js';
+
+/** The message that a process sends over IPC to the process that started it, if there is a channel. */
+export interface ReadyNotice {
+  readonly ready: true;
+  readonly grpc: string;
+  readonly http: string;
+}
+
+/** Ends the process at once: nothing after a broken invariant or a failed sync is ever acknowledged. */
+export function fatal(log: Logger): (error: unknown) => void {
+  return (error) => {
+    const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
+    const reason = error instanceof KeychainError ? error.reason : 'INTERNAL';
+    log.fatal({ reason }, error instanceof KeychainError ? error.message : text);
+    process.exit(exitCodes.failed);
+  };
+}
+
+/** Prints why a verb failed, and returns the verb's exit code. */
+export function failed(thrown: unknown): number {
+  const error = KeychainError.from(thrown);
+  say(`${error.reason}: ${error.message}`);
+  return exitCodeOf(error);
+}
+
+/** @param http the address for HTTP alone, if there is one */
+export function announce(log: Logger, grpc: string, http = grpc): void {
+  log.info({ grpc, http }, `gRPC on ${grpc}, HTTP on ${http}`);
+  const notice: ReadyNotice = { ready: true, grpc, http };
+  process.send?.(notice);
+}
+
+/**
+ * Resolves at SIGINT or SIGTERM, or when the process that started this one over IPC is gone. A second SIGTERM ends the
+ * process at once. SIGHUP counts as SIGTERM.
+ */
+export function untilStopped(): Promise<'SIGINT' | 'SIGTERM' | 'disconnect'> {
+  return new Promise((resolve) => {
+    process.once('SIGINT', () => resolve('SIGINT'));
+    process.once('SIGTERM', () => resolve('SIGTERM'));
+    // A terminal that closes sends SIGHUP to all of its processes: a process with a parent over IPC waits for its parent instead.
+    process.on('SIGHUP', () => {
+      if (!process.connected) resolve('SIGTERM');
+    });
+    if (process.channel) process.once('disconnect', () => resolve('disconnect'));
+  });
+}
+
+/** At SIGUSR1 Node would open its debugger, and every user of the machine could control this process. */
+export function keepDebuggerShut(): void {
+  process.on('SIGUSR1', () => undefined);
+}
+
+/**
+ * Lets the heap grow to three times its live objects between two full garbage collections (decision 62). V8 would give a small heap
+ * a few megabytes, and the buffers of writes fill them several times a second.
+ */
+export function collectGarbageRarely(): void {
+  const flag = '--heap-growing-percent';
+  if (!process.execArgv.some((word) => word.startsWith(flag))) setFlagsFromString(`${flag}=200`);
+}

@@ -1,0 +1,99 @@
+import { columnsIn, cut, plain } from '../../base/terminal-text.js';
+import type { Problem } from '../../proxy/problems.js';
+import type { NodeRow, StatusReport } from '../../proxy/status.js';
+import { table } from '../terminal/table.js';
+
+/* `keychaindb status` for a person at a terminal. Pipes get the tables of status.ts, which scripts may parse. */
+
+const width = 80;
+
+/** @param details the tables of all nodes and coordinators, for --wide */
+export function statusScreen(report: StatusReport, details?: string): string {
+  const blocks = [
+    wrap(headline(report), ''),
+    details ?? overview(report),
+    ...report.problems.map((problem) => problemText(problem, report.nodes)),
+  ];
+  return `${blocks.map((block) => block.trimEnd()).join('\n\n')}\n`;
+}
+
+function headline({ servers, nodes, problems }: StatusReport): string {
+  const state =
+    problems.length === 0
+      ? 'Healthy'
+      : `${problems.length} problem${problems.length === 1 ? '' : 's'}`;
+  const [all, what] = servers.length === 0 ? [nodes, 'nodes'] : [servers, 'servers'];
+  const serving = all.filter((each) => each.state.toLowerCase() === 'serving');
+  return `${state}: ${serving.length} of ${all.length} ${what} serve.`;
+}
+
+/** One row for each process. */
+function overview({ servers, nodes, coordinators, leader }: StatusReport): string {
+  const revisionOf = (id: string): string => nodes.find((n) => n.id === id)?.revision ?? '-';
+  const rows = [
+    ...servers.map(({ id, address, state, role, coordinator, version }) => {
+      const roles = [role, coordinator !== '' && coordinator === leader ? 'leader' : ''];
+      return [id, address, state, roles.filter(Boolean).join(', '), revisionOf(id), version];
+    }),
+    ...nodes
+      .filter(({ id }) => !servers.some((server) => server.id === id))
+      .map((n) => [
+        n.id,
+        n.address,
+        n.drained ? 'drained' : n.state.toLowerCase(),
+        n.role,
+        n.revision ?? '-',
+        n.version,
+      ]),
+    ...coordinators
+      .filter(({ id }) => !servers.some((server) => server.coordinator === id))
+      .map((c) => [c.id, c.address, c.answered ? c.role : 'down', 'coordinator', '-', c.version]),
+  ].map((row) => row.map(plain));
+  const header = [
+    rows.length === servers.length ? 'SERVER' : 'PROCESS',
+    'ADDRESS',
+    'STATE',
+    'ROLE',
+    'REVISION',
+    'VERSION',
+  ];
+  const whole = table(header, rows);
+  if (whole.split('\n').every((line) => columnsIn(line) <= width)) return whole;
+  const narrow = ([id = '', , ...rest]: readonly string[]): string[] => [cut(id, 26), ...rest];
+  return table(narrow(header), rows.map(narrow));
+}
+
+function problemText(
+  { kind, id, message, steps, passing }: Problem,
+  nodes: readonly NodeRow[],
+): string {
+  const lines = [wrap(`${passing ? 'Passing' : 'Problem'}: ${message}.`, '')];
+  const joining = nodes.find((node) => kind === 'node-joining' && node.id === id);
+  if (joining !== undefined) lines.push(progress(joining));
+  for (const { text, command, irreversible } of steps) {
+    const sentence = `${text.charAt(0).toUpperCase()}${text.slice(1)}${irreversible ? ' (cannot be undone)' : ''}`;
+    lines.push(`  - ${wrap(`${sentence}${command === '' ? '.' : ':'}`, '    ').trimStart()}`);
+    if (command !== '') lines.push(wrap(command, '      ', ' \\'));
+  }
+  return lines.join('\n');
+}
+
+function progress({ watermark, lag }: NodeRow): string {
+  const done = Number(watermark ?? 0);
+  const total = done + (lag ?? 0);
+  const share = total === 0 ? 0 : done / total;
+  const bar = '#'.repeat(Math.floor(share * 24)).padEnd(24, '-');
+  return `  [${bar}] ${Math.floor(share * 100)}%, ${done} of ${total} entries`;
+}
+
+/** Breaks lines between words, never within quotes. @param continuation ends each line but the last */
+function wrap(text: string, indent: string, continuation = ''): string {
+  const lines: string[] = [];
+  const words = continuation === '' ? /\S+/g : /(?:\\'|'[^']*'|\S)+/g;
+  for (const [word] of plain(text).matchAll(words)) {
+    const longer = `${lines.at(-1)} ${word}`;
+    if (lines.length > 0 && columnsIn(longer + continuation) <= width) lines.splice(-1, 1, longer);
+    else lines.push(indent + word);
+  }
+  return lines.join(`${continuation}\n`);
+}

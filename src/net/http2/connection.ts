@@ -1,0 +1,241 @@
+import { HpackError } from '../hpack/header-decoder.js';
+import { ClientSettings } from './client-settings.js';
+import {
+  ConnectionError,
+  type ErrorCode,
+  errorCode,
+  flag,
+  frameType,
+  setting,
+  tooWide,
+  windowDefault,
+  windowMax,
+} from './codes.js';
+import { Patience } from './flood-limit.js';
+import { FrameReader } from './frame-reader.js';
+import { type ArrivedHeaders, HeaderBlocks, refuseCircle } from './header-blocks.js';
+import { Output } from './output.js';
+import type { RequestHead } from './request-head.js';
+import { Sender } from './sender.js';
+import type { Http2Stream, StreamOwner } from './stream.js';
+import { connectionWindow, Streams, streamWindow } from './streams.js';
+
+export interface ConnectionLimits {
+  readonly streamsMax: number;
+  readonly headerBytesMax: number;
+  readonly headersMax: number;
+}
+
+/** The world around a connection. */
+export interface ConnectionPort {
+  /** The output has its first bytes: send it at the end of the turn. */
+  wake(): void;
+  /** Send the output, then end the socket. */
+  over(): void;
+  /** A client has sent the headers of a request. */
+  opened(stream: Http2Stream, head: RequestHead): StreamOwner;
+}
+
+const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
+/** A client that grants fewer bytes at a time makes work without content. */
+const tinyGrant = 1 << 10;
+const lastPing = Buffer.from('goodbye!');
+
+/** The server's side of one HTTP/2 connection, without a socket: bytes in, calls of the port and `sender.output` out. */
+export class Http2Connection {
+  readonly sender: Sender;
+  readonly streams: Streams;
+  readonly #output: Output;
+  readonly #port: ConnectionPort;
+  readonly #reader = new FrameReader();
+  readonly #headers: HeaderBlocks;
+  readonly #settings = new ClientSettings();
+  readonly #patience = new Patience();
+  #prefaceBytes = 0;
+  #isGreeted = false;
+  #isDraining = false;
+  #isOver = false;
+
+  constructor(port: ConnectionPort, limits: ConnectionLimits) {
+    this.#port = port;
+    const { streamsMax, headerBytesMax, headersMax } = limits;
+    this.#headers = new HeaderBlocks({ bytesMax: headerBytesMax, countMax: headersMax });
+    const output = new Output(() => port.wake());
+    this.#output = output;
+    this.sender = new Sender(output);
+    this.streams = new Streams({
+      ...{ sender: this.sender, patience: this.#patience, streamsMax },
+      opened: (stream, head) => port.opened(stream, head),
+      closed: () => this.#endIfIdle(),
+      end: (code, message) => this.end(code, message),
+    });
+    output.frame(frameType.settings, 0, 0, 18);
+    output.setting(setting.maxConcurrentStreams, streamsMax);
+    output.setting(setting.initialWindowSize, streamWindow);
+    output.setting(setting.maxHeaderListSize, headerBytesMax);
+    output.windowUpdate(0, connectionWindow - windowDefault);
+  }
+
+  /** @param now milliseconds that never go back */
+  receive(chunk: Buffer, now: number): void {
+    if (this.#isOver) return;
+    this.#patience.now = now;
+    const reader = this.#reader;
+    try {
+      reader.add(this.#prefaceBytes < preface.byteLength ? this.#greet(chunk) : chunk);
+      while (!this.#isOver && reader.next()) this.#frame(reader);
+    } catch (error) {
+      if (error instanceof ConnectionError) this.end(error.code, error.message);
+      else if (error instanceof HpackError) this.end(errorCode.compression, error.message);
+      else throw error;
+    }
+  }
+
+  /** Takes no new requests. The port hears when the last stream is over. */
+  drain(): void {
+    if (this.#isDraining || this.#isOver) return;
+    this.#isDraining = true;
+    // Requests that are on their way are still served: the answer to the ping follows them.
+    this.#goaway(windowMax, errorCode.none, 'shutting down');
+    this.ping(lastPing);
+  }
+
+  /** @param payload eight bytes */
+  ping(payload: Uint8Array): void {
+    if (this.#isOver) return;
+    this.#output.frame(frameType.ping, 0, 0, 8);
+    this.#output.add(payload);
+  }
+
+  /** Gives up all streams, and tells the client why. */
+  end(code: ErrorCode, message: string): void {
+    if (this.#isOver) return;
+    this.#goaway(this.streams.lastId, code, message);
+    this.lost();
+    this.#port.over();
+  }
+
+  /** The socket is closed. */
+  lost(): void {
+    this.#isOver = true;
+    this.streams.closeAll();
+  }
+
+  #greet(chunk: Buffer): Buffer {
+    const begin = this.#prefaceBytes;
+    const bytes = Math.min(preface.byteLength - begin, chunk.byteLength);
+    if (preface.compare(chunk, 0, bytes, begin, begin + bytes) !== 0) {
+      throw new ConnectionError(errorCode.protocol, 'the connection does not begin as HTTP/2 does');
+    }
+    this.#prefaceBytes += bytes;
+    return chunk.subarray(bytes);
+  }
+
+  #frame(frame: FrameReader): void {
+    const { type } = frame;
+    if (this.#headers.isOpen) this.#arrived(this.#headers.continue(frame));
+    else if (!this.#isGreeted && type !== frameType.settings) {
+      throw new ConnectionError(errorCode.protocol, 'the first frame has no settings');
+    } else if (type === frameType.data) this.streams.data(frame);
+    else if (type === frameType.headers) this.#arrived(this.#headers.begin(frame));
+    else if (type === frameType.windowUpdate) this.#windowUpdate(frame);
+    else {
+      this.#patience.idle();
+      this.#control(frame);
+    }
+  }
+
+  #arrived(headers: ArrivedHeaders | undefined): void {
+    if (headers !== undefined) this.streams.headers(headers);
+  }
+
+  #control(frame: FrameReader): void {
+    const { type, streamId, flags, bytes, begin, end } = frame;
+    const isAck = (flags & flag.ack) !== 0;
+    switch (type) {
+      case frameType.priority:
+        expect(frame, 5, true);
+        refuseCircle(bytes.readUInt32BE(begin), streamId);
+        return;
+      case frameType.reset:
+        expect(frame, 4, true);
+        this.streams.reset(streamId);
+        return;
+      case frameType.settings:
+        expect(frame, isAck ? 0 : end - begin, false);
+        if (!isAck) this.#settingsOf(frame);
+        return;
+      case frameType.ping:
+        expect(frame, 8, false);
+        this.#pinged(bytes.subarray(begin, end), isAck);
+        return;
+      case frameType.goaway:
+        expect(frame, Math.max(8, end - begin), false);
+        this.streams.isFinal = true;
+        this.#endIfIdle();
+        return;
+      case frameType.pushPromise:
+      case frameType.continuation:
+        throw new ConnectionError(errorCode.protocol, 'a frame comes where it is not allowed');
+    }
+  }
+
+  #settingsOf(frame: FrameReader): void {
+    this.#settings.read(frame);
+    this.#isGreeted = true;
+    this.#output.frame(frameType.settings, flag.ack, 0, 0);
+    this.streams.resize(this.#settings.window);
+  }
+
+  #pinged(payload: Buffer, isAck: boolean): void {
+    if (!isAck) {
+      this.#output.frame(frameType.ping, flag.ack, 0, 8);
+      this.#output.add(payload);
+    } else if (this.#isDraining && !this.streams.isFinal && payload.equals(lastPing)) {
+      // All requests that were sent before the client heard of the end have arrived.
+      this.streams.isFinal = true;
+      this.#goaway(this.streams.lastId, errorCode.none, '');
+      this.#endIfIdle();
+    }
+  }
+
+  #windowUpdate(frame: FrameReader): void {
+    const { streamId, bytes, begin } = frame;
+    expect(frame, 4, undefined);
+    const more = bytes.readUInt32BE(begin) & windowMax;
+    if (more < tinyGrant) this.#patience.idle();
+    if (streamId > 0) {
+      this.streams.widen(streamId, more);
+      return;
+    }
+    if (more === 0) throw new ConnectionError(errorCode.protocol, 'a window grows by nothing');
+    this.sender.window += more;
+    if (this.sender.window > windowMax) tooWide();
+    this.sender.pump();
+  }
+
+  #endIfIdle(): void {
+    if (!this.streams.isFinal || this.streams.size > 0 || this.#isOver) return;
+    this.#isOver = true;
+    this.#port.over();
+  }
+
+  #goaway(lastId: number, code: ErrorCode, message: string): void {
+    const text = Buffer.from(message);
+    this.#output.frame(frameType.goaway, 0, 0, 8 + text.byteLength);
+    this.#output.add32(lastId);
+    this.#output.add32(code);
+    this.#output.add(text);
+  }
+}
+
+/** @param hasStream undefined: the frame may be for a stream or for the connection */
+function expect(frame: FrameReader, length: number, hasStream: boolean | undefined): void {
+  const { begin, end, streamId } = frame;
+  if (hasStream !== undefined && hasStream !== streamId > 0) {
+    throw new ConnectionError(errorCode.protocol, 'a frame has the wrong stream');
+  }
+  if (end - begin !== length) {
+    throw new ConnectionError(errorCode.frameSize, 'a frame has a wrong length');
+  }
+}

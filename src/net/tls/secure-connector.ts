@@ -1,0 +1,154 @@
+import { connect as connectTcp, isIP, type Socket } from 'node:net';
+import {
+  type ConnectionOptions,
+  checkServerIdentity,
+  connect as connectTls,
+  type PeerCertificate,
+  type TLSSocket,
+} from 'node:tls';
+import { addressOf } from '../../base/address.js';
+import { KeychainError } from '../../base/errors.js';
+import { certifiedNames } from '../../rpc/certified-name.js';
+import { keepCertificate } from '../../rpc/identity.js';
+import { whyUntrusted } from '../../rpc/untrusted.js';
+import { type CertificateFiles, Certificates } from './certificates.js';
+
+/** Milliseconds that the other end may take to shake hands. */
+const handshakeMs = 10_000;
+
+export interface SecureConnectorOptions {
+  readonly certificates: Certificates;
+  /**
+   * The other end is a process of the cluster. Its certificate must name the process; the host name does not matter, so that a
+   * process may move to another address.
+   */
+  readonly isForProcesses: boolean;
+  /** Connect without TLS to an address that has none: for a cluster that changes to TLS while it runs. */
+  readonly triesPlain?: boolean;
+  /** Read the files again before each connection: nothing else does it. */
+  readonly looks?: boolean;
+  /** Called when an address can't be trusted, and again only if the reason changes. */
+  readonly troubled?: (trouble: KeychainError) => void;
+}
+
+/** For a client. Throws BAD_REQUEST if a file is no good. */
+export function clientConnector(files: Omit<CertificateFiles, 'minVersion'>): SecureConnector {
+  const certificates = new Certificates({ ...files, minVersion: 'TLSv1.2' });
+  return new SecureConnector({ certificates, isForProcesses: false, looks: true });
+}
+
+/** Connections with TLS. The certificate of this process goes with them, if it has one. */
+export class SecureConnector {
+  readonly #options: SecureConnectorOptions;
+  /** Why the last connection to an address failed, if it did. */
+  readonly #troubles = new Map<string, KeychainError>();
+
+  constructor(options: SecureConnectorOptions) {
+    this.#options = options;
+  }
+
+  /** Why the last connection to this address was not secure. @param address host:port */
+  troubleAt(address: string): KeychainError | undefined {
+    return this.#troubles.get(address);
+  }
+
+  /** Rejects with TLS_FAILED if the other end is not trusted. @param address host:port */
+  async connect(address: string): Promise<Socket> {
+    return this.secure(await connected(connectTcp(addressOf(address))), address);
+  }
+
+  /**
+   * Shakes hands on an open connection. Rejects with TLS_FAILED.
+   * @param address host:port that was dialed
+   */
+  async secure(socket: Socket, address: string, protocol?: 'h2'): Promise<Socket> {
+    const { remoteAddress: host = '', remotePort: port = 0 } = socket;
+    const { certificates, looks = false } = this.#options;
+    // If a file is missing for a moment, the former certificates are still good.
+    if (looks) await certificates.look().catch(() => false);
+    try {
+      const secured = await this.#shakeHands(socket, address, protocol);
+      this.#troubles.delete(address);
+      return secured;
+    } catch (error) {
+      socket.destroy();
+      if (this.#options.triesPlain === true && !(error instanceof KeychainError)) {
+        return connected(connectTcp({ host, port }));
+      }
+      const trouble = error instanceof KeychainError ? error : noTls(address, error);
+      const isNew = this.#troubles.get(address)?.message !== trouble.message;
+      this.#troubles.set(address, trouble);
+      if (isNew) this.#options.troubled?.(trouble);
+      throw trouble;
+    }
+  }
+
+  /** Rejects with a KeychainError if the certificate is no good, with another error if there was no handshake. */
+  #shakeHands(socket: Socket, address: string, protocol: 'h2' | undefined): Promise<TLSSocket> {
+    const { host } = addressOf(address);
+    const { certificates, isForProcesses } = this.#options;
+    const options: ConnectionOptions = {
+      socket,
+      host,
+      servername: isIP(host) === 0 ? host : '',
+      secureContext: certificates.context,
+      // This class checks the certificate itself, so that its error can name the fault.
+      rejectUnauthorized: false,
+      ...(protocol && { ALPNProtocols: [protocol] }),
+    };
+    return new Promise((resolve, reject) => {
+      const secured = connectTls(options);
+      const timer = setTimeout(() => reject(new Error('no handshake in time')), handshakeMs);
+      const over = (): void => {
+        clearTimeout(timer);
+        secured.off('error', failed);
+        secured.off('close', closed);
+      };
+      const failed = (error: Error): void => {
+        over();
+        secured.on('error', () => undefined);
+        reject(error);
+      };
+      const closed = (): void => failed(new Error('the connection was closed'));
+      secured.once('error', failed);
+      secured.once('close', closed);
+      secured.once('secureConnect', () => {
+        keepCertificate(secured);
+        const certificate = secured.getPeerCertificate();
+        const wrong =
+          secured.authorizationError ??
+          (isForProcesses ? namesNoProcess(certificate) : checkServerIdentity(host, certificate));
+        if (wrong === undefined || wrong === null) {
+          over();
+          resolve(secured);
+          return;
+        }
+        const why = whyUntrusted(wrong, certificate);
+        const message = `the certificate of ${address} is not trusted: ${why}`;
+        failed(new KeychainError('TLS_FAILED', message));
+        secured.destroy();
+      });
+    });
+  }
+}
+
+function namesNoProcess({ subjectaltname = '' }: PeerCertificate): string | undefined {
+  if (certifiedNames(subjectaltname).length > 0) return undefined;
+  return 'it names no process of the cluster, as keychaindb://node/NAME does';
+}
+
+function noTls(address: string, error: unknown): KeychainError {
+  const why = error instanceof Error ? error.message : String(error);
+  const message = `${address} does not speak TLS, or refuses this certificate: ${why}`;
+  return new KeychainError('TLS_FAILED', message);
+}
+
+function connected(socket: Socket): Promise<Socket> {
+  return new Promise((resolve, reject) => {
+    socket.once('error', reject);
+    socket.once('connect', () => {
+      socket.off('error', reject);
+      resolve(socket);
+    });
+  });
+}

@@ -1,0 +1,337 @@
+import type { Clock } from '../base/clock.js';
+import { KeychainError } from '../base/errors.js';
+import { valueBytesOf } from '../data/lookup.js';
+import type { OperationResult } from '../gen/keychaindb/v1/kv.js';
+import { errorResult } from '../wire/operation-error.js';
+
+/** Values of at most this many bytes are always sent at once, and not counted. */
+export const smallBytes = 4 << 10;
+/** Bytes of values that all reads of a process may be waiting for at a time. */
+const askedBytesMax = 16 << 20;
+/** Bytes of unfetched answers that a process may hold for all its clients, and for one connection. */
+const heldBytesMax = 128 << 20;
+export const unfetchedBytesMax = 16 << 20;
+/** Seconds in which a connection may fetch nothing while others wait for the memory that it holds. */
+const idleSecondsMax = 10;
+
+/**
+ * Memory of a process for large values on their way to clients. Each read says how large a value it can take now. For a
+ * larger value the first answer is only its size, and the read asks again when there is room. So clients that do not fetch
+ * their answers cost others nothing.
+ */
+export class AnswerMemory {
+  readonly clock: Pick<Clock, 'after'>;
+  /** Connections with reads that wait for room, in the order of their turns. */
+  readonly #waiting = new Set<AnswerRoom>();
+  readonly #rooms = new Set<AnswerRoom>();
+  #reads = 0;
+  #askedBytes = 0;
+  #heldBytes = 0;
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(clock: Pick<Clock, 'after'>) {
+    this.clock = clock;
+  }
+
+  /** Bytes of answers that are not fetched yet, or that reads have asked for. */
+  get bytes(): number {
+    return this.#heldBytes;
+  }
+
+  get limit(): number {
+    return heldBytesMax;
+  }
+
+  begin(): void {
+    this.#reads += 1;
+  }
+
+  /** Are too many reads under way for each of them to bring a large value? */
+  get isBusy(): boolean {
+    return this.#reads * (1 << 20) + this.#askedBytes > askedBytesMax;
+  }
+
+  /** Bytes up to which a read gets the value at once, and not only its size; undefined: any size. */
+  get valueBytesMax(): number | undefined {
+    if (!this.isBusy) return undefined;
+    const free = Math.max(0, askedBytesMax - this.#askedBytes);
+    return Math.max(smallBytes, Math.floor(free / (this.#reads + 1)));
+  }
+
+  end(): void {
+    this.#reads -= 1;
+  }
+
+  /** May one more value be asked for? */
+  mayAsk(bytes: number): boolean {
+    return this.#askedBytes === 0 || this.#askedBytes + bytes <= askedBytesMax;
+  }
+
+  hasRoom(bytes: number): boolean {
+    return this.#heldBytes + bytes <= heldBytesMax;
+  }
+
+  /** @param bytes asked for from now on; negative: they came */
+  ask(bytes: number): void {
+    this.#askedBytes += bytes;
+  }
+
+  /** @param bytes held from now on; negative: free again */
+  hold(room: AnswerRoom, bytes: number): void {
+    this.#heldBytes += bytes;
+    if (room.bytes > 0) this.#rooms.add(room);
+    else this.#rooms.delete(room);
+  }
+
+  wait(room: AnswerRoom): void {
+    this.#waiting.add(room);
+    this.#timer ??= setInterval(() => this.look(), 1_000).unref();
+    this.next();
+  }
+
+  /** Lets waiting reads go on while there is room: one of each connection in turn. */
+  next(): void {
+    let isAny = true;
+    while (isAny) {
+      isAny = false;
+      for (const room of [...this.#waiting]) {
+        if (room.isIdle) this.#waiting.delete(room);
+        else if (room.letIn()) {
+          isAny = true;
+          // Its next read comes after those of all others.
+          this.#waiting.delete(room);
+          this.#waiting.add(room);
+        } else if (room.waitsForOthers) {
+          // Smaller reads behind this one would take all memory that becomes free, for ever.
+          return;
+        }
+      }
+    }
+  }
+
+  /** Ends connections that fetch nothing while others wait. Called every second: seconds in which the process stood still don't count. */
+  look(): void {
+    if (this.#waiting.size === 0) {
+      clearInterval(this.#timer);
+      this.#timer = undefined;
+      return;
+    }
+    const isFull = this.#heldBytes + (1 << 20) > heldBytesMax;
+    for (const room of [...this.#rooms]) if (room.isStuck() && isFull) room.cut();
+  }
+}
+
+interface Waiting {
+  readonly bytes: number;
+  /** False: its time is over. */
+  readonly go: (hasRoom: boolean) => void;
+}
+
+/** An operation that may return large values. */
+export interface LargeRead {
+  /** Of the operation. */
+  readonly id: number;
+  /** It writes, too, so `ask` may be called only once. */
+  readonly isWrite?: boolean;
+  /** May be called twice, the second time later. */
+  ask(valueBytesMax: number | undefined): Promise<OperationResult>;
+  /** Milliseconds that its caller waits from now on; then the answer is DEADLINE. */
+  leftMs(): number;
+}
+
+/** The answers of one connection. */
+export class AnswerRoom {
+  readonly #memory: AnswerMemory;
+  readonly #end: (error: KeychainError) => void;
+  readonly #waiting = new Set<Waiting>();
+  #bytes = 0;
+  #idleSeconds = 0;
+  #isOver = false;
+  /** Under way. */
+  #reads = 0;
+  /** Of the last value; 0: it was small. */
+  #lastBytes = 0;
+
+  /** @param end ends the connection */
+  constructor(memory: AnswerMemory, end: (error: KeychainError) => void) {
+    this.#memory = memory;
+    this.#end = end;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  get isIdle(): boolean {
+    return this.#waiting.size === 0;
+  }
+
+  /** Runs a read. Its result counts with `heldBytes` until the caller gives it back. */
+  read(read: LargeRead): Promise<OperationResult> {
+    const memory = this.#memory;
+    const { isWrite = false } = read;
+    // A write has run when its size is known. So it waits beforehand if there is no room for an answer like the last one.
+    if (isWrite && !(this.isIdle && this.#fits(this.#lastBytes))) {
+      return this.#whenThereIsRoom(read, this.#lastBytes);
+    }
+    // A client that reads one large value after the other waits for room first: so each read costs one request to a node, not two.
+    if (this.#lastBytes > 0 && this.#reads === 0 && memory.isBusy) {
+      return this.#whenThereIsRoom(read, this.#lastBytes);
+    }
+    // Taken before this read is counted: a read alone must not make the memory look busy.
+    const valueBytesMax = isWrite ? undefined : memory.valueBytesMax;
+    this.#begin();
+    let asked: Promise<OperationResult>;
+    try {
+      asked = read.ask(valueBytesMax);
+    } catch (error) {
+      this.#ended();
+      throw error;
+    }
+    return asked.then(
+      (result) => {
+        this.#ended();
+        const bytes = result.withheldBytes ?? heldBytes(result);
+        this.#lastBytes = bytes;
+        if (bytes === 0) return result;
+        if (isWrite || (result.withheldBytes === undefined && this.isIdle && this.#fits(bytes))) {
+          this.#hold(bytes);
+          return result;
+        }
+        // There is no room for this value now: drop it, and ask for it again later.
+        return this.#whenThereIsRoom(read, bytes);
+      },
+      (error: unknown) => {
+        this.#ended();
+        throw error;
+      },
+    );
+  }
+
+  #begin(): void {
+    this.#reads += 1;
+    this.#memory.begin();
+  }
+
+  #ended(): void {
+    this.#reads -= 1;
+    this.#memory.end();
+  }
+
+  /** An answer was fetched, or nobody will fetch it. */
+  give(result: OperationResult): void {
+    const bytes = heldBytes(result);
+    if (bytes === 0) return;
+    this.#idleSeconds = 0;
+    this.#hold(-bytes);
+    this.#memory.next();
+  }
+
+  async #whenThereIsRoom(read: LargeRead, bytes: number): Promise<OperationResult> {
+    const memory = this.#memory;
+    this.#reads += 1;
+    let kept = 0;
+    try {
+      if (!(await this.#wait(bytes, read.leftMs()))) return errorResult(read.id, unfetched());
+      try {
+        const result = await read.ask(undefined);
+        kept = heldBytes(result);
+        this.#lastBytes = kept;
+        return result;
+      } finally {
+        memory.ask(-bytes);
+        this.#hold(kept - bytes);
+        memory.next();
+      }
+    } finally {
+      this.#reads -= 1;
+    }
+  }
+
+  #wait(bytes: number, leftMs: number): Promise<boolean> {
+    const { clock } = this.#memory;
+    return new Promise((resolve) => {
+      const waiting: Waiting = {
+        bytes,
+        go: (hasRoom) => {
+          cancel();
+          this.#waiting.delete(waiting);
+          resolve(hasRoom);
+        },
+      };
+      const cancel = clock.after(Math.max(0, leftMs), () => waiting.go(false));
+      this.#waiting.add(waiting);
+      this.#memory.wait(this);
+    });
+  }
+
+  /** The connection is gone, and with it all that it held. */
+  close(): void {
+    this.#hold(-this.#bytes);
+    this.#isOver = true;
+    for (const waiting of [...this.#waiting]) waiting.go(false);
+    this.#memory.next();
+  }
+
+  /** The first waiting read fits this connection, but waits until fewer values are under way in the process. */
+  get waitsForOthers(): boolean {
+    for (const { bytes } of this.#waiting) return this.#fits(bytes) && !this.#memory.mayAsk(bytes);
+    return false;
+  }
+
+  /** Lets the first of its reads go on. False: there is no room for it. */
+  letIn(): boolean {
+    for (const waiting of this.#waiting) {
+      if (!this.#fits(waiting.bytes) || !this.#memory.mayAsk(waiting.bytes)) return false;
+      this.#hold(waiting.bytes);
+      this.#memory.ask(waiting.bytes);
+      waiting.go(true);
+      return true;
+    }
+    return false;
+  }
+
+  /** Called every second: counts the seconds without a fetch. */
+  isStuck(): boolean {
+    this.#idleSeconds += 1;
+    return this.#idleSeconds > idleSecondsMax;
+  }
+
+  cut(): void {
+    this.#end(
+      new KeychainError(
+        'OVERLOADED',
+        `${this.#bytes} bytes of answers were not fetched within ${idleSecondsMax} s while others waited for their memory`,
+        { actual: String(this.#bytes) },
+      ),
+    );
+  }
+
+  /** A connection that holds nothing may take one value above its limit. */
+  #fits(bytes: number): boolean {
+    const isFree = this.#bytes === 0 || this.#bytes + bytes <= unfetchedBytesMax;
+    return isFree && this.#memory.hasRoom(bytes);
+  }
+
+  #hold(bytes: number): void {
+    if (this.#isOver) return;
+    if (this.#bytes === 0) this.#idleSeconds = 0;
+    this.#bytes += bytes;
+    this.#memory.hold(this, bytes);
+  }
+}
+
+/** Bytes for which a result counts; 0 if its values are small. */
+export function heldBytes(result: OperationResult): number {
+  const bytes = valueBytesOf(result);
+  return bytes > smallBytes ? bytes : 0;
+}
+
+function unfetched(): KeychainError {
+  const limit = String(unfetchedBytesMax);
+  return new KeychainError(
+    'DEADLINE',
+    `no answer in time: values of ${limit} bytes waited to be fetched from this connection, or from others, before this one; fetch faster, or read less at once`,
+    { limit },
+  );
+}

@@ -1,0 +1,148 @@
+import type { MethodDefinition } from '@grpc/grpc-js';
+import { ChainService } from '../gen/keychaindb/v1/chain.js';
+import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
+import { KVService } from '../gen/keychaindb/v1/kv.js';
+import { type RaftMessage, RaftService } from '../gen/keychaindb/v1/raft.js';
+import { ServerService } from '../gen/keychaindb/v1/server.js';
+import { TelemetryService } from '../gen/keychaindb/v1/telemetry.js';
+import type { CertifiedRole } from './certified-name.js';
+
+/** The callers of a method, and the name that the messages of a stream must carry. */
+export interface Rule {
+  /** Callers with one of these roles may call it at every address. */
+  readonly callers: readonly CertifiedRole[];
+  /** At an address for clients, every client may call it. */
+  readonly isForClients?: true;
+  /** A guard behind an address for clients asks whether the caller is an operator. */
+  readonly isGuarded?: true;
+  /** A dialer talks only to a process with one of these roles. */
+  readonly answerers: readonly CertifiedRole[];
+  /** A node may make this call only for itself: the request names it. */
+  readonly ofNode?: (request: unknown) => string;
+  /** The id in a message of the caller, and of the process that answers: it must be the id in the certificate. Undefined: the message is empty. */
+  readonly callerIn?: (message: unknown) => string | undefined;
+  readonly answererIn?: (message: unknown) => string | undefined;
+}
+
+interface Parts<Up, Down> extends Omit<Rule, 'callerIn' | 'answererIn' | 'answerers' | 'ofNode'> {
+  readonly ofNode?: (request: Up) => string;
+  readonly answerers?: readonly CertifiedRole[];
+  readonly callerIn?: (message: Up) => string | undefined;
+  readonly answererIn?: (message: Down) => string | undefined;
+}
+
+function rule<Up, Down>(
+  { path }: MethodDefinition<Up, Down>,
+  { answerers = ['coordinator', 'proxy'], ...parts }: Parts<Up, Down>,
+): readonly [string, Rule] {
+  // The types meet again at the method, which has one pair of types.
+  return [path, { ...(parts as Omit<Rule, 'answerers'>), answerers }];
+}
+
+interface OfNode {
+  readonly header: { readonly from: { readonly id: string } | undefined } | undefined;
+  readonly message?: unknown;
+}
+
+function senderOf({ header, message }: OfNode): string | undefined {
+  return header === undefined && message === undefined ? undefined : (header?.from?.id ?? '');
+}
+
+function voterOf({ from, term, message }: RaftMessage): string | undefined {
+  return from === '' && term === 0 && message === undefined ? undefined : from;
+}
+
+const forData = {
+  callers: ['proxy', 'operator'],
+  isForClients: true,
+  answerers: ['node'],
+} as const;
+const forStatus = {
+  callers: ['coordinator', 'node', 'proxy', 'operator'],
+  isForClients: true,
+} as const;
+/** Proxies pass the verbs of operators on. Servers with a lost disk, and new coordinators, make room for themselves. */
+const forOperators = { callers: ['coordinator', 'proxy', 'operator'], isGuarded: true } as const;
+
+/** One rule for each call of our own services. A call without a rule is refused (test/wire/access.test.ts). */
+const rules: ReadonlyMap<string, Rule> = new Map([
+  rule(ChainService.follow, {
+    callers: ['node'],
+    answerers: ['node'],
+    callerIn: senderOf,
+    answererIn: senderOf,
+  }),
+  rule(ChainService.peer, {
+    callers: ['node'],
+    answerers: ['node'],
+    callerIn: senderOf,
+    answererIn: senderOf,
+  }),
+  rule(ChainService.inspect, { callers: ['operator'], answerers: ['node'] }),
+
+  rule(ServerService.describe, { callers: ['proxy', 'operator'], answerers: ['node'] }),
+
+  rule(RaftService.messages, {
+    callers: ['coordinator'],
+    answerers: ['coordinator'],
+    callerIn: voterOf,
+    answererIn: voterOf,
+  }),
+  rule(RaftService.prepareRecords, { callers: ['coordinator'], answerers: ['coordinator'] }),
+
+  rule(CoordinatorService.heartbeat, {
+    callers: ['node'],
+    answerers: ['coordinator'],
+    // A heartbeat without an id belongs to no member.
+    callerIn: ({ id }) => id || undefined,
+  }),
+  rule(CoordinatorService.watchViews, forStatus),
+  rule(CoordinatorService.getMembers, forStatus),
+  rule(CoordinatorService.chainStatus, forStatus),
+  rule(CoordinatorService.clusterStatus, forStatus),
+  rule(CoordinatorService.snapshotCluster, forOperators),
+  rule(CoordinatorService.addMember, forOperators),
+  rule(CoordinatorService.removeMember, forOperators),
+  // A node that ends leaves the chain first.
+  rule(CoordinatorService.drainMember, { ...forOperators, ofNode: ({ id }) => id }),
+  rule(CoordinatorService.reorderChain, forOperators),
+  rule(CoordinatorService.recoverChain, forOperators),
+  rule(CoordinatorService.setChainLength, forOperators),
+  rule(CoordinatorService.joinCluster, forOperators),
+  rule(CoordinatorService.removeFromCluster, forOperators),
+  rule(CoordinatorService.transferLeadership, forOperators),
+
+  rule(TelemetryService.getTrace, forOperators),
+  rule(TelemetryService.setLogLevel, forOperators),
+
+  rule(KVService.get, forData),
+  rule(KVService.range, forData),
+  rule(KVService.history, forData),
+  rule(KVService.put, forData),
+  rule(KVService.delete, forData),
+  rule(KVService.txn, forData),
+  rule(KVService.compact, forData),
+  rule(KVService.watch, forData),
+  rule(KVService.session, forData),
+  rule(KVService.grantLease, forData),
+  rule(KVService.revokeLease, forData),
+  rule(KVService.keepLeaseAlive, forData),
+  rule(KVService.getLease, forData),
+  rule(KVService.listLeases, forData),
+  rule(KVService.login, forData),
+  rule(KVService.getSalt, forData),
+  rule(KVService.getAuth, forData),
+  rule(KVService.changeAuth, forData),
+]);
+
+const ofEtcd: Rule = { callers: ['operator'], isForClients: true, answerers: ['proxy'] };
+const ofEtcdForOperators: Rule = { callers: ['operator'], answerers: ['proxy'] };
+const changesCluster = /^\/etcdserverpb\.(Maintenance\/MoveLeader|Cluster\/MemberRemove)$/;
+const etcdPath = /^\/(etcdserverpb|v3lockpb|v3electionpb)\./;
+
+/** Undefined: nobody may make this call. @param path of the gRPC method */
+export function ruleFor(path: string): Rule | undefined {
+  // etcd's API is served only at addresses for clients.
+  if (changesCluster.test(path)) return ofEtcdForOperators;
+  return etcdPath.test(path) ? ofEtcd : rules.get(path);
+}
