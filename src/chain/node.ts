@@ -1,5 +1,6 @@
 import type { Observable } from 'rxjs';
 import type { Clock } from '../base/clock.js';
+import type { ProcessUsage } from '../base/process-usage.js';
 import type { Random } from '../base/random.js';
 import type { Timing } from '../base/timing.js';
 import type { OperationLimits } from '../data/limits.js';
@@ -44,6 +45,7 @@ export interface NodeOptions {
   readonly chainId: number;
   readonly clock: Clock;
   readonly random: Random;
+  readonly usage?: ProcessUsage;
   readonly timing: Timing;
   readonly log: EventLog;
   /** Ask to be a member. */

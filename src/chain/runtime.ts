@@ -11,7 +11,7 @@ import type { Subscribers, Watcher } from '../flow/subscribers.js';
 import type { InspectResponse, PeerMessage } from '../gen/keychaindb/v1/chain.js';
 import type { CoordinatorPush, NodeHeartbeat, View } from '../gen/keychaindb/v1/coordinator.js';
 import type { Operation, OperationResult } from '../gen/keychaindb/v1/kv.js';
-import { type EventLog, origin } from '../log/event-log.js';
+import { type DurableBatch, type EventLog, origin } from '../log/event-log.js';
 import type { ChannelHandler } from '../wire/channel.js';
 import { emptyMessages } from '../wire/empty-messages.js';
 import { LinkWatch } from '../wire/link-watch.js';
@@ -49,11 +49,11 @@ import type { ForwardMeter } from './streams/forwarder.js';
 import { Heartbeats } from './streams/heartbeats.js';
 import { Peers } from './streams/peers.js';
 import { blockTimes } from './telemetry/block-times.js';
-import { DiskWait } from './telemetry/disk-wait.js';
 import { Hops } from './telemetry/hops.js';
 import { NodeMeter } from './telemetry/meter.js';
 import { NodeTracing } from './telemetry/tracing.js';
 import { Ticks } from './ticks.js';
+import { Vitals } from './vitals.js';
 import { Watches } from './watches/watches.js';
 
 /** Starts a chain node on its log. Throws KeychainError CORRUPT if records of the store are missing. */
@@ -75,7 +75,7 @@ class NodeRuntime implements NodeHandle {
   readonly #clock: Clock;
   readonly #log: EventLog;
   readonly #loop: Loop<ChainInput, ChainEvent, ChainEffect>;
-  readonly #diskWait = new DiskWait();
+  readonly #vitals: Vitals;
   readonly #versions: VersionStore;
   readonly #changes: CommitChanges;
   readonly #pending: PendingOperations;
@@ -128,6 +128,7 @@ class NodeRuntime implements NodeHandle {
     const telemetry = options.telemetry ?? { meter: new NodeMeter() };
     this.meter = telemetry.meter;
     this.meter.incarnations += 1;
+    this.#vitals = new Vitals(options, this.meter.pausedAt);
     this.#hops = new Hops((passage) => this.tracing.passed(passage));
     this.tracing = new NodeTracing(this.state, log, clock, telemetry, this.#hops);
     this.#pending = new PendingOperations(identity.id, chainId, (answered, result) =>
@@ -165,17 +166,20 @@ class NodeRuntime implements NodeHandle {
       return accept(channel);
     });
     this.acceptWatch = this.#accepted.acceptor(this.watches.accept);
-    this.#synced = log.durable$.subscribe(({ blocks, synced }) =>
-      give({
-        type: 'LogSynced',
-        through: synced,
-        // A block that was cut while its batch was under way isn't in the log any more.
-        blocks: blocks.filter((block) => block.end.index <= log.last.index),
-        now: clock.monotonic(),
-      }),
-    );
+    this.#synced = log.durable$.subscribe((batch) => this.#onSynced(batch));
     this.#heartbeats = this.#newHeartbeats();
     this.#ticks = new Ticks(this.state, clock, () => this.#tick());
+  }
+
+  #onSynced({ blocks, synced }: DurableBatch): void {
+    this.#vitals.synced();
+    this.#loop.give({
+      type: 'LogSynced',
+      through: synced,
+      // A block that was cut while its batch was under way isn't in the log any more.
+      blocks: blocks.filter((block) => block.end.index <= this.#log.last.index),
+      now: this.#clock.monotonic(),
+    });
   }
 
   #newStateReads(): StateReads {
@@ -271,7 +275,14 @@ class NodeRuntime implements NodeHandle {
   /** The parts of the node that follow its events. */
   #followers(): Watcher<ChainEvent, ChainInput> {
     return {
-      BlockAppended: () => this.watches.appended(),
+      BlockAppended: () => {
+        this.#vitals.syncAsked();
+        this.watches.appended();
+      },
+      PromiseHeld: ({ name, until, now }) => {
+        const askedAt = until - this.state.timing.readLeaseMs;
+        this.#vitals.answered(name.id, now - askedAt, now);
+      },
       SnapshotInstalled: () => this.watches.appended(),
       Committed: () => {
         this.#changes.committed(this.state.ledger, this.#clock.monotonic());
@@ -390,7 +401,7 @@ class NodeRuntime implements NodeHandle {
 
   #tick(): void {
     const now = this.#clock.monotonic();
-    this.#diskWait.look(this.#log, now);
+    this.#vitals.ticked(now);
     this.#changes.look(now);
     this.#loop.give({ type: 'Ticked', now, wall: this.#clock.wall() });
     const uses = this.#tickets.report(now);
@@ -434,9 +445,9 @@ class NodeRuntime implements NodeHandle {
     const clusterId = this.state.seen?.clusterId ?? noBytes;
     const now = this.#clock.monotonic();
     const { join, version = '', records = recordLevelKnown } = this.#options;
-    const stuckMs = Math.max(this.#diskWait.waitedMs(this.#log, now), this.#links.faultMs(now));
+    const stuckMs = Math.max(this.#vitals.stuckMs, this.#links.faultMs(now));
     const beat = heartbeatOf(this.state, join, clusterId, now, stuckMs, lateMs);
-    return { ...beat, version, records };
+    return { ...beat, version, records, vitals: this.#vitals.report(now) };
   }
 
   execute(operation: Operation): Promise<OperationResult> {

@@ -2,7 +2,7 @@ import { Subject } from 'rxjs';
 import { assert } from '../base/assert.js';
 import { KeychainError } from '../base/errors.js';
 import { EntryId } from '../gen/keychaindb/v1/log.js';
-import type { Page, ScanRange, StorageEngine, WriteOp } from './engine.js';
+import type { DiskSpace, Page, ScanRange, StorageEngine, WriteOp } from './engine.js';
 import {
   type DurableBatch,
   type EventLog,
@@ -281,6 +281,10 @@ export class DurableLog implements EventLog {
 
   async reclaim(range: Pick<ScanRange, 'gte' | 'lt'>): Promise<void> {
     await this.#engine.reclaim?.(range);
+  }
+
+  space(): DiskSpace | undefined {
+    return this.#engine.space?.();
   }
 
   async release(): Promise<void> {

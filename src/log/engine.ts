@@ -17,6 +17,12 @@ export interface ScanRange {
   readonly limit?: number;
 }
 
+/** Of the file system that holds a store. */
+export interface DiskSpace {
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+}
+
 /**
  * An ordered keyspace of bytes on a disk (RocksDB) or in memory (tests, simulator): the port below the
  * log. Both pass one contract suite (test/log/engine-contract.ts). A failed call rejects. After a failed synced write the caller
@@ -31,6 +37,8 @@ export interface StorageEngine {
   pages(range: ScanRange): AsyncIterable<Page>;
   /** Gives the disk back what deleted records of a range need. Until then it stays in the engine's files. */
   reclaim?(range: Pick<ScanRange, 'gte' | 'lt'>): Promise<void>;
+  /** Undefined: not known. */
+  space?(): DiskSpace | undefined;
   /** A number about the engine, by the engine's own name for it; NaN if the engine doesn't know the name. */
   property?(name: string): number;
   close(): Promise<void>;

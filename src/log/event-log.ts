@@ -1,7 +1,7 @@
 import type { Observable } from 'rxjs';
 import { KeychainError } from '../base/errors.js';
 import type { EntryId, Envelope } from '../gen/keychaindb/v1/log.js';
-import type { Page, ScanRange, WriteOp } from './engine.js';
+import type { DiskSpace, Page, ScanRange, WriteOp } from './engine.js';
 
 /** The end of the block before the first one. */
 export const origin: EntryId = { generation: 0, index: 0 };
@@ -130,6 +130,8 @@ export interface EventLog {
   sealedPages(range: ScanRange): AsyncIterable<Page>;
   /** Gives the disk back what deleted records of a range need. */
   reclaim(range: Pick<ScanRange, 'gte' | 'lt'>): Promise<void>;
+  /** Undefined: the engine does not know. */
+  space(): DiskSpace | undefined;
   /** Writes everything that was handed over, and ends the log; the engine stays open for its next user. */
   release(): Promise<void>;
   /** As `release`, marks the end as clean, and closes the engine. */

@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import type { RocksDatabase, RocksIterator } from 'rocksdb';
 import { asBuffer, fromHex, noBytes, toHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
-import type { Page, ScanRange, StorageEngine, StoredRecord, WriteOp } from './engine.js';
+import { spaceOf } from './disk-space.js';
+import type { DiskSpace, Page, ScanRange, StorageEngine, StoredRecord, WriteOp } from './engine.js';
 import { RocksBatches } from './rocks-batches.js';
 import { databaseAt } from './rocks-binding.js';
 import { isNotFound, openError, readError, writeError } from './rocks-status.js';
@@ -111,6 +112,10 @@ export class RocksEngine implements StorageEngine {
     if (this.#closed) return Number.NaN;
     const text = this.#db.getProperty(name);
     return text === '' ? Number.NaN : Number(text);
+  }
+
+  space(): DiskSpace | undefined {
+    return spaceOf(this.#dir);
   }
 
   get(key: Uint8Array): Promise<Uint8Array | undefined> {

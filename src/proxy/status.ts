@@ -4,6 +4,7 @@ import {
   type CoordinatorStatus,
   type Member,
   MemberState,
+  type NodeVitals,
 } from '../gen/keychaindb/v1/coordinator.js';
 import { stateName } from '../telemetry/view-spans.js';
 import { isServing, type Participant, participantsOf } from './participants.js';
@@ -61,6 +62,13 @@ export interface NodeRow {
   readonly comparedIndex: string | null;
   /** The deprecated name of `comparedIndex`. */
   readonly comparedRevision: string | null;
+  /** Of the file system of the data directory. These five are also `null` for a node of a release before 0.3.0. */
+  readonly diskFreeBytes: number | null;
+  readonly diskTotalBytes: number | null;
+  /** The median of the latest syncs; `null` before the first one. */
+  readonly syncMs: number | null;
+  readonly uptimeMs: number | null;
+  readonly residentBytes: number | null;
   readonly version: string;
 }
 
@@ -166,7 +174,18 @@ function nodeRow({ member, heard }: Participant, members: readonly Member[]): No
     outlier: heard?.outlier ?? '',
     comparedIndex: heard === undefined ? null : String(heard.comparedIndex),
     comparedRevision: heard === undefined ? null : String(heard.comparedIndex),
+    ...vitalsRow(heard?.vitals),
     version: heard?.version ?? '',
+  };
+}
+
+function vitalsRow(vitals: NodeVitals | undefined) {
+  return {
+    diskFreeBytes: vitals?.diskTotalBytes ? vitals.diskFreeBytes : null,
+    diskTotalBytes: vitals?.diskTotalBytes || null,
+    syncMs: vitals?.syncMs ? Math.round(100 * vitals.syncMs) / 100 : null,
+    uptimeMs: vitals?.uptimeMs ?? null,
+    residentBytes: vitals?.residentBytes || null,
   };
 }
 

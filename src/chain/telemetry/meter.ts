@@ -13,6 +13,8 @@ export class NodeMeter {
   /** Entries in a group commit. */
   readonly batches = new Histogram(sizeBounds);
   incarnations = 0;
+  /** When the process last stood still (../vitals.ts), in monotonic milliseconds. */
+  readonly pausedAt: number[] = [];
 
   /** A block has passed this node. Milliseconds; NaN for a stage that it didn't pass. */
   passed(times: {

@@ -32,6 +32,7 @@ export function nodesHeard(state: DetectorState, view: View, now: number): reado
     comparedIndex: beat.comparedIndex,
     stuckMs: beat.stuckMs,
     idleMs: isIdle(beat) ? idleMs : 0,
+    vitals: beat.vitals,
   }));
 }
 

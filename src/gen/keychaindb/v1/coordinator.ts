@@ -244,6 +244,34 @@ export interface NodeStatus {
   readonly stuckMs: number;
   /** Milliseconds for which there has been a newer view than the one that it takes part in; 0: there is none. */
   readonly idleMs: number;
+  /** As NodeHeartbeat's. */
+  readonly vitals?: NodeVitals | undefined;
+}
+
+/** What a node measures about its disk, its process and its peers. Releases before 0.3.0 send none. */
+export interface NodeVitals {
+  /** Of the file system of its data directory; both 0: not known. */
+  readonly diskFreeBytes: number;
+  readonly diskTotalBytes: number;
+  /** Of its process. */
+  readonly uptimeMs: number;
+  readonly residentBytes: number;
+  /** The median of the syncs of the last second, or the age of the running sync if that is more. */
+  readonly syncMs: number;
+  /** False: the last second had no sync, and sync_ms is that of the last one before; 0 if there was none. */
+  readonly syncIsRecent: boolean;
+  /** For each peer, the longest time of the last second from a promise request to its grant. */
+  readonly roundTrips: readonly RoundTrip[];
+  /** The longest time between two ticks in the last second, and whether the process spent it on its own work. */
+  readonly tickGapMs: number;
+  readonly busy: boolean;
+  /** How often the process stood still for half of the detection time in the last 30 s. */
+  readonly pauses: number;
+}
+
+export interface RoundTrip {
+  readonly peer: string;
+  readonly ms: number;
 }
 
 export interface ClusterStatusRequest {
@@ -354,6 +382,7 @@ export interface NodeHeartbeat {
   readonly revision: number;
   /** Milliseconds by which timers of this process were late again and again in the last seconds. */
   readonly lateMs: number;
+  readonly vitals?: NodeVitals | undefined;
 }
 
 export interface JoinReport {
@@ -1930,6 +1959,7 @@ function createBaseNodeStatus(): NodeStatus {
     comparedIndex: 0,
     stuckMs: 0,
     idleMs: 0,
+    vitals: undefined,
   };
 }
 
@@ -1988,6 +2018,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     if (message.idleMs !== 0) {
       writer.uint32(112).uint32(message.idleMs);
+    }
+    if (message.vitals !== undefined) {
+      NodeVitals.encode(message.vitals, writer.uint32(186).fork()).join();
     }
     return writer;
   },
@@ -2147,6 +2180,227 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             }
 
             message.idleMs = reader.uint32();
+            continue;
+          }
+          case 23: {
+            if (tag !== 186) {
+              break;
+            }
+
+            message.vitals = NodeVitals.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseNodeVitals(): NodeVitals {
+  return {
+    diskFreeBytes: 0,
+    diskTotalBytes: 0,
+    uptimeMs: 0,
+    residentBytes: 0,
+    syncMs: 0,
+    syncIsRecent: false,
+    roundTrips: [],
+    tickGapMs: 0,
+    busy: false,
+    pauses: 0,
+  };
+}
+
+export const NodeVitals: MessageFns<NodeVitals> = {
+  encode(message: NodeVitals, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.diskFreeBytes !== 0) {
+      writer.uint32(8).uint64(message.diskFreeBytes);
+    }
+    if (message.diskTotalBytes !== 0) {
+      writer.uint32(16).uint64(message.diskTotalBytes);
+    }
+    if (message.uptimeMs !== 0) {
+      writer.uint32(24).uint64(message.uptimeMs);
+    }
+    if (message.residentBytes !== 0) {
+      writer.uint32(32).uint64(message.residentBytes);
+    }
+    if (message.syncMs !== 0) {
+      writer.uint32(45).float(message.syncMs);
+    }
+    if (message.syncIsRecent !== false) {
+      writer.uint32(48).bool(message.syncIsRecent);
+    }
+    for (const v of message.roundTrips) {
+      RoundTrip.encode(v!, writer.uint32(58).fork()).join();
+    }
+    if (message.tickGapMs !== 0) {
+      writer.uint32(69).float(message.tickGapMs);
+    }
+    if (message.busy !== false) {
+      writer.uint32(72).bool(message.busy);
+    }
+    if (message.pauses !== 0) {
+      writer.uint32(80).uint32(message.pauses);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeVitals {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeVitals() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.diskFreeBytes = reader.uint64Number();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.diskTotalBytes = reader.uint64Number();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.uptimeMs = reader.uint64Number();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.residentBytes = reader.uint64Number();
+            continue;
+          }
+          case 5: {
+            if (tag !== 45) {
+              break;
+            }
+
+            message.syncMs = reader.float();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.syncIsRecent = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.roundTrips.push(RoundTrip.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 8: {
+            if (tag !== 69) {
+              break;
+            }
+
+            message.tickGapMs = reader.float();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.busy = reader.bool();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.pauses = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRoundTrip(): RoundTrip {
+  return { peer: "", ms: 0 };
+}
+
+export const RoundTrip: MessageFns<RoundTrip> = {
+  encode(message: RoundTrip, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.peer !== "") {
+      writer.uint32(10).string(message.peer);
+    }
+    if (message.ms !== 0) {
+      writer.uint32(21).float(message.ms);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RoundTrip {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRoundTrip() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.peer = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 21) {
+              break;
+            }
+
+            message.ms = reader.float();
             continue;
           }
         }
@@ -2719,6 +2973,7 @@ function createBaseNodeHeartbeat(): NodeHeartbeat {
     servedEpoch: 0,
     revision: 0,
     lateMs: 0,
+    vitals: undefined,
   };
 }
 
@@ -2807,6 +3062,9 @@ export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
     }
     if (message.lateMs !== 0) {
       writer.uint32(240).uint32(message.lateMs);
+    }
+    if (message.vitals !== undefined) {
+      NodeVitals.encode(message.vitals, writer.uint32(266).fork()).join();
     }
     return writer;
   },
@@ -3046,6 +3304,14 @@ export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
             }
 
             message.lateMs = reader.uint32();
+            continue;
+          }
+          case 33: {
+            if (tag !== 266) {
+              break;
+            }
+
+            message.vitals = NodeVitals.decode(reader, reader.uint32());
             continue;
           }
         }

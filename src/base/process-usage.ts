@@ -1,0 +1,24 @@
+/** The resources that a process uses, as a port. */
+export interface ProcessUsage {
+  /** Processor time of all threads since the start, in milliseconds. */
+  cpuMs(): number;
+  uptimeMs(): number;
+  /** 0: not known. */
+  residentBytes(): number;
+}
+
+export const systemUsage: ProcessUsage = {
+  cpuMs() {
+    const { user, system } = process.cpuUsage();
+    return (user + system) / 1_000;
+  },
+  uptimeMs: () => process.uptime() * 1_000,
+  residentBytes() {
+    try {
+      return process.memoryUsage.rss();
+    } catch {
+      // Linux reads a file for it, and the process may be out of descriptors.
+      return 0;
+    }
+  },
+};
