@@ -25,6 +25,8 @@ const allowedSkips = values['allow-skips']?.split(',').filter((text) => text !==
 const fileMs = 900_000;
 /** The lowest priority, the same as for `log dump --follow`: the two share the time that clusters leave. */
 const niceness = 19;
+/** Source maps cost a sixth of the time of a small file, so only files that are run by name have them. */
+const nodeFlags = names.length === 0 ? [] : ['--enable-source-maps'];
 
 interface Outcome {
   passed: number;
@@ -50,7 +52,7 @@ function count(parser: Parser, outcome: Outcome): void {
 async function runFile(file: string): Promise<Outcome> {
   const started = performance.now();
   const built = fileURLToPath(new URL(`${file}.test.js`, import.meta.url));
-  const child = spawn(process.execPath, ['--enable-source-maps', built], {
+  const child = spawn(process.execPath, [...nodeFlags, built], {
     env: { ...process.env, TAP_TIMEOUT: `${fileMs / 1_000}` },
     stdio: ['ignore', 'pipe', 'pipe'],
   });

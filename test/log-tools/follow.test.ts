@@ -23,13 +23,9 @@ class Follower {
   readonly #blocks: AsyncIterator<readonly LogBlock[]>;
   #waiting: string[] = [];
 
-  private constructor(folder: LogFolder, from: number) {
+  constructor(dir: string, from = 1) {
     const options = { from, skipped: undefined, say: (text: string) => this.notices.push(text) };
-    this.#blocks = follow(folder, options)[Symbol.asyncIterator]();
-  }
-
-  static async open(dir: string, from = 1): Promise<Follower> {
-    return new Follower(await LogFolder.open(dir), from);
+    this.#blocks = follow(dir, options)[Symbol.asyncIterator]();
   }
 
   /** The next `count` entries, as `generation/index`. */
@@ -62,7 +58,7 @@ function copyTo(name: string): string {
 t.test('what is appended is shown once, in order', async (t) => {
   const dir = copyTo('appended');
   const log = await openForWriting(dir);
-  const follower = await Follower.open(dir);
+  const follower = new Follower(dir);
   t.same(await follower.next(50), range(1, 1, 50));
   for (let i = 0; i < 30; i += 1) {
     appendPut(log, Buffer.from(`key ${i}`), Buffer.alloc(i * 3_000, 'x'));
@@ -73,7 +69,7 @@ t.test('what is appended is shown once, in order', async (t) => {
   appendPut(log, Buffer.from('key'), Buffer.from('one more'));
   await log.settled();
   t.same(await follower.next(1), ['1/81']);
-  const late = await Follower.open(dir, 70);
+  const late = new Follower(dir, 70);
   const shown = await late.next(12);
   t.same(shown.at(-1), '1/81', 'one that begins late shows the block that holds its first entry');
   await late.close();
@@ -84,7 +80,7 @@ t.test('what is appended is shown once, in order', async (t) => {
 t.test('entries that were cut are followed by what took their place', async (t) => {
   const dir = copyTo('cut');
   const log = await openForWriting(dir);
-  const follower = await Follower.open(dir);
+  const follower = new Follower(dir);
   await follower.next(50);
   for (let i = 0; i < 4; i += 1) appendPut(log, Buffer.from('a'), Buffer.from('b'));
   await log.settled();
@@ -100,7 +96,7 @@ t.test('entries that were cut are followed by what took their place', async (t) 
 
 t.test('a process that stops and starts again is followed on', async (t) => {
   const dir = copyTo('restarted');
-  const follower = await Follower.open(dir);
+  const follower = new Follower(dir);
   t.same(await follower.next(50), range(1, 1, 50));
   for (let start = 0; start < 3; start += 1) {
     const log = await openForWriting(dir);
@@ -212,7 +208,7 @@ t.test('a folder is read whole while it is written and RocksDB replaces its file
     looks += 1;
   }
   await writer;
-  const follower = await Follower.open(dir, count);
+  const follower = new Follower(dir, count);
   t.same((await follower.next(51)).at(-1), `1/${count + 50}`);
   await follower.close();
   await log.close();

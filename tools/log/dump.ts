@@ -34,7 +34,8 @@ export async function dump(dir: string, flags: DumpFlags, io: LogIo): Promise<nu
     // A node on the same machine comes first if both want the CPU.
     setPriority(constants.priority.PRIORITY_LOW);
     await io.out.flush();
-    for await (const batch of follow(folder, { from, skipped, say: io.say })) {
+    await folder.close();
+    for await (const batch of follow(folder.dir, { from, skipped, say: io.say })) {
       for (const block of batch) await print(block);
       await io.out.flush();
     }

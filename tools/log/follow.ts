@@ -11,7 +11,7 @@ import { logNumbers, UnknownContent, WriteAheadLog } from './write-ahead-log.js'
 
 /** Milliseconds between two looks at the file: seldom enough that a node on a busy machine does not notice. */
 const lookMs = 500;
-/** After a store had to be opened anew, it is left alone for this many times as long as the opening took. */
+/** Between two openings of a store lies this many times as long as the first one took. */
 const restFactor = 20;
 
 export interface FollowOptions {
@@ -26,19 +26,20 @@ export interface FollowOptions {
  * was removed, a store that was emptied), the store is opened anew.
  */
 export async function* follow(
-  folder: LogFolder,
+  dir: string,
   { from, skipped, say }: FollowOptions,
 ): AsyncIterable<readonly LogBlock[]> {
-  const store = join(folder.dir, 'store');
+  const store = join(dir, 'store');
   let last: EntryId | undefined;
-  let open: LogFolder | undefined = folder;
   for (;;) {
     const began = performance.now();
     // Before the store is opened: blocks that are written meanwhile are met twice, and skipped the second time.
     const tail = await endOf(store);
-    let isShown = false;
+    let open: LogFolder | undefined;
+    let restMs: number | undefined;
     try {
-      open ??= await LogFolder.open(folder.dir);
+      open = await LogFolder.open(dir);
+      const openingMs = performance.now() - began;
       if (last !== undefined) last = await common(open, last, say);
       for await (const block of open.blocks(last === undefined ? from : last.index + 1, skipped)) {
         yield [block];
@@ -46,15 +47,13 @@ export async function* follow(
       }
       // If no block was wanted yet, the tail goes on from the end of the log.
       last ??= (await open.blockOf(await open.lastIndex()))?.end ?? origin;
-      isShown = true;
+      restMs = openingMs * restFactor;
     } finally {
       await open?.close();
-      open = undefined;
-      if (!isShown) await tail?.close();
+      if (restMs === undefined) await tail?.close();
     }
-    const took = performance.now() - began;
     if (tail !== undefined) last = yield* tailed(store, tail, last);
-    await pause(systemClock, took * restFactor);
+    await pause(systemClock, Math.max(0, began + restMs - performance.now()));
   }
 }
 
