@@ -58,9 +58,12 @@ export async function grantPermission(
   { name: role, perm }: AuthRoleGrantPermissionRequest,
 ): Promise<AuthRoleGrantPermissionResponse> {
   if (perm === undefined) throw etcdError('permissionMissing');
-  const access = accesses.get(perm.permType) ?? Access.UNSPECIFIED;
-  const permission = { access, ...keysOf(perm) };
+  const permission = permissionOf(perm);
   return changeAuth(call, { $case: 'grantPermission', value: { role, permission } });
+}
+
+export function permissionOf(perm: Shown): Permission {
+  return { access: accesses.get(perm.permType) ?? Access.UNSPECIFIED, ...keysOf(perm) };
 }
 
 export async function revokePermission(

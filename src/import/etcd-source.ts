@@ -1,13 +1,17 @@
 import { type ClientDuplexStream, type ServiceError, status } from '@grpc/grpc-js';
+import { rootName } from '../auth/users.js';
 import { noBytes } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
+import { isEmptyRange } from '../etcd/keys.js';
 import { etcdLease, ownLease } from '../etcd/lease-id.js';
+import { permissionOf } from '../etcd/roles.js';
+import { AuthService } from '../gen/etcdserverpb/auth.js';
 import { KVService, RangeRequest, type RangeResponse } from '../gen/etcdserverpb/kv.js';
 import { LeaseService } from '../gen/etcdserverpb/lease.js';
 import { type WatchRequest, type WatchResponse, WatchService } from '../gen/etcdserverpb/watch.js';
 import { type Event, Event_EventType as EventType, type KeyValue } from '../gen/mvccpb/kv.js';
 import { type EtcdAddress, EtcdConnection, failureOf } from './etcd-connection.js';
-import type { Change, Source } from './source.js';
+import type { Accounts, Change, Source } from './source.js';
 import { storedOf } from './stored.js';
 
 const firstKey = Uint8Array.of(0);
@@ -23,10 +27,12 @@ const answersMax = 64;
 export class EtcdSource implements Source {
   readonly #connection: EtcdConnection;
   readonly #address: string;
+  readonly #user: EtcdAddress['user'];
 
   constructor(options: EtcdAddress) {
     this.#connection = new EtcdConnection(options);
     this.#address = options.address;
+    this.#user = options.user;
   }
 
   async newestRevision(): Promise<number> {
@@ -57,6 +63,29 @@ export class EtcdSource implements Source {
   #range(request: Partial<RangeRequest>): Promise<RangeResponse> {
     const all = { ...RangeRequest.decode(noBytes), ...request };
     return this.#connection.call(KVService.range, all);
+  }
+
+  async accounts(): Promise<Accounts> {
+    const connection = this.#connection;
+    const roles: Accounts['roles'][number][] = [];
+    for (const name of (await connection.call(AuthService.roleList, {})).roles) {
+      const { perm } = await connection.call(AuthService.roleGet, { role: name });
+      // The role root needs no permissions. An empty range, which etcd 3.4 stores, permits nothing.
+      const granted = name === rootName ? [] : perm.filter((each) => !isEmptyRange(each));
+      roles.push({ name, permissions: granted.map(permissionOf) });
+    }
+    const users: Accounts['users'][number][] = [];
+    for (const name of (await connection.call(AuthService.userList, {})).users) {
+      const password = name === this.#user?.name ? this.#user.password : undefined;
+      const user = await connection.call(AuthService.userGet, { name });
+      users.push({ name, roles: user.roles, password });
+    }
+    const isEnabled = await connection.call(AuthService.authStatus, {}).then(
+      ({ enabled }) => enabled,
+      // etcd 3.4 has no such call. Access control needs the user root.
+      () => users.some(({ name }) => name === rootName),
+    );
+    return { isEnabled, roles, users };
   }
 
   async leases(): Promise<ReadonlySet<string>> {

@@ -1,6 +1,7 @@
 import { type Clock, pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import type { KeychainClient } from '../client/keychain-client.js';
+import { type CopiedAccounts, copyAccounts } from './accounts.js';
 import { atOnce } from './at-once.js';
 import { CopiedLeases } from './copied-leases.js';
 import { pairsOf } from './pairs.js';
@@ -20,6 +21,7 @@ export interface ImportOptions {
 }
 
 export interface Report {
+  accounts(copied: CopiedAccounts): void;
   /** The copy has begun. @param keys in etcd */
   copying(keys: number): void;
   /** A copy must begin anew. */
@@ -50,12 +52,13 @@ const revisionsAhead = 2 ** 29;
 const writesAtOnce = 8;
 const lookMs = 1_000;
 
-/** Copies all keys and leases, and then follows the changes until the signal ends it. */
+/** Copies all users, roles, keys and leases, and then follows the changes until the signal ends it. */
 export async function importFrom(options: ImportOptions): Promise<Progress> {
   const { source, target, overwrite } = options;
   const newest = await source.newestRevision();
   if (!overwrite) await refuseData(target);
   await target.raiseRevision(newest + revisionsAhead);
+  options.report.accounts(await copyAccounts(source, target.auth, overwrite));
   return new Import(options).run();
 }
 

@@ -1,3 +1,4 @@
+import type { Permission } from '../gen/keychaindb/v1/auth.js';
 import type { KeyValue } from '../gen/mvccpb/kv.js';
 
 /** A change of one key in etcd. */
@@ -16,12 +17,25 @@ export interface Stored {
   readonly lease: string | undefined;
 }
 
+export interface Accounts {
+  readonly isEnabled: boolean;
+  readonly roles: readonly { readonly name: string; readonly permissions: readonly Permission[] }[];
+  readonly users: readonly {
+    readonly name: string;
+    readonly roles: readonly string[];
+    /** Known only for the user as whom the import logs in. */
+    readonly password: string | undefined;
+  }[];
+}
+
 /** The etcd that is copied. All calls reject with KeychainError; COMPACTED: the revision can't be read any more. */
 export interface Source {
   newestRevision(): Promise<number>;
   keyCount(revision: number): Promise<number>;
   /** All keys in order, as of a revision. */
   entries(revision: number): AsyncIterable<KeyValue>;
+  /** With access control this needs the role root. */
+  accounts(): Promise<Accounts>;
   leases(): Promise<ReadonlySet<string>>;
   /** Undefined: the lease has ended. */
   ttlSeconds(lease: string): Promise<number | undefined>;

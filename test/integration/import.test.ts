@@ -19,6 +19,7 @@ const all = { key: Buffer.of(0), range_end: Buffer.of(0) };
 class Running {
   readonly kept: string[] = [];
   readonly again: string[] = [];
+  readonly warnings: string[] = [];
   readonly #stop = new AbortController();
   readonly #end: Promise<Progress>;
   #waiting: { readonly is: (progress: Progress) => boolean; readonly done: () => void }[] = [];
@@ -27,6 +28,7 @@ class Running {
     this.#end = importFrom({
       ...{ source, target, overwrite, clock: systemClock, signal: this.#stop.signal },
       report: {
+        accounts: ({ warnings }) => this.warnings.push(...warnings),
         copying: () => undefined,
         again: (reason) => this.again.push(reason),
         kept: (key) => this.kept.push(Buffer.from(key).toString()),
@@ -79,7 +81,18 @@ async function start(t: Test) {
     const [one, other] = await Promise.all([theirs, ours].map((each) => each.call('Range', all)));
     t.same(contentOf(other), contentOf(one));
   };
-  return { target: lab.client(), source, theirs, ours, change, put, isEqual };
+  const sourceAs = (name: string): Source => {
+    const user = { name, password: 'secret' };
+    const made = new EtcdSource({
+      address: etcd.address,
+      user,
+      clock: systemClock,
+      say: t.comment,
+    });
+    t.teardown(() => made.close());
+    return made;
+  };
+  return { sourceAs, target: lab.client(), source, theirs, ours, change, put, isEqual };
 }
 
 function contentOf(range: Fields | undefined): unknown {
@@ -111,6 +124,7 @@ t.test('the copy has all keys and leases, and follows the changes', { skip }, as
   t.same(running.kept, ['k5']);
   t.equal(Buffer.from((await target.get('k5'))?.value ?? '').toString(), 'by a client');
   t.match(await running.end(), { kept: 1, behind: 0 });
+  t.same(running.warnings, []);
   theirs.close();
 });
 
@@ -138,6 +152,7 @@ t.test('if etcd has compacted the next change, the import copies again', { skip 
     newestRevision: () => source.newestRevision(),
     keyCount: (revision) => source.keyCount(revision),
     entries: (revision) => source.entries(revision),
+    accounts: () => source.accounts(),
     leases: () => source.leases(),
     ttlSeconds: (lease) => source.ttlSeconds(lease),
     async *changes(from: number, signal: AbortSignal) {
@@ -155,4 +170,51 @@ t.test('if etcd has compacted the next change, the import copies again', { skip 
   await isEqual(t);
   t.match(running.again, [/compacted/]);
   await running.end();
+});
+
+t.test('users and roles are copied, and the rest is said', { skip }, async (t) => {
+  const { target, sourceAs, theirs, ours, change, put } = await start(t);
+  const revision = await put('a', '1');
+  const grants = [
+    ['app', 'READWRITE', 'app/', 'app0'],
+    ['app', 'WRITE', 'one', ''],
+    ['viewer', 'READ', '\0', '\0'],
+  ] as const;
+  for (const name of ['root', 'app', 'viewer']) {
+    await change('RoleAdd', { name });
+    await change('UserAdd', { name, password: 'secret' });
+    await change('UserGrantRole', { user: name, role: name });
+  }
+  for (const [name, type, key, end] of grants) {
+    const permType = ['READ', 'WRITE', 'READWRITE'].indexOf(type);
+    const perm = { permType, key: Buffer.from(key), range_end: Buffer.from(end) };
+    await change('RoleGrantPermission', { name, perm });
+  }
+  const rightsIn = async (store: EtcdClient): Promise<unknown> => [
+    (await store.call('RoleGet', { role: 'app' }))['perm'],
+    (await store.call('RoleGet', { role: 'viewer' }))['perm'],
+    (await store.call('UserGet', { name: 'app' }))['roles'],
+  ];
+  const rights = await rightsIn(theirs);
+  await change('AuthEnable', {});
+  const warningsOf = async (user: string, overwrite: boolean): Promise<string> => {
+    await target.delete('a');
+    const running = new Running(sourceAs(user), target, overwrite);
+    await running.reach(revision);
+    await running.end();
+    return running.warnings.join('\n');
+  };
+  t.match(await warningsOf('root', false), /^passwords were NOT .* app, viewer can .*\n.* is OFF/);
+  t.same(await rightsIn(ours), rights);
+
+  await target.auth.grantPermission('app', 'both', { prefix: 'more/' });
+  t.match(await warningsOf('root', false), /^role app was NOT copied: it exists here with other/);
+  t.notSame(await rightsIn(ours), rights);
+  await warningsOf('root', true);
+  t.same(await rightsIn(ours), rights, '--overwrite takes further rights away');
+  t.match(await warningsOf('viewer', true), /^users and roles were NOT .*denied\n.* is OFF/);
+
+  await target.auth.enable();
+  const login = await ours.call('Authenticate', { name: 'root', password: 'secret' });
+  t.type(login['token'], 'string', 'the user of the import keeps its password');
 });

@@ -1,5 +1,6 @@
 import type { Clock } from '../../base/clock.js';
 import type { KeychainError } from '../../base/errors.js';
+import type { CopiedAccounts } from '../../import/accounts.js';
 import type { Progress, Report } from '../../import/import.js';
 
 /** Milliseconds between two lines about the progress. */
@@ -14,6 +15,7 @@ export class ImportReport implements Report {
   readonly #shown: (key: Uint8Array) => string;
   /** In etcd; undefined: the copy has not begun. */
   #keys: number | undefined;
+  #warnings: readonly string[] = [];
   #named = 0;
   #saidAt = Number.NEGATIVE_INFINITY;
   #said = '';
@@ -28,6 +30,20 @@ export class ImportReport implements Report {
     this.#clock = clock;
     this.#say = say;
     this.#shown = shown;
+  }
+
+  accounts({ users, roles, warnings }: CopiedAccounts): void {
+    if (users + roles > 0) {
+      this.#say(`copied ${users} users and ${roles} roles; later changes of them are not copied`);
+    }
+    this.#warnings = warnings;
+    this.warn();
+  }
+
+  /** Said at the start, and again where the operator decides: before the clients move, and at the end. */
+  warn(): readonly string[] {
+    for (const warning of this.#warnings) this.#say(`WARNING: ${warning}`);
+    return this.#warnings;
   }
 
   copying(keys: number): void {
@@ -58,6 +74,7 @@ export class ImportReport implements Report {
     if (isLevel && !this.#isLevel) {
       this.#isLevel = true;
       this.#say(`level with etcd at its revision ${revision}: ${written} writes, ${leases} leases`);
+      this.warn();
       this.#say('changes go on being copied: move the clients now, then end this with Ctrl+C');
       return;
     }

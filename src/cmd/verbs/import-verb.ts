@@ -38,7 +38,12 @@ export function importVerb(): Command {
         'copy this member of etcd 3.4 or newer, and follow its changes',
       ).argParser(hostPort),
     )
-    .addOption(flag('--etcd-user <name:password>', 'who may read all keys there'))
+    .addOption(
+      flag(
+        '--etcd-user <name:password>',
+        'who may read all keys there; root also copies the users',
+      ),
+    )
     .addOption(flag('--etcd-cacert <file>', 'use TLS; the authority that etcd trusts, as PEM'))
     .addOption(flag('--etcd-cert <file>', 'use TLS, with this certificate of the client'))
     .addOption(flag('--etcd-key <file>', 'the key of this certificate'))
@@ -100,7 +105,9 @@ function runEtcd(flags: EtcdFlags): Promise<number> {
         ...{ source, target, report, clock: systemClock, signal: stopping.signal },
         overwrite: flags.overwrite,
       });
-      return finish(end, flags);
+      const warnings = report.warn();
+      if (flags.output === 'json') print(JSON.stringify({ ...end, warnings }));
+      return finish(end);
     } catch (thrown) {
       say(report.atFailure());
       throw thrown;
@@ -110,9 +117,7 @@ function runEtcd(flags: EtcdFlags): Promise<number> {
   });
 }
 
-function finish(end: Progress, { output }: ImportFlags): number {
-  if (output === 'json') print(JSON.stringify(end));
-  const { revision, behind, kept } = end;
+function finish({ revision, behind, kept }: Progress): number {
   if (revision === 0) {
     say('the copy is not complete: start the import again, with --overwrite');
     return exitCodes.interrupted;
@@ -125,7 +130,7 @@ function finish(end: Progress, { output }: ImportFlags): number {
     );
     return exitCodes.interrupted;
   }
-  say(`KeychainDB has all of etcd through its revision ${revision}`);
+  say(`KeychainDB has all keys of etcd through its revision ${revision}`);
   say('next: see that no client uses etcd any more, then stop etcd, and keep its data for a while');
   return exitCodes.ok;
 }

@@ -1,0 +1,131 @@
+import { toHex } from '../base/bytes.js';
+import { KeychainError } from '../base/errors.js';
+import { commandLine } from '../base/shell-command.js';
+import type { AccessName, AuthClient } from '../client/keychain-client.js';
+import { Access, type Permission } from '../gen/keychaindb/v1/auth.js';
+import type { Accounts, Source } from './source.js';
+
+export interface CopiedAccounts {
+  readonly users: number;
+  readonly roles: number;
+  /** What was not copied, and what the operator has to do before clients move. */
+  readonly warnings: readonly string[];
+}
+
+/**
+ * Copies the users and roles of etcd once. It never enables access control: etcd gives out no passwords, so the users could not log in.
+ * @param overwrite a user or role that exists here with other rights gets those of etcd; without it, it stays as it is
+ */
+export async function copyAccounts(
+  source: Pick<Source, 'accounts'>,
+  target: AuthClient,
+  overwrite: boolean,
+): Promise<CopiedAccounts> {
+  const here = await target.status();
+  const warnings: string[] = [];
+  /** Turns a refusal into a warning. Other errors end the import. */
+  const attempt = <Result>(what: string, work: () => Promise<Result>) =>
+    work().catch((thrown: unknown) => {
+      const { status, message } = KeychainError.from(thrown);
+      if (!refusals.includes(status)) throw thrown;
+      warnings.push(`${what} NOT copied: ${message}`);
+      return undefined;
+    });
+  const theirs = await attempt('users and roles were', () => source.accounts());
+  const copy = new AccountCopy(target, overwrite);
+  let [users, roles] = [0, 0];
+  for (const role of theirs?.roles ?? []) {
+    const had = here.roles.find(({ name }) => name === role.name)?.permissions;
+    await attempt(`role ${role.name} was`, () => copy.role(role, had).then(() => (roles += 1)));
+  }
+  for (const user of theirs?.users ?? []) {
+    const had = here.users.find(({ name }) => name === user.name)?.roles;
+    await attempt(`user ${user.name} was`, () => copy.user(user, had).then(() => (users += 1)));
+  }
+  const locked = (await target.status()).users
+    .filter(({ name, hasPassword }) => !hasPassword && theirs?.users.some((u) => u.name === name))
+    .map(({ name }) => name);
+  if (locked.length > 0) {
+    warnings.push(
+      `passwords were NOT copied, because etcd does not give them out. Until they get one, ${locked.join(', ')} can log in only by certificate: ${commandLine(['user', 'passwd'], locked.slice(0, 1))}`,
+    );
+  }
+  if (theirs?.isEnabled !== false && !here.enabled) {
+    warnings.push(
+      'access control is OFF in KeychainDB: every client may read and write all keys. Before you move clients: keychaindb auth enable',
+    );
+  }
+  return { users, roles, warnings };
+}
+
+const refusals: readonly string[] = [
+  'INVALID_ARGUMENT',
+  'PERMISSION_DENIED',
+  'NOT_FOUND',
+  'ALREADY_EXISTS',
+  'FAILED_PRECONDITION',
+];
+
+class AccountCopy {
+  readonly #target: AuthClient;
+  readonly #overwrite: boolean;
+
+  constructor(target: AuthClient, overwrite: boolean) {
+    this.#target = target;
+    this.#overwrite = overwrite;
+  }
+
+  /** @param had undefined: the role is new here */
+  async role(
+    { name, permissions }: Accounts['roles'][number],
+    had: readonly Permission[] | undefined,
+  ): Promise<void> {
+    const { extra, missing } = this.#difference(had, permissions, textOf);
+    if (had === undefined) await this.#target.addRole(name);
+    for (const each of extra) await this.#target.revokePermission(name, keysOf(each));
+    for (const each of missing) {
+      await this.#target.grantPermission(name, accessOf(each), keysOf(each));
+    }
+  }
+
+  /** @param had undefined: the user is new here */
+  async user(
+    { name, roles, password }: Accounts['users'][number],
+    had: readonly string[] | undefined,
+  ): Promise<void> {
+    const { extra, missing } = this.#difference(had, roles, (role) => role);
+    if (had === undefined) await this.#target.addUser(name, password);
+    for (const role of extra) await this.#target.revokeRole(name, role);
+    for (const role of missing) await this.#target.grantRole(name, role);
+  }
+
+  #difference<Right>(
+    had: readonly Right[] | undefined,
+    wanted: readonly Right[],
+    idOf: (right: Right) => string,
+  ): { readonly extra: readonly Right[]; readonly missing: readonly Right[] } {
+    const without = (rights: readonly Right[], others: readonly Right[]): readonly Right[] => {
+      const ids = new Set(others.map(idOf));
+      return rights.filter((right) => !ids.has(idOf(right)));
+    };
+    const [extra, missing] = [without(had ?? [], wanted), without(wanted, had ?? [])];
+    if (had === undefined || this.#overwrite || extra.length + missing.length === 0) {
+      return { extra, missing };
+    }
+    const message = 'it exists here with other rights, which --overwrite replaces';
+    throw new KeychainError('BAD_REQUEST', message);
+  }
+}
+
+function textOf({ access, from, to }: Permission): string {
+  return `${access} ${toHex(from)} ${to === undefined ? '' : toHex(to)}`;
+}
+
+function keysOf({ from, to }: Permission): { from: Uint8Array; to?: Uint8Array } {
+  return to === undefined ? { from } : { from, to };
+}
+
+function accessOf({ access }: Permission): AccessName {
+  if (access === Access.READ_WRITE) return 'both';
+  return access === Access.WRITE ? 'write' : 'read';
+}
