@@ -120,10 +120,23 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /var/lib/keychaindb }
-            - { name: certs, mountPath: /certs, readOnly: true }
+            # A pod sees only its own key. It sees a renewed certificate after `kubectl rollout restart`.
+            - { name: certs, mountPath: /certs, subPathExpr: $(NAME), readOnly: true }
       volumes:
         - name: certs
-          secret: { secretName: keychaindb-certs, defaultMode: 0440 }
+          secret:
+            secretName: keychaindb-certs
+            defaultMode: 0440
+            items:
+              - { key: ca.crt, path: keychaindb-0/ca.crt }
+              - { key: keychaindb-0.crt, path: keychaindb-0/keychaindb-0.crt }
+              - { key: keychaindb-0.key, path: keychaindb-0/keychaindb-0.key }
+              - { key: ca.crt, path: keychaindb-1/ca.crt }
+              - { key: keychaindb-1.crt, path: keychaindb-1/keychaindb-1.crt }
+              - { key: keychaindb-1.key, path: keychaindb-1/keychaindb-1.key }
+              - { key: ca.crt, path: keychaindb-2/ca.crt }
+              - { key: keychaindb-2.crt, path: keychaindb-2/keychaindb-2.crt }
+              - { key: keychaindb-2.key, path: keychaindb-2/keychaindb-2.key }
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:

@@ -1,4 +1,4 @@
-import { chmodSync, cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
@@ -101,17 +101,22 @@ t.test('the pods of Kubernetes form one cluster with TLS', { skip }, async (t) =
   const all = parseAllDocuments(read('kubernetes/keychaindb.yaml')).map((each) => each.toJS());
   const { metadata, spec } = all.find(({ kind }) => kind === 'StatefulSet');
   const [{ args, volumeMounts, readinessProbe, ports }] = spec.template.spec.containers;
-  const [{ mountPath: data }, { mountPath: secret }] = volumeMounts;
+  const [{ mountPath: data }, { mountPath: secret, subPathExpr }] = volumeMounts;
   const pods = Array.from({ length: spec.replicas }, (_, i) => `${metadata.name}-${i}`);
   const names = pods.map((pod) => `${pod}.${spec.serviceName}`);
   const { dir, containers } = await network(t, names);
   const servers = pods.map((pod, i) => `server/${pod}=${names[i]}`);
   const certs = await certificates(containers, dir, servers);
+  for (const { key, path } of spec.template.spec.volumes[0].secret.items) {
+    cpSync(join(certs, key), join(dir, 'secret', path));
+  }
   for (const [i, pod] of pods.entries()) {
+    const mounted = join(dir, 'secret', subPathExpr.replace('$(NAME)', pod));
+    t.same(readdirSync(mounted).sort(), ['ca.crt', `${pod}.crt`, `${pod}.key`]);
     containers.serve(i + 1, {
       words: ['keychaindb', ...args.map((word: string) => word.replace('$(NAME)', pod))],
       volumes: { [data]: folder(dir, pod) },
-      readOnly: { [secret]: certs },
+      readOnly: { [secret]: mounted },
     });
   }
   const probe = (host: number) =>
