@@ -8,6 +8,7 @@ import type { DemoFlags } from './demo/plan.js';
 import { completion, type ShellName, shellNames } from './flags/completion.js';
 import { applyConfigFile } from './flags/config-file.js';
 import type { CoordinatorFlags } from './flags/coordinator-flags.js';
+import { acceptEtcdFlags } from './flags/etcd-flags.js';
 import { extendFlags } from './flags/flag-input.js';
 import type { NodeFlags } from './flags/node-flags.js';
 import {
@@ -216,7 +217,7 @@ function server(): Command {
     join: 'servers, at their --peer-listen, of a cluster that takes it in',
     advertise: 'where the other servers reach it, if not at --peer-listen',
   });
-  addWatchFlags(addTokenFlags(command));
+  acceptEtcdFlags(addWatchFlags(addTokenFlags(command)));
   addCompareFlags(
     addCacheFlags(addLimitFlags(addTimingFlags(addWorkersFlag(addPageFlags(command))))),
   );

@@ -1,8 +1,10 @@
+import { X509Certificate } from 'node:crypto';
 import { KeychainError } from '../../base/errors.js';
 import type { PortSecurity } from '../../net/secure-port.js';
 import { Certificates } from '../../net/tls/certificates.js';
 import { SecureConnector } from '../../net/tls/secure-connector.js';
 import { Access } from '../../rpc/access.js';
+import { certifiedNames, uriOf } from '../../rpc/certified-name.js';
 import { type TlsFlags, tlsFilesOf } from '../flags/tls-flags.js';
 import type { ProcessTelemetry } from './telemetry.js';
 
@@ -19,15 +21,30 @@ export interface ProcessTls {
   readonly connector: SecureConnector | undefined;
 }
 
+/** The flags that say who a process is, and whether it has peers. */
+interface OwnPlace {
+  readonly id: string;
+  /** Only a server has it. */
+  readonly peerListen?: string;
+  readonly initialCluster?: ReadonlyMap<string, string>;
+}
+
 /** Reads the certificates, and follows their files while the process runs. Throws BAD_REQUEST. */
 export function startTls(
-  flags: TlsFlags,
+  flags: TlsFlags & OwnPlace,
   { log, audit, metrics }: Pick<ProcessTelemetry, 'log' | 'audit' | 'metrics'>,
 ): ProcessTls {
   const files = tlsFilesOf(flags);
   const { acceptPlain: acceptsPlain = false, clientCertAuth: needsCertificate = false } = flags;
   const forClients = files.clients && new Certificates(files.clients);
   const forProcesses = files.processes && new Certificates(files.processes);
+  const fault = forProcesses && whyNoPeer(forProcesses, flags);
+  if (fault !== undefined) {
+    const message = `other processes will refuse ${files.processes?.cert}: ${fault}`;
+    const isAlone = flags.peerListen !== undefined && flags.initialCluster?.size === 1;
+    if (!isAlone && !acceptsPlain) throw new KeychainError('BAD_REQUEST', message);
+    log.warn({}, message);
+  }
   const all = [
     { purpose: 'clients', certificates: forClients },
     { purpose: 'processes', certificates: forProcesses },
@@ -61,6 +78,31 @@ export function startTls(
         troubled: ({ reason, message }) => log.error({ reason }, message),
       }),
   };
+}
+
+/** The extended key usages serverAuth and clientAuth. */
+const peerUsages = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2'];
+
+/**
+ * Why a certificate cannot open a peer port. kubeadm's cannot: its one CA signs those of peers and of clients, and nothing that it
+ * promises tells them apart.
+ */
+function whyNoPeer({ contents }: Certificates, { id, peerListen }: OwnPlace): string | undefined {
+  if (contents.cert === undefined) return undefined;
+  const { subjectAltName = '', keyUsage = peerUsages } = new X509Certificate(contents.cert);
+  const [name, ...more] = certifiedNames(subjectAltName);
+  const isServer = peerListen !== undefined;
+  const holder = `${isServer ? 'server' : 'ROLE'}/${id}`;
+  const remedy = `Make certificates with \`keychaindb certs ${holder}=HOST …\` or your own CA, and give them to --peer-cert-file, --peer-key-file and --peer-trusted-ca-file. Clients can keep theirs`;
+  if (name === undefined) {
+    return `it lacks the URI keychaindb://${holder} among its alternative names, which tells a peer from a client. ${remedy}`;
+  }
+  if (!isServer) return undefined;
+  if (more.length === 0 && (name.role !== 'server' || name.id !== id)) {
+    return `it is for ${uriOf(name)}, not keychaindb://${holder}. ${remedy}`;
+  }
+  const isTwoWay = peerUsages.every((usage) => keyUsage.includes(usage));
+  return isTwoWay ? undefined : `it needs the key usages serverAuth and clientAuth. ${remedy}`;
 }
 
 /** Uses new certificates as soon as their files are complete. */
