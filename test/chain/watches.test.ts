@@ -90,6 +90,24 @@ t.test('R24: a watch begins where history begins, and not before', async (t) => 
   t.same(client.told(2), ['3 a=3', '4 a=4']);
 });
 
+t.test(
+  'R24: a watch that a proxy resumes goes on from the log, but not across a leap',
+  async (t) => {
+    const node = await openNode();
+    for (const value of ['2', '3', '4']) node.write('a', value);
+    await node.commit();
+    node.state.ledger.historyFrom = 4;
+    const [proxy, other] = [streamAt(node, true), streamAt(node)];
+    for (const stream of [proxy, other])
+      await stream.start({ revision: 3, resumed: true, previous: true });
+    t.same(proxy.told(), ['3 a=3 after 2', '4 a=4 after 3']);
+    t.equal(other.error()?.reason, 'COMPACTED', 'only a proxy can resume a watch');
+    Object.assign(node.state.ledger, { historyFrom: 4 + 2 ** 30, committedRevision: 4 + 2 ** 30 });
+    await proxy.start({ id: 2, revision: 3, resumed: true });
+    t.equal(proxy.error(2)?.reason, 'COMPACTED');
+  },
+);
+
 t.test('R27: no watch begins at a recovered node before its first entry', async (t) => {
   const node = await openNode();
   const { clock, state } = node;

@@ -113,10 +113,10 @@ export async function quiet(): Promise<void> {
 }
 
 /** A client's stream at a node. */
-export function streamAt({ watches }: Node) {
+export function streamAt({ watches }: Node, isOfProxy = false) {
   const client = { message: () => undefined, closed: () => undefined };
   const channel = new FakeChannel<WatchResponse, WatchRequest>('client', client);
-  const handler = watches.accept(channel);
+  const handler = watches.accept(Object.assign(channel, { isOfProxy }));
   const start = async (...asked: readonly Partial<WatchStart>[]): Promise<void> => {
     const all = { from: Buffer.of(), to: Buffer.of(), prefix: Buffer.of() };
     const watches = asked.map((each) => {

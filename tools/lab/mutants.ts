@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import ts from 'typescript';
-import { assertionsOff, type Mutant, mutants, redundant } from './mutants/defects.js';
+import { assertionsOff, type Mutant, mutants, redundant, streams } from './mutants/defects.js';
 import type { Catch } from './mutants/hunt.js';
 
 const { values } = parseArgs({
@@ -70,6 +70,7 @@ const roomTests: Readonly<Record<string, readonly string[]>> = {
   data: ['chain/revisions.test.js', 'chain/transactions.test.js', 'auth/rights.test.js'],
   log: ['log/damage.test.js', 'log/data-folder.test.js', 'log/engine.test.js'],
   retry: ['retry/retry.test.js', 'retry/request-ids.test.js', 'proxy/watches.test.js'],
+  etcd: ['etcd/watch-stream.test.js'],
   wire: ['wire/watch-parts.test.js'],
 };
 
@@ -211,12 +212,16 @@ async function failingTest(dir: string, { edits }: Mutant): Promise<string> {
   return '';
 }
 
+function roomOf(mutant: Mutant): string {
+  return streams.includes(mutant) ? 'streams' : (mutant.edits[0]?.file.split('/')[0] ?? '');
+}
+
 async function hunt(
   dir: string,
-  { edits }: Mutant,
+  mutant: Mutant,
   env: Readonly<Record<string, string>>,
 ): Promise<Hunted> {
-  const room = edits[0]?.file.split('/')[0] ?? '';
+  const room = roomOf(mutant);
   const { seeds, seconds, states } = values;
   // Scripts, walks and the search run before the seeds, and take minutes on a busy machine: a process that takes longer hangs.
   const limit = (Number(seconds) + 600) * 1_000;
@@ -282,9 +287,9 @@ function lineOf({ mutant, types: fault, test, on, off }: Row): string {
 const types = new Types();
 const rooms = values.rooms?.split(',');
 const chosen = mutants.filter(
-  ({ name, edits }) =>
-    (values.only === undefined || name.includes(values.only)) &&
-    (rooms === undefined || rooms.includes(edits[0]?.file.split('/')[0] ?? '')),
+  (mutant) =>
+    (values.only === undefined || mutant.name.includes(values.only)) &&
+    (rooms === undefined || rooms.includes(roomOf(mutant))),
 );
 const rows: (Row | undefined)[] = chosen.map(() => undefined);
 
@@ -293,7 +298,7 @@ async function work(index: number, mutant: Mutant): Promise<void> {
   const fault = types.faults(texts);
   const dir = build(texts, types.options);
   try {
-    const test = await failingTest(dir, mutant);
+    const test = streams.includes(mutant) ? '' : await failingTest(dir, mutant);
     const isNoticed = values.quick && test !== '';
     const on = isNoticed ? {} : await hunt(dir, mutant, values.quick ? { HUNT_ONCE: '1' } : {});
     if (!values.quick) compile(dir, patched(assertionsOff), types.options);

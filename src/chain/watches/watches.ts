@@ -241,12 +241,20 @@ export class Watches {
     const isWhole = kept.start.id.index === 0;
     const first = Math.max(ledger.historyFrom, isWhole ? 0 : kept.start.revision + 1);
     if (next === 0 || next >= first) return undefined;
+    if ((watch.hasBegun || watch.isResumed) && this.#logHas(next)) return undefined;
     // An entry raises the revision by one at most (R19), so only a leap (R27) explains a longer distance.
     const hasLeapt = ledger.committedRevision - next > ledger.watermark.index;
     const message = hasLeapt
       ? `revision ${next} is from before a restore, an import or a recovery of this cluster, and changes may be lost: history begins at revision ${first}; read the keys again`
       : `the changes of revision ${next} can't be read any more: history begins at revision ${first}`;
     return new KeychainError('COMPACTED', message, { historyFrom: String(first) });
+  }
+
+  /** Does the log still have every change from this revision on, without a leap (R27)? An entry raises the revision by one at most (R19). */
+  #logHas(revision: number): boolean {
+    const { ledger, kept } = this.#options.state;
+    const entries = ledger.watermark.index - kept.base.id.index;
+    return revision > kept.base.revision && ledger.committedRevision - revision < entries;
   }
 
   #forget(watch: ClientWatch): void {

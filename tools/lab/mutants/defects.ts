@@ -1243,6 +1243,13 @@ const chain: readonly Mutant[] = [
     'void markLoss;',
   ),
   one(
+    'a resumed watch goes on across a leap',
+    'R27',
+    'chain/watches/watches.ts',
+    'ledger.committedRevision - revision < entries;',
+    'entries >= 0;',
+  ),
+  one(
     'a recovered node serves watches before its first entry is committed',
     'R27',
     'chain/watches/watches.ts',
@@ -1251,7 +1258,51 @@ const chain: readonly Mutant[] = [
   ),
 ];
 
-const wire: readonly Mutant[] = [
+/** The simulator must catch the defects of this list by itself, with clients like etcd's (sim/etcd-streams.ts). */
+export const streams: readonly Mutant[] = [
+  {
+    name: 'a watch that goes on at another node needs a fresh token',
+    rule: 'R29',
+    edits: [
+      { file: 'chain/watches/watches.ts', find: 'this.#tickets.keep(token);', put: 'void token;' },
+      { file: 'chain/watches/watches.ts', find: 'needs, isResumed);', put: 'needs, false);' },
+    ],
+  },
+  one(
+    'a token expires although it is in use',
+    'R29',
+    'auth/tickets.ts',
+    'Math.max(ticket.expiresAt, tokens.get(id) ?? 0, noted?.expiresAt ?? 0);',
+    'ticket.expiresAt;',
+  ),
+  one(
+    'a compaction ends a watch that its proxy resumes',
+    'R24',
+    'chain/watches/watches.ts',
+    '(watch.hasBegun || watch.isResumed)',
+    'watch.hasBegun',
+  ),
+  one(
+    'a compaction ends a watch that waits for room on its stream',
+    'R24',
+    'chain/watches/watches.ts',
+    '(watch.hasBegun || watch.isResumed)',
+    'watch.isResumed',
+  ),
+  one(
+    'a short replay waits for the next mark of its node',
+    'R24',
+    'etcd/watcher.ts',
+    'if (!this.#past.isEmpty) this.#awaitPresent();',
+    'void this.#awaitPresent;',
+  ),
+  one(
+    'quiet watches hear of progress every ten minutes',
+    'R24',
+    'etcd/watch-stream.ts',
+    'progressNotifyMsDefault = 5_000;',
+    'progressNotifyMsDefault = 600_000;',
+  ),
   one(
     'progress of a stream overtakes the events of a watch that began after the request',
     'R30',
@@ -1266,9 +1317,12 @@ const wire: readonly Mutant[] = [
     'Math.max(round.newest, this.#sent)',
     'Math.max(round.newest, 0 * this.#sent)',
   ),
+];
+
+const wire: readonly Mutant[] = [
   one(
     'a quiet watch waits behind the busy ones of its stream',
-    'R30',
+    'R24',
     'etcd/watch-sender.ts',
     'if (wanted <= reserveBytes /',
     'if (wanted <= 0 * reserveBytes /',
@@ -1433,6 +1487,7 @@ export const mutants: readonly Mutant[] = [
   ...raft,
   ...coordinator,
   ...chain,
+  ...streams,
   ...wire,
   ...log,
   ...users,

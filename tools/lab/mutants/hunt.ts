@@ -10,6 +10,7 @@ import { scripts } from '../raft/scenarios.js';
 import { walk } from '../raft/walk.js';
 import { scenarios } from '../search/scenarios.js';
 import { search } from '../search/search.js';
+import { watchScenarios } from '../sim/etcd-streams.js';
 import { keepsPlaces } from '../sim/failover.js';
 import { runSeed } from '../sim/run.js';
 
@@ -95,6 +96,20 @@ async function byPlaces(): Promise<Catch> {
   }
 }
 
+/** Clients like etcd's, with many watches on a stream. */
+async function byStreams(): Promise<Catch> {
+  for (let seed = 1; seed <= 5; seed += 1) {
+    for (const scenario of watchScenarios) {
+      try {
+        await scenario(seed);
+      } catch (error) {
+        return { script: scenario.name, scriptChecker: checkerOf(error) };
+      }
+    }
+  }
+  return {};
+}
+
 let found: Catch = {};
 // A defect may hang this process until it is killed: so each finding is printed at once.
 const say = (more: Catch): void => {
@@ -102,6 +117,7 @@ const say = (more: Catch): void => {
   process.stdout.write(`${JSON.stringify(found)}\n`);
 };
 say({});
+if (room === 'streams') say(await byStreams());
 if (room === 'raft') {
   say(byScripts());
   say(byWalks());

@@ -1,14 +1,13 @@
 import { noBytes } from '../../../src/base/bytes.js';
 import type { WatchRequest, WatchResponse } from '../../../src/gen/etcdserverpb/watch.js';
 import type { Channel } from '../../../src/wire/channel.js';
-import { check } from '../base/check.js';
+import { CheckFailure, check } from '../base/check.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import type { SimCluster } from './cluster.js';
 import type { CommittedChanges } from './committed-changes.js';
 import { addressOf } from './place.js';
 import { SimProcess } from './process.js';
 
-const watchCount = 6;
 const progressMs = 20;
 /** Milliseconds that a connection lasts, at most. */
 const connectionMsMax = 2_000;
@@ -17,11 +16,23 @@ const pastMax = 40;
 
 interface Watch {
   readonly key: string;
+  /** The newest revision when the client wanted the watch. */
+  readonly since: number;
   /** The revision from which the watch resumes. */
   next: number;
 }
 
-export interface EtcdClientOptions {
+/** What a client does besides reading its events. */
+export interface Habits {
+  readonly watches: number;
+  /** It cuts its connections, and asks for progress. Its watches may end as compacted: they resume as new ones. */
+  readonly reconnects: boolean;
+  /** It replaces watches by new ones, which begin in the past. */
+  readonly replays: boolean;
+  readonly progressNotify: boolean;
+}
+
+export interface EtcdClientOptions extends Habits {
   readonly cluster: SimCluster;
   readonly committed: CommittedChanges;
   readonly random: SeededRandom;
@@ -47,9 +58,9 @@ export class EtcdClient {
     const { cluster, random } = options;
     this.#options = options;
     this.#process = new SimProcess(name, cluster.schedule, random.fork(), 0);
-    this.#resuming = Array.from({ length: watchCount }, () => this.#newWatch());
+    this.#resuming = Array.from({ length: options.watches }, () => this.#newWatch());
     this.#connect();
-    this.#askProgress();
+    this.#act();
   }
 
   /** Has every watch come as far as this revision? */
@@ -57,14 +68,24 @@ export class EtcdClient {
     return [...this.#created.values(), ...this.#resuming].every(({ next }) => next > revision);
   }
 
+  /** Has every watch got its events through this revision? */
+  hasEvents(revision: number): boolean {
+    const { committed } = this.#options;
+    return [...this.#created.values()].every(
+      ({ key, next, since }) =>
+        since > revision || committed.between(next, revision).every((change) => change.key !== key),
+    );
+  }
+
   #newWatch(): Watch {
-    const { cluster, random, keys } = this.#options;
-    const next = Math.max(2, cluster.ghost.revision + 1 - random.int(pastMax));
-    return { key: random.pick(keys), next };
+    const { cluster, random, keys, replays } = this.#options;
+    const since = cluster.ghost.revision;
+    const next = Math.max(2, since + 1 - (replays ? random.int(pastMax) : 0));
+    return { key: random.pick(keys), since, next };
   }
 
   #connect(): void {
-    const { cluster, random, failed } = this.#options;
+    const { cluster, random, failed, reconnects } = this.#options;
     const dialer = cluster.network.dialer<WatchRequest, WatchResponse>(this.#process, 'etcd');
     const channel = dialer.dial(addressOf(random.pick(cluster.of('proxy')).id), {
       message: (answer) => {
@@ -74,13 +95,17 @@ export class EtcdClient {
           failed(error);
         }
       },
-      closed: () => this.#process.after(random.between(0, 50), () => this.#connect()),
+      closed: (reason) => {
+        if (reconnects) this.#process.after(random.between(0, 50), () => this.#connect());
+        else failed(new CheckFailure('watches', `a stream ended: ${reason}`));
+      },
     });
     this.#channel = channel;
     this.#resuming = [...this.#created.values(), ...this.#resuming];
     this.#created.clear();
     this.#createNext();
-    this.#process.after(random.between(0, connectionMsMax), () => channel.close('cut'));
+    if (reconnects)
+      this.#process.after(random.between(0, connectionMsMax), () => channel.close('cut'));
   }
 
   #createNext(): void {
@@ -90,7 +115,7 @@ export class EtcdClient {
       key: Buffer.from(watch.key),
       rangeEnd: noBytes,
       startRevision: watch.next,
-      progressNotify: true,
+      progressNotify: this.#options.progressNotify,
       filters: [],
       prevKv: false,
       watchId: '0',
@@ -99,19 +124,19 @@ export class EtcdClient {
     this.#channel?.send({ requestUnion: { $case: 'createRequest', value } });
   }
 
-  #askProgress(): void {
-    const { random } = this.#options;
-    this.#channel?.send({ requestUnion: { $case: 'progressRequest', value: {} } });
-    if (this.#resuming.length === 0 && random.chance(0.1)) {
+  #act(): void {
+    const { random, reconnects, replays } = this.#options;
+    if (reconnects) this.#channel?.send({ requestUnion: { $case: 'progressRequest', value: {} } });
+    if (replays && this.#resuming.length === 0 && random.chance(reconnects ? 0.1 : 0.02)) {
       const watchId = random.pick([...this.#created.keys()]);
       this.#channel?.send({ requestUnion: { $case: 'cancelRequest', value: { watchId } } });
     }
-    this.#process.after(progressMs, () => this.#askProgress());
+    this.#process.after(progressMs, () => this.#act());
   }
 
   #heard(answer: WatchResponse): void {
     const { watchId, created, canceled, cancelReason, compactRevision, events, header } = answer;
-    const { committed, seen } = this.#options;
+    const { committed, seen, reconnects } = this.#options;
     check(cancelReason === '', 'watches', 'no watch ends without a true reason', { cancelReason });
     const watch = created ? this.#resuming.shift() : this.#created.get(watchId);
     const revision = header?.revision ?? 0;
@@ -124,7 +149,7 @@ export class EtcdClient {
       this.#createNext();
     } else if (canceled) {
       const { changesFrom } = committed;
-      const isTrue = compactRevision === 0 || watch.next < changesFrom;
+      const isTrue = compactRevision === 0 || (reconnects && watch.next < changesFrom);
       check(isTrue, 'watches', 'a watch ends only if it is compacted', { watch, changesFrom });
       if (compactRevision > 0) seen.compacted += 1;
       this.#created.delete(watchId);

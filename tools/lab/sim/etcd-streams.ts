@@ -2,6 +2,7 @@ import { kvHandler } from '../../../src/api/service.js';
 import { tokenOf } from '../../../src/auth/token.js';
 import { noBytes } from '../../../src/base/bytes.js';
 import { KeychainError } from '../../../src/base/errors.js';
+import { logBoundsDefault } from '../../../src/chain/protocol/limits.js';
 import { Calls } from '../../../src/etcd/client-call.js';
 import { acceptWatches } from '../../../src/etcd/watch-stream.js';
 import type { WatchRequest, WatchResponse } from '../../../src/gen/etcdserverpb/watch.js';
@@ -10,10 +11,10 @@ import { ProxyWatches } from '../../../src/proxy/watches.js';
 import { check } from '../base/check.js';
 import { SeededRandom } from '../base/seeded-random.js';
 import { SimClient } from './client.js';
-import { SimCluster } from './cluster.js';
+import { type ClusterOptions, SimCluster } from './cluster.js';
 import { CommittedChanges } from './committed-changes.js';
 import { Core } from './core.js';
-import { EtcdClient, type EtcdClientOptions } from './etcd-client.js';
+import { EtcdClient, type EtcdClientOptions, type Habits } from './etcd-client.js';
 import { inject } from './fault-plan.js';
 import { addressOf } from './place.js';
 import { planOf } from './plan.js';
@@ -30,53 +31,126 @@ const faultsMs = 12_000;
 const tokenMs = 6_000;
 const calmMsMax = 120_000;
 const stepMs = 20;
+/** Longer than any pause of a slow reader, and shorter than the time between two marks of a node. */
+const lateMs = 2_500;
+/** Logs of this size keep their beginning. */
+const calm = {
+  coordinators: 3,
+  nodes: 3,
+  proxies: 1,
+  compaction: { bounds: logBoundsDefault, share: 1, chunkBytes: 100_000 },
+};
+
+type Seen = EtcdClientOptions['seen'];
 
 /**
  * Clients like etcd's Go client watch through the real watch stream of `src/etcd`, while faults, compactions and slow reading happen
  * and their token ages (R29, R30). Throws at the first event that is lost or repeated.
  */
-export async function watchUnderFaults(seed: number): Promise<EtcdClientOptions['seen']> {
+export async function watchUnderFaults(seed: number): Promise<Seen> {
   const plan = planOf(seed, faultsMs);
-  const cluster = new SimCluster({ ...plan, random: new SeededRandom(plan.clusterSeed) });
+  const habits = { watches: 6, reconnects: true, replays: true, progressNotify: true };
+  const run = await Run.begin(seed, plan, { ...habits, progressNotifyMs: 200, keptRevisions: 60 });
+  const { cluster } = run;
   const { schedule, ghost } = cluster;
-  const run = new Run(cluster, new SeededRandom(plan.workloadSeed));
-  cluster.startAll();
-  run.begin();
-  await run.until(() => run.clients.length > 0 || schedule.now > 10_000);
-  // The cluster runs older programs, which prolong no tokens.
-  if (run.clients.length === 0) return run.seen;
   const weather = new Weather(cluster);
   const from = schedule.now;
   // A wall clock that jumps by hours expires tokens for a true reason.
   for (const fault of plan.faults.filter(({ kind }) => !/wall/i.test(kind))) {
     schedule.at(from + 1_000 + fault.at, () => inject(weather, fault));
   }
-  await run.until(() => schedule.now > from + faultsMs);
+  await run.pass(faultsMs);
   weather.end();
   const { revision } = ghost;
   const isDone = (): boolean => run.clients.every((client) => client.hasReached(revision));
   const core = Core.all(cluster);
   while (!isDone() && schedule.now < from + calmMsMax) {
     core.heal();
-    const until = schedule.now + 500;
-    await run.until(() => schedule.now > until);
+    await run.pass(500);
   }
   check(isDone(), 'watches', 'each watch gets all events in the end', { revision });
   return run.seen;
 }
 
+/**
+ * Watches that are left alone outlast their token's time, compactions at the newest revision, slow reading and a pause of each node.
+ * Quiet ones hear of progress, so that their client could resume them at another server.
+ */
+export async function watchForLong(seed: number): Promise<Seen> {
+  const habits = { watches: 30, reconnects: false, replays: false, progressNotify: true };
+  const run = await Run.begin(seed, calm, { ...habits, keptRevisions: 0 });
+  await run.pass(1_000);
+  const { revision } = run.cluster.ghost;
+  await run.pass(tokenMs);
+  for (const { process } of run.cluster.of('node')) {
+    process?.pause();
+    await run.pass(2_000);
+    process?.resume();
+    await run.pass(1_000);
+  }
+  const isTold = run.clients.every((client) => client.hasReached(revision));
+  check(isTold, 'watches', 'a quiet watch hears of progress', { revision });
+  return run.seen;
+}
+
+/** Without faults no event waits for a timer, also in a replay on a stream that was full. */
+export async function watchPromptly(seed: number): Promise<Seen> {
+  const habits = { watches: 6, reconnects: false, replays: true, progressNotify: false };
+  const run = await Run.begin(seed, calm, habits);
+  for (let round = 0; round < 5; round += 1) {
+    const { revision } = run.cluster.ghost;
+    await run.pass(lateMs);
+    const isPrompt = run.clients.every((client) => client.hasEvents(revision));
+    check(isPrompt, 'watches', 'no event waits for a timer', { revision });
+  }
+  return run.seen;
+}
+
+export const watchScenarios = [watchUnderFaults, watchForLong, watchPromptly];
+
+interface RunOptions extends Habits {
+  /** Absent: the default of the product. */
+  readonly progressNotifyMs?: number;
+  /** Compactions keep up to this many revisions. Absent: nobody compacts. */
+  readonly keptRevisions?: number;
+}
+
 class Run {
   readonly clients: EtcdClient[] = [];
   readonly seen = { events: 0, progress: 0, compacted: 0 };
-  readonly #cluster: SimCluster;
+  readonly cluster: SimCluster;
+  readonly #options: RunOptions;
   readonly #random: SeededRandom;
   readonly #writer: SimClient;
   readonly #served = new WeakSet<ProxyHandle>();
   #token: string | undefined;
   #failure: unknown;
 
-  constructor(cluster: SimCluster, random: SeededRandom) {
-    this.#cluster = cluster;
+  /** Resolves when the clients watch. */
+  static async begin(
+    seed: number,
+    shape: Omit<ClusterOptions, 'random'>,
+    options: RunOptions,
+  ): Promise<Run> {
+    const random = new SeededRandom(seed);
+    for (;;) {
+      const cluster = new SimCluster({ ...shape, random: random.fork() });
+      cluster.startAll();
+      // Older programs prolong no tokens.
+      if (cluster.places.some((place) => cluster.isOld(place))) continue;
+      const run = new Run(cluster, random, options);
+      run.#work().catch(run.#failed);
+      while (run.clients.length === 0) {
+        check(cluster.schedule.now < calmMsMax, 'liveness', 'a new cluster takes writes');
+        await run.pass(stepMs);
+      }
+      return run;
+    }
+  }
+
+  private constructor(cluster: SimCluster, random: SeededRandom, options: RunOptions) {
+    this.cluster = cluster;
+    this.#options = options;
     this.#random = random;
     this.#writer = new SimClient('writer', cluster, random.fork());
     this.#writer.token = tokenOf({ tokenKey }, root, wallStart + 100_000_000);
@@ -86,19 +160,15 @@ class Run {
     this.#failure ??= error;
   };
 
-  begin(): void {
-    this.#work().catch(this.#failed);
-  }
-
-  async until(isDone: () => boolean): Promise<void> {
-    const { schedule, ghost } = this.#cluster;
-    while (!isDone()) {
-      for (const { id, proxy, process } of this.#cluster.of('proxy')) {
+  async pass(ms: number): Promise<void> {
+    const { schedule, ghost } = this.cluster;
+    for (const until = schedule.now + ms; schedule.now < until; ) {
+      for (const { id, proxy, process } of this.cluster.of('proxy')) {
         if (proxy !== undefined && process?.isDead === false) this.#serve(id, proxy, process);
       }
       await schedule.runUntil(schedule.now + stepMs, () => {
         ghost.check();
-        const failure = this.#cluster.failure ?? this.#failure;
+        const failure = this.cluster.failure ?? this.#failure;
         if (failure !== undefined) throw failure;
       });
     }
@@ -108,7 +178,7 @@ class Run {
   #serve(id: string, proxy: ProxyHandle, process: SimProcess): void {
     if (this.#served.has(proxy)) return;
     this.#served.add(proxy);
-    const { network, schedule, timing } = this.#cluster;
+    const { network, schedule, timing } = this.cluster;
     const { clock, random } = process;
     const { view$, users } = proxy;
     const watches = new ProxyWatches({
@@ -123,13 +193,14 @@ class Run {
     // Simulated channels have no metadata, so all of them get the one token.
     const begin = () =>
       calls.begin({ leftMs: undefined, trace: noBytes, token: this.#token, address: '' });
-    const accept = acceptWatches({ watches, clock, begin, progressNotifyMs: 200 });
+    const { progressNotifyMs } = this.#options;
+    const accept = acceptWatches({ watches, clock, begin, progressNotifyMs });
     const slow = slowReaders<WatchResponse, WatchRequest>(accept, schedule, random.fork());
     network.listen(process, addressOf(id), 'etcd', slow);
   }
 
   async #work(): Promise<void> {
-    const cluster = this.#cluster;
+    const { cluster } = this;
     const { ghost, schedule } = cluster;
     const random = this.#random;
     while ((ghost.decided?.records ?? 0) < 2) await this.#pause();
@@ -146,15 +217,26 @@ class Run {
     this.#token = tokenOf({ tokenKey }, root, wallStart + Math.floor(schedule.now) + tokenMs);
     const committed = new CommittedChanges(() => ghost.log());
     for (const name of ['go-1', 'go-2']) {
-      const options = { cluster, committed, keys, seen: this.seen, failed: this.#failed };
-      this.clients.push(new EtcdClient(name, { ...options, random: random.fork() }));
+      const options = {
+        cluster,
+        committed,
+        keys: [...keys, 'never'],
+        seen: this.seen,
+        failed: this.#failed,
+      };
+      this.clients.push(
+        new EtcdClient(name, { ...this.#options, ...options, random: random.fork() }),
+      );
     }
+    const { keptRevisions } = this.#options;
+    // A watch can't begin in a past that was compacted before the client has opened it.
+    const compactsFrom = schedule.now + 3_000;
     // The run ends when nobody advances the schedule any more.
     for (;;) {
       const key = Buffer.from(random.pick(keys.slice(0, random.chance(0.1) ? undefined : -1)));
-      const revision = Math.max(1, ghost.revision - random.int(60));
       await this.#write((request) => ({ $case: 'put', value: { key, value: key, request } }));
-      if (random.chance(0.02)) {
+      if (keptRevisions !== undefined && schedule.now > compactsFrom && random.chance(0.05)) {
+        const revision = Math.max(1, ghost.revision - random.int(keptRevisions + 1));
         await this.#write((request) => ({ $case: 'compact', value: { revision, request } }));
       }
       await this.#pause();
@@ -172,7 +254,7 @@ class Run {
 
   #pause(): Promise<void> {
     return new Promise((resolve) => {
-      this.#cluster.schedule.after(this.#random.between(1, 20), resolve);
+      this.cluster.schedule.after(this.#random.between(1, 20), resolve);
     });
   }
 }

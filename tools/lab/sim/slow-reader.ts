@@ -16,6 +16,8 @@ export function slowReaders<Out extends object, In>(
   return (channel) => {
     let pause: Promise<void> | undefined;
     const slow: Channel<Out> = {
+      // Only proxies ask nodes for watches.
+      isOfProxy: true,
       send: (message) => {
         // Signs of life never fill a queue.
         const isBeat = 'ids' in message && Array.isArray(message.ids) && message.ids.length === 0;
