@@ -8,7 +8,7 @@ import type { SavedOthers, SnapshotEnd, SnapshotPart } from '../gen/keychaindb/v
 import { EntryId, type Envelope } from '../gen/keychaindb/v1/log.js';
 import type { Identity } from '../log/data-folder.js';
 import type { EventLog, LogBlock } from '../log/event-log.js';
-import { ContinuedState } from './continued-state.js';
+import { ContinuedState, type KeysPart } from './continued-state.js';
 import { restoredEntry } from './restored-node.js';
 
 type Part = NonNullable<SnapshotPart['part']>;
@@ -69,7 +69,7 @@ export async function continuationOf(log: SurvivingLog, wanted?: number): Promis
 export async function* continued(
   parts: AsyncIterable<Part>,
   by: Continuation,
-): AsyncIterable<Part> {
+): AsyncIterable<Part | KeysPart> {
   let others: SavedOthers = { leases: [], users: undefined };
   for await (const part of parts) {
     if (part.$case === 'begin') checkCluster(by.log, toHex(part.value.clusterId));
@@ -83,7 +83,7 @@ async function* laterParts(
   by: Continuation,
   others: SavedOthers,
   end: SnapshotEnd,
-): AsyncIterable<Part> {
+): AsyncIterable<Part | KeysPart> {
   const state = new ContinuedState(others, end);
   const entries: Envelope[] = [];
   let bytes = 0;
@@ -92,9 +92,9 @@ async function* laterParts(
     bytes += entry.payload.byteLength;
     if (bytes < partBytes) continue;
     bytes = 0;
-    yield { $case: 'keys', value: state.take(entries.splice(0)) };
+    yield* state.take(entries.splice(0));
   }
-  yield { $case: 'keys', value: state.take(entries) };
+  yield* state.take(entries);
   yield { $case: 'others', value: state.others };
   yield { $case: 'end', value: state.end };
 }

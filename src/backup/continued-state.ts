@@ -2,10 +2,14 @@ import { afterChange, fromState, noUsers, toState, type Users } from '../auth/us
 import { assert } from '../base/assert.js';
 import { toMapKey } from '../base/bytes.js';
 import { revisionOf } from '../chain/ledger/fold.js';
-import { existedBefore, type LogRecord, writesOf } from '../data/records.js';
+import { deletedRangesOf, existedBefore, type LogRecord, writesOf } from '../data/records.js';
 import type { SavedKeys, SavedOthers, SnapshotEnd } from '../gen/keychaindb/v1/backup.js';
 import type { RangeEntry } from '../gen/keychaindb/v1/kv.js';
-import { ChainRecord, type Envelope } from '../gen/keychaindb/v1/log.js';
+import { ChainRecord, type DeletedRange, type Envelope } from '../gen/keychaindb/v1/log.js';
+
+export type KeysPart =
+  | { readonly $case: 'keys'; readonly value: SavedKeys }
+  | { readonly $case: 'deletedRange'; readonly value: DeletedRange };
 
 /**
  * Turns the entries that follow a backup into further parts of the backup. Leases and users were saved a little later than the keys,
@@ -37,15 +41,26 @@ export class ContinuedState {
     return { revision: this.#revision, at: this.#at, ...counts };
   }
 
-  /** Takes the next entries. Returns the last change of each key. */
-  take(entries: readonly Envelope[]): SavedKeys {
+  /** Takes the next entries. Yields the last change of each key, and the large deletions in their places. */
+  *take(entries: readonly Envelope[]): Iterable<KeysPart> {
     const put = new Map<string, RangeEntry>();
     const deleted = new Map<string, Uint8Array>();
+    const keys = (): KeysPart => {
+      const value = { put: [...put.values()], deleted: [...deleted.values()] };
+      put.clear();
+      deleted.clear();
+      return { $case: 'keys', value };
+    };
     for (const entry of entries) {
       const [record, revision] = [recordIn(entry), revisionOf(entry)];
       this.#takeOthers(record);
       if (revision === this.#revision) continue;
       this.#revision = revision;
+      for (const value of deletedRangesOf(record)) {
+        this.#keys -= value.keys;
+        yield keys();
+        yield { $case: 'deletedRange', value };
+      }
       for (const write of writesOf(record)) {
         const name = toMapKey(write.key);
         if (write.value === undefined) {
@@ -60,7 +75,7 @@ export class ContinuedState {
         }
       }
     }
-    return { put: [...put.values()], deleted: [...deleted.values()] };
+    yield keys();
   }
 
   #takeOthers({ $case, value }: LogRecord): void {

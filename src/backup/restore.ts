@@ -114,7 +114,8 @@ async function restoreNode(
         await node.take(part.value);
         keys += part.value.put.length;
         progress?.(keys);
-      } else if (part.$case === 'others') others = part.value;
+      } else if (part.$case === 'deletedRange') await node.deleteRange(part.value);
+      else if (part.$case === 'others') others = part.value;
       else if (part.$case === 'end') {
         const end = part.value;
         const used = continuation?.lastRevision ?? end.revision;

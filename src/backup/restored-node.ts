@@ -2,13 +2,15 @@ import { toMapKey } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import { recordLevelKnown } from '../base/record-level.js';
-import { recordBase } from '../chain/store/base.js';
+import { deleteRecords, recordBase } from '../chain/store/base.js';
 import { chunkBytesMax } from '../chain/store/limits.js';
 import { epochRangesKey, recordWatermark } from '../chain/store/node-store.js';
 import { putObject } from '../chain/store/version-record.js';
+import { isIn, namesOf } from '../data/key-range.js';
 import { AuthState } from '../gen/keychaindb/v1/auth.js';
 import type { SavedKeys, SavedOthers, SnapshotEnd } from '../gen/keychaindb/v1/backup.js';
 import {
+  type DeletedRange,
   EpochRanges,
   type SnapshotRecord,
   StoredLease,
@@ -17,7 +19,14 @@ import {
 import { DataFolder, formatOfRecords, makeFolder } from '../log/data-folder.js';
 import type { WriteOp } from '../log/engine.js';
 import type { EventLog } from '../log/event-log.js';
-import { leaseKey, rangeOfPrefix, usersKey, versionKey, versionPrefix } from '../log/keys.js';
+import {
+  endOfPrefix,
+  leaseKey,
+  rangeOfPrefix,
+  usersKey,
+  versionKey,
+  versionPrefix,
+} from '../log/keys.js';
 import { openLog } from '../log/open-log.js';
 import { RocksEngine } from '../log/rocks-engine.js';
 
@@ -87,6 +96,15 @@ export class RestoredNode {
     }
     this.#log.record(ops, { sync: false });
     await this.#log.settled();
+  }
+
+  async deleteRange(range: DeletedRange): Promise<void> {
+    const { from, to } = range;
+    const { index } = restoredEntry;
+    const lt = to.length === 0 ? endOfPrefix(versionPrefix) : versionKey(index, to, false);
+    await deleteRecords(this.#log, { gte: versionKey(index, from, false), lt });
+    const names = namesOf(range);
+    for (const name of this.#leased.keys()) if (isIn(names, name)) this.#leased.delete(name);
   }
 
   /**

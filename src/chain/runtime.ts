@@ -374,8 +374,8 @@ class NodeRuntime implements NodeHandle {
   }
 
   get dataBytes(): NodeHandle['dataBytes'] {
-    const { bytes: kept, liveBytes: live } = this.#versions.index;
-    return { kept, live };
+    const { bytes: kept, live } = this.#versions.index;
+    return { kept, live: live.bytes };
   }
 
   reclaim(): Promise<void> {

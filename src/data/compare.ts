@@ -1,21 +1,36 @@
 import { toMapKey } from '../base/bytes.js';
 import { type Compare, Relation } from '../gen/keychaindb/v1/kv.js';
-import type { ObjectsByName } from './found.js';
-import { isInSome, keyRangeOf } from './key-range.js';
+import { keyRangeOf, namesOf } from './key-range.js';
+import type { KeyState } from './key-state.js';
 import type { KeyValue } from './key-value.js';
 
-/** Does a comparison hold? One over several keys must hold for each; if there are none, it is as for an absent key. */
-export function holds(compare: Compare, objects: ObjectsByName): boolean {
-  const { key, keys } = compare;
-  if (keys === undefined) return isSoOf(compare, objects.get(toMapKey(key)));
-  const isAsked = isInSome([keyRangeOf(keys)]);
-  let isEmpty = true;
-  for (const [name, object] of objects) {
-    if (object === undefined || !isAsked(name)) continue;
-    if (!isSoOf(compare, object)) return false;
-    isEmpty = false;
+/** Keys that a comparison reads at a time. It reads all values of a page, so that the missing ones are loaded together. */
+const pageKeys = 4_096;
+
+/**
+ * Does a comparison hold? One over several keys must hold for each; if there are none, it is as for an absent key.
+ * @param mayVisit asked for each key of a range, with the bytes of its value that the comparison needs; false ends the comparison
+ */
+export function holds(
+  compare: Compare,
+  state: KeyState,
+  mayVisit: (valueBytes: number) => boolean,
+): boolean {
+  const { key, keys, target } = compare;
+  const withValue = target?.$case === 'value';
+  if (keys === undefined) return isSoOf(compare, state.find(toMapKey(key), withValue));
+  const range = namesOf(keyRangeOf(keys));
+  let page = state.entries(range, pageKeys, false);
+  if (page.length === 0) return isSoOf(compare, undefined);
+  for (;;) {
+    let isSoOfAll = true;
+    for (const [name, object] of page) {
+      if (!mayVisit(withValue ? state.valueBytes(name) : 0)) return false;
+      if (!isSoOf(compare, withValue ? state.find(name, true) : object)) isSoOfAll = false;
+    }
+    if (!isSoOfAll || page.length < pageKeys) return isSoOfAll;
+    page = state.entries({ from: `${page.at(-1)?.[0]}\0`, to: range.to }, pageKeys, false);
   }
-  return !isEmpty || isSoOf(compare, undefined);
 }
 
 function isSoOf({ relation, target }: Compare, found: KeyValue | undefined): boolean {

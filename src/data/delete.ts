@@ -1,4 +1,5 @@
 import { toKey } from '../auth/need.js';
+import { toMapKey } from '../base/bytes.js';
 import { DeleteRequest, DeleteResponse, KVService } from '../gen/keychaindb/v1/kv.js';
 import { versionOf } from './key-value.js';
 import type { WriteOperation } from './operation.js';
@@ -17,7 +18,8 @@ export const deletion: WriteOperation<'delete'> = {
   keys: (request) => [request],
   needs: ({ key }) => [toKey('write', key)],
   check: () => undefined,
-  decide: ({ key }, _revision, { objects: [existing] }) => {
+  decide: ({ key }, _revision, { keys }) => {
+    const existing = keys.find(toMapKey(key));
     const replaced = existing && versionOf(existing);
     return {
       record: { $case: 'delete', value: { key, existed: existing !== undefined, replaced } },

@@ -1,9 +1,6 @@
 import type { Users } from '../auth/users.js';
 import type { DeleteRecord } from '../gen/keychaindb/v1/log.js';
-import type { KeyValue } from './key-value.js';
-
-/** Objects by the names of their keys (`toMapKey`). A key without an object is missing, or has undefined. */
-export type ObjectsByName = ReadonlyMap<string, KeyValue | undefined>;
+import type { KeyState } from './key-state.js';
 
 /** The leases after all entries before a write. */
 export interface FoundLeases {
@@ -16,10 +13,7 @@ export interface FoundLeases {
 
 /** The state that a write is decided on. */
 export interface Found {
-  /** The objects of the write's keys, in their order. */
-  readonly objects: readonly (KeyValue | undefined)[];
-  /** All objects of its ranges. */
-  readonly inRanges: ObjectsByName;
+  readonly keys: KeyState;
   /** Absent: the write was decided before, and not refused. So its leases existed. */
   readonly leases?: FoundLeases;
   /** All users after all entries before. Absent: as for leases. */
@@ -27,5 +21,3 @@ export interface Found {
   /** Where history begins after all entries before (R20). */
   readonly historyFrom?: () => number;
 }
-
-export const noObjects: ObjectsByName = new Map();

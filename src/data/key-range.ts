@@ -1,4 +1,4 @@
-import { toMapKey } from '../base/bytes.js';
+import { noBytes, toMapKey } from '../base/bytes.js';
 import type { Keys } from '../gen/keychaindb/v1/kv.js';
 import type { KeyRange } from './state-read.js';
 
@@ -17,9 +17,38 @@ export function endOf(prefix: Uint8Array): Uint8Array | undefined {
   return end;
 }
 
-/** Tests names of keys (`toMapKey`), which have the same order as the keys. */
-export function isInSome(ranges: readonly KeyRange[]): (name: string) => boolean {
-  const bounds = ranges.map(({ from, to }) => [toMapKey(from), to && toMapKey(to)] as const);
-  return (name) =>
-    bounds.some(([first, end]) => name >= first && (end === undefined || name < end));
+/** A range by the names of its keys (`toMapKey`), which have the same order as the keys. */
+export interface NameRange {
+  readonly from: string;
+  readonly to: string | undefined;
+}
+
+/** An empty end is open, as in messages. */
+export function namesOf({ from, to = noBytes }: KeyRange): NameRange {
+  return { from: toMapKey(from), to: to.length === 0 ? undefined : toMapKey(to) };
+}
+
+export function rangeOfName(name: string): NameRange {
+  return { from: name, to: `${name}\0` };
+}
+
+export function isIn({ from, to }: NameRange, name: string): boolean {
+  return name >= from && (to === undefined || name < to);
+}
+
+export function overlaps(a: NameRange, b: NameRange): boolean {
+  return isIn(a, b.from) ? isIn(b, b.from) : isIn(b, a.from) && isIn(a, a.from);
+}
+
+/** The parts of a range that lie in none of the others, in order. */
+export function without(range: NameRange, others: readonly NameRange[]): readonly NameRange[] {
+  const gaps = others.filter((other) => overlaps(range, other));
+  const parts: NameRange[] = [];
+  let { from } = range;
+  for (const gap of gaps.sort((a, b) => (a.from < b.from ? -1 : 1))) {
+    if (gap.from > from) parts.push({ from, to: gap.from });
+    if (gap.to === undefined) return parts;
+    if (gap.to > from) from = gap.to;
+  }
+  return isIn(range, from) ? [...parts, { from, to: range.to }] : parts;
 }

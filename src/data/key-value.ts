@@ -12,6 +12,8 @@ export interface KeyValue {
   readonly replaced?: Version | undefined;
   /** The lease that the key belongs to. */
   readonly lease?: string | undefined;
+  /** The size of the value, if it was left out. */
+  readonly valueBytes?: number | undefined;
 }
 
 /** Names a version, so that the next one can say what it replaced. */

@@ -31,8 +31,9 @@ import type {
 } from './operation.js';
 import { put } from './put.js';
 import { range } from './range.js';
+import { readTxn } from './read-txn.js';
 import { revokeLease } from './revoke-lease.js';
-import type { KeyRange, StateRead } from './state-read.js';
+import type { StateRead } from './state-read.js';
 import { txn } from './txn.js';
 
 /** Every operation. */
@@ -45,6 +46,7 @@ const operations: {
   put,
   delete: deletion,
   txn,
+  readTxn,
   compact,
   grantLease,
   revokeLease,
@@ -65,7 +67,7 @@ export const readVerbs = verbs(true);
 export const writeVerbs = verbs(false);
 
 /** The unary call of each operation. */
-export const unaryCalls: readonly UnaryCall[] = all.map(({ call }) => call);
+export const unaryCalls: readonly UnaryCall[] = all.flatMap(({ call }) => call ?? []);
 
 export function operationOf(asked: AskedRead): ReadOperation;
 export function operationOf(asked: AskedWrite): WriteOperation;
@@ -103,12 +105,6 @@ export function keysOf(asked: Asked): readonly Named[] {
 export function needsOf(asked: Asked): Needs {
   return operationOf(asked).needs(asked.value);
 }
-
-/** The ranges of keys that decide a write. */
-export function rangesOf(asked: AskedWrite): readonly KeyRange[] {
-  return operationOf(asked).ranges?.(asked.value) ?? noRanges;
-}
-const noRanges: readonly KeyRange[] = [];
 
 /** All keys and values that a request carries. */
 export function contentsOf(asked: Asked): readonly Named[] {

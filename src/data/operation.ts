@@ -10,7 +10,7 @@ import type { OperationLimits } from './limits.js';
 import type { Named } from './named.js';
 import type { LogRecord } from './records.js';
 import type { Results } from './results.js';
-import type { KeyRange, StateRead } from './state-read.js';
+import type { StateRead } from './state-read.js';
 
 /* The questions that every operation answers. Each operation has a file that answers them; `lookup.ts` finds it. */
 
@@ -48,7 +48,8 @@ export interface UnaryCall {
 export interface AnyOperation<V extends Verb = Verb> {
   readonly verb: V;
   readonly isRead: boolean;
-  readonly call: UnaryCall;
+  /** Absent: only streams of operations carry it. */
+  readonly call?: UnaryCall;
   /** The keys of a request, each once. */
   keys(request: RequestOf<V>): readonly Named[];
   /** All keys and values that a request carries, if `keys` doesn't tell them. */
@@ -99,10 +100,6 @@ export interface WriteOperation<V extends Verb = AskedWrite['$case']> extends An
    * block of its own.
    */
   readonly needsOwnBlock?: true;
-  /** Ranges of keys that the decision needs. */
-  ranges?(request: RequestOf<V>): readonly KeyRange[];
-  /** Tells for the name of a key (`toMapKey`) whether the decision needs its value. Absent: it needs no values. */
-  needsValue?(request: RequestOf<V>): (name: string) => boolean;
   /**
    * Equal states give equal decisions.
    * @param revision of the data after the entry, if the write changes a key

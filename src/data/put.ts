@@ -1,4 +1,5 @@
 import { type Need, toKey } from '../auth/need.js';
+import { toMapKey } from '../base/bytes.js';
 import { KVService, PutRequest, PutResponse } from '../gen/keychaindb/v1/kv.js';
 import type { PutRecord } from '../gen/keychaindb/v1/log.js';
 import { fingerprintOfWrites } from './fingerprint.js';
@@ -21,11 +22,12 @@ export const put: WriteOperation<'put'> = {
   keys: (request) => [request],
   needs: needsOfPut,
   check: ({ lease }) => leaseIdFault(lease),
-  decide: (request, revision, { objects: [existing], leases }) => {
+  decide: (request, revision, { keys, leases }) => {
     const { lease } = request;
     if (lease !== undefined && leases?.has(lease) === false) {
       return { record: refusedRecord(fingerprintOfWrites([request])) };
     }
+    const existing = keys.find(toMapKey(request.key));
     return { record: { $case: 'put', value: putRecord(request, revision, existing) } };
   },
   answer: ({ revision, refused }, served) =>

@@ -8,7 +8,7 @@ import {
   RangeRequest,
   RangeResponse,
 } from '../gen/keychaindb/v1/kv.js';
-import { isInSome, keyRangeOf } from './key-range.js';
+import { isIn, keyRangeOf, namesOf } from './key-range.js';
 import type { KeyValue } from './key-value.js';
 import { pageBytesMax, validateKeys, validateMember } from './limits.js';
 import type { Answer, ReadOperation } from './operation.js';
@@ -42,7 +42,7 @@ export const range: ReadOperation<'range'> = {
       return wrong('page', 'the page is none that an answer has named: begin again without it');
     }
     // Rights are checked for the range, and a client can write any key into a page token.
-    if (token !== undefined && !isInSome([keyRangeOf(request)])(toMapKey(token.next))) {
+    if (token !== undefined && !isIn(namesOf(keyRangeOf(request)), toMapKey(token.next))) {
       return wrong('page', 'the page is of another range: begin again without it');
     }
     if (request.limit > uint32Max) return wrong('limit', `a limit is at most ${uint32Max}`);
@@ -52,12 +52,15 @@ export const range: ReadOperation<'range'> = {
   isLocal: ({ local }) => local,
   ofState: (request) => ({
     revision: tokenOf(request.page)?.revision ?? request.revision,
+    isHeld: request.held,
     answer: async (state, served) => {
       const token = tokenOf(request.page);
       if (token !== undefined && !equalBytes(token.cluster, clusterOf(state))) {
         return wrong('page', 'the page is of another cluster: begin again without it');
       }
       const value = await pageAt(request, state, token);
+      // A selection reads the values of its keys later.
+      if (request.hold === true && (value.page.length > 0 || request.keysOnly)) state.hold();
       return { $case: 'range', value: { ...value, served } } satisfies Answer;
     },
   }),
@@ -82,7 +85,7 @@ async function pageAt(
   };
   if (encodedLimit === undefined || keysOnly) {
     const { found, next } = await state.page(keys, options);
-    const entries = found.map(([key, object]) => entryOf(key, object));
+    const entries = found.map(([key, object]) => entryOf(key, object, request.hold === true));
     return { entries, revision, count, page: tokenFor(next) };
   }
   const totalBytes =
@@ -92,9 +95,10 @@ async function pageAt(
   return { entries: [], encoded, revision, count, page: tokenFor(next) };
 }
 
-function entryOf(key: Uint8Array, object: KeyValue): RangeEntry {
-  const { value, modRevision: revision, createRevision, version, lease } = object;
-  return { key, value, revision, createRevision, version, lease };
+function entryOf(key: Uint8Array, object: KeyValue, withSize: boolean): RangeEntry {
+  const { value, modRevision: revision, createRevision, version, lease, valueBytes } = object;
+  const entry = { key, value, revision, createRevision, version, lease };
+  return withSize && valueBytes !== undefined ? Object.assign(entry, { valueBytes }) : entry;
 }
 
 /** The keys from the page on. */

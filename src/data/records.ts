@@ -1,9 +1,10 @@
 import { assert } from '../base/assert.js';
-import { toHex } from '../base/bytes.js';
+import { toHex, toMapKey } from '../base/bytes.js';
 import { encoded } from '../base/message-writer.js';
 import {
   type ChainRecord,
   Compacted,
+  type DeletedRange,
   type DeleteRecord,
   type Outcome,
   type PutRecord,
@@ -52,7 +53,10 @@ const kinds: {
         assert(change !== undefined, 'this program knows every change in its log');
         return change.value;
       }),
-    details: ({ succeeded }) => ({ succeeded }),
+    details: ({ succeeded, deletedRanges }) =>
+      deletedRanges.length === 0
+        ? { succeeded }
+        : { succeeded, deletedRanges: deletedRanges.map(rangeText) },
   },
   sessionsExpired: {
     type: 'sessions-expired',
@@ -120,6 +124,23 @@ export function writesOf(record: LogRecord): readonly Write[] {
   return kindOf(record).writes(record.value);
 }
 
+const noRanges: readonly DeletedRange[] = [];
+
+/** The large deletions of a record. `writesOf` does not list their keys. */
+export function deletedRangesOf(record: LogRecord): readonly DeletedRange[] {
+  return record.$case === 'txn' ? record.value.deletedRanges : noRanges;
+}
+
+function rangeText({ from, to, keys }: DeletedRange): string {
+  const text = (key: Uint8Array): string =>
+    toMapKey(key).replace(/[^!-[\]-~]/g, (byte) => `\\x${toHex(Buffer.from(byte, 'latin1'))}`);
+  return `${keys} keys in [${text(from)} ${text(to)})`;
+}
+
+function changesData(record: LogRecord): boolean {
+  return deletedRangesOf(record).length > 0 || writesOf(record).some(changesKey);
+}
+
 /** Does this write give its key another state? The deletion of an absent key does not. */
 export function changesKey(write: Write): boolean {
   return write.value !== undefined || write.existed;
@@ -141,7 +162,7 @@ export const leap = 2 ** 30;
  */
 export function revisionAfter(revision: number, record: LogRecord): number {
   if (record.$case === 'compacted' && record.value.isLeap === true) return revision + leap;
-  return writesOf(record).some(changesKey) ? revision + 1 : revision;
+  return changesData(record) ? revision + 1 : revision;
 }
 
 /** R27: revisions leap, and history begins behind the leap. `revision`: of the data before it. */
@@ -149,8 +170,12 @@ export function leapRecord(revision: number): LogRecord {
   return { $case: 'compacted', value: { revision: revision + leap, isLeap: true } };
 }
 
-export function levelOf({ $case }: Pick<LogRecord, '$case'>): number {
-  return kinds[$case].level;
+/** The level of records that has `TxnRecord.deleted_ranges`. */
+export const deletedRangesLevel = 2;
+
+export function levelOf(record: LogRecord | Pick<LogRecord, '$case'>): number {
+  const hasRanges = 'value' in record && deletedRangesOf(record).length > 0;
+  return hasRanges ? deletedRangesLevel : kinds[record.$case].level;
 }
 
 /** The part of the outcome that only the record tells (`Outcome` in log.proto). */
@@ -161,11 +186,11 @@ export function resultOf(
     case 'delete':
       return { existed: record.value.existed };
     case 'txn':
-      return { existed: writesOf(record).some(changesKey), succeeded: record.value.succeeded };
+      return { existed: changesData(record), succeeded: record.value.succeeded };
     case 'leaseGranted':
       return { existed: false, lease: record.value.id };
     case 'leaseEnded':
-      return { existed: writesOf(record).some(changesKey) };
+      return { existed: changesData(record) };
     case 'refused':
       return { existed: false, refused: true };
     default:

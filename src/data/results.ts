@@ -13,8 +13,8 @@ export const nothingToShow: TxnResult = {
   txn: undefined,
 };
 
-/** Bytes of an entry or a result besides its key and value, about. */
-const overheadBytes = 32;
+/** Bytes of an entry, a result or a change besides its key and value, about. */
+export const overheadBytes = 32;
 
 /** Bytes that results need in an answer, about. */
 export function bytesOfResults(results: Results): number {

@@ -1,6 +1,7 @@
 import type { Users } from '../auth/users.js';
 import type { KeychainError } from '../base/errors.js';
 import type { Served } from '../gen/keychaindb/v1/kv.js';
+import type { KeyState } from './key-state.js';
 import type { KeyValue } from './key-value.js';
 
 /** Keys from the first one up to, and without, the second; no second key: through the last one. */
@@ -33,6 +34,10 @@ export interface StateView extends StateKeys {
   readonly auth: AuthView;
   /** Where history begins: older states can't be read any more. */
   readonly historyFrom: number;
+  /** Keeps this state for further reads, for a minute. */
+  hold(): void;
+  /** Runs a pure function on the keys. If it needs values from the disk, they are loaded, and it runs again. */
+  decide<Result>(run: (keys: KeyState) => Result): Promise<Result>;
 }
 
 export interface StateKeys {
@@ -76,5 +81,7 @@ export interface Page<Found> {
 export interface StateRead<Answer> {
   /** The revision of the state; 0: the newest one. */
   readonly revision: number;
+  /** An earlier read holds the state: it may lie before the beginning of history. */
+  readonly isHeld?: boolean | undefined;
   answer(state: StateView, served: Served): Promise<Answer | KeychainError>;
 }

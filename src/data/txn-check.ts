@@ -1,4 +1,4 @@
-import { noBytes, toMapKey } from '../base/bytes.js';
+import { toMapKey } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import {
   type Compare,
@@ -10,8 +10,7 @@ import {
 import { integerOf } from './branch.js';
 import { leaseIdFault, noLease } from './lease.js';
 import { type OperationLimits, validateKeys } from './limits.js';
-import { contentBytes } from './named.js';
-import { partsOf } from './txn-parts.js';
+import type { Named } from './named.js';
 
 /** Operations in a branch, and comparisons. */
 export const txnOperationsMax = 128;
@@ -23,10 +22,35 @@ type Branch = 'success' | 'failure';
 
 /** The error in a transaction; its keys and values are valid. */
 export function checkTxn(request: TxnNested, limits: OperationLimits): KeychainError | undefined {
-  return new Check(limits).txn(request, 1) ?? checkSize(request, limits);
+  const check = new Check(limits);
+  return check.txn(request, 1) ?? checkSize(check.bytes, limits);
+}
+
+/** The single keys of a transaction and of those in it, as often as they are named, with the values that the request carries. */
+export function contentsOfTxn(txn: TxnNested, contents: Named[] = []): readonly Named[] {
+  for (const { key, keys, target } of txn.compare) {
+    if (keys !== undefined) continue;
+    contents.push(target?.$case === 'value' ? { key, value: target.value } : { key });
+  }
+  for (const branch of [txn.success, txn.failure]) {
+    for (const { operation } of branch) {
+      if (operation?.$case === 'txn') contentsOfTxn(operation.value, contents);
+      else if (operation !== undefined && 'key' in operation.value) contents.push(operation.value);
+    }
+  }
+  return contents;
+}
+
+/** Each key once. */
+export function keysOfTxn(txn: TxnNested): readonly Named[] {
+  const keys = new Map<string, Named>();
+  for (const { key } of contentsOfTxn(txn)) keys.set(toMapKey(key), { key });
+  return [...keys.values()];
 }
 
 class Check {
+  /** Of the keys and values so far. */
+  bytes = 0;
   readonly #limits: OperationLimits;
   #parts = 0;
 
@@ -64,6 +88,7 @@ class Check {
       const error = leaseIdFault(target.value);
       if (error !== undefined) return error;
     }
+    this.bytes += key.length + (target.$case === 'value' ? target.value.length : 0);
     if (keys === undefined) return undefined;
     if (key.byteLength > 0)
       return refusal('compare', 'a comparison has a key or a range, not both');
@@ -76,6 +101,7 @@ class Check {
     depth: number,
   ): KeychainError | undefined {
     const error = firstError(branch, ({ operation }) => this.#operation(field, operation, depth));
+    if (branch.length < 2) return error;
     const written = writtenIn(branch);
     const isTwice = new Set(written).size < written.length;
     return error ?? (isTwice ? refusal(field, twice) : undefined);
@@ -86,6 +112,10 @@ class Check {
     operation: TxnOperation['operation'],
     depth: number,
   ): KeychainError | undefined {
+    if (operation !== undefined && 'key' in operation.value) {
+      const { key, value }: Named = operation.value;
+      this.bytes += key.length + (value?.length ?? 0);
+    }
     switch (operation?.$case) {
       case undefined:
         return refusal(
@@ -115,6 +145,7 @@ class Check {
 
   #keys(field: string, keys: Keys | undefined): KeychainError | undefined {
     if (keys === undefined) return refusal(field, 'a range names no keys');
+    this.bytes += keys.from.length + keys.to.length + 2 * keys.prefix.length;
     return validateKeys(keys, this.#limits, field);
   }
 }
@@ -155,11 +186,8 @@ function firstError<Part>(
 }
 
 /** The whole request is at most as large as the largest single put: blocks and messages have room for that. */
-function checkSize(request: TxnNested, limits: OperationLimits): KeychainError | undefined {
+function checkSize(actual: number, limits: OperationLimits): KeychainError | undefined {
   const limit = limits.keyBytesMax + limits.valueBytesMax;
-  const { keys, ranges } = partsOf(request);
-  const ofRanges = ranges.map(({ from, to = noBytes }) => ({ key: from, value: to }));
-  const actual = contentBytes(keys) + contentBytes(ofRanges);
   if (actual <= limit) return undefined;
   return new KeychainError(
     'REQUEST_TOO_LARGE',

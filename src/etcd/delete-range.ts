@@ -1,24 +1,34 @@
+import { encoded } from '../base/message-writer.js';
 import type { ResponseHeader } from '../gen/etcdserverpb/header.js';
-import type { DeleteRangeRequest, DeleteRangeResponse } from '../gen/etcdserverpb/kv.js';
+import { type DeleteRangeRequest, DeleteRangeResponse } from '../gen/etcdserverpb/kv.js';
 import type { TxnOperation, TxnResult } from '../gen/keychaindb/v1/kv.js';
 import type { Call } from './call.js';
+import { type Piece, renumbered } from './encoded.js';
 import { keyValueOf } from './key-value.js';
 import { checkKey, isOneKey, rangeOf } from './keys.js';
-import { runOperations } from './operations.js';
-import { entriesIn, readOperation } from './txn-reads.js';
+import { deferredRead, entriesIn, readOperation } from './txn-reads.js';
+
+/** The number of the field `prev_kvs`. */
+export const prevKvsField = 3;
 
 export async function deleteRange(
   call: Call,
   request: DeleteRangeRequest,
-): Promise<DeleteRangeResponse> {
+): Promise<DeleteRangeResponse | readonly Piece[]> {
   const { key, prevKv } = request;
   checkKey(key);
-  if (!isOneKey(request) || prevKv) {
-    const { revision, results } = await runOperations(call, deletionOperations(request, true));
-    return deletionAnswer(request, results, call.header(revision));
+  if (isOneKey(request) && !prevKv) {
+    const { revision, existed } = await call.run('delete', { key, request: undefined });
+    return { header: call.header(revision), deleted: existed ? 1 : 0, prevKvs: [] };
   }
-  const { revision, existed } = await call.run('delete', { key, request: undefined });
-  return { header: call.header(revision), deleted: existed ? 1 : 0, prevKvs: [] };
+  const success = deletionOperations(request, true);
+  const txn = { compare: [], success, failure: [], deferLargeReads: true, request: undefined };
+  const { revision, results } = await call.run('txn', txn);
+  const answer = deletionAnswer(request, results, call.header(revision));
+  const readAt = results[0]?.readAt;
+  if (readAt === undefined) return answer;
+  const { kvs } = await deferredRead(call, request, { revision: readAt, isApplied: true });
+  return [encoded(DeleteRangeResponse, answer), renumbered(prevKvsField, kvs)];
 }
 
 /**

@@ -16,6 +16,8 @@ export interface Way {
   readonly withinMs?: number;
   /** Any node answers from the state that it has. */
   readonly local?: boolean;
+  /** A transaction has found the revision in history: a later compaction does not count while a node has the state. */
+  readonly isHeld?: boolean;
 }
 
 /** @param revision of the state to read; 0: the newest one */

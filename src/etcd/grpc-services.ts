@@ -31,12 +31,11 @@ import type { Call } from './call.js';
 import type { Calls } from './client-call.js';
 import { EtcdError, toEtcdError } from './errors.js';
 import { LeaderCheck } from './leader-check.js';
-import { answerBytesMax } from './range.js';
 import { servedRange } from './range-answer.js';
 import { rangeStream } from './range-stream.js';
 import { sizeFault } from './request-size.js';
 import type { ServedCalls } from './served-calls.js';
-import type { UnaryCall } from './unary-calls.js';
+import { answerBytesMax, type UnaryCall } from './unary-calls.js';
 
 const definitions = [
   KVService,

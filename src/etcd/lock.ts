@@ -1,5 +1,4 @@
 import { status } from '@grpc/grpc-js';
-import { noBytes } from '../base/bytes.js';
 import type {
   LockRequest,
   LockResponse,
@@ -7,8 +6,8 @@ import type {
   UnlockResponse,
 } from '../gen/v3lockpb/lock.js';
 import type { Call } from './call.js';
-import { deleteRange } from './delete-range.js';
 import { EtcdError } from './errors.js';
+import { checkKey } from './keys.js';
 import type { CallStore } from './lock-store.js';
 import { takeTurn } from './turn.js';
 
@@ -24,6 +23,7 @@ export async function lock(
 }
 
 export async function unlock(call: Call, { key }: UnlockRequest): Promise<UnlockResponse> {
-  const { header } = await deleteRange(call, { key, rangeEnd: noBytes, prevKv: false });
-  return { header };
+  checkKey(key);
+  const { revision } = await call.run('delete', { key, request: undefined });
+  return { header: call.header(revision) };
 }

@@ -7,7 +7,6 @@ import { etcdError } from './errors.js';
 import { keyValueOf } from './key-value.js';
 import { checkKey } from './keys.js';
 import { ownLease } from './lease-id.js';
-import { runOperations } from './operations.js';
 
 /** Throws the error in a request. */
 export function checkPut({ key, value, lease, ignoreValue, ignoreLease }: PutRequest): void {
@@ -20,9 +19,10 @@ export async function put(call: Call, request: PutRequest): Promise<PutResponse>
   checkPut(request);
   const { key, value, lease, prevKv, ignoreValue, ignoreLease } = request;
   if (prevKv || ignoreValue || ignoreLease) {
-    const { revision, results } = await runOperations(call, putOperations(request)).catch(
-      (thrown: unknown) => refuseLease(call, lease, thrown),
-    );
+    const txn = { compare: [], success: putOperations(request), failure: [], request: undefined };
+    const { revision, results } = await call
+      .run('txn', txn)
+      .catch((thrown: unknown) => refuseLease(call, lease, thrown));
     return putAnswer(request, results, call.header(revision));
   }
   const asked = { key, value, lease: ownLease(lease), request: undefined };
@@ -45,8 +45,11 @@ export function putOperations(request: PutRequest): readonly TxnOperation[] {
     operation: {
       $case: 'put',
       value: {
-        ...{ key, value, lease: ownLease(lease) },
-        ...{ keepValue: ignoreValue || undefined, keepLease: ignoreLease || undefined },
+        key,
+        value,
+        lease: ownLease(lease),
+        keepValue: ignoreValue || undefined,
+        keepLease: ignoreLease || undefined,
       },
     },
   };

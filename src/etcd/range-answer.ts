@@ -1,25 +1,16 @@
 import { type handleUnaryCall, type ServerUnaryCall, status } from '@grpc/grpc-js';
 import { encoded } from '../base/message-writer.js';
 import { pageBytesMax } from '../data/limits.js';
-import {
-  type RangeRequest,
-  RangeResponse,
-  RangeRequest_SortTarget as Target,
-} from '../gen/etcdserverpb/kv.js';
+import { type RangeRequest, RangeResponse } from '../gen/etcdserverpb/kv.js';
 import { MessageInParts } from '../net/grpc/served-call.js';
 import type { Call } from './call.js';
+import { joined, lengthOf, partsOf } from './encoded.js';
 import { EtcdError, toEtcdError } from './errors.js';
-import { keyValueOf } from './key-value.js';
-import { isOneKey } from './keys.js';
 import { range } from './range.js';
-import { pagesOf } from './range-pages.js';
-import { checkRange, hasFilters, planOf } from './range-plan.js';
-import { newestRevision } from './revision.js';
 
 /*
- * Range over gRPC. A node's records are the bytes of etcd's answer, and its index knows their total length. So a list in the order of
- * its keys is never decoded, and never whole in memory: its length leaves first, then each page when the client has taken the one
- * before. A large answer leaves only when it has a part of the memory budget. Otherwise it is dropped, and read again in its turn.
+ * Range over gRPC. The length of a list leaves first, then each page when the client has taken the one before. A large answer leaves
+ * only when it has a part of the memory budget. Otherwise it is dropped, and read again in its turn.
  */
 
 /** gRPC's limit for one message. */
@@ -63,52 +54,19 @@ export function servedRange(begin: (call: GrpcCall) => Call): handleUnaryCall<un
 }
 
 async function answerTo(call: Call, request: RangeRequest): Promise<Answer> {
-  const { countOnly, keysOnly, serializable, sortTarget } = request;
-  const isPlain = !(
-    countOnly ||
-    keysOnly ||
-    serializable ||
-    isOneKey(request) ||
-    hasFilters(request)
-  );
-  const list = isPlain && sortTarget === Target.KEY ? await listOf(call, request) : undefined;
-  if (list !== undefined) return list;
-  const message = encoded(RangeResponse, await range(call, request));
-  return { message, heldBytes: message.length };
-}
-
-/** Undefined: the node runs an older program, and does not know the length of the list. */
-async function listOf(call: Call, request: RangeRequest): Promise<Answer | undefined> {
-  checkRange(request);
-  const pages = pagesOf(call, request, { ...planOf(request), isEncoded: true }, {});
-  const [newest, { value: first }] = await Promise.all([
-    request.revision > 0 ? newestRevision(call) : 0,
-    pages.next(),
-  ]);
-  if (first?.encoded === undefined) return undefined;
-  const { count } = first;
-  const { kvs, totalBytes } = first.encoded;
-  const header = call.header(Math.max(newest, first.revision));
-  const more = request.limit > 0 && count > request.limit;
-  const head = encoded(RangeResponse, { header, kvs: [], more, count });
-  const bytes = head.length + totalBytes;
+  const answer = await range(call, request);
+  if ('header' in answer) {
+    const message = encoded(RangeResponse, answer);
+    return { message, heldBytes: message.length };
+  }
+  const bytes = lengthOf(answer);
   if (bytes > messageBytesMax) {
     const message = `the answer has ${bytes} bytes, and gRPC takes ${messageBytesMax}: set a limit`;
     throw new EtcdError(status.RESOURCE_EXHAUSTED, message);
   }
-  if (bytes <= smallBytes) return { message: Buffer.concat([head, kvs]), heldBytes: bytes };
-  async function* parts(): AsyncIterable<Uint8Array> {
-    yield head;
-    yield kvs;
-    for await (const page of pages) {
-      // During an upgrade an older node may answer a later page.
-      const entries = page.entries.map((entry) => keyValueOf(entry.key, entry));
-      const rest = { header: undefined, kvs: entries, more: false, count: 0 };
-      yield page.encoded?.kvs ?? encoded(RangeResponse, rest);
-    }
-  }
-  const heldBytes = Math.min(bytes, kvs.length + pageBytesMax);
-  return { message: new MessageInParts(bytes, parts()), heldBytes };
+  if (bytes <= smallBytes) return { message: await joined(answer), heldBytes: bytes };
+  const heldBytes = Math.min(bytes, 2 * pageBytesMax);
+  return { message: new MessageInParts(bytes, partsOf(answer)), heldBytes };
 }
 
 /** The memory of answers. A call keeps its part until its stream is over. */

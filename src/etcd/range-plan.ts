@@ -48,23 +48,17 @@ export function shown(
 ): Pick<RangeResponse, 'kvs' | 'more' | 'count'> {
   if (request.countOnly) return { kvs: [], more: false, count };
   const { limit, keysOnly } = request;
-  const isFiltered = hasFilters(request);
-  let found = selected(request, entries);
-  const more = limit > 0 && (isFiltered ? found.length : count) > limit;
-  if (limit > 0 && found.length > limit) found = found.slice(0, limit);
-  const kvs = found.map((entry) =>
-    keyValueOf(entry.key, keysOnly ? { ...entry, value: noBytes } : entry),
-  );
-  return { kvs, more, count };
+  const found = entries.filter((entry) => passes(request, entry));
+  sort(request, found);
+  const kvs = found
+    .slice(0, limit > 0 ? limit : undefined)
+    .map((entry) => keyValueOf(entry.key, keysOnly ? { ...entry, value: noBytes } : entry));
+  return { kvs, more: hasMore(request, found.length, count), count };
 }
 
-/** The entries that pass the filters, in the order of the answer. */
-export function selected(
-  request: RangeRequest,
-  entries: readonly RangeEntry[],
-): readonly RangeEntry[] {
-  const found = hasFilters(request) ? entries.filter((entry) => passes(request, entry)) : entries;
-  return request.sortTarget === Target.KEY ? found : sorted(request, found);
+/** @param passing keys that pass the filters, as far as they were looked for */
+export function hasMore(request: RangeRequest, passing: number, count: number): boolean {
+  return request.limit > 0 && (hasFilters(request) ? passing : count) > request.limit;
 }
 
 export function hasFilters(request: RangeRequest): boolean {
@@ -72,7 +66,7 @@ export function hasFilters(request: RangeRequest): boolean {
   return (minModRevision || maxModRevision || minCreateRevision || maxCreateRevision) !== 0;
 }
 
-function passes(request: RangeRequest, { revision, createRevision }: RangeEntry): boolean {
+export function passes(request: RangeRequest, { revision, createRevision }: RangeEntry): boolean {
   const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = request;
   return (
     isWithin(revision, minModRevision, maxModRevision) &&
@@ -85,17 +79,17 @@ function isWithin(revision: number, min: number, max: number): boolean {
   return (min === 0 || revision >= min) && (max === 0 || revision <= max);
 }
 
-function sorted(
-  { sortTarget, sortOrder }: RangeRequest,
-  entries: readonly RangeEntry[],
-): readonly RangeEntry[] {
+/** Entries come in the order of their keys, ascending or descending as the plan says. */
+export function sort({ sortTarget, sortOrder }: RangeRequest, entries: RangeEntry[]): void {
+  if (sortTarget === Target.KEY) return;
   const compare = comparisons[sortTarget];
   const sign = sortOrder === Order.DESCEND ? -1 : 1;
-  return [...entries].sort((a, b) => sign * compare(a, b));
+  entries.sort((a, b) => sign * compare(a, b));
 }
 
-const comparisons: Readonly<Record<Target, (a: RangeEntry, b: RangeEntry) => number>> = {
-  [Target.KEY]: (a, b) => Buffer.compare(a.key, b.key),
+const comparisons: Readonly<
+  Record<Exclude<Target, typeof Target.KEY>, (a: RangeEntry, b: RangeEntry) => number>
+> = {
   [Target.VERSION]: (a, b) => a.version - b.version,
   [Target.CREATE]: (a, b) => a.createRevision - b.createRevision,
   [Target.MOD]: (a, b) => a.revision - b.revision,

@@ -8,8 +8,8 @@ import {
 import type { Call } from './call.js';
 import { EtcdError } from './errors.js';
 import { isOneKey } from './keys.js';
-import { range } from './range.js';
-import { pagesOf } from './range-pages.js';
+import { smallRange } from './range.js';
+import { Pages } from './range-pages.js';
 import { checkRange, hasFilters, planOf, shown } from './range-plan.js';
 import { newestRevision } from './revision.js';
 
@@ -26,26 +26,19 @@ export async function* rangeStream(
 ): AsyncGenerator<RangeStreamResponse, void> {
   checkStream(request);
   if (request.countOnly || isOneKey(request)) {
-    yield { rangeResponse: await range(call, request) };
+    yield { rangeResponse: await smallRange(call, request) };
     return;
   }
   const newest = request.revision > 0 ? await newestRevision(call) : 0;
-  let revision = 0;
-  let count = 0;
-  let sent = 0;
-  for await (const page of pagesOf(call, request, planOf(request), {}, firstMax)) {
-    revision ||= Math.max(newest, page.revision);
-    count ||= page.count;
-    sent += page.entries.length;
-    const { kvs } = shown(request, page.entries, 0);
-    const isLast = page.page.byteLength === 0 || (request.limit > 0 && sent >= request.limit);
-    if (isLast) {
-      const all = request.limit > 0 ? count : sent;
-      yield { rangeResponse: { header: call.header(revision), kvs, more: all > sent, count: all } };
-      return;
-    }
-    yield { rangeResponse: { header: undefined, kvs, more: false, count: 0 } };
+  const pages = new Pages(call, request, {});
+  const plan = planOf(request);
+  let page = await pages.next(plan, firstMax);
+  const { count } = page;
+  const header = call.header(Math.max(newest, page.revision));
+  for (; !pages.isDone; page = await pages.next(plan)) {
+    yield { rangeResponse: { ...shown(request, page.entries, 0), header: undefined } };
   }
+  yield { rangeResponse: { ...shown(request, page.entries, count), header } };
 }
 
 function checkStream(request: RangeRequest): void {

@@ -1,126 +1,215 @@
+import { noBytes } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
+import { encoded } from '../base/message-writer.js';
+import { pageBytesMax } from '../data/limits.js';
 import {
   type RangeRequest,
-  type RangeResponse,
+  RangeResponse,
   RangeRequest_SortTarget as Target,
 } from '../gen/etcdserverpb/kv.js';
-import type { RangeEntry } from '../gen/keychaindb/v1/kv.js';
+import type { RangeResponse as Page, RangeEntry } from '../gen/keychaindb/v1/kv.js';
 import type { Call } from './call.js';
+import { fieldBytes, numberBytes, type Piece } from './encoded.js';
 import { etcdError } from './errors.js';
 import { findKey, type Way } from './find-key.js';
+import { keyValueOf } from './key-value.js';
 import { isOneKey } from './keys.js';
-import { pagesOf } from './range-pages.js';
-import { checkRange, hasFilters, planOf, type RangePlan, selected, shown } from './range-plan.js';
+import { Pages } from './range-pages.js';
+import { checkRange, hasFilters, hasMore, passes, planOf, shown, sort } from './range-plan.js';
 import { newestRevision } from './revision.js';
 
-/** Bytes of keys and values in an answer that is put together in memory. Plain lists over gRPC are not (range-answer.ts). */
-export const answerBytesMax = 64 << 20;
+/*
+ * A node's records are the bytes of etcd's answer, and its index knows their total length. So a list in the order of its keys is never
+ * decoded, and never whole in memory. Any other list is selected from the keys and their revisions first. Its values are read
+ * afterwards, as the client takes the answer.
+ */
+
+/** Bytes of values that a selection keeps from its first pass; and at most, if it needs all of them at once. */
+const keptBytes = 16 << 20;
+const keptBytesMax = 64 << 20;
 /** Milliseconds after which a read that may be old takes any state that a node has. */
 const strongMs = 1_000;
+/** Keys in one part of a selection, and the values that it reads at a time. */
+const partKeysMax = 4_096;
+const getsAtOnce = 128;
 
-/** Values of selected keys that are read at a time. */
-const getsAtOnce = 32;
-
-interface Found {
-  readonly entries: readonly RangeEntry[];
-  /** All keys in the range. */
-  readonly count: number;
-  /** The newest one, also if the state is older. */
+export interface List extends Pick<RangeResponse, 'count' | 'more'> {
+  /** Of the state that was read. */
   readonly revision: number;
+  /** The field `kvs` of a RangeResponse. */
+  readonly kvs: Piece;
 }
 
-export async function range(call: Call, request: RangeRequest): Promise<RangeResponse> {
+export async function range(
+  call: Call,
+  request: RangeRequest,
+): Promise<RangeResponse | readonly Piece[]> {
   checkRange(request);
-  const found = await (request.serializable && request.revision <= 0
-    ? findAtLeastLocally(call, request)
-    : find(call, request, {}));
-  const { entries, count, revision } = found;
-  return { header: call.header(revision), ...shown(request, entries, count) };
-}
-
-/**
- * A serializable read may be old. Ours are still new if the chain answers: the states of two nodes may differ, and a client of
- * etcd never sees an older state after a newer one at the same address.
- */
-async function findAtLeastLocally(call: Call, request: RangeRequest): Promise<Found> {
+  if (!request.serializable || request.revision > 0) return answer(call, request, {});
+  // A serializable read may be old. Ours are still new if the chain answers: the states of two nodes may differ, and a client of etcd
+  // never sees an older state after a newer one at the same address.
   try {
-    return await find(call, request, { withinMs: strongMs });
+    return await answer(call, request, { withinMs: strongMs });
   } catch (thrown) {
     const { status } = KeychainError.from(thrown);
     if (status !== 'UNAVAILABLE' && status !== 'DEADLINE_EXCEEDED') throw thrown;
-    return find(call, request, { local: true });
+    return answer(call, request, { local: true });
   }
 }
 
-async function find(call: Call, request: RangeRequest, way: Way): Promise<Found> {
-  const { key, revision } = request;
-  if (isOneKey(request)) {
-    const found = await findKey(call, key, revision, way);
-    const entries = found.object === undefined ? [] : [{ ...found.object, key }];
-    return { entries, count: entries.length, revision: found.revision };
+function answer(
+  call: Call,
+  request: RangeRequest,
+  way: Way,
+): Promise<RangeResponse | readonly Piece[]> {
+  if (isOneKey(request) || request.countOnly) return smallRange(call, request, way);
+  return withNewest(call, request, listOf(call, request, way)).then((list) => {
+    const { revision, more, count, kvs } = list;
+    return [encoded(RangeResponse, { header: call.header(revision), kvs: [], more, count }), kvs];
+  });
+}
+
+/** The answer for one key, or a count. */
+export async function smallRange(
+  call: Call,
+  request: RangeRequest,
+  way: Way = {},
+): Promise<RangeResponse> {
+  if (!isOneKey(request)) {
+    const page = new Pages(call, request, way).next(planOf(request));
+    const { revision, count } = await withNewest(call, request, page);
+    return { header: call.header(revision), kvs: [], more: false, count };
   }
-  if (revision <= 0) return findRange(call, request, way);
-  const [newest, found] = await Promise.all([newestRevision(call), findRange(call, request, way)]);
+  const { key } = request;
+  const { object, revision } = await findKey(call, key, request.revision, way);
+  const entries = object === undefined ? [] : [entryOf(key, object)];
+  const { kvs, more, count } = shown(request, entries, entries.length);
+  return { header: call.header(revision), kvs, more, count };
+}
+
+function entryOf(key: Uint8Array, object: Omit<RangeEntry, 'key'>): RangeEntry {
+  const { value, revision, createRevision, version, lease } = object;
+  return { key, value, revision, createRevision, version, lease };
+}
+
+/** The header names the newest revision, also if the state is older. */
+async function withNewest<Found extends { readonly revision: number }>(
+  call: Call,
+  { revision }: RangeRequest,
+  finding: Promise<Found>,
+): Promise<Found> {
+  if (revision <= 0) return finding;
+  const [newest, found] = await Promise.all([newestRevision(call), finding]);
   return { ...found, revision: Math.max(newest, found.revision) };
 }
 
-async function findRange(call: Call, request: RangeRequest, way: Way): Promise<Found> {
-  const plan = planOf(request);
-  const selects = plan.limit === 0 && (request.limit > 0 || hasFilters(request));
-  if (!selects || plan.keysOnly || request.sortTarget === Target.VALUE) {
-    return findAll(call, request, plan, way);
+/** The answer to a range of any size. Transactions use it for the reads that a node has deferred. */
+export async function listOf(call: Call, request: RangeRequest, way: Way): Promise<List> {
+  const { countOnly, keysOnly, sortTarget, limit } = request;
+  const isPlain = !(countOnly || keysOnly || hasFilters(request)) && sortTarget === Target.KEY;
+  if (!isPlain) return selection(call, request, way, sortTarget === Target.VALUE);
+  const pages = new Pages(call, request, way);
+  const plan = { ...planOf(request), isEncoded: true };
+  const first = await pages.next(plan);
+  // A node of 0.2.0 does not know the length of a list.
+  if (first.encoded === undefined) return selection(call, request, way, true);
+  const { revision, count } = first;
+  const { kvs, totalBytes: length } = first.encoded;
+  async function* parts(): AsyncIterable<Uint8Array> {
+    yield kvs;
+    while (!pages.isDone) {
+      const { encoded: page, entries } = await pages.next(plan);
+      yield page?.kvs ?? kvsOf(entries);
+    }
   }
-  // A sort or a filter looks at all keys, and only the values of the answer are read.
-  const found = await findAll(call, request, { ...plan, keysOnly: true }, way);
-  const wanted = selected(request, found.entries).slice(
-    0,
-    request.limit > 0 ? request.limit : undefined,
-  );
-  if (wanted.length > found.count / 4 && wanted.length > getsAtOnce)
-    return findAll(call, request, plan, way);
-  const values = new Map<RangeEntry, Uint8Array>();
-  let bytes = 0;
-  for (let at = 0; at < wanted.length; at += getsAtOnce) {
-    const gets = wanted.slice(at, at + getsAtOnce).map(async (entry) => {
-      const { object } = await findKey(call, entry.key, found.revision, way);
-      values.set(entry, object?.value ?? entry.value);
-      bytes += object?.value.length ?? 0;
-    });
-    await Promise.all(gets);
-    if (bytes > answerBytesMax) throw etcdError('answerTooLarge');
-  }
-  const entries = found.entries.map((entry) => ({
-    ...entry,
-    value: values.get(entry) ?? entry.value,
-  }));
-  return { ...found, entries };
+  const more = limit > 0 && count > limit;
+  return { revision, count, more, kvs: pages.isDone ? kvs : { length, parts } };
 }
 
-async function findAll(
+/** @param keepsAll the first pass reads and keeps all values */
+async function selection(
   call: Call,
   request: RangeRequest,
-  plan: RangePlan,
   way: Way,
-): Promise<Found> {
-  let entries: RangeEntry[] | undefined;
-  let first: Found | undefined;
-  let bytes = 0;
-  for await (const page of pagesOf(call, request, plan, way)) {
-    const { revision, count } = page;
-    // Most answers have one page: its entries need no copy.
-    if (first === undefined) first = { entries: page.entries, count, revision };
-    else {
-      entries ??= [...first.entries];
-      for (const entry of page.entries) entries.push(entry);
-    }
-    bytes += bytesOf(page.entries);
-    if (bytes > answerBytesMax) throw etcdError('answerTooLarge');
-  }
-  const { count, revision } = first ?? { count: 0, revision: 0 };
-  const all = entries ?? first?.entries ?? [];
-  return { entries: all, count: plan.limit > 0 ? count : all.length, revision };
+  keepsAll: boolean,
+): Promise<List> {
+  const { keysOnly, countOnly, sortTarget } = request;
+  const limit = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
+  const plan = planOf(request);
+  const pages = new Pages(call, request, way);
+  const showsMost = sortTarget === Target.KEY || plan.limit > 0 || request.limit <= 0;
+  let [withValues, bytes] = [showsMost && !hasFilters(request), 0];
+  let first: Page | undefined;
+  const kept: RangeEntry[] = [];
+  do {
+    const skipsValues = plan.keysOnly || !(keepsAll || (withValues && bytes < keptBytes));
+    const page = await pages.next({ ...plan, keysOnly: skipsValues });
+    const passing = page.entries.filter((entry) => passes(request, entry));
+    const lacksSizes = skipsValues && passing.some(({ valueBytes }) => valueBytes === undefined);
+    if (lacksSizes && !plan.keysOnly) return selection(call, request, way, true);
+    first ??= page;
+    for (const entry of passing) kept.push(entry);
+    // The entries before this page are in order already, so the sort only merges.
+    sort(request, kept);
+    const dropped = kept.splice(Math.min(kept.length, limit + 1));
+    bytes += valueBytesOf(passing) - valueBytesOf(dropped);
+    if (bytes > keptBytesMax) throw etcdError('answerTooLarge');
+    withValues = showsMost && passing.length > page.entries.length / 4;
+  } while (!pages.isDone && !(sortTarget === Target.KEY && kept.length > limit));
+  const { revision, count } = first;
+  if (countOnly) return { revision, count, more: false, kvs: noBytes };
+  const more = hasMore(request, kept.length, count);
+  const entries = kept.slice(0, limit);
+  const kvs = keysOnly ? entries.map(withoutValue) : entries;
+  return { revision, count, more, kvs: await pieceOf(kvs, (key) => pages.valueOf(key)) };
 }
 
-function bytesOf(entries: readonly RangeEntry[]): number {
-  return entries.reduce((sum, { key, value }) => sum + key.byteLength + value.byteLength, 0);
+function withoutValue(entry: RangeEntry): RangeEntry {
+  return entry.value.length === 0 && entry.valueBytes === undefined
+    ? entry
+    : { ...entry, value: noBytes, valueBytes: undefined };
+}
+
+function valueBytesOf(entries: readonly RangeEntry[]): number {
+  return entries.reduce((sum, { value }) => sum + value.length, 0);
+}
+
+/** @param load reads a value that was left out of its entry */
+async function pieceOf(
+  entries: readonly RangeEntry[],
+  load: (key: Uint8Array) => Promise<Uint8Array>,
+): Promise<Piece> {
+  const groups: RangeEntry[][] = [[]];
+  let [length, bytes, gets] = [0, 0, 0];
+  for (const entry of entries) {
+    if (bytes >= pageBytesMax || gets >= getsAtOnce || groups.at(-1)?.length === partKeysMax) {
+      groups.push([]);
+      [bytes, gets] = [0, 0];
+    }
+    groups.at(-1)?.push(entry);
+    const size = encodedBytes(entry);
+    length += size;
+    bytes += size;
+    if (entry.valueBytes) gets += 1;
+  }
+  const whole = async (entry: RangeEntry): Promise<RangeEntry> =>
+    entry.valueBytes ? { ...entry, value: await load(entry.key) } : entry;
+  const partOf = async (group: readonly RangeEntry[] = []): Promise<Uint8Array> =>
+    kvsOf(await Promise.all(group.map(whole)));
+  async function* parts(): AsyncIterable<Uint8Array> {
+    for (const group of groups) yield await partOf(group);
+  }
+  return groups.length === 1 ? partOf(groups[0]) : { length, parts };
+}
+
+function encodedBytes(entry: RangeEntry): number {
+  const { key, value, valueBytes = value.length, revision, createRevision, version, lease } = entry;
+  const ofLease = lease === undefined ? 0 : 1 + Math.ceil(BigInt(lease).toString(2).length / 7);
+  const ofNumbers = numberBytes(revision) + numberBytes(createRevision) + numberBytes(version);
+  return fieldBytes(fieldBytes(key.length) + fieldBytes(valueBytes) + ofNumbers + ofLease);
+}
+
+function kvsOf(entries: readonly RangeEntry[]): Uint8Array {
+  const kvs = entries.map((entry) => keyValueOf(entry.key, entry));
+  return encoded(RangeResponse, { header: undefined, kvs, more: false, count: 0 });
 }

@@ -1,8 +1,14 @@
-import type {
-  RangeRequest,
-  RequestOp,
+import { noBytes } from '../base/bytes.js';
+import { KeychainError } from '../base/errors.js';
+import { encoded } from '../base/message-writer.js';
+import { isReadOnly } from '../data/read-txn.js';
+import {
+  DeleteRangeResponse,
+  PutResponse,
+  RangeResponse,
+  type RequestOp,
   ResponseOp,
-  TxnRequest,
+  type TxnRequest,
   TxnResponse,
 } from '../gen/etcdserverpb/kv.js';
 import type {
@@ -13,46 +19,57 @@ import type {
 } from '../gen/keychaindb/v1/kv.js';
 import type { Call } from './call.js';
 import { conditionOf } from './conditions.js';
-import { deletedBy, deletionAnswer, deletionOperations } from './delete-range.js';
-import { PastReads } from './past-reads.js';
+import { deletedBy, deletionAnswer, deletionOperations, prevKvsField } from './delete-range.js';
+import { asField, type Piece, renumbered } from './encoded.js';
+import type { AskedKeys } from './keys.js';
 import { putAnswer, putOperations } from './put.js';
+import type { List } from './range.js';
 import { planOf, shown } from './range-plan.js';
-import { isReadOnly, readTransaction } from './read-only-txn.js';
 import { checkTxn } from './txn-check.js';
-import { entriesIn, readOperation } from './txn-reads.js';
+import { deferredRead, entriesIn, pastReadOperation, readOperation } from './txn-reads.js';
 
-export async function txn(call: Call, request: TxnRequest): Promise<TxnResponse> {
-  checkTxn(request);
-  const past = await PastReads.read(call, request);
-  const { succeeded, revision, results } = await run(call, request, past);
-  const branch = succeeded ? request.success : request.failure;
-  const told = new Told(revision - (isChange(branch, results) ? 1 : 0), past);
-  return { header: call.header(revision), succeeded, responses: told.responses(branch, results) };
-}
+/*
+ * A transaction of etcd is one of ours. The node defers a read that is large, or that names a past revision: its result says in which
+ * state the keys are. They are then read like a Range, and spliced into the encoded answer.
+ */
 
-async function run(
+export async function txn(
   call: Call,
   request: TxnRequest,
-  past: PastReads,
-): Promise<Pick<Answer, 'succeeded' | 'revision' | 'results'>> {
-  const translated = transactionOf(request, (read) => past.operationFor(read));
-  const asked = { ...translated, request: undefined };
-  try {
-    const read = isReadOnly(translated) ? await readTransaction(call, asked) : undefined;
-    return read ?? (await call.run('txn', asked));
-  } catch (thrown) {
-    throw past.reasonFor(thrown) ?? thrown;
+): Promise<TxnResponse | readonly Piece[]> {
+  checkTxn(request);
+  const { succeeded, revision, results } = await run(call, transactionOf(request));
+  const branch = succeeded ? request.success : request.failure;
+  const isApplied = isChange(branch, results);
+  const answers = new Answers(revision - (isApplied ? 1 : 0));
+  const responses = answers.responses(branch, results);
+  const response = { header: call.header(revision), succeeded, responses };
+  if (answers.deferred.size === 0) return response;
+  const lists = new Map<ResponseOp, List>();
+  for (const [op, { asked, revision: at }] of answers.deferred) {
+    lists.set(op, await deferredRead(call, asked, { revision: at, isApplied }));
   }
+  return piecesOf(response, lists);
 }
 
-/** Returns the operation in place of a read; undefined: the transaction itself reads. */
-type Replaced = (request: RangeRequest) => TxnOperation | undefined;
+function run(call: Call, transaction: TxnNested): Promise<Answer> {
+  const { compare, success, failure } = transaction;
+  const atHead = (): Promise<Answer> =>
+    call.run('txn', { compare, success, failure, deferLargeReads: true, request: undefined });
+  if (!isReadOnly(transaction)) return atHead();
+  return call.run('readTxn', transaction).catch((thrown: unknown) => {
+    // A node of 0.2.0 does not know this operation. And no compaction can overtake the head, as it may a node that loads values.
+    const { reason } = KeychainError.from(thrown);
+    if (reason === 'BAD_REQUEST' || reason === 'COMPACTED') return atHead();
+    throw thrown;
+  });
+}
 
 /** @param isNested it is part of another transaction, which may delete keys, too */
-function transactionOf(request: TxnRequest, replaced: Replaced, isNested = false): TxnNested {
+function transactionOf(request: TxnRequest, isNested = false): TxnNested {
   const translated = (branch: readonly RequestOp[]): readonly TxnOperation[] => {
     const isAlone = !isNested && hasOneDeletion(branch);
-    return branch.map((operation) => operationOf(operation, replaced, isAlone));
+    return branch.map((operation) => operationOf(operation, isAlone));
   };
   return {
     compare: request.compare.map(conditionOf),
@@ -71,16 +88,17 @@ function hasOneDeletion(branch: readonly RequestOp[]): boolean {
 }
 
 /** Each operation of etcd is one of ours, so that the results have the same places. */
-function operationOf({ request }: RequestOp, replaced: Replaced, isAlone: boolean): TxnOperation {
+function operationOf({ request }: RequestOp, isAlone: boolean): TxnOperation {
   switch (request?.$case) {
     case 'requestRange':
-      return replaced(request.value) ?? readOperation(request.value, planOf(request.value));
+      if (request.value.revision > 0) return pastReadOperation(request.value);
+      return readOperation(request.value, planOf(request.value));
     case 'requestPut':
       return together(putOperations(request.value));
     case 'requestDeleteRange':
       return together(deletionOperations(request.value, isAlone));
     case 'requestTxn':
-      return { operation: { $case: 'txn', value: transactionOf(request.value, replaced, true) } };
+      return { operation: { $case: 'txn', value: transactionOf(request.value, true) } };
     case undefined:
       return { operation: undefined };
   }
@@ -120,27 +138,41 @@ function isChange(branch: readonly RequestOp[], results: readonly TxnResult[]): 
 }
 
 /** Makes the answers of the operations, in order. Each names the revision of the data after it. */
-class Told {
+class Answers {
+  /** The answers that lack their keys, and the read that gives them. */
+  readonly deferred = new Map<
+    ResponseOp,
+    { readonly asked: AskedKeys; readonly revision: number }
+  >();
   #revision: number;
   #hasChanged = false;
-  readonly #past: PastReads;
 
   /** @param revision of the data before the transaction */
-  constructor(revision: number, past: PastReads) {
+  constructor(revision: number) {
     this.#revision = revision;
-    this.#past = past;
   }
 
   responses(branch: readonly RequestOp[], results: readonly TxnResult[]): readonly ResponseOp[] {
-    return branch.map(({ request }, i) => ({ response: this.#response(request, results[i]) }));
+    return branch.map(({ request }, i) => {
+      const op = { response: this.#response(request, results[i]) };
+      if (request === undefined || request.$case === 'requestTxn') return op;
+      const isPast = request.$case === 'requestRange' && request.value.revision > 0;
+      const revision = isPast ? request.value.revision : resultsOf(results[i])[0]?.readAt;
+      if (revision === undefined) return op;
+      const { key, rangeEnd = noBytes }: Partial<AskedKeys> & Pick<AskedKeys, 'key'> =
+        request.value;
+      const asked = request.$case === 'requestRange' ? request.value : { key, rangeEnd };
+      this.deferred.set(op, { asked, revision });
+      return op;
+    });
   }
 
   #response(request: RequestOp['request'], result: TxnResult | undefined): ResponseOp['response'] {
     switch (request?.$case) {
       case 'requestRange': {
         const { entries, count } = entriesIn(request.value, result);
-        const found = this.#past.answerTo(request.value) ?? shown(request.value, entries, count);
-        return { $case: 'responseRange', value: { ...found, header: this.#header() } };
+        const value = { header: this.#header(), ...shown(request.value, entries, count) };
+        return { $case: 'responseRange', value };
       }
       case 'requestPut': {
         const header = this.#header(true);
@@ -177,4 +209,34 @@ class Told {
 /** Headers within the answer of a transaction tell the revision alone. */
 function headerOf(revision: number) {
   return { clusterId: '0', memberId: '0', revision, raftTerm: 0 };
+}
+
+/** Field numbers in TxnResponse and ResponseOp. */
+const fields = { responses: 3, range: 1, put: 2, deleteRange: 3, txn: 4 };
+
+function piecesOf(response: TxnResponse, lists: ReadonlyMap<ResponseOp, List>): readonly Piece[] {
+  const ops = response.responses.flatMap((op) => asField(fields.responses, piecesOfOp(op, lists)));
+  return [encoded(TxnResponse, { ...response, responses: [] }), ...ops];
+}
+
+function piecesOfOp(op: ResponseOp, lists: ReadonlyMap<ResponseOp, List>): readonly Piece[] {
+  const { response } = op;
+  if (response?.$case === 'responseTxn')
+    return asField(fields.txn, piecesOf(response.value, lists));
+  const list = lists.get(op);
+  if (list === undefined || response === undefined) return [encoded(ResponseOp, op)];
+  const { more, count, kvs } = list;
+  switch (response.$case) {
+    case 'responseRange': {
+      const head = { header: response.value.header, kvs: [], more, count };
+      return asField(fields.range, [encoded(RangeResponse, head), kvs]);
+    }
+    case 'responsePut':
+      // `prev_kv` has the field number of `kvs`.
+      return asField(fields.put, [encoded(PutResponse, response.value), kvs]);
+    case 'responseDeleteRange': {
+      const head = encoded(DeleteRangeResponse, response.value);
+      return asField(fields.deleteRange, [head, renumbered(prevKvsField, kvs)]);
+    }
+  }
 }

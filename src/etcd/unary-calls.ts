@@ -7,6 +7,8 @@ import { authenticate, authStatus, disableAuth, enableAuth } from './auth.js';
 import type { Call } from './call.js';
 import { compact } from './compact.js';
 import { deleteRange } from './delete-range.js';
+import { joined, lengthOf, type Piece } from './encoded.js';
+import { etcdError } from './errors.js';
 import { grantLease, leaseTimeToLive, listLeases, revokeLease } from './lease.js';
 import { alarm } from './maintenance.js';
 import { put } from './put.js';
@@ -30,6 +32,9 @@ import {
   revokeRole,
 } from './users.js';
 
+/** Bytes of an answer that is put together in memory. */
+export const answerBytesMax = 64 << 20;
+
 /** A call with one request and one answer. */
 export interface UnaryCall {
   readonly method: MethodDefinition<unknown, unknown>;
@@ -48,12 +53,25 @@ export function unary<Request, Response>(
   };
 }
 
+/** A call whose answer may come in pieces, for a transport that sends whole messages. */
+function whole<Request, Response extends { readonly header: unknown }>(
+  method: MethodDefinition<Request, Response>,
+  run: (call: Call, request: Request) => Promise<Response | readonly Piece[]>,
+): UnaryCall {
+  return unary(method, async (call, request) => {
+    const answer = await run(call, request);
+    if ('header' in answer) return answer;
+    if (lengthOf(answer) > answerBytesMax) throw etcdError('answerTooLarge');
+    return method.responseDeserialize(await joined(answer));
+  });
+}
+
 /** The calls that need nothing but our operations. cluster.ts and lock-calls.ts list the others. */
 export const unaryCalls: readonly UnaryCall[] = [
-  unary(KVService.range, range),
+  whole(KVService.range, range),
   unary(KVService.put, put),
-  unary(KVService.deleteRange, deleteRange),
-  unary(KVService.txn, txn),
+  whole(KVService.deleteRange, deleteRange),
+  whole(KVService.txn, txn),
   unary(KVService.compact, compact),
   unary(LeaseService.leaseGrant, grantLease),
   unary(LeaseService.leaseRevoke, revokeLease),

@@ -4,8 +4,8 @@ import { EntryId } from '../gen/keychaindb/v1/log.js';
 /*
  * The one keyspace (docs/architecture.md, storage): a prefix byte, then the key.
  *
- *   a entry, kind, key             version of a key; kind 1: a deletion. It sorts before all keys that are rewritten, so that
- *                                  RocksDB's flushes don't overlap the older versions
+ *   a entry, kind, key             version of a key; kind 1: a deletion; 2: the deletion of a range from this key on. It sorts
+ *                                  before all keys that are rewritten, so that RocksDB's flushes don't overlap the older versions
  *   k [number]                     the base, and its chunks
  *   m name                         meta records
  *   l last index of the block      blocks, 8 bytes big-endian
@@ -132,15 +132,23 @@ export function versionKey(entry: number, key: Uint8Array, isDeletion: boolean):
   return bytes;
 }
 
+export function rangeDeletionKey(entry: number, from: Uint8Array): Uint8Array {
+  const bytes = versionKey(entry, from, true);
+  bytes[9] = 2;
+  return bytes;
+}
+
 /** `name` is the key as `toMapKey` gives it. */
 export function parseVersionKey(record: Uint8Array): {
   readonly entry: number;
   readonly isDeletion: boolean;
+  readonly isRange: boolean;
   readonly name: string;
 } {
   const bytes = asBuffer(record);
   const entry = bytes.readUInt32BE(1) * 2 ** 32 + bytes.readUInt32BE(5);
-  return { entry, isDeletion: bytes[9] === 1, name: bytes.toString('latin1', versionHeadBytes) };
+  const name = bytes.toString('latin1', versionHeadBytes);
+  return { entry, isDeletion: bytes[9] === 1, isRange: bytes[9] === 2, name };
 }
 
 /** The versions that were written after one entry, through another. */

@@ -88,7 +88,8 @@ t.test('a key that a transaction deletes and puts is counted once', async (t) =>
   const [key, replaced] = [Buffer.from('a'), { revision: 2, index: 1 }];
   const value = { key, value: noBytes, createRevision: 4, version: 1, replaced };
   const changes = [{ change: { $case: 'put', value } } as const];
-  const txn: LogRecord = { $case: 'txn', value: { succeeded: true, fingerprint: 1, changes } };
+  const record = { succeeded: true, fingerprint: 1, changes, deletedRanges: [] };
+  const txn: LogRecord = { $case: 'txn', value: record };
   t.equal(await after(logOf([...saved, txn])), '+a @4 keys=2 leases=0');
 });
 

@@ -19,7 +19,6 @@ import {
   sessionsMax,
 } from '../../src/chain/protocol/limits.js';
 import { rememberRecord } from '../../src/chain/store/node-store.js';
-import { noObjects } from '../../src/data/found.js';
 import {
   ChainRecord,
   type EntryId,
@@ -29,6 +28,7 @@ import {
 import { encodeBlock, payloadChecksum } from '../../src/log/block.js';
 import type { LogBlock } from '../../src/log/event-log.js';
 import { outcomeKey, sessionKey } from '../../src/log/keys.js';
+import { keysOfMap } from '../../tools/lab/chain/keys-of-map.js';
 import { PureCluster, promise } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 
@@ -238,6 +238,7 @@ t.test(
     const records = new Map<string, SessionRecord>();
     const changes: StoreChanges = {
       object: () => undefined,
+      deleteRange: () => undefined,
       outcome: () => undefined,
       session: (id, record) => {
         if (record === undefined) records.delete(id);
@@ -278,7 +279,7 @@ t.test(
         return {
           token: token++,
           asked: { $case: 'put', value } as const,
-          stored: { objects: [], inRanges: noObjects },
+          stored: keysOfMap(),
           request: request(from + i),
           trace: new Uint8Array(0),
           deadline: c.now + 5_000,

@@ -27,14 +27,8 @@ async function openStore(cacheBytes: number) {
   /** By log index. Each entry changes a key, so its revision is one more. */
   const states = [new Map<string, string>()];
   const blocks: LogBlock[] = [];
-  const stage = (name: string, text: string | undefined, lease?: string): void => {
-    const key = fromMapKey(name);
+  const append = (record: LogRecord, state: Map<string, string>): void => {
     const index = ledger.last.index + 1;
-    const written = { key, createRevision: 2, version: index, lease, replaced: undefined };
-    const record: LogRecord =
-      text === undefined
-        ? { $case: 'delete', value: { key, existed: true, replaced: undefined } }
-        : { $case: 'put', value: { ...written, value: Buffer.from(text) } };
     const payload = ChainRecord.encode({ record }).finish();
     const rest = { at: 1, request: undefined, trace: noBytes, isGroup: false, payload };
     const entry = {
@@ -48,10 +42,27 @@ async function openStore(cacheBytes: number) {
     log.append([block], [], versionRecordsOf);
     stageBlock(ledger, block);
     blocks.push(block);
+    states.push(state);
+  };
+  const stage = (name: string, text: string | undefined, lease?: string): void => {
+    const [key, version] = [fromMapKey(name), ledger.last.index + 1];
+    const written = { key, createRevision: 2, version, lease, replaced: undefined };
     const state = new Map(states.at(-1));
     if (text === undefined) state.delete(name);
     else state.set(name, text);
-    states.push(state);
+    const record: LogRecord =
+      text === undefined
+        ? { $case: 'delete', value: { key, existed: true, replaced: undefined } }
+        : { $case: 'put', value: { ...written, value: Buffer.from(text) } };
+    append(record, state);
+  };
+  /** @param to '': through the last key */
+  const stageRange = (from: string, to: string): void => {
+    const before = [...(states.at(-1) ?? [])];
+    const left = before.filter(([name]) => name < from || (to !== '' && name >= to));
+    const range = { from: fromMapKey(from), to: fromMapKey(to), keys: before.length - left.length };
+    const value = { changes: [], succeeded: true, fingerprint: 1, deletedRanges: [range] };
+    if (range.keys > 0) append({ $case: 'txn', value }, new Map(left));
   };
   const commit = (): Promise<void> => {
     commitThrough(ledger, ledger.last, changes);
@@ -60,7 +71,7 @@ async function openStore(cacheBytes: number) {
   };
   const records = (): number =>
     engine.durableKeys.filter(([first]) => first === versionPrefix[0]).length;
-  return { engine, log, versions, ledger, states, blocks, stage, commit, records };
+  return { engine, log, versions, ledger, states, blocks, stage, stageRange, commit, records };
 }
 
 type Store = Awaited<ReturnType<typeof openStore>>;
@@ -104,6 +115,8 @@ for (const cacheBytes of [0, 1_500, 12_000, 1 << 20]) {
       let start = 0;
       for (let round = 0; round < 40; round += 1) {
         for (let count = 0; count < 20; count += 1) {
+          if (random.chance(0.05))
+            store.stageRange(random.pick(names), random.pick(['', ...names]));
           const name = random.pick(names);
           const isDeleted = store.states.at(-1)?.has(name) === true && random.chance(0.4);
           const lease = random.chance(0.5) ? undefined : random.pick(['5', '18446744073709551615']);
@@ -163,4 +176,62 @@ t.test('a start keeps a damaged version as one that can not be read', async (t) 
   const state = new StoredState(store.versions, 4);
   await t.rejects(state.objectAt(Buffer.from('a')), refusal('CORRUPT'));
   t.match(await state.objectAt(Buffer.from('b')), { modRevision: 3 });
+});
+
+t.test('a start in the middle of a sweep brings no deleted key back', async (t) => {
+  for (const isRange of [false, true]) {
+    for (let batches = 1; batches < 6; batches += 1) {
+      const store = await openStore(0);
+      // The first key alone has more versions than one batch deletes.
+      for (let count = 0; count < 1_500; count += 1) store.stage('a', 'old');
+      for (const name of names) store.stage(name, 'old');
+      if (isRange) store.stageRange('', '');
+      else for (const name of ['a', ...names]) store.stage(name, undefined);
+      await store.commit();
+      const { index } = store.ledger.last;
+      const sweep = store.versions.sweep(index);
+      for (let done = 0; done < batches; done += 1) await sweep.next();
+      await store.versions.open(index);
+      t.equal(store.versions.index.live.keys, 0, `after ${batches} batches`);
+    }
+  }
+});
+
+t.test('a value that comes from the disk late is not cached for another version', async (t) => {
+  const store = await openStore(1 << 20);
+  for (const text of ['old', 'new']) store.stage('a', text);
+  await store.commit();
+  const { versions } = store;
+  const { index } = versions;
+  const row = index.find('a', 2);
+  index.rows.setCached(row, 0);
+  const loading = versions.load('a', row);
+  for (const _ of index.prune(2));
+  const version = { createRevision: 2, version: 3, replaced: undefined, revision: 4, index: 3 };
+  versions.commit(Buffer.from('b'), { ...version, value: Buffer.from('bbb') });
+  t.equal(index.newest('b'), row, 'the row is used again');
+  index.rows.setCached(row, 0);
+  await loading;
+  t.equal(versions.cachedObject(row), undefined);
+});
+
+t.test('a cached value is a copy: the cache moves its bytes', async (t) => {
+  const store = await openStore(1_500);
+  store.stage('a', 'a'.repeat(100));
+  await store.commit();
+  const kept = await new StoredState(store.versions, 2).objectAt(Buffer.from('a'));
+  for (const name of names) store.stage(name, 'b'.repeat(100));
+  await store.commit();
+  t.equal(toMapKey(kept?.value ?? noBytes), 'a'.repeat(100));
+});
+
+t.test('a version whose record is missing is damage, not an absent key', async (t) => {
+  const store = await openStore(0);
+  store.stage('a', 'a');
+  await store.commit();
+  store.engine.lose(versionKey(1, Buffer.from('a'), false));
+  await t.rejects(
+    new StoredState(store.versions, 2).objectAt(Buffer.from('a')),
+    refusal('CORRUPT'),
+  );
 });

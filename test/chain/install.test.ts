@@ -51,5 +51,5 @@ t.test('R17: what was committed before a snapshot comes is not stored over it', 
   await changes.stored();
   await installer.close();
   t.equal(await log.get(watermarkKey), undefined);
-  t.equal(versions.index.liveKeys, 0);
+  t.equal(versions.index.live.keys, 0);
 });

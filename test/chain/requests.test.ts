@@ -11,6 +11,7 @@ import { PendingOperations } from '../../src/chain/requests/pending-operations.j
 import { Requests } from '../../src/chain/requests/requests.js';
 import { encodeVersion } from '../../src/chain/store/version-record.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
+import { operationOf } from '../../src/data/lookup.js';
 import { txnRequestOf } from '../../src/data/transaction.js';
 import type { Operation } from '../../src/gen/keychaindb/v1/kv.js';
 import { MemoryEngine } from '../../src/log/memory-engine.js';
@@ -54,7 +55,14 @@ async function requestsOfB(get?: (key: Uint8Array) => Promise<Uint8Array | undef
     },
     (taken) => {
       const input = requests.current(taken);
-      given.push(input);
+      if (input.type === 'WritesReceived') {
+        // As the core does, this drops the writes whose decision lacks a value.
+        const writes = input.writes.filter(({ asked, stored: keys }) => {
+          operationOf(asked).decide(asked.value, 2, { keys }, state.limits);
+          return !keys.lacksValues;
+        });
+        if (writes.length > 0) given.push({ ...input, writes });
+      } else given.push(input);
       for (const { token, stored: found } of input.type === 'ReadsReceived' ? input.reads : []) {
         requests.answerRead(token, {
           type: 'value',
@@ -206,8 +214,8 @@ t.test(
     t.same(
       writes.map(({ token, request }) => [token, request.seq]),
       [
-        [2, 1],
-        [1, 2],
+        [2, 2],
+        [1, 3],
       ],
       'ids rise in the order in which the core gets the writes',
     );

@@ -6,20 +6,14 @@ import { PendingOperations } from '../../src/chain/requests/pending-operations.j
 import { type ReadPast, WriteAnswers } from '../../src/chain/requests/write-answers.js';
 import type { KeyValue } from '../../src/data/key-value.js';
 import { operationLimitsDefault } from '../../src/data/limits.js';
-import { keysOf } from '../../src/data/lookup.js';
 import { txnRequestOf } from '../../src/data/transaction.js';
 import type { OperationResult } from '../../src/gen/keychaindb/v1/kv.js';
+import { keysOfMap } from '../../tools/lab/chain/keys-of-map.js';
 import { settled } from '../support/manual-clock.js';
 
 /** Answers "get c, increment n" once more; it ran at revision 8. */
-async function repeated(
-  objectAt: (key: Uint8Array, revision: number) => Promise<KeyValue | undefined>,
-): Promise<OperationResult['result']> {
+async function repeated(past: ReadPast): Promise<OperationResult['result']> {
   const pending = new PendingOperations('a', 1, () => undefined);
-  const past: ReadPast = async (revision, asked) => ({
-    objects: await Promise.all(keysOf(asked).map(({ key }) => objectAt(key, revision))),
-    inRanges: new Map(),
-  });
   const answers = new WriteAnswers(pending, past, operationLimitsDefault);
   const value = txnRequestOf({ success: [{ get: 'c' }, { increment: 'n' }] });
   const asked = { $case: 'txn', value } as const;
@@ -35,20 +29,16 @@ async function repeated(
 }
 
 t.test('R22: a repeated transaction shows the objects that it found the first time', async (t) => {
-  const asked: string[] = [];
-  const result = await repeated(async (key, revision) => {
-    const name = Buffer.from(key).toString();
-    asked.push(`${name} at ${revision}`);
-    if (name === 'c') return undefined;
-    const found: KeyValue = {
-      value: Buffer.from('4'),
-      createRevision: 2,
-      modRevision: 5,
-      version: 3,
-    };
-    return found;
+  const found: KeyValue = {
+    value: Buffer.from('4'),
+    createRevision: 2,
+    modRevision: 5,
+    version: 3,
+  };
+  const result = await repeated(async (revision, run) => {
+    t.equal(revision, 7);
+    return run({ keys: keysOfMap(new Map([['n', found]])) });
   });
-  t.same(asked, ['c at 7', 'n at 7']);
   const object = { value: Buffer.from('5'), revision: 8, createRevision: 2, version: 4 };
   t.match(result, {
     $case: 'txn',

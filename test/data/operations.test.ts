@@ -2,7 +2,6 @@ import t from 'tap';
 import { recordLevelKnown } from '../../src/base/record-level.js';
 import { StoredState } from '../../src/chain/store/stored-state.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
-import { noObjects } from '../../src/data/found.js';
 import { history } from '../../src/data/history.js';
 import type { KeyValue } from '../../src/data/key-value.js';
 import {
@@ -21,6 +20,7 @@ import { txnOperationsMax } from '../../src/data/txn-check.js';
 import { validateOperation } from '../../src/data/validate.js';
 import { KVService, Relation } from '../../src/gen/keychaindb/v1/kv.js';
 import type { EventLog } from '../../src/log/event-log.js';
+import { keysOfMap } from '../../tools/lab/chain/keys-of-map.js';
 
 const limits = { keyBytesMax: 8, valueBytesMax: 16 };
 const [key, value] = [Buffer.from('k'), Buffer.from('v')];
@@ -118,15 +118,6 @@ t.test('a put has a value or keeps the old one, and the same for its lease', asy
   t.match(of({ lease: '7', keepLease: true }), /^BAD_REQUEST: success: a put has a lease and keep/);
 });
 
-t.test('a value is only loaded if the transaction needs it', async (t) => {
-  const needs = (transaction: Transaction) => {
-    const asked = txn(transaction);
-    return operationOf(asked).needsValue?.(asked.value)('k');
-  };
-  t.equal(needs({ success: [{ put: 'k', keepValue: true }] }), true);
-  t.equal(needs({ success: [{ put: 'k', value: '', keepLease: true }] }), false);
-});
-
 t.test('a transaction with parts that this program does not know is refused', async (t) => {
   const success = { operation: undefined };
   t.match(
@@ -153,7 +144,7 @@ t.test('a transaction with parts that this program does not know is refused', as
 t.test('the record of a transaction holds the resulting version of each key', async (t) => {
   const asked = puts('new=1', 'old=2');
   const old: KeyValue = { value, createRevision: 3, modRevision: 7, version: 4, index: 8 };
-  const found = { objects: [undefined, old], inRanges: noObjects };
+  const found = { keys: keysOfMap(new Map([['old', old]])) };
   const { record } = operationOf(asked).decide(asked.value, 9, found, limits);
   t.match(writesOf(record), [
     { key: Buffer.from('new'), value: Buffer.from('1'), createRevision: 9, version: 1 },

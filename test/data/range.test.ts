@@ -28,6 +28,8 @@ class State extends StoredState implements StateView {
   readonly auth = { users: noUsers, caller: undefined, wall: 0, tokenTtlMs: 1 };
   readonly clusterId = new Uint8Array(16);
   readonly historyFrom = 1;
+  readonly hold = (): void => undefined;
+  readonly decide = (): Promise<never> => Promise.reject(new Error('a range decides nothing'));
 
   constructor() {
     super(store, 7);

@@ -64,3 +64,10 @@ t.test('reads beyond the memory budget of a connection wait, and are all answere
   const answers = await Promise.all(Array.from({ length: 80 }, () => range(one).then(shown)));
   t.same(new Set(answers.map(String)), new Set(['big/07,false,1']));
 });
+
+t.test('sorted, filtered and serializable lists have no limit of their own', async (t) => {
+  const newestFirst = await range({ sortTarget: Target.MOD, sortOrder: Order.DESCEND });
+  t.same(shown(newestFirst), [...keys.toReversed(), false, 70]);
+  t.same(shown(await range({ minModRevision: 1 })), [...keys, false, 70]);
+  t.same(shown(await range({ serializable: true })), [...keys, false, 70]);
+});

@@ -110,7 +110,10 @@ t.test('an entry with several writes is shown with all of them', async (t) => {
       },
     },
   ] as const;
-  appendRecord(log, { $case: 'txn', value: { changes, succeeded: true, fingerprint: 1 } });
+  appendRecord(log, {
+    $case: 'txn',
+    value: { changes, succeeded: true, fingerprint: 1, deletedRanges: [] },
+  });
   await log.close();
   const last = { from: 501 };
   t.match(lines((await dumped(dir, last)).stdout), [

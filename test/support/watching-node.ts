@@ -9,7 +9,6 @@ import { versionRecordsOf } from '../../src/chain/store/version-record.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
 import { Watches } from '../../src/chain/watches/watches.js';
 import { deletion } from '../../src/data/delete.js';
-import { noObjects } from '../../src/data/found.js';
 import type { KeyValue } from '../../src/data/key-value.js';
 import { put } from '../../src/data/put.js';
 import { revisionAfter } from '../../src/data/records.js';
@@ -23,6 +22,7 @@ import { ChainRecord, type Envelope } from '../../src/gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../src/log/block.js';
 import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { openLog } from '../../src/log/open-log.js';
+import { keysOfMap } from '../../tools/lab/chain/keys-of-map.js';
 import { identityOf } from '../../tools/lab/chain/pure-node.js';
 import { FakeChannel } from './fake-channel.js';
 import { ManualClock, settled } from './manual-clock.js';
@@ -55,8 +55,7 @@ export async function openNode() {
     let { revision } = ledger;
     const entries = all.map(([name, value], place): Envelope => {
       const key = Buffer.from(name);
-      const existing = objects.get(name);
-      const found = { objects: [existing], inRanges: noObjects };
+      const found = { keys: keysOfMap(objects) };
       const { record } =
         value === undefined
           ? deletion.decide({ key, request: undefined }, revision + 1, found, limits)

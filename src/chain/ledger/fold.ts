@@ -2,8 +2,10 @@ import { afterChange, noUsers, type Users } from '../../auth/users.js';
 import { assert } from '../../base/assert.js';
 import { toMapKey } from '../../base/bytes.js';
 import { copyEvery, youngMap } from '../../base/young-copy.js';
+import { namesOf } from '../../data/key-range.js';
 import type { KeyValue } from '../../data/key-value.js';
 import {
+  deletedRangesOf,
   fingerprintOfRecord,
   resultOf,
   revisionAfter,
@@ -24,6 +26,7 @@ import { cutAfter, extend, idAt } from './epoch-ranges.js';
 import {
   commitAttachment,
   commitLease,
+  detachRange,
   emptyLeases,
   type LeaseChanges,
   stageAttachment,
@@ -35,6 +38,7 @@ import type {
   Ledger,
   Session,
   StagedBlock,
+  StagedDeletion,
   StagedEntry,
   StagedVersion,
   StagedWrite,
@@ -47,6 +51,7 @@ export type ToldOutcome = Omit<Outcome, 'fingerprint'>;
 export interface StoreChanges extends LeaseChanges {
   /** @param mapKey `toMapKey(key)`, if the caller has that string already */
   object(key: Uint8Array, version: StagedVersion, mapKey?: string): void;
+  deleteRange(deletion: StagedDeletion): void;
   /** An outcome to keep; undefined: forget it. */
   outcome(clientId: string, seq: number, outcome: Outcome | undefined): void;
   /** A session as it is now; undefined: this node has forgotten the client. */
@@ -59,6 +64,7 @@ export interface StoreChanges extends LeaseChanges {
 
 const nowhere: StoreChanges = {
   object: () => undefined,
+  deleteRange: () => undefined,
   outcome: () => undefined,
   session: () => undefined,
 };
@@ -80,6 +86,7 @@ export function emptyLedger(): Ledger {
     stagedBytes: 0,
     stagedEntries: 0,
     dirty: new Map(),
+    deletions: [],
     sessions: new Map(),
     outcomeCount: 0,
     expired: new Map(),
@@ -121,6 +128,8 @@ export function stageBlock(ledger: Ledger, block: LogBlock): void {
   ledger.last = block.end;
 }
 
+export const tombstone = { value: undefined, createRevision: 0, version: 0, replaced: undefined };
+
 function stageEntry(
   ledger: Ledger,
   envelope: Envelope,
@@ -136,6 +145,9 @@ function stageEntry(
   );
   ledger.revision = revision;
   const writes = writesOf(record).map((write) => stageWrite(ledger, write, { revision, index }));
+  for (const range of deletedRangesOf(record)) {
+    ledger.deletions = [...ledger.deletions, { ...tombstone, ...namesOf(range), revision, index }];
+  }
   stageLease(ledger.leases, record);
   if (record.$case === 'authChanged') ledger.users = afterChange(ledger.users, record.value);
   if (record.$case === 'sessionsExpired') {
@@ -251,6 +263,7 @@ export function cutSuffix(ledger: Ledger, after: EntryId): void {
     ledger.revision = block.revisions.before;
   }
   if (ledger.last !== last) ledger.users = newestUsers(ledger);
+  ledger.deletions = ledger.deletions.filter(({ index }) => index <= after.index);
   assert(ledger.last.generation === after.generation, 'a cut names an entry that is here', {
     after,
     last: ledger.last,
@@ -327,6 +340,7 @@ function commitBlock(ledger: Ledger, block: StagedBlock, changes: StoreChanges):
       commitAttachment(ledger.leases, write, changes);
       changes.object(write.key, write, write.mapKey);
     }
+    if (ledger.deletions[0]?.index === envelope.index) commitDeletions(ledger, envelope, changes);
     commitLease(ledger.leases, record, changes);
     if (record.$case === 'authChanged') {
       const isNewest = ledger.users.revision === record.value.revision;
@@ -357,6 +371,14 @@ function commitBlock(ledger: Ledger, block: StagedBlock, changes: StoreChanges):
   ledger.watermark = block.end;
   ledger.committedRevision = block.revisions.after;
   if (block.end.index % copyEvery < block.entries.length) copyMaps(ledger, touched);
+}
+
+function commitDeletions(ledger: Ledger, { index }: Envelope, changes: StoreChanges): void {
+  for (const deletion of ledger.deletions.filter((each) => each.index === index)) {
+    detachRange(ledger.leases, deletion, changes);
+    changes.deleteRange(deletion);
+  }
+  ledger.deletions = ledger.deletions.filter((each) => each.index > index);
 }
 
 function commitTokens({ tokens }: Ledger, record: TokensProlonged, changes: StoreChanges): void {

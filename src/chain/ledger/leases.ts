@@ -1,9 +1,16 @@
 import { assert } from '../../base/assert.js';
 import { fromMapKey } from '../../base/bytes.js';
 import type { FoundLeases } from '../../data/found.js';
+import { isIn, type NameRange } from '../../data/key-range.js';
 import type { LogRecord } from '../../data/records.js';
 import type { DeleteRecord, StoredLease, Version } from '../../gen/keychaindb/v1/log.js';
-import type { LeaseChange, Leases, Ledger, StagedWrite } from './ledger.js';
+import {
+  type LeaseChange,
+  type Leases,
+  type Ledger,
+  type StagedWrite,
+  stagedVersionsOf,
+} from './ledger.js';
 
 /*
  * The leases of clients, as the log gives them (R25). A put with a lease attaches its key to the lease. Any other write of the
@@ -52,14 +59,11 @@ export function hasLease({ granted, staged }: Leases, id: string): boolean {
 }
 
 /** The deletions of all keys that belong to a lease after the newest entry. */
-export function deletionsOf(
-  { leases, dirty }: Pick<Ledger, 'leases' | 'dirty'>,
-  id: string,
-): readonly DeleteRecord[] {
-  const { granted, attached, attaching } = leases;
+export function deletionsOf(ledger: Ledger, id: string): readonly DeleteRecord[] {
+  const { granted, attached, attaching } = ledger.leases;
   const names = new Set([...(granted.get(id)?.keys ?? []), ...(attaching.get(id) ?? [])]);
   return [...names].sort().flatMap((name) => {
-    const newest = dirty.get(name)?.at(-1) ?? attached.get(name);
+    const newest = stagedVersionsOf(ledger, name)?.at(-1) ?? attached.get(name);
     if (newest?.lease !== id) return [];
     const { revision, index } = newest;
     return { key: fromMapKey(name), existed: true, replaced: { revision, index } };
@@ -160,6 +164,15 @@ export function commitAttachment(leases: Leases, write: StagedWrite, changes: Le
   leases.attached.set(mapKey, { lease, revision, index });
   leases.granted.get(lease)?.keys.add(mapKey);
   changes.attached?.(lease, key, { revision, index });
+}
+
+/** The deletion of a range is committed. */
+export function detachRange(leases: Leases, range: NameRange, changes: LeaseChanges): void {
+  for (const [name, { lease }] of leases.attached) {
+    if (!isIn(range, name)) continue;
+    detach(leases, name);
+    changes.attached?.(lease, fromMapKey(name), undefined);
+  }
 }
 
 /** Takes a key of a lease from the store. */

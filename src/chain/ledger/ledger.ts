@@ -1,4 +1,5 @@
 import type { Users } from '../../auth/users.js';
+import { isIn, type NameRange } from '../../data/key-range.js';
 import type { LogRecord } from '../../data/records.js';
 import type {
   EntryId,
@@ -49,6 +50,9 @@ export interface StagedWrite extends StagedVersion {
   /** The key as in `dirty`. */
   readonly mapKey: string;
 }
+
+/** The deletion of a range, and the tombstone that it gives each of its keys. */
+export interface StagedDeletion extends StagedVersion, NameRange {}
 
 /** A client's window of outcomes (R12). Changed by BlockAppended, SuffixCut and Committed alone. */
 export interface Session {
@@ -107,8 +111,10 @@ export interface Ledger {
   readonly staged: StagedBlock[];
   stagedBytes: number;
   stagedEntries: number;
-  /** Versions above the watermark by key, oldest first. A clean key isn't in the map. */
+  /** Writes of single keys above the watermark, by key, oldest first. `stagedVersionsOf` adds the deletions of ranges. */
   dirty: Map<string, StagedVersion[]>;
+  /** Deletions of ranges above the watermark, oldest first. */
+  deletions: readonly StagedDeletion[];
   readonly sessions: Map<string, Session>;
   /** Outcomes of all sessions. */
   outcomeCount: number;
@@ -124,4 +130,15 @@ export interface Ledger {
   readonly tokens: Map<string, number>;
   /** The newest time of an entry in the log, so that times never go back. */
   lastAt: number;
+}
+
+/** The versions of a key above the watermark, oldest first. Undefined: the key is clean. */
+export function stagedVersionsOf(
+  { dirty, deletions }: Pick<Ledger, 'dirty' | 'deletions'>,
+  name: string,
+): readonly StagedVersion[] | undefined {
+  const written = dirty.get(name);
+  if (deletions.length === 0) return written;
+  const all = [...(written ?? []), ...deletions.filter((range) => isIn(range, name))];
+  return all.length === 0 ? undefined : all.sort((a, b) => a.index - b.index);
 }

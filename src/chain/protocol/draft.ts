@@ -1,16 +1,30 @@
 import { assert } from '../../base/assert.js';
 import { toMapKey } from '../../base/bytes.js';
 import { encoded } from '../../base/message-writer.js';
-import type { Found, FoundLeases } from '../../data/found.js';
-import { isInSome } from '../../data/key-range.js';
+import type { FoundLeases } from '../../data/found.js';
+import { type NameRange, namesOf } from '../../data/key-range.js';
+import { ChangedState, type Written } from '../../data/key-state.js';
 import type { KeyValue } from '../../data/key-value.js';
-import { keysOf, operationOf, rangesOf } from '../../data/lookup.js';
-import type { AskedWrite } from '../../data/operation.js';
-import { levelOf, revisionAfter, writesOf } from '../../data/records.js';
-import { ChainRecord, type EntryId, type Envelope } from '../../gen/keychaindb/v1/log.js';
+import type { OperationLimits } from '../../data/limits.js';
+import { operationOf } from '../../data/lookup.js';
+import {
+  deletedRangesLevel,
+  deletedRangesOf,
+  type LogRecord,
+  levelOf,
+  revisionAfter,
+  writesOf,
+} from '../../data/records.js';
+import {
+  ChainRecord,
+  type EntryId,
+  type Envelope,
+  type Version,
+} from '../../gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../log/block.js';
 import { objectOf } from '../ledger/fold.js';
 import { foundLeases } from '../ledger/leases.js';
+import { type Ledger, stagedVersionsOf } from '../ledger/ledger.js';
 import { historyFromAfter } from './history.js';
 import { whyNoRoom } from './leases.js';
 import type { Evaluated, Refusal, WriteRequest } from './messages.js';
@@ -23,6 +37,9 @@ const tooNew: Refusal = {
   message:
     'a process of this cluster runs an older program, which can not read this write: upgrade every process; nothing was applied',
 };
+
+/** While a member can't read the deletion of a range, an entry names as many deleted keys as fit into it. */
+const namedDeletionsMax = 120_000;
 
 interface Drafted {
   readonly id: EntryId;
@@ -39,7 +56,10 @@ export class Draft {
   readonly #requests = new Map<string, Drafted>();
   /** The newest object of each key that this block writes; undefined: the block deletes the key. */
   readonly #written = new Map<string, KeyValue | undefined>();
+  #deleted: NameRange[] = [];
+  readonly #staged: Written;
   readonly #leases: FoundLeases;
+  readonly #limits: OperationLimits;
   /** The newest beginning of history that this block names; 0: it names none. */
   #compacted = 0;
   /** Of the data after the newest entry (R19). */
@@ -51,6 +71,9 @@ export class Draft {
     this.#at = at;
     this.#revision = state.ledger.revision;
     this.#leases = foundLeases(state.ledger, state.active?.epoch ?? 0);
+    this.#staged = stagedWrites(state.ledger);
+    const hasRanges = (state.active?.records ?? 0) >= deletedRangesLevel;
+    this.#limits = hasRanges ? state.limits : { ...state.limits, namedDeletionsMax };
   }
 
   get size(): number {
@@ -66,19 +89,22 @@ export class Draft {
     this.#waiting.push({ id, write, evaluated });
   }
 
-  /** Returns a refusal if the write can't be decided, or if older members of the chain could not read the record. */
+  /** Decides a write on the newest versions, staged or not. Returns a refusal if the chain can't take its record. */
   add(write: WriteRequest, client: string): Refusal | undefined {
-    const { active, ledger, limits } = this.#state;
+    const { active, ledger } = this.#state;
     assert(active !== undefined, 'a head has an active view');
     const index = ledger.last.index + this.#entries.length + 1;
     const id: EntryId = { generation: active.epoch, index };
     const { asked, stored } = write;
-    if ('reason' in stored) return stored;
-    const found = this.#newest(asked, stored);
+    const staged = new ChangedState(stored, this.#staged, ledger.deletions);
+    const keys = new ChangedState(staged, this.#written, this.#deleted);
+    const { users } = ledger;
+    const found = { keys, leases: this.#leases, users, historyFrom: this.#historyFrom };
     // While a member has program 0.1.0, revisions are log indexes.
     const isOld = active.records === 0;
     const next = isOld ? index : this.#revision + 1;
-    const { record, results } = operationOf(asked).decide(asked.value, next, found, limits);
+    const { record, results } = operationOf(asked).decide(asked.value, next, found, this.#limits);
+    if (stored.lacksValues) return undefined;
     if (levelOf(record) > active.records) return tooNew;
     const full = whyNoRoom(ledger, record);
     if (full !== undefined) return full;
@@ -102,8 +128,17 @@ export class Draft {
     const drafted = { id, write, evaluated };
     this.#requests.set(`${write.request.seq}/${client}`, drafted);
     this.#waiting.push(drafted);
+    this.#apply(record, keys, { revision, index });
+    return undefined;
+  }
+
+  #apply(record: LogRecord, keys: ChangedState, { revision, index }: Version): void {
+    for (const range of deletedRangesOf(record).map(namesOf)) {
+      for (const name of keys.writtenIn(range)) this.#written.delete(name);
+      this.#deleted.push(range);
+    }
     for (const { key, value, createRevision = 0, version = 0, lease } of writesOf(record)) {
-      const found = value && {
+      const object = value && {
         value,
         createRevision,
         version,
@@ -111,39 +146,12 @@ export class Draft {
         index,
         lease,
       };
-      this.#written.set(toMapKey(key), found);
+      this.#written.set(toMapKey(key), object);
     }
-    return undefined;
-  }
-
-  /** The newest versions decide a write, staged or not. */
-  #newest(asked: AskedWrite, stored: Found): Found {
-    const objects = keysOf(asked).map(({ key }, i) => this.#newestOf(key, stored.objects[i]));
-    const ranges = rangesOf(asked);
-    const { users } = this.#state.ledger;
-    const leases = this.#leases;
-    const historyFrom = this.#historyFrom;
-    if (ranges.length === 0)
-      return { objects, inRanges: stored.inRanges, leases, users, historyFrom };
-    const isAsked = isInSome(ranges);
-    const inRanges = new Map(stored.inRanges);
-    for (const [name, versions] of this.#state.ledger.dirty) {
-      const newest = versions.at(-1);
-      if (newest !== undefined && isAsked(name)) inRanges.set(name, objectOf(newest));
-    }
-    for (const [name, object] of this.#written) if (isAsked(name)) inRanges.set(name, object);
-    return { objects, inRanges, leases, users, historyFrom };
   }
 
   readonly #historyFrom = (): number =>
     Math.max(historyFromAfter(this.#state.ledger), this.#compacted);
-
-  #newestOf(key: Uint8Array, stored: KeyValue | undefined): KeyValue | undefined {
-    const name = toMapKey(key);
-    if (this.#written.has(name)) return this.#written.get(name);
-    const staged = this.#state.ledger.dirty.get(name)?.at(-1);
-    return staged === undefined ? stored : objectOf(staged);
-  }
 
   /** Puts the block into the log. Nothing here sends it on: the forwarder (streams/forwarder.ts) follows the log. */
   appendTo(turn: Turn): void {
@@ -162,6 +170,18 @@ export class Draft {
     this.#waiting = [];
     this.#requests.clear();
     this.#written.clear();
+    this.#deleted = [];
     this.bytes = 0;
   }
+}
+
+function stagedWrites(ledger: Ledger): Written {
+  return {
+    has: (name) => ledger.dirty.has(name),
+    keys: () => ledger.dirty.keys(),
+    get: (name) => {
+      const newest = stagedVersionsOf(ledger, name)?.at(-1);
+      return newest && objectOf(newest);
+    },
+  };
 }

@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.js';
 import { toMapKey } from '../../base/bytes.js';
+import { deletedRangesOf } from '../../data/records.js';
 import { MemberState } from '../../gen/keychaindb/v1/coordinator.js';
 import { idAt } from '../ledger/epoch-ranges.js';
 import { leaseChangesOf } from '../ledger/leases.js';
@@ -133,6 +134,13 @@ function checkStaged({ ledger }: NodeState): void {
   assert(versions === writes, 'a staged version is the write of a staged entry', {
     versions,
     writes,
+  });
+  const ranges = ledger.staged.flatMap(({ entries }) =>
+    entries.flatMap(({ record }) => deletedRangesOf(record)),
+  );
+  assert(ranges.length === ledger.deletions.length, 'a staged deletion is of a staged entry', {
+    ranges: ranges.length,
+    deletions: ledger.deletions.length,
   });
   const expiries = ledger.staged.flatMap(({ entries }) =>
     entries.flatMap(({ record: { $case, value } }) =>

@@ -1,6 +1,6 @@
 import type { Claim } from '../../auth/claim.js';
 import type { Reason } from '../../base/errors.js';
-import type { Found } from '../../data/found.js';
+import type { StoredKeys } from '../../data/key-state.js';
 import type { KeyValue } from '../../data/key-value.js';
 import type { LeaseRead } from '../../data/lease-read.js';
 import type { Named } from '../../data/named.js';
@@ -28,11 +28,8 @@ interface ClientRequest {
 
 export interface WriteRequest extends ClientRequest {
   readonly asked: AskedWrite;
-  /**
-   * The stored objects that decide the write, loaded by the shell; a staged version in the state wins over them. A refusal: the
-   * write names too many of them, and can only be answered if it ran before.
-   */
-  readonly stored: Found | Refusal;
+  /** If the decision lacks a value, the core drops the write: the shell loads the value, and hands the write over again. */
+  readonly stored: StoredKeys;
   readonly request: RequestId;
   /** 25 bytes or empty. */
   readonly trace: Uint8Array;
@@ -55,6 +52,8 @@ export interface ReadRequest extends ClientRequest {
 export interface StateRequest extends ClientRequest {
   /** 0: the newest one. */
   readonly revision: number;
+  /** The state may lie before the beginning of history, as long as this node has it. */
+  readonly isHeld?: boolean | undefined;
   /** As in ReadRequest. */
   readonly isLocal?: boolean;
   readonly withRevision?: boolean;

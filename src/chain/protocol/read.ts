@@ -4,7 +4,7 @@ import type { Member } from '../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { origin } from '../../log/event-log.js';
 import { objectOf } from '../ledger/fold.js';
-import type { Ledger, StagedVersion } from '../ledger/ledger.js';
+import { type Ledger, type StagedVersion, stagedVersionsOf } from '../ledger/ledger.js';
 import { headerTo } from './header.js';
 import { parkedReadsMax } from './limits.js';
 import { whyNoState } from './local-read.js';
@@ -51,9 +51,9 @@ function takeRead(turn: Turn, read: ReadRequest, now: number): void {
     return;
   }
   if (isRefused(turn, read)) return;
-  const { dirty } = state.ledger;
-  const isDirty = read.keys.some(({ key }) => dirty.has(toMapKey(key)));
-  const isCertain = !isDirty && !mayLackRevision(state.ledger, read);
+  const { ledger } = state;
+  const isDirty = read.keys.some(({ key }) => stagedVersionsOf(ledger, toMapKey(key)));
+  const isCertain = !isDirty && !mayLackRevision(ledger, read);
   // The stored objects of a tail with authority are the newest committed ones (R7).
   if (isCertain || state.authority) {
     answerFound(turn, read, read.stored, read.askedTail ?? false);
@@ -66,7 +66,7 @@ function takeRead(turn: Turn, read: ReadRequest, now: number): void {
     return;
   }
   const found = read.keys.map(({ key }, i) => {
-    const staged = newestAt(dirty.get(toMapKey(key)), floor);
+    const staged = newestAt(stagedVersionsOf(ledger, toMapKey(key)), floor);
     return staged === undefined ? read.stored[i] : objectOf(staged);
   });
   answerFound(turn, read, found, true, floor);
@@ -152,10 +152,9 @@ function overloaded(turn: Turn, read: ReadRequest): void {
  * stored object is the newest one, and is loaded again.
  */
 function resolveAt(turn: Turn, { read, keys }: ParkedRead, through: number): void {
-  const { dirty } = turn.state.ledger;
   const found: (KeyValue | undefined)[] = [];
   for (const key of keys) {
-    const staged = newestAt(dirty.get(key), through);
+    const staged = newestAt(stagedVersionsOf(turn.state.ledger, key), through);
     if (staged === undefined) {
       turn.effect({ type: 'readAgain', read: { ...read, floor: through, askedTail: true } });
       return;
@@ -307,7 +306,7 @@ export function afterCommit(turn: Turn, now: number): void {
   if (waiting.parked.length === 0 || !hasReadLease(state, now)) return;
   const still: ParkedRead[] = [];
   for (const parked of waiting.parked) {
-    const isDirty = parked.keys.some((key) => ledger.dirty.has(key));
+    const isDirty = parked.keys.some((key) => stagedVersionsOf(ledger, key));
     if (state.authority || !(isDirty || mayLackRevision(ledger, parked.read))) {
       turn.effect({ type: 'readAgain', read: parked.read });
     } else still.push(parked);

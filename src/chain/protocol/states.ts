@@ -92,7 +92,12 @@ function showLocally(turn: Turn, asked: StateRequest): void {
   else refuse(turn, asked.token, 'NOT_SERVING', missing);
 }
 
-function showCommitted(turn: Turn, { token, revision, claim }: StateRequest): void {
+/** A list that began within history goes on until the node gives its state up (R20). */
+export function oldestReadable({ ledger, kept }: NodeState, isHeld = false): number {
+  return isHeld ? kept.base.revision : ledger.historyFrom;
+}
+
+function showCommitted(turn: Turn, { token, revision, claim, isHeld }: StateRequest): void {
   const { state } = turn;
   const { ledger } = state;
   const refusal = whyNotPermitted(state, claim);
@@ -101,7 +106,7 @@ function showCommitted(turn: Turn, { token, revision, claim }: StateRequest): vo
     return;
   }
   const at = revision === 0 ? ledger.committedRevision : revision;
-  if (at < ledger.historyFrom) {
+  if (at < oldestReadable(state, isHeld)) {
     const message = `revision ${at} can't be read any more: history begins at revision ${ledger.historyFrom}`;
     refuse(turn, token, 'COMPACTED', message);
   } else {

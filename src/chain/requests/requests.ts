@@ -6,7 +6,6 @@ import type { Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import { RareNotice } from '../../base/rare-notice.js';
-import { findFor } from '../../data/find-for.js';
 import type { KeyValue } from '../../data/key-value.js';
 import {
   contentBytesOf,
@@ -15,6 +14,7 @@ import {
   keysOf,
   leaseReadOf,
   needsOf,
+  operationOf,
   showsRevision,
   stateReadOf,
 } from '../../data/lookup.js';
@@ -187,7 +187,7 @@ export class Requests {
     const name = toMapKey(key);
     const row = versions.index.find(name, this.#newest());
     if (row === noRow) return undefined;
-    return versions.cachedObject(name, row) ?? new Unloaded(() => versions.object(name, row));
+    return versions.cachedObject(row) ?? new Unloaded(() => versions.object(name, row));
   };
 
   /** The core has chosen the versions of a read. They never change, so their values may be loaded afterwards. */
@@ -219,44 +219,32 @@ export class Requests {
       this.#pending.fail(token, this.#full());
       return;
     }
-    const bytes = keysOf(asked).length * overheadBytes + contentBytesOf(asked);
     const keys = new DecisionState(this.#versions, this.#newest);
+    const mayRead = operationOf(asked).hasResults === true;
+    let bytes = contentBytesOf(asked);
+    for (const { key } of keysOf(asked)) {
+      bytes += overheadBytes + (mayRead ? keys.valueBytes(toMapKey(key)) : 0);
+    }
     const deadline = now + operation.timeoutMs;
     this.#collect({ token, operation, asked, claim, arrivedAt: now, deadline, keys, bytes });
   }
 
-  /** Finds the versions that decide a write. Undefined: the write has failed, or it loads values and is collected again. */
-  #prepare(write: Write): (ArrivedWrite & { readonly foundBytes: number }) | undefined {
-    const { token, operation, asked, claim, arrivedAt, deadline, keys } = write;
-    let stored: ReturnType<typeof findFor> | KeychainError;
-    try {
-      stored = findFor(asked, keys, this.#state.ledger.dirty);
-    } catch (error) {
-      stored = KeychainError.from(error);
-      // Only the core knows whether a write that is too large ran before, when it named less.
-      if (stored.reason !== 'REQUEST_TOO_LARGE') {
-        this.#pending.fail(token, notApplied(this.#notLoaded(stored)));
-        return undefined;
-      }
-    }
-    if (keys.lacksValues && !('reason' in stored)) {
-      this.#load(write);
-      return undefined;
-    }
+  #arrived(write: Write): ArrivedWrite {
+    const { token, operation, asked, claim, arrivedAt, deadline, keys: stored } = write;
     return {
       token,
       asked,
       claim,
       stored,
-      // Not before the load: later ids confirm earlier ones, so ids must rise in the order of the writes.
+      // Anew after a load: later ids confirm earlier ones, so ids must rise in the order of the writes.
       request: asked.value.request ?? this.#minted.next(arrivedAt),
       trace: operation.trace.byteLength === contextBytes ? operation.trace : noBytes,
       arrivedAt,
       deadline,
-      foundBytes: 'reason' in stored ? 0 : stored.bytes,
     };
   }
 
+  /** Loads the values that the decision of a write lacked, and collects the write again. */
   #load(write: Write): void {
     const bytes = write.bytes + write.keys.missingBytes;
     if (this.#isFull()) {
@@ -312,14 +300,14 @@ export class Requests {
 
   #flush(): void {
     if (this.#collecting.length === 0 || this.#isHeld) return;
-    // No other input is being decided in this turn, so no commit comes between the look-ups and the step.
-    const writes = this.#takeBlock();
-    if (writes.length > 0) {
-      const now = this.#clock.monotonic();
-      for (const write of writes) this.#pending.hand(write.token, now);
-      this.#give({ type: 'WritesReceived', writes, now, wall: this.#clock.wall() });
-      this.#pace(writes.length, this.#clock.monotonic() - now);
-    }
+    // No other input is being decided in this turn, so the step runs at once, and no commit comes before the loads.
+    const taken = this.#takeBlock();
+    const writes = taken.map((write) => this.#arrived(write));
+    const now = this.#clock.monotonic();
+    for (const write of writes) this.#pending.hand(write.token, now);
+    this.#give({ type: 'WritesReceived', writes, now, wall: this.#clock.wall() });
+    this.#pace(writes.length, this.#clock.monotonic() - now);
+    for (const write of taken) if (write.keys.lacksValues) this.#load(write);
     if (this.#collecting.length > 0) this.#flushSoon();
   }
 
@@ -359,20 +347,15 @@ export class Requests {
     this.#blockEntries = Math.max(blockEntriesMin, next);
   }
 
-  #takeBlock(): readonly ArrivedWrite[] {
-    const writes: ArrivedWrite[] = [];
+  #takeBlock(): readonly Write[] {
     let [count, bytes] = [0, 0];
     for (const write of this.#collecting) {
       if (count >= this.#blockEntries || (count > 0 && bytes + write.bytes > blockBytesMax)) break;
       count += 1;
-      this.#collectingBytes -= write.bytes;
-      const prepared = this.#prepare(write);
-      if (prepared === undefined) continue;
-      writes.push(prepared);
-      bytes += write.bytes + prepared.foundBytes;
+      bytes += write.bytes;
     }
-    this.#collecting.splice(0, count);
-    return writes;
+    this.#collectingBytes -= bytes;
+    return this.#collecting.splice(0, count);
   }
 
   /** Bytes of writes that wait for the disk. */
@@ -392,7 +375,7 @@ export class Requests {
   }
 }
 
-/** If the object of a write can't be loaded, the write never reaches the core: the caller may know that nothing was applied. */
+/** If the object of a write can't be loaded, the core never decides the write: the caller may know that nothing was applied. */
 function notApplied(error: KeychainError): KeychainError {
   if (error.reason !== 'INTERNAL' && error.reason !== 'CORRUPT') return error;
   return new KeychainError('NOT_SERVING', `${error.message}; nothing was applied`, {}, error);

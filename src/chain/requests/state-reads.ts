@@ -1,11 +1,12 @@
 import { type Claim, callerOf } from '../../auth/claim.js';
 import { KeychainError } from '../../base/errors.js';
-import { findFor } from '../../data/find-for.js';
+import type { KeyState } from '../../data/key-state.js';
 import type { Answer } from '../../data/operation.js';
 import type { StateRead, StateView } from '../../data/state-read.js';
 import type { ChainEffect, ChainInput } from '../protocol/inputs.js';
 import type { Token } from '../protocol/messages.js';
 import type { NodeState } from '../protocol/state.js';
+import { oldestReadable } from '../protocol/states.js';
 import { DecisionState, StoredState } from '../store/stored-state.js';
 import { replaced, type VersionStore } from '../store/version-store.js';
 import type { PendingOperations } from './pending-operations.js';
@@ -65,7 +66,8 @@ export class StateReads {
     const at = now();
     this.#asked.set(token, asked);
     pending.hand(token, at);
-    const state = { token, revision: read.revision, deadline, claim, isLocal, withRevision };
+    const { revision, isHeld } = read;
+    const state = { token, revision, isHeld, deadline, claim, isLocal, withRevision };
     give({ type: 'StatesAsked', states: [state], now: at });
   }
 
@@ -109,28 +111,32 @@ export class StateReads {
     const newest = withRevision ? state.ledger.committedRevision : undefined;
     const shown = { epoch, watermark, revision: isLocal ? revision : newest };
     const served = pending.served(shown, false);
+    if (oldestReadable(state, read.isHeld) > revision) throw compacted(revision);
     return read.answer(this.#viewOf(revision, claim), served);
   }
 
-  readonly past: ReadPast = async (revision, asked) => {
+  readonly past: ReadPast = async (revision, run) => {
     const { versions, state } = this.#options;
     const keys = new DecisionState(versions, () => revision);
     for (;;) {
-      if (state.ledger.historyFrom > revision) throw compacted(revision);
-      const found = findFor(asked, keys);
-      if (!keys.lacksValues) return found;
+      const { historyFrom } = state.ledger;
+      if (historyFrom > revision) throw compacted(revision);
+      const result = run({ keys, historyFrom: () => historyFrom });
+      if (!keys.lacksValues) return result;
       await keys.load();
     }
   };
 
   #viewOf(revision: number, claim: Claim | undefined): StateView {
-    const { versions, state, wall, tokenTtlMs } = this.#options;
+    const { versions, state, now, wall, tokenTtlMs } = this.#options;
     const { committedUsers: users, historyFrom } = state.ledger;
-    if (historyFrom > revision) throw compacted(revision);
     return Object.assign(new StoredState(versions, revision), {
       clusterId: state.seen?.clusterId ?? new Uint8Array(0),
       auth: { users, caller: callerOf(claim), wall: wall(), tokenTtlMs },
       historyFrom,
+      hold: () => versions.holds.add(revision, now()),
+      decide: <Result>(run: (keys: KeyState) => Result) =>
+        this.past(revision, ({ keys }) => run(keys)),
     });
   }
 }

@@ -9,8 +9,8 @@ import type { ToldOutcome } from '../ledger/fold.js';
 import type { Token, WriteAnswer } from '../protocol/messages.js';
 import type { PendingOperations } from './pending-operations.js';
 
-/** Finds what decides a write in the state at a past revision. Rejects with KeychainError COMPACTED and CORRUPT. */
-export type ReadPast = (revision: number, asked: AskedWrite) => Promise<Found>;
+/** Runs a decision on the state at a committed revision. Rejects with KeychainError COMPACTED and CORRUPT. */
+export type ReadPast = <Result>(revision: number, run: (found: Found) => Result) => Promise<Result>;
 
 /** Answers writes. A repeated transaction is decided again on the state that it found the first time, from history (R22). */
 export class WriteAnswers {
@@ -44,9 +44,10 @@ export class WriteAnswers {
 
   async #decideAgain(asked: AskedWrite, outcome: ToldOutcome): Promise<Results> {
     const revision = revisionFoundBy(outcome);
-    const found = await this.#past(revision, asked);
     const { decide } = operationOf(asked);
-    const { record, results = [] } = decide(asked.value, revision + 1, found, this.#limits);
+    const { record, results = [] } = await this.#past(revision, (found) =>
+      decide(asked.value, revision + 1, found, this.#limits),
+    );
     const { existed, succeeded } = resultOf(record);
     if (existed === outcome.existed && succeeded === outcome.succeeded) return results;
     throw new KeychainError('INTERNAL', 'this node has other limits than the head had then');

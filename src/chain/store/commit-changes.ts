@@ -13,7 +13,7 @@ import type { WriteOp } from '../../log/engine.js';
 import type { EventLog } from '../../log/event-log.js';
 import { leaseKey, outcomeKey, sessionKey, tokenRecordKey, usersKey } from '../../log/keys.js';
 import type { StoreChanges } from '../ledger/fold.js';
-import type { Ledger, StagedVersion } from '../ledger/ledger.js';
+import type { Ledger, StagedDeletion, StagedVersion } from '../ledger/ledger.js';
 import { storeDelayMs, unstoredEntriesMax } from './limits.js';
 import { recordWatermark } from './node-store.js';
 import type { VersionStore } from './version-store.js';
@@ -37,6 +37,8 @@ export class RecordChanges implements StoreChanges {
 
   /** Versions are stored with their blocks. */
   object(_key: Uint8Array, _version: StagedVersion, _mapKey?: string): void {}
+
+  deleteRange(_deletion: StagedDeletion): void {}
 
   outcome(clientId: string, seq: number, outcome: Outcome | undefined): void {
     let changes = this.#outcomes.get(clientId);
@@ -134,6 +136,10 @@ export class CommitChanges extends RecordChanges {
 
   override object(key: Uint8Array, version: StagedVersion, mapKey?: string): void {
     this.#versions.commit(key, version, mapKey);
+  }
+
+  override deleteRange(deletion: StagedDeletion): void {
+    this.#versions.deleteRange(deletion);
   }
 
   /** The changes since the last call are committed: everything through the watermark. */

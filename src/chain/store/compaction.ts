@@ -1,7 +1,8 @@
 import { fromMapKey, toMapKey } from '../../base/bytes.js';
 import type { Clock } from '../../base/clock.js';
 import { Pace } from '../../base/pace.js';
-import { leap } from '../../data/records.js';
+import { deletedRangesOf, leap, type Write, writesOf } from '../../data/records.js';
+import { ChainRecord, type Envelope } from '../../gen/keychaindb/v1/log.js';
 import { type EventLog, isDamage, type LogBlock } from '../../log/event-log.js';
 import { blockKey, blockPrefix, rangeOfPrefix, versionPrefix } from '../../log/keys.js';
 import { cutAfter } from '../ledger/epoch-ranges.js';
@@ -16,7 +17,7 @@ import { deleteRecords, readWholeBase, recordBase, type WholeBase } from './base
 import { type CommittedPart, RecordChanges } from './commit-changes.js';
 import { chunkBytesMax, compactionShareDefault } from './limits.js';
 import { ledgerAt, rememberRecord } from './node-store.js';
-import type { VersionStore } from './version-store.js';
+import { holdMs, type VersionStore } from './version-store.js';
 
 /*
  * Frees what lies before the beginning of history (R17), beside the writes of the chain:
@@ -56,6 +57,8 @@ export interface CompactionParts {
 const retryMs = 60_000;
 /** Milliseconds of work between two rests. */
 const sliceMs = 5;
+/** `reclaim` spares only the lists that have read a page within this many milliseconds. */
+const activeListMs = 1_000;
 
 export class Compaction {
   readonly #parts: CompactionParts;
@@ -124,11 +127,20 @@ export class Compaction {
     const { state, versions } = this.#parts;
     const { ledger } = state;
     const tried = this.#tried;
-    const isNew =
+    if (!isBaseDue(state, versions.index.bytes - versions.index.live.bytes)) return false;
+    return (
       ledger !== this.#ledger ||
-      ledger.historyFrom > tried.historyFrom ||
-      isWorthBase(state, ledger.bytes - tried.bytes, ledger.watermark.index - tried.index);
-    return isNew && isBaseDue(state, versions.index.bytes - versions.index.liveBytes);
+      this.#keptFrom(holdMs) > tried.historyFrom ||
+      isWorthBase(state, ledger.bytes - tried.bytes, ledger.watermark.index - tried.index)
+    );
+  }
+
+  /** The oldest state that history has, or that a list has read within this time. A log far above its bound waits for no list. */
+  #keptFrom(withinMs: number): number {
+    const { state, versions, clock } = this.#parts;
+    const held =
+      fillOf(state) > 1.5 ? Infinity : versions.holds.oldest(clock.monotonic() - withinMs);
+    return Math.min(state.ledger.historyFrom, held);
   }
 
   #start(work: { readonly isDue: boolean; readonly isAll: boolean }): Promise<void> {
@@ -184,7 +196,10 @@ export class Compaction {
 
   async #moveBase(isAll: boolean): Promise<void> {
     const { state, log, clock, stored, give } = this.#parts;
-    const committed = { ...this.#ledger };
+    const committed = {
+      ...this.#ledger,
+      historyFrom: this.#keptFrom(isAll ? activeListMs : holdMs),
+    };
     const { watermark, historyFrom } = committed;
     this.#tried = { historyFrom, bytes: committed.bytes, index: watermark.index };
     let { bytes } = state.kept.base;
@@ -196,7 +211,7 @@ export class Compaction {
     const from = folded.last.index;
     for await (const block of log.read(folded.last)) {
       if (!(await this.#goesOn())) return;
-      if (!this.#isBeforeHistory(block, folded, committed)) break;
+      if (!this.#isBeforeHistory(block, folded, committed, isAll)) break;
       if (!isAll && this.#isInTail(block, bytes)) break;
       stageBlock(folded, block);
       commitThrough(folded, block.end, changes);
@@ -224,20 +239,26 @@ export class Compaction {
   }
 
   /** A watch may begin with the first revision of history, so the log keeps the writes of that revision (R24). */
-  #isBeforeHistory(block: LogBlock, before: Ledger, committed: CommittedPart): boolean {
+  #isBeforeHistory(
+    block: LogBlock,
+    before: Ledger,
+    committed: CommittedPart,
+    isAll: boolean,
+  ): boolean {
     const { watermark, historyFrom, committedRevision } = committed;
     const revision = revisionOf(block.entries.at(-1) ?? block.end);
     if (block.end.index > watermark.index || revision > historyFrom) return false;
     const isWritten = revision > before.revision && revision - before.revision < leap;
     if (revision < historyFrom || !isWritten) return true;
-    // Entries that change no key may fill the log after the newest revision.
-    return historyFrom === committedRevision && fillOf(this.#parts.state) > 1;
+    if (historyFrom < committedRevision) return false;
+    // Entries that change no key may fill the log after the newest revision. And deleted values must not wait for another write.
+    return fillOf(this.#parts.state) > 1 || block.entries.some((entry) => frees(entry, isAll));
   }
 
   /** The end of the log stays for a follower that was away, as far as it costs less than a snapshot would. */
   #isInTail({ end, bytes: { length } }: LogBlock, bytesBefore: number): boolean {
     const { bytesMax, entriesMax } = this.#options.bounds;
-    const tailBytes = Math.min(bytesMax, this.#parts.versions.index.liveBytes) / 4;
+    const tailBytes = Math.min(bytesMax, this.#parts.versions.index.live.bytes) / 4;
     const { bytes, last } = this.#ledger;
     return bytes - bytesBefore - length < tailBytes && last.index - end.index < entriesMax / 4;
   }
@@ -256,6 +277,14 @@ export class Compaction {
       if (!(await this.#goesOn())) return;
     }
   }
+}
+
+/** Does an entry delete a range, or with `isAll` any key? */
+function frees({ payload }: Envelope, isAll: boolean): boolean {
+  const { record } = ChainRecord.decode(payload);
+  if (record === undefined) return false;
+  const isDeletion = (write: Write): boolean => write.value === undefined && write.existed;
+  return deletedRangesOf(record).length > 0 || (isAll && writesOf(record).some(isDeletion));
 }
 
 function baseOf(folded: Ledger, old: WholeBase | undefined, changes: RecordChanges): WholeBase {

@@ -1,20 +1,21 @@
+import { noBytes } from '../../base/bytes.js';
+import type { NameRange } from '../../data/key-range.js';
+import type { KeyValue } from '../../data/key-value.js';
+
 /*
  * Every key in order, with all its committed versions that the store keeps, and without values.
  *
  * Keys are latin1 strings (`toMapKey`) in a sorted list of sorted leaves. Two levels are enough for millions of keys, and need no
  * rebalancing. A version is a row of numbers outside the V8 heap, so the garbage collector never visits it. The rows of a key form
  * a list from the newest to the oldest. A freed row is used again: code that keeps a row across an `await` must check its entry.
+ *
+ * The deletion of a range only marks the leaves that lie within it, so a million keys go in a millisecond. The keys of such a leaf get
+ * their tombstones when the leaf is next used.
  */
 
 /** The number of a row. */
 export type Row = number;
 export const noRow: Row = 0;
-
-/** Names from the first one up to, and without, the second; no second name: through the last key. */
-export interface NameRange {
-  readonly from: string;
-  readonly to: string | undefined;
-}
 
 /** One write of a key. */
 export interface IndexedVersion {
@@ -29,6 +30,15 @@ export interface IndexedVersion {
   readonly bytes: number;
   readonly valueBytes: number;
 }
+
+/** The figures of a deletion without a record. */
+export const noRecord = {
+  createRevision: 0,
+  version: 0,
+  lease: undefined,
+  bytes: 0,
+  valueBytes: 0,
+};
 
 /** A version that has left the index. */
 export interface Pruned {
@@ -70,16 +80,8 @@ export class Rows {
     return this.#getWide(row, wide.entry);
   }
 
-  createRevision(row: Row): number {
-    return this.#getWide(row, wide.createRevision);
-  }
-
-  version(row: Row): number {
-    return this.#getWide(row, wide.version);
-  }
-
   exists(row: Row): boolean {
-    return this.version(row) > 0;
+    return this.#getWide(row, wide.version) > 0;
   }
 
   bytes(row: Row): number {
@@ -94,6 +96,18 @@ export class Rows {
     const high = this.#getNarrow(row, narrow.leaseHigh);
     const low = this.#getNarrow(row, narrow.leaseLow);
     return high === 0 && low === 0 ? undefined : String((BigInt(high) << 32n) | BigInt(low));
+  }
+
+  describe(row: Row, value?: Uint8Array): KeyValue {
+    return {
+      value: value ?? noBytes,
+      valueBytes: value === undefined ? this.valueBytes(row) : undefined,
+      createRevision: this.#getWide(row, wide.createRevision),
+      modRevision: this.revision(row),
+      version: this.#getWide(row, wide.version),
+      index: this.entry(row),
+      lease: this.lease(row),
+    };
   }
 
   /** The version of the same key before this one. */
@@ -178,27 +192,44 @@ export class Rows {
   }
 }
 
-interface Leaf {
+/** Figures of the keys that exist in the newest state. */
+interface Tally {
+  keys: number;
+  /** Of their records. */
+  bytes: number;
+  /** The sum of the entries that wrote them, modulo 2^32. A start checks by it that no record is missing. */
+  entrySum: number;
+}
+
+interface Leaf extends Tally {
   readonly names: string[];
   /** The newest version of each key. */
   readonly rows: Row[];
-  /** Keys that exist in the newest state. */
-  keys: number;
   /** The newest revision that created or deleted a key of this leaf. */
   countedAt: number;
+  /** A deletion of all its keys that the rows don't show yet. */
+  deletion: IndexedVersion | undefined;
+}
+
+function leafOf(names: string[], rows: Row[], countedAt: number): Leaf {
+  return { names, rows, countedAt, deletion: undefined, keys: 0, bytes: 0, entrySum: 0 };
+}
+
+function addTo(tally: Tally, keys: number, bytes: number, entrySum: number): void {
+  tally.keys += keys;
+  tally.bytes += bytes;
+  tally.entrySum = (tally.entrySum + entrySum) >>> 0;
 }
 
 export class KeyIndex {
   readonly rows = new Rows();
-  /** Keys of the newest state, and the bytes of their records. */
-  liveKeys = 0;
-  liveBytes = 0;
-  /** The sum of the entries that wrote the newest state, modulo 2^32. A start checks by it that no record is missing. */
-  liveEntrySum = 0;
+  readonly live: Tally = { keys: 0, bytes: 0, entrySum: 0 };
   /** Bytes of the records of all versions. */
   bytes = 0;
   readonly #leafKeysMax: number;
-  readonly #leaves: Leaf[] = [{ names: [], rows: [], keys: 0, countedAt: 0 }];
+  readonly #leaves: Leaf[] = [leafOf([], [], 0)];
+  /** Leaves with a `deletion`. Each write settles one, so that the value cache learns which versions are dead. */
+  readonly #unsettled: Leaf[] = [];
   /** Leaf i holds the names above bound i - 1, through bound i. The last leaf has no bound. */
   readonly #bounds: string[] = [];
 
@@ -220,6 +251,8 @@ export class KeyIndex {
 
   /** Adds the newest version of a key. */
   add(name: string, version: IndexedVersion): Row {
+    const unsettled = this.#unsettled.pop();
+    if (unsettled !== undefined) this.#settle(unsettled);
     const place = search(this.#bounds, name);
     const leaf = this.#leaf(place);
     const at = search(leaf.names, name);
@@ -240,6 +273,26 @@ export class KeyIndex {
     return row;
   }
 
+  /** Deletes the keys of a range. Their tombstones have no records of their own. */
+  deleteRange(range: NameRange, revision: number, entry: number): void {
+    const deletion = { ...noRecord, revision, entry };
+    const { first, last } = this.#placesOf(range);
+    for (let place = first; place <= last; place += 1) {
+      const leaf = this.#leaves[place] as Leaf;
+      if (leaf.keys === 0) continue;
+      leaf.countedAt = revision;
+      if (place > first && place < last) {
+        for (const of of [this.live, leaf]) addTo(of, -leaf.keys, -leaf.bytes, -leaf.entrySum);
+        leaf.deletion = deletion;
+        this.#unsettled.push(leaf);
+        continue;
+      }
+      const { begin, end } = sliceOf(leaf, range);
+      for (const row of leaf.rows.slice(begin, end)) this.#tally(leaf, row, -1);
+      this.#addTombstones(leaf, deletion, { begin, end });
+    }
+  }
+
   /** Visits the keys of the state at a revision in order, until `visit` returns false. */
   scan(
     range: NameRange,
@@ -250,8 +303,9 @@ export class KeyIndex {
     const { first, last } = this.#placesOf(range);
     const step = reverse ? -1 : 1;
     for (let place = reverse ? last : first; place >= first && place <= last; place += step) {
+      const { keys, countedAt } = this.#leaves[place] as Leaf;
+      if (keys === 0 && countedAt <= revision) continue;
       const leaf = this.#leaf(place);
-      if (leaf.keys === 0 && leaf.countedAt <= revision) continue;
       const { begin, end } = sliceOf(leaf, range);
       for (let at = reverse ? end - 1 : begin; at >= begin && at < end; at += step) {
         const row = this.#visible(leaf.rows[at] ?? noRow, revision);
@@ -265,11 +319,12 @@ export class KeyIndex {
     const { first, last } = this.#placesOf(range);
     let count = 0;
     for (let place = first; place <= last; place += 1) {
-      const leaf = this.#leaf(place);
-      if (place > first && place < last && leaf.countedAt <= revision) {
-        count += leaf.keys;
+      const { keys, countedAt } = this.#leaves[place] as Leaf;
+      if (place > first && place < last && countedAt <= revision) {
+        count += keys;
         continue;
       }
+      const leaf = this.#leaf(place);
       const { begin, end } = sliceOf(leaf, range);
       for (let at = begin; at < end; at += 1) {
         if (this.#visible(leaf.rows[at] ?? noRow, revision) !== noRow) count += 1;
@@ -336,7 +391,22 @@ export class KeyIndex {
   }
 
   #leaf(place: number): Leaf {
-    return this.#leaves[place] as Leaf;
+    const leaf = this.#leaves[place] as Leaf;
+    this.#settle(leaf);
+    return leaf;
+  }
+
+  #settle(leaf: Leaf): void {
+    if (leaf.deletion === undefined) return;
+    this.#addTombstones(leaf, leaf.deletion, { begin: 0, end: leaf.rows.length });
+    leaf.deletion = undefined;
+  }
+
+  #addTombstones(leaf: Leaf, deletion: IndexedVersion, { begin, end }: Slice): void {
+    for (let at = begin; at < end; at += 1) {
+      const row = leaf.rows[at] ?? noRow;
+      if (this.rows.exists(row)) leaf.rows[at] = this.rows.add(deletion, row);
+    }
   }
 
   #visible(newest: Row, revision: number): Row {
@@ -349,24 +419,31 @@ export class KeyIndex {
   /** Adds a version to the figures of the newest state, or takes it out of them. */
   #tally(leaf: Leaf, row: Row, sign: 1 | -1): void {
     if (!this.rows.exists(row)) return;
-    leaf.keys += sign;
-    this.liveKeys += sign;
-    this.liveBytes += sign * this.rows.bytes(row);
-    this.liveEntrySum = (this.liveEntrySum + sign * (this.rows.entry(row) >>> 0)) >>> 0;
+    const [bytes, entry] = [sign * this.rows.bytes(row), sign * (this.rows.entry(row) >>> 0)];
+    addTo(leaf, sign, bytes, entry);
+    addTo(this.live, sign, bytes, entry);
   }
 
   #split(place: number): void {
     const left = this.#leaf(place);
     const half = left.names.length >>> 1;
-    const [names, rows] = [left.names.splice(half), left.rows.splice(half)];
-    const keys = rows.filter((row) => this.rows.exists(row)).length;
-    left.keys -= keys;
-    this.#leaves.splice(place + 1, 0, { names, rows, keys, countedAt: left.countedAt });
+    const right = leafOf(left.names.splice(half), left.rows.splice(half), left.countedAt);
+    for (const row of right.rows) {
+      this.#tally(left, row, -1);
+      this.#tally(right, row, 1);
+    }
+    this.#leaves.splice(place + 1, 0, right);
     this.#bounds.splice(place, 0, left.names[half - 1] ?? '');
   }
 }
 
-function sliceOf({ names }: Leaf, { from, to }: NameRange): { begin: number; end: number } {
+/** Places in a leaf, without the end. */
+interface Slice {
+  readonly begin: number;
+  readonly end: number;
+}
+
+function sliceOf({ names }: Leaf, { from, to }: NameRange): Slice {
   return { begin: search(names, from), end: to === undefined ? names.length : search(names, to) };
 }
 

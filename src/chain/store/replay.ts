@@ -1,6 +1,7 @@
 import { assert } from '../../base/assert.js';
 import { fromMapKey, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
+import { isIn, type NameRange } from '../../data/key-range.js';
 import type { KeyValue } from '../../data/key-value.js';
 import type {
   EntryId,
@@ -16,13 +17,14 @@ import {
   type StoreChanges,
   sortExpired,
   stageBlock,
+  tombstone,
 } from '../ledger/fold.js';
 import { copyOfLeases } from '../ledger/leases.js';
 import type { StagedVersion } from '../ledger/ledger.js';
 import { entryOf, type Records, readWholeBase } from './base.js';
 import { ledgerAt, rememberRecord } from './node-store.js';
 import { type ObjectDigest, objectDigest, StateHash } from './state-hash.js';
-import { decodeVersion, objectIn } from './version-record.js';
+import { decodeRangeDeletion, decodeVersion, objectIn } from './version-record.js';
 
 /** An object of a replayed state. */
 export interface ReplayedObject extends Omit<KeyValue, 'value'> {
@@ -52,6 +54,7 @@ export class Replay {
   #changes: ObjectChange[] = [];
   readonly #store: StoreChanges = {
     object: (key, version) => this.#write(key, version),
+    deleteRange: (range) => this.#deleteRange(range),
     outcome: () => undefined,
     session: () => undefined,
   };
@@ -102,9 +105,10 @@ export class Replay {
     if (whole === undefined) return;
     await this.beginWith(whole.base, whole.records);
     for await (const [key, record] of store.scan(versionPrefix)) {
-      const { entry, name, isDeletion } = parseVersionKey(key);
+      const { entry, name, isDeletion, isRange } = parseVersionKey(key);
       if (entry > entryOf(whole.base).index) break;
-      this.#take(fromMapKey(name), decodeVersion(record, entry), isDeletion);
+      if (isRange) this.#deleteRange(decodeRangeDeletion(record, entry));
+      else this.#take(fromMapKey(name), decodeVersion(record, entry), isDeletion);
     }
   }
 
@@ -139,6 +143,12 @@ export class Replay {
   /** The hash of the state at the watermark. */
   get hash(): string {
     return this.#hash.with(this.ledger);
+  }
+
+  #deleteRange(range: NameRange): void {
+    for (const name of [...this.objects.keys()].filter((each) => isIn(range, each)).sort()) {
+      this.#write(fromMapKey(name), { ...tombstone, revision: 0, index: 0 });
+    }
   }
 
   #write(key: Uint8Array, staged: StagedVersion): void {

@@ -1,5 +1,6 @@
 import { noUsers } from '../../auth/users.js';
 import { fromMapKey, noBytes, toMapKey } from '../../base/bytes.js';
+import { isIn } from '../../data/key-range.js';
 import { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { type EventLog, type LogBlock, origin, sameEntry } from '../../log/event-log.js';
 import {
@@ -133,6 +134,9 @@ export class StateChunk {
           const found = { value, createRevision, modRevision: revision, version, lease };
           objects.set(name, objectDigest(key, found));
         }
+      },
+      deleteRange: (range) => {
+        for (const name of objects.keys()) if (isIn(range, name)) objects.delete(name);
       },
       outcome: () => undefined,
       session: () => undefined,

@@ -1,8 +1,10 @@
 import { noBytes, toMapKey } from '../../base/bytes.js';
-import type { KeyState } from '../../data/find-for.js';
+import { KeychainError } from '../../base/errors.js';
+import { type NameRange, namesOf } from '../../data/key-range.js';
+import type { Entry, StoredKeys } from '../../data/key-state.js';
 import type { KeyValue } from '../../data/key-value.js';
 import type { KeyRange, KeyVersion, Page, PageOptions, StateKeys } from '../../data/state-read.js';
-import { type NameRange, noRow, type Row } from './key-index.js';
+import { noRow, type Row } from './key-index.js';
 import { decodeVersion } from './version-record.js';
 import { damaged, type VersionStore } from './version-store.js';
 
@@ -42,8 +44,9 @@ export class StoredState implements StateKeys {
     const store = this.#store;
     const { located, next } = this.#locate(range, options);
     const objects = located.map(([name, row]) => {
-      if (options.keysOnly === true) return store.describe(name, row);
-      return store.cachedObject(name, row) ?? store.object(name, row, true);
+      store.refuseDamaged(name, row);
+      if (options.keysOnly === true) return store.index.rows.describe(row);
+      return store.cachedObject(row) ?? store.object(name, row, true);
     });
     const loaded = await Promise.all(objects);
     return {
@@ -151,15 +154,21 @@ export class StoredState implements StateKeys {
   }
 }
 
+/** Bytes that one decision may load from the disk. */
+const loadedBytesMax = 64 << 20;
+
 /**
- * The keys at one revision for a decision, which can't wait for the disk. A value that is not in memory is noted as missing. The
- * caller then loads the missing values, and tries again.
+ * The keys at one revision for a decision, which can't wait for the disk. A value that is not in memory is noted as missing, and so
+ * is a damaged version. The caller then loads the missing values, and decides again.
  */
-export class DecisionState implements KeyState {
+export class DecisionState implements StoredKeys {
+  /** Bytes that `load` would read. */
+  missingBytes = 0;
   readonly #store: VersionStore;
   readonly #revision: () => number;
-  #missing: Located[] = [];
+  #missing: Map<string, Row> | undefined;
   #loaded: Map<string, KeyValue> | undefined;
+  #loadedBytes = 0;
 
   constructor(store: VersionStore, revision: () => number) {
     this.#store = store;
@@ -167,36 +176,17 @@ export class DecisionState implements KeyState {
   }
 
   get lacksValues(): boolean {
-    return this.#missing.length > 0;
+    return this.#missing !== undefined;
   }
 
-  /** Bytes that `load` would read. */
-  get missingBytes(): number {
-    const { rows } = this.#store.index;
-    return this.#missing.reduce((sum, [, row]) => sum + rows.bytes(row), 0);
-  }
-
-  names(range: KeyRange, limit: number): readonly string[] {
-    const names: string[] = [];
-    this.#store.index.scan(
-      namesOf(range),
-      this.#revision(),
-      false,
-      (name) => names.push(name) < limit,
-    );
-    return names;
-  }
-
-  find(name: string, withValue: boolean): KeyValue | undefined {
+  find(name: string, withValue = false): KeyValue | undefined {
     const store = this.#store;
     const row = store.index.find(name, this.#revision());
     if (row === noRow) return undefined;
-    if (!withValue) return store.describe(name, row);
+    if (!withValue) return this.#describe(name, row);
     const loaded = this.#loaded?.get(name);
-    const found =
-      loaded?.index === store.index.rows.entry(row) ? loaded : store.cachedObject(name, row);
-    if (found === undefined) this.#missing.push([name, row]);
-    return found ?? store.describe(name, row);
+    if (loaded?.index === store.index.rows.entry(row)) return loaded;
+    return store.cachedObject(row) ?? this.#miss(name, row);
   }
 
   valueBytes(name: string): number {
@@ -204,20 +194,48 @@ export class DecisionState implements KeyState {
     return index.rows.valueBytes(index.find(name, this.#revision()));
   }
 
-  /** Call this in the turn in which the values were missed. */
+  count(range: NameRange): number {
+    return this.#store.index.count(range, this.#revision());
+  }
+
+  entries(range: NameRange, limit: number, reverse: boolean): readonly Entry[] {
+    const entries: Entry[] = [];
+    this.#store.index.scan(range, this.#revision(), reverse, (name, row) => {
+      return entries.length < limit && entries.push([name, this.#describe(name, row)]) > 0;
+    });
+    return entries;
+  }
+
+  /** Call this in the turn in which the values were missed. Rejects with REQUEST_TOO_LARGE and CORRUPT. */
   async load(): Promise<void> {
-    const loads = this.#missing.map(async ([name, row]) => {
+    const missing = [...(this.#missing ?? [])];
+    this.#loadedBytes += this.missingBytes;
+    [this.#missing, this.missingBytes] = [undefined, 0];
+    if (this.#loadedBytes > loadedBytesMax) {
+      const message = `the transaction needs more than ${loadedBytesMax} bytes from the disk: name fewer keys at once; nothing was applied`;
+      throw new KeychainError('REQUEST_TOO_LARGE', message);
+    }
+    const loads = missing.map(async ([name, row]) => {
+      this.#store.refuseDamaged(name, row);
       const object = await this.#store.object(name, row);
       this.#loaded ??= new Map();
       this.#loaded.set(name, object);
     });
-    this.#missing = [];
     await Promise.all(loads);
   }
-}
 
-function namesOf({ from, to }: KeyRange): NameRange {
-  return { from: toMapKey(from), to: to && toMapKey(to) };
+  #describe(name: string, row: Row): KeyValue {
+    const { rows } = this.#store.index;
+    return rows.bytes(row) === 0 ? this.#miss(name, row) : rows.describe(row);
+  }
+
+  #miss(name: string, row: Row): KeyValue {
+    const { rows } = this.#store.index;
+    this.#missing ??= new Map();
+    if (!this.#missing.has(name)) this.missingBytes += rows.bytes(row);
+    this.#missing.set(name, row);
+    return rows.describe(row);
+  }
 }
 
 function keyOf(name: string): Uint8Array {

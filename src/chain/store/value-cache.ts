@@ -60,7 +60,7 @@ export class ValueCache {
   }
 
   get #wantedBytes(): number {
-    return this.#index.liveBytes * spareFactor + spareSegments * this.#segmentBytes;
+    return this.#index.live.bytes * spareFactor + spareSegments * this.#segmentBytes;
   }
 
   #segmentFor(bytes: number): Segment {

@@ -1,17 +1,23 @@
 import { noBytes } from '../../base/bytes.js';
 import { encoded } from '../../base/message-writer.js';
+import { type NameRange, namesOf } from '../../data/key-range.js';
 import type { KeyValue } from '../../data/key-value.js';
-import { changesKey, writesOf } from '../../data/records.js';
-import { ChainRecord, type SnapshotRecord, StoredObject } from '../../gen/keychaindb/v1/log.js';
+import { changesKey, deletedRangesOf, writesOf } from '../../data/records.js';
+import {
+  ChainRecord,
+  type SnapshotRecord,
+  StoredObject,
+  type Version,
+} from '../../gen/keychaindb/v1/log.js';
 import { KeyValue as WireKeyValue } from '../../gen/mvccpb/kv.js';
 import type { WriteOp } from '../../log/engine.js';
 import type { LogBlock, VersionRecord } from '../../log/event-log.js';
-import { objectKey, objectPrefix, versionKey } from '../../log/keys.js';
+import { objectKey, objectPrefix, rangeDeletionKey, versionKey } from '../../log/keys.js';
 import { revisionOf } from '../ledger/fold.js';
 
 /*
  * The record of a version holds the bytes of etcd's `mvccpb.KeyValue`, so a list is answered by copying records. The record of a
- * deletion has only the key and the revision, as in etcd's events.
+ * deletion has only the key and the revision, as in etcd's events. The deletion of a range has its first key, and its end as the value.
  */
 
 /** A put, or a deletion, which has no value. */
@@ -33,6 +39,11 @@ export function decodeVersion(record: Uint8Array, index: number): KeyValue {
   const { value, createRevision, modRevision, version, lease: id } = WireKeyValue.decode(record);
   const lease = id === '0' ? undefined : String(BigInt.asUintN(64, BigInt(id)));
   return { value, createRevision, modRevision, version, index, lease };
+}
+
+export function decodeRangeDeletion(record: Uint8Array, index: number): NameRange & Version {
+  const { key: from, value: to, modRevision: revision } = WireKeyValue.decode(record);
+  return { ...namesOf({ from, to }), revision, index };
 }
 
 /** The offset at which the value ends. Only the lease follows it: a tag, and a varint. */
@@ -57,9 +68,14 @@ export function versionRecordsOf({ entries }: LogBlock): readonly VersionRecord[
   const records: VersionRecord[] = [];
   for (const entry of entries) {
     const { record } = ChainRecord.decode(entry.payload);
+    if (record === undefined) continue;
     const at = { revision: revisionOf(entry), index: entry.index };
-    for (const write of record === undefined ? [] : writesOf(record)) {
+    for (const write of writesOf(record)) {
       if (changesKey(write)) records.push(versionRecordOf(at, write));
+    }
+    for (const { from, to } of deletedRangesOf(record)) {
+      const bytes = encodeVersion(from, at.revision, { value: to });
+      records.push({ key: rangeDeletionKey(at.index, from), bytes, valueStart: 0, valueBytes: 0 });
     }
   }
   return records;

@@ -1,15 +1,21 @@
-import { fromMapKey, noBytes, toMapKey } from '../../base/bytes.js';
+import { fromMapKey, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import type { KeyValue } from '../../data/key-value.js';
 import type { Version } from '../../gen/keychaindb/v1/log.js';
 import type { WriteOp } from '../../log/engine.js';
 import { type EventLog, isDamage } from '../../log/event-log.js';
-import { metaKey, parseVersionKey, versionKey, versionsBetween } from '../../log/keys.js';
+import {
+  metaKey,
+  parseVersionKey,
+  rangeDeletionKey,
+  versionKey,
+  versionsBetween,
+} from '../../log/keys.js';
 import { nameOf, unseal } from '../../log/record.js';
-import type { StagedVersion } from '../ledger/ledger.js';
-import { KeyIndex, type Row } from './key-index.js';
+import type { StagedDeletion, StagedVersion } from '../ledger/ledger.js';
+import { KeyIndex, noRecord, type Row } from './key-index.js';
 import { ValueCache } from './value-cache.js';
-import { decodeVersion, encodeVersion, valueEndOf } from './version-record.js';
+import { decodeRangeDeletion, decodeVersion, encodeVersion, valueEndOf } from './version-record.js';
 
 /** Figures of the newest state, stored with the watermark. An iterator skips damaged parts of a table without an error. */
 const tallyKey = metaKey('version-tally');
@@ -20,10 +26,31 @@ const stepsOfLeaf = 16;
 
 export type VersionLog = Pick<EventLog, 'get' | 'sealedPages' | 'record' | 'settled'>;
 
+type RangeDeletion = Pick<StagedDeletion, 'from' | 'to' | 'revision' | 'index'>;
+
 export interface VersionStoreOptions {
   /** Limit of the value cache; 0: no value is kept in memory. */
   readonly cacheBytes: number;
   readonly leafKeys?: number | undefined;
+}
+
+/** Milliseconds for which a page of a list holds its state. */
+export const holdMs = 60_000;
+
+/** The states that lists are reading: for each second of the last minute, the oldest one. */
+class Holds {
+  readonly #revisions = new Map<number, number>();
+
+  add(revision: number, now: number): void {
+    const second = Math.ceil(now / 1_000) * 1_000;
+    this.#revisions.set(second, Math.min(revision, this.#revisions.get(second) ?? revision));
+    for (const at of this.#revisions.keys()) if (at < now - holdMs) this.#revisions.delete(at);
+  }
+
+  /** The oldest revision that was read since a time; Infinity: none was. */
+  oldest(since: number): number {
+    return Math.min(...[...this.#revisions].flatMap(([at, read]) => (at >= since ? read : [])));
+  }
 }
 
 /**
@@ -32,11 +59,14 @@ export interface VersionStoreOptions {
  */
 export class VersionStore {
   index: KeyIndex;
+  readonly holds = new Holds();
   hits = 0;
   misses = 0;
   readonly #log: VersionLog;
   readonly #options: VersionStoreOptions;
   #cache: ValueCache;
+  /** The deletions of ranges that have a record, oldest first. */
+  #rangeDeletions: RangeDeletion[] = [];
   readonly #loads = new Set<Promise<unknown>>();
 
   constructor(log: VersionLog, options: VersionStoreOptions) {
@@ -55,6 +85,7 @@ export class VersionStore {
   clear(): void {
     this.index = new KeyIndex(this.#options.leafKeys);
     this.#cache = new ValueCache(this.index, this.#options.cacheBytes);
+    this.#rangeDeletions = [];
   }
 
   /**
@@ -69,11 +100,16 @@ export class VersionStore {
     let revision = 0;
     for await (const page of this.#log.sealedPages(versionsBetween(0, watermark))) {
       for (const [key, sealed] of page) {
-        const { entry, name, isDeletion } = parseVersionKey(key);
+        const { entry, name, isDeletion, isRange } = parseVersionKey(key);
+        if (isRange) {
+          if (index === this.index)
+            this.deleteRange(decodeRangeDeletion(unseal(key, sealed), entry));
+          continue;
+        }
         const record = unsealOrDamage(key, sealed);
         if (typeof record === 'string') {
           damage ??= record;
-          index.add(name, { ...unreadable, revision, entry, version: isDeletion ? 0 : 1 });
+          index.add(name, { ...noRecord, revision, entry, version: isDeletion ? 0 : 1 });
           continue;
         }
         const found = decodeVersion(record, entry);
@@ -102,18 +138,15 @@ export class VersionStore {
     add(index, this.#cache, name, version, encodeVersion(key, version.revision, version));
   }
 
-  /** A version without its value. Throws CORRUPT if its record was damaged at the start. */
-  describe(name: string, row: Row, value: Uint8Array = noBytes): KeyValue {
+  deleteRange(deletion: RangeDeletion): void {
+    this.index.deleteRange(deletion, deletion.revision, deletion.index);
+    this.#rangeDeletions.push(deletion);
+  }
+
+  /** Throws CORRUPT if the record of a version was damaged at the start. */
+  refuseDamaged(name: string, row: Row): void {
     const { rows } = this.index;
     if (rows.bytes(row) === 0) throw damaged(name, rows.entry(row), 'is damaged');
-    return {
-      value,
-      createRevision: rows.createRevision(row),
-      modRevision: rows.revision(row),
-      version: rows.version(row),
-      index: rows.entry(row),
-      lease: rows.lease(row),
-    };
   }
 
   /** The record of a version, if it is in memory. Copy its bytes before anything else is committed or loaded. */
@@ -124,20 +157,18 @@ export class VersionStore {
   }
 
   /** A version with a copy of its value, if the value is in memory. */
-  cachedObject(name: string, row: Row): KeyValue | undefined {
+  cachedObject(row: Row): KeyValue | undefined {
     const record = this.cachedRecord(row);
     if (record === undefined) return undefined;
     const { rows } = this.index;
     const end = valueEndOf(record.length, rows.lease(row));
-    return this.describe(name, row, Buffer.from(record.subarray(end - rows.valueBytes(row), end)));
+    return rows.describe(row, Buffer.from(record.subarray(end - rows.valueBytes(row), end)));
   }
 
   /** @param isOneOfMany a list would push more useful values out of a cache that can't hold everything */
   async object(name: string, row: Row, isOneOfMany = false): Promise<KeyValue> {
     const entry = this.index.rows.entry(row);
-    return (
-      this.cachedObject(name, row) ?? decodeVersion(await this.load(name, row, isOneOfMany), entry)
-    );
+    return this.cachedObject(row) ?? decodeVersion(await this.load(name, row, isOneOfMany), entry);
   }
 
   /** Reads the record of a version from the disk, and caches it. Throws CORRUPT. */
@@ -172,7 +203,8 @@ export class VersionStore {
 
   /**
    * Deletes the versions that only states before an entry show; the log must begin after that entry. Each step deletes a batch, and
-   * yields its bytes. The versions of a key go oldest first: otherwise a crash could bring a deleted key back.
+   * yields its bytes. The versions of a key go oldest first, and the deletions of ranges last: otherwise a crash could bring a deleted
+   * key back.
    */
   async *sweep(entry: number): AsyncGenerator<number, void> {
     const { index } = this;
@@ -187,6 +219,14 @@ export class VersionStore {
         if (value === undefined) continue;
         const key = versionKey(value.entry, fromMapKey(value.name), value.isDeletion);
         ops.push({ type: 'del', key });
+      }
+      while (
+        isDone &&
+        (this.#rangeDeletions[0]?.index ?? Infinity) <= entry &&
+        index === this.index
+      ) {
+        const { from, index: at } = this.#rangeDeletions.shift() as RangeDeletion;
+        ops.push({ type: 'del', key: rangeDeletionKey(at, fromMapKey(from)) });
       }
       const freed = bytes - index.bytes;
       await Promise.allSettled([...this.#loads]);
@@ -220,8 +260,6 @@ export class VersionStore {
 /** Versions of a busy key that are passed on the way to an old one. Beyond them the disk is faster. */
 const walkMax = 1_024;
 
-const unreadable = { createRevision: 0, lease: undefined, bytes: 0, valueBytes: 0 };
-
 function add(
   index: KeyIndex,
   cache: ValueCache,
@@ -252,8 +290,8 @@ function unsealOrDamage(key: Uint8Array, sealed: Uint8Array): Uint8Array | strin
   }
 }
 
-function tallyOf({ liveKeys, liveEntrySum }: KeyIndex, watermark: number): string {
-  return `${watermark} ${liveKeys} ${liveEntrySum}`;
+function tallyOf({ live }: KeyIndex, watermark: number): string {
+  return `${watermark} ${live.keys} ${live.entrySum}`;
 }
 
 export function damaged(name: string, entry: number, how: string): KeychainError {

@@ -2,9 +2,10 @@ import { assert } from '../../base/assert.js';
 import { noBytes } from '../../base/bytes.js';
 import type { Clock } from '../../base/clock.js';
 import type { KeychainError } from '../../base/errors.js';
+import { namesOf } from '../../data/key-range.js';
 import type { KeyChange, TxnObject } from '../../gen/keychaindb/v1/kv.js';
-import type { EntryId, Envelope, Version } from '../../gen/keychaindb/v1/log.js';
-import type { EventLog, LogBlock } from '../../log/event-log.js';
+import type { DeletedRange, EntryId, Envelope, Version } from '../../gen/keychaindb/v1/log.js';
+import { type EventLog, type LogBlock, refuseDropped } from '../../log/event-log.js';
 import type { WatchPart } from '../../wire/watch-parts.js';
 import { revisionOf } from '../ledger/fold.js';
 import type { NodeState } from '../protocol/state.js';
@@ -29,8 +30,8 @@ export type ClientWatch = Watch<Reader>;
 
 export interface FeedOptions {
   readonly state: Pick<NodeState, 'ledger'>;
-  readonly log: Pick<EventLog, 'read'>;
-  readonly history: Pick<VersionStore, 'replacedObject'>;
+  readonly log: Pick<EventLog, 'read' | 'start'>;
+  readonly history: Pick<VersionStore, 'index' | 'replacedObject'>;
   readonly clock: Pick<Clock, 'soon'>;
   readonly meter: WatchMeter;
   /** Absent: no spans are recorded. */
@@ -57,6 +58,8 @@ const blocksMax = 64;
 const messagesMax = 256;
 /** Previous values that are loaded at a time. */
 const previousAtOnce = 256;
+/** Keys of a deleted range that are looked up at a time. */
+const deletionsAtOnce = 8_192;
 /** Changes that are looked up for sets of watches without such a pause; one revision may exceed this. */
 const matchesMax = 65_536;
 
@@ -119,16 +122,43 @@ export class Feed {
     const revision = this.#revision;
     let shares = new Shares(this.watches);
     let last = 0;
-    for (const change of changesIn(entries)) {
-      if (shares.matches >= matchesMax && change.revision > last) {
+    for (const entry of entries) {
+      const { changes, deletedRanges } = changesIn(entry);
+      if (last > 0 && (shares.matches >= matchesMax || deletedRanges.length > 0)) {
         await this.#send(shares.all(), last);
         await this.#pause();
         shares = new Shares(this.watches);
+        last = 0;
       }
-      shares.add(change);
-      last = change.revision;
+      for (const range of deletedRanges) await this.#addDeletions(shares, entry, range);
+      for (const change of changes) shares.add(change);
+      if (changes.length + deletedRanges.length > 0) last = revisionOf(entry);
     }
     await this.#send(shares.all(), revision);
+  }
+
+  /** Looks the keys of a large deletion up in the state before it, in slices. Throws BlocksDropped if a compaction takes that state. */
+  async #addDeletions(shares: Shares<Reader>, entry: Envelope, range: DeletedRange): Promise<void> {
+    const { history, log } = this.#options;
+    const revision = revisionOf(entry);
+    let { from, to } = namesOf(range);
+    for (let left = range.keys; left > 0; left -= deletionsAtOnce) {
+      if (left < range.keys) await this.#pause();
+      if (log.start.index >= entry.index) this.#revision = revision - 1;
+      refuseDropped(log, { ...entry, index: entry.index - 1 });
+      const { index } = history;
+      let visited = 0;
+      index.scan({ from, to }, revision - 1, false, (name, row) => {
+        if (this.watches.of(name).length > 0) {
+          const replaced = { revision: index.rows.revision(row), index: index.rows.entry(row) };
+          const write = { key: Buffer.from(name, 'latin1'), existed: true, replaced };
+          shares.add({ revision, name, write, entry });
+        }
+        from = `${name}\0`;
+        visited += 1;
+        return visited < deletionsAtOnce;
+      });
+    }
   }
 
   get #traces(): WatchTraces | undefined {

@@ -1,7 +1,7 @@
 import { toMapKey } from '../../base/bytes.js';
-import { changesKey, type Write, writesOf } from '../../data/records.js';
+import { changesKey, deletedRangesOf, type Write, writesOf } from '../../data/records.js';
 import type { WatchedKeys } from '../../data/watch.js';
-import { ChainRecord, type Envelope } from '../../gen/keychaindb/v1/log.js';
+import { ChainRecord, type DeletedRange, type Envelope } from '../../gen/keychaindb/v1/log.js';
 import { revisionOf } from '../ledger/fold.js';
 import type { KeyWatches } from './key-watches.js';
 
@@ -42,14 +42,18 @@ export interface Share<Reader = object> {
   readonly previous: boolean;
 }
 
-/** The changes that these entries made, in order. */
-export function changesIn(entries: readonly Envelope[]): readonly Change[] {
-  return entries.flatMap((entry) => {
-    const { record } = ChainRecord.decode(entry.payload);
-    const revision = revisionOf(entry);
-    const writes = record === undefined ? [] : writesOf(record).filter(changesKey);
-    return writes.map((write) => ({ revision, name: toMapKey(write.key), write, entry }));
-  });
+/** The changes that an entry made, in order. The keys of its large deletions are only in the index. */
+export function changesIn(entry: Envelope): {
+  readonly changes: readonly Change[];
+  readonly deletedRanges: readonly DeletedRange[];
+} {
+  const { record } = ChainRecord.decode(entry.payload);
+  if (record === undefined) return { changes: [], deletedRanges: [] };
+  const revision = revisionOf(entry);
+  const changes = writesOf(record)
+    .filter(changesKey)
+    .map((write) => ({ revision, name: toMapKey(write.key), write, entry }));
+  return { changes, deletedRanges: deletedRangesOf(record) };
 }
 
 /** The changes that a watch wants, and their places. */
@@ -88,7 +92,7 @@ export class Shares<Reader extends object> {
     }
   }
 
-  /** Call this in the turn in which the changes were added. */
+  /** A watch that came after a change was added must not want that change. */
   all(): readonly Share<Reader>[] {
     const readers = new Map<Reader, Map<string, Share<Reader>>>();
     for (const [same, places] of this.#places) {

@@ -3,6 +3,7 @@ import { objectOf, revisionOf, type StoreChanges } from '../../../src/chain/ledg
 import type { StagedVersion } from '../../../src/chain/ledger/ledger.js';
 import type { ChainEvent } from '../../../src/chain/protocol/events.js';
 import { objectIn, objectRecordOf } from '../../../src/chain/store/version-record.js';
+import { isIn, type NameRange } from '../../../src/data/key-range.js';
 import type { KeyValue } from '../../../src/data/key-value.js';
 import type { Named } from '../../../src/data/named.js';
 import type { EntryId, SnapshotBase, SnapshotRecord } from '../../../src/gen/keychaindb/v1/log.js';
@@ -84,6 +85,10 @@ export class PureDisk implements StoreChanges {
     const found = objectOf(version);
     if (found === undefined) this.objects.delete(toMapKey(key));
     else this.objects.set(toMapKey(key), found);
+  }
+
+  deleteRange(range: NameRange): void {
+    for (const name of this.objects.keys()) if (isIn(range, name)) this.objects.delete(name);
   }
 
   /** The ledger remembers outcomes and sessions. */

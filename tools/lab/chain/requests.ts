@@ -1,8 +1,7 @@
 import type { ReadRequest, WriteRequest } from '../../../src/chain/protocol/messages.js';
-import { noObjects } from '../../../src/data/found.js';
-import { keysOf, rangesOf } from '../../../src/data/lookup.js';
 import type { AskedWrite } from '../../../src/data/operation.js';
 import type { RequestId } from '../../../src/gen/keychaindb/v1/log.js';
+import { keysOfMap } from './keys-of-map.js';
 import type { PureDisk } from './pure-disk.js';
 
 /* Requests with the stored objects, as the shell of a node hands them to the core. */
@@ -16,8 +15,7 @@ export function writeAt(
   disk: PureDisk,
   { asked, ...waiting }: Waiting & { readonly asked: AskedWrite; readonly request: RequestId },
 ): WriteRequest {
-  const inRanges = rangesOf(asked).length === 0 ? noObjects : new Map(disk.objects);
-  const stored = { objects: disk.objectsOf(keysOf(asked)), inRanges };
+  const stored = keysOfMap(disk.objects);
   return { ...waiting, asked, trace: new Uint8Array(0), stored };
 }
 

@@ -86,9 +86,10 @@ export async function logOf(dataDir: string): Promise<readonly LogEntry[]> {
       throw new Error(`the log of ${folder.name} has lost its beginning: raise --log-bytes-max`);
     }
     const entries: LogEntry[] = [];
+    const keys = new Set<string>();
     for await (const block of folder.blocks()) {
       for (const { request, ...entry } of block.entries) {
-        entries.push(logEntryOf({ ...entry, request: request && requestName(request) }));
+        entries.push(logEntryOf({ ...entry, request: request && requestName(request) }, keys));
       }
     }
     return entries;

@@ -1,5 +1,7 @@
+import { assert } from '../../../src/base/assert.js';
 import { toHex, toMapKey } from '../../../src/base/bytes.js';
-import { type LogRecord, writesOf } from '../../../src/data/records.js';
+import { isIn, namesOf } from '../../../src/data/key-range.js';
+import { deletedRangesOf, type LogRecord, writesOf } from '../../../src/data/records.js';
 import { ChainRecord, type Envelope, type RequestId } from '../../../src/gen/keychaindb/v1/log.js';
 
 /** A committed entry: the witness of the writes that ran, also of those with an unknown outcome. */
@@ -43,14 +45,15 @@ type Logged = Pick<Envelope, 'index' | 'revision' | 'payload'> & {
   readonly request: string | undefined;
 };
 
-export function logEntryOf({ index, revision, payload, request = '' }: Logged): LogEntry {
+/** @param keys those that exist before the entry; the call brings them up to date */
+export function logEntryOf(logged: Logged, keys: Set<string>): LogEntry {
+  const { index, revision, payload, request = '' } = logged;
   const { record } = ChainRecord.decode(payload);
-  const writes = (record === undefined ? [] : writesOf(record)).map(({ key, value, ...write }) => ({
-    key: toMapKey(key),
-    value: value && toMapKey(value),
-    isFirst: write.version === 1,
-    lease: write.lease,
-  }));
+  const writes = record === undefined ? [] : loggedWrites(record, keys);
+  for (const { key, value } of writes) {
+    if (value === undefined) keys.delete(key);
+    else keys.add(key);
+  }
   const lease = record && leaseChange(record);
   return {
     index,
@@ -63,6 +66,21 @@ export function logEntryOf({ index, revision, payload, request = '' }: Logged): 
     }),
     ...(lease === undefined ? undefined : { lease }),
   };
+}
+
+function loggedWrites(record: LogRecord, keys: ReadonlySet<string>): readonly LoggedWrite[] {
+  const deletions = deletedRangesOf(record).flatMap((range) => {
+    const names = [...keys].filter((name) => isIn(namesOf(range), name)).sort();
+    assert(names.length === range.keys, 'a deleted range counts its keys', { keys: range.keys });
+    return names.map((key) => ({ key, value: undefined }));
+  });
+  const named = writesOf(record).map(({ key, value, version, lease }) => ({
+    key: toMapKey(key),
+    value: value && toMapKey(value),
+    isFirst: version === 1,
+    lease,
+  }));
+  return [...deletions, ...named];
 }
 
 function leaseChange(record: LogRecord): LeaseChange | undefined {

@@ -67,7 +67,7 @@ const timings: readonly Timing[] = [
   { ...timingDefault, readLeaseMs: 1_000 },
 ];
 
-const limits = { keyBytesMax: 64, valueBytesMax: 1_024 };
+const limits = { keyBytesMax: 64, valueBytesMax: 1_024, namedDeletionsMax: 1 };
 
 /** A whole cluster with its real cores and shells; only network, disks, clocks and chance are simulated. */
 export class SimCluster {

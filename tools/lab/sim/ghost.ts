@@ -57,6 +57,8 @@ const comparedAgain = 64;
 export class Ghost {
   readonly committed: GhostEntry[] = [];
   readonly #log: LogEntry[] = [];
+  /** The keys that exist after `#log`. */
+  readonly #keys = new Set<string>();
   /** The entry of each committed request, and whether it changed a key. */
   readonly requests = new Map<string, { readonly revision: number; readonly isChange: boolean }>();
   readonly nodes = new Map<string, Watched>();
@@ -182,7 +184,7 @@ export class Ghost {
     const log = this.#log;
     for (const { revision, isOld, ...entry } of this.committed.slice(log.length)) {
       const index = log.length + 1;
-      log.push(logEntryOf({ ...entry, index, revision: isOld ? undefined : revision }));
+      log.push(logEntryOf({ ...entry, index, revision: isOld ? undefined : revision }, this.#keys));
     }
     return log;
   }

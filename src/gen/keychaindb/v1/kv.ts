@@ -99,7 +99,15 @@ export interface RangeRequest {
   /** As in GetRequest. */
   readonly local: boolean;
   /** For etcd's API: the node may answer with `encoded` in place of `entries`, and measures this many keys from this page on. */
-  readonly encodedLimit?: number | undefined;
+  readonly encodedLimit?:
+    | number
+    | undefined;
+  /** For etcd's API: more reads of this state follow. The node keeps the state for a minute, even if a compaction comes. */
+  readonly hold?:
+    | boolean
+    | undefined;
+  /** For etcd's API: an earlier read holds this state, so the node answers as long as it has the state. */
+  readonly held?: boolean | undefined;
 }
 
 export interface RangeResponse {
@@ -129,7 +137,11 @@ export interface RangeEntry {
   readonly createRevision: number;
   readonly version: number;
   /** The lease that the key belongs to. */
-  readonly lease?: string | undefined;
+  readonly lease?:
+    | string
+    | undefined;
+  /** For etcd's API: the size of a value that was left out. */
+  readonly valueBytes?: number | undefined;
 }
 
 /** The content of `page`. Clients don't look into it. */
@@ -208,6 +220,8 @@ export interface TxnRequest {
   readonly compare: readonly Compare[];
   readonly success: readonly TxnOperation[];
   readonly failure: readonly TxnOperation[];
+  /** A read that does not fit into the answer gets `read_at` in its result. Otherwise it fails the transaction. */
+  readonly deferLargeReads?: boolean | undefined;
   readonly request: RequestId | undefined;
 }
 
@@ -297,6 +311,8 @@ export interface TxnRange {
   readonly descending: boolean;
   /** Leave the values out. */
   readonly keysOnly: boolean;
+  /** A past state. Nothing is applied if history lacks it. The result has only `read_at`. */
+  readonly revision?: number | undefined;
 }
 
 export interface TxnDeleteRange {
@@ -333,7 +349,11 @@ export interface TxnResult {
     | undefined;
   /** The number of keys that the deletion of a range found. */
   readonly deleted: number;
-  readonly txn: TxnNestedResult | undefined;
+  readonly txn:
+    | TxnNestedResult
+    | undefined;
+  /** The keys of this read are left out: a Range at this revision gives them. */
+  readonly readAt?: number | undefined;
 }
 
 export interface TxnEntries {
@@ -622,6 +642,9 @@ export interface Operation {
     | { readonly $case: "getAuth"; readonly value: GetAuthRequest }
     | { readonly $case: "getSalt"; readonly value: GetSaltRequest }
     | { readonly $case: "login"; readonly value: LoginRequest }
+    | //
+    /** A transaction without writes: any node answers it, and it makes no entry. */
+    { readonly $case: "readTxn"; readonly value: TxnNested }
     | undefined;
   /** A value with more bytes is not sent: its size comes in its place. Absent: any value. */
   readonly valueBytesMax?:
@@ -653,6 +676,7 @@ export interface OperationResult {
     | { readonly $case: "getAuth"; readonly value: GetAuthResponse }
     | { readonly $case: "getSalt"; readonly value: GetSaltResponse }
     | { readonly $case: "login"; readonly value: LoginResponse }
+    | { readonly $case: "readTxn"; readonly value: TxnResponse }
     | undefined;
 }
 
@@ -986,6 +1010,8 @@ function createBaseRangeRequest(): RangeRequest {
     node: "",
     local: false,
     encodedLimit: undefined,
+    hold: undefined,
+    held: undefined,
   };
 }
 
@@ -1026,6 +1052,12 @@ export const RangeRequest: MessageFns<RangeRequest> = {
     }
     if (message.encodedLimit !== undefined) {
       writer.uint32(96).uint64(message.encodedLimit);
+    }
+    if (message.hold !== undefined) {
+      writer.uint32(104).bool(message.hold);
+    }
+    if (message.held !== undefined) {
+      writer.uint32(112).bool(message.held);
     }
     return writer;
   },
@@ -1137,6 +1169,22 @@ export const RangeRequest: MessageFns<RangeRequest> = {
             }
 
             message.encodedLimit = reader.uint64Number();
+            continue;
+          }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.hold = reader.bool();
+            continue;
+          }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.held = reader.bool();
             continue;
           }
         }
@@ -1329,6 +1377,7 @@ function createBaseRangeEntry(): RangeEntry {
     createRevision: 0,
     version: 0,
     lease: undefined,
+    valueBytes: undefined,
   };
 }
 
@@ -1351,6 +1400,9 @@ export const RangeEntry: MessageFns<RangeEntry> = {
     }
     if (message.lease !== undefined) {
       writer.uint32(48).uint64(message.lease);
+    }
+    if (message.valueBytes !== undefined) {
+      writer.uint32(56).uint32(message.valueBytes);
     }
     return writer;
   },
@@ -1414,6 +1466,14 @@ export const RangeEntry: MessageFns<RangeEntry> = {
             }
 
             message.lease = reader.uint64().toString();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.valueBytes = reader.uint32();
             continue;
           }
         }
@@ -2051,7 +2111,7 @@ export const DeleteResponse: MessageFns<DeleteResponse> = {
 };
 
 function createBaseTxnRequest(): TxnRequest {
-  return { compare: [], success: [], failure: [], request: undefined };
+  return { compare: [], success: [], failure: [], deferLargeReads: undefined, request: undefined };
 }
 
 export const TxnRequest: MessageFns<TxnRequest> = {
@@ -2064,6 +2124,9 @@ export const TxnRequest: MessageFns<TxnRequest> = {
     }
     for (const v of message.failure) {
       TxnOperation.encode(v!, writer.uint32(26).fork()).join();
+    }
+    if (message.deferLargeReads !== undefined) {
+      writer.uint32(32).bool(message.deferLargeReads);
     }
     if (message.request !== undefined) {
       RequestId.encode(message.request, writer.uint32(114).fork()).join();
@@ -2106,6 +2169,14 @@ export const TxnRequest: MessageFns<TxnRequest> = {
             }
 
             message.failure.push(TxnOperation.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.deferLargeReads = reader.bool();
             continue;
           }
           case 14: {
@@ -2750,7 +2821,7 @@ export const TxnAppend: MessageFns<TxnAppend> = {
 };
 
 function createBaseTxnRange(): TxnRange {
-  return { keys: undefined, limit: 0, descending: false, keysOnly: false };
+  return { keys: undefined, limit: 0, descending: false, keysOnly: false, revision: undefined };
 }
 
 export const TxnRange: MessageFns<TxnRange> = {
@@ -2766,6 +2837,9 @@ export const TxnRange: MessageFns<TxnRange> = {
     }
     if (message.keysOnly !== false) {
       writer.uint32(32).bool(message.keysOnly);
+    }
+    if (message.revision !== undefined) {
+      writer.uint32(40).uint64(message.revision);
     }
     return writer;
   },
@@ -2813,6 +2887,14 @@ export const TxnRange: MessageFns<TxnRange> = {
             }
 
             message.keysOnly = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.revision = reader.uint64Number();
             continue;
           }
         }
@@ -3022,7 +3104,7 @@ export const TxnResponse: MessageFns<TxnResponse> = {
 };
 
 function createBaseTxnResult(): TxnResult {
-  return { object: undefined, existed: false, range: undefined, deleted: 0, txn: undefined };
+  return { object: undefined, existed: false, range: undefined, deleted: 0, txn: undefined, readAt: undefined };
 }
 
 export const TxnResult: MessageFns<TxnResult> = {
@@ -3041,6 +3123,9 @@ export const TxnResult: MessageFns<TxnResult> = {
     }
     if (message.txn !== undefined) {
       TxnNestedResult.encode(message.txn, writer.uint32(42).fork()).join();
+    }
+    if (message.readAt !== undefined) {
+      writer.uint32(48).uint64(message.readAt);
     }
     return writer;
   },
@@ -3096,6 +3181,14 @@ export const TxnResult: MessageFns<TxnResult> = {
             }
 
             message.txn = TxnNestedResult.decode(reader, reader.uint32());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.readAt = reader.uint64Number();
             continue;
           }
         }
@@ -5370,6 +5463,9 @@ export const Operation: MessageFns<Operation> = {
       case "login":
         LoginRequest.encode(message.operation.value, writer.uint32(170).fork()).join();
         break;
+      case "readTxn":
+        TxnNested.encode(message.operation.value, writer.uint32(178).fork()).join();
+        break;
     }
     if (message.valueBytesMax !== undefined) {
       writer.uint32(56).uint32(message.valueBytesMax);
@@ -5548,6 +5644,14 @@ export const Operation: MessageFns<Operation> = {
             message.operation = { $case: "login", value: LoginRequest.decode(reader, reader.uint32()) };
             continue;
           }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.operation = { $case: "readTxn", value: TxnNested.decode(reader, reader.uint32()) };
+            continue;
+          }
           case 7: {
             if (tag !== 56) {
               break;
@@ -5640,6 +5744,9 @@ export const OperationResult: MessageFns<OperationResult> = {
         break;
       case "login":
         LoginResponse.encode(message.result.value, writer.uint32(170).fork()).join();
+        break;
+      case "readTxn":
+        TxnResponse.encode(message.result.value, writer.uint32(178).fork()).join();
         break;
     }
     return writer;
@@ -5808,6 +5915,14 @@ export const OperationResult: MessageFns<OperationResult> = {
             }
 
             message.result = { $case: "login", value: LoginResponse.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.result = { $case: "readTxn", value: TxnResponse.decode(reader, reader.uint32()) };
             continue;
           }
         }

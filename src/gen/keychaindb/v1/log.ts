@@ -111,6 +111,16 @@ export interface TxnRecord {
   readonly succeeded: boolean;
   /** Of the request, which the changes do not tell: see Outcome.fingerprint. */
   readonly fingerprint: number;
+  /** Large deletions, which name no single keys. These ranges overlap neither each other nor the changes. */
+  readonly deletedRanges: readonly DeletedRange[];
+}
+
+/** Deletes every key from the first one on, and before the second one. Empty `to`: through the last key. */
+export interface DeletedRange {
+  readonly from: Uint8Array;
+  readonly to: Uint8Array;
+  /** The number of keys that it deletes; never 0. */
+  readonly keys: number;
 }
 
 export interface Change {
@@ -1094,7 +1104,7 @@ export const ChainRecord: MessageFns<ChainRecord> = {
 };
 
 function createBaseTxnRecord(): TxnRecord {
-  return { changes: [], succeeded: false, fingerprint: 0 };
+  return { changes: [], succeeded: false, fingerprint: 0, deletedRanges: [] };
 }
 
 export const TxnRecord: MessageFns<TxnRecord> = {
@@ -1107,6 +1117,9 @@ export const TxnRecord: MessageFns<TxnRecord> = {
     }
     if (message.fingerprint !== 0) {
       writer.uint32(29).fixed32(message.fingerprint);
+    }
+    for (const v of message.deletedRanges) {
+      DeletedRange.encode(v!, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -1146,6 +1159,82 @@ export const TxnRecord: MessageFns<TxnRecord> = {
             }
 
             message.fingerprint = reader.fixed32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.deletedRanges.push(DeletedRange.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDeletedRange(): DeletedRange {
+  return { from: noBytes, to: noBytes, keys: 0 };
+}
+
+export const DeletedRange: MessageFns<DeletedRange> = {
+  encode(message: DeletedRange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.from.length !== 0) {
+      writer.uint32(10).bytes(message.from);
+    }
+    if (message.to.length !== 0) {
+      writer.uint32(18).bytes(message.to);
+    }
+    if (message.keys !== 0) {
+      writer.uint32(24).uint64(message.keys);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DeletedRange {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDeletedRange() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.from = reader.bytes();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.to = reader.bytes();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.keys = reader.uint64Number();
             continue;
           }
         }
