@@ -196,7 +196,7 @@ class Run {
     return true;
   }
 
-  /** Names the revision whose state has these keys as they are now: the one before the transaction, or the one after it. */
+  /** Names a state that has these keys as they are now: the one before the transaction, or the one after it. */
   #defer(range: NameRange): Step {
     if (this.#txn.deferLargeReads !== true) return tooLarge;
     const isChanged =

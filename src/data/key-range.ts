@@ -1,6 +1,11 @@
 import { noBytes, toMapKey } from '../base/bytes.js';
 import type { Keys } from '../gen/keychaindb/v1/kv.js';
-import type { KeyRange } from './state-read.js';
+
+/** Keys from the first one up to, and without, the second; no second key: through the last one. */
+export interface KeyRange {
+  readonly from: Uint8Array;
+  readonly to: Uint8Array | undefined;
+}
 
 /** The range that a request names. */
 export function keyRangeOf({ from, to, prefix }: Keys): KeyRange {

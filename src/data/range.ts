@@ -8,12 +8,12 @@ import {
   RangeRequest,
   RangeResponse,
 } from '../gen/keychaindb/v1/kv.js';
-import { isIn, keyRangeOf, namesOf } from './key-range.js';
+import { isIn, type KeyRange, keyRangeOf, namesOf } from './key-range.js';
 import type { KeyValue } from './key-value.js';
 import { pageBytesMax, validateKeys, validateMember } from './limits.js';
 import type { Answer, ReadOperation } from './operation.js';
 import { bytesOfEntries } from './results.js';
-import type { KeyRange, StateView } from './state-read.js';
+import type { StateView } from './state-read.js';
 
 /** Keys in one answer, if the request names no limit, and at most. */
 const limitDefault = 1_000;

@@ -1,14 +1,9 @@
 import type { Users } from '../auth/users.js';
 import type { KeychainError } from '../base/errors.js';
 import type { Served } from '../gen/keychaindb/v1/kv.js';
+import type { KeyRange } from './key-range.js';
 import type { KeyState } from './key-state.js';
 import type { KeyValue } from './key-value.js';
-
-/** Keys from the first one up to, and without, the second; no second key: through the last one. */
-export interface KeyRange {
-  readonly from: Uint8Array;
-  readonly to: Uint8Array | undefined;
-}
 
 /** A write of a key. */
 export interface KeyVersion {

@@ -56,7 +56,7 @@ async function requestsOfB(get?: (key: Uint8Array) => Promise<Uint8Array | undef
     (taken) => {
       const input = requests.current(taken);
       if (input.type === 'WritesReceived') {
-        // As the core does, this drops the writes whose decision lacks a value.
+        // As the core does, this drops a write if its decision lacks a value.
         const writes = input.writes.filter(({ asked, stored: keys }) => {
           operationOf(asked).decide(asked.value, 2, { keys }, state.limits);
           return !keys.lacksValues;

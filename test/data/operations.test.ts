@@ -52,7 +52,8 @@ t.test('each operation has its method in KV', async (t) => {
     .map(({ path }) => path);
   t.same(unaryCalls.map(({ path }) => path).sort(), paths.sort());
   const ofLeases = ['keepLeaseAlive', 'getLease', 'listLeases'];
-  t.same(readVerbs, ['get', 'range', 'history', ...ofLeases, 'getAuth', 'getSalt', 'login']);
+  const ofKeys = ['get', 'range', 'history', 'readTxn'];
+  t.same(readVerbs, [...ofKeys, ...ofLeases, 'getAuth', 'getSalt', 'login']);
   const changes = ['compact', 'grantLease', 'revokeLease', 'changeAuth'];
   t.same(writeVerbs, ['put', 'delete', 'txn', ...changes]);
   t.match(

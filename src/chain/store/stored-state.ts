@@ -1,9 +1,10 @@
 import { noBytes, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
+import type { KeyRange } from '../../data/key-range.js';
 import { type NameRange, namesOf } from '../../data/key-range.js';
 import type { Entry, StoredKeys } from '../../data/key-state.js';
 import type { KeyValue } from '../../data/key-value.js';
-import type { KeyRange, KeyVersion, Page, PageOptions, StateKeys } from '../../data/state-read.js';
+import type { KeyVersion, Page, PageOptions, StateKeys } from '../../data/state-read.js';
 import { noRow, type Row } from './key-index.js';
 import { decodeVersion } from './version-record.js';
 import { damaged, type VersionStore } from './version-store.js';
