@@ -211,7 +211,7 @@ async function bearsRealData(t: Test, { page, client, see }: Scene): Promise<voi
     locks: 'A semaphore for 2 holders. 0 clients wait',
     leases: /1,00\d leases/,
     usage: '(other keys)',
-    servers: 'Peer address',
+    servers: /free of \d/,
   };
   for (const width of [400, 1_280]) {
     await page.setViewportSize({ width, height: 800 });

@@ -99,7 +99,7 @@ function runEtcd(flags: EtcdFlags): Promise<number> {
   void untilStopped().then(() => stopping.abort());
   return withClient(flags, async (target) => {
     const source = new EtcdSource(addressOf(flags));
-    const report = new ImportReport(systemClock, say, (key) => shown(key, terminalWidth()));
+    const report = new ImportReport((key) => shown(key, terminalWidth()));
     try {
       const end = await importFrom({
         ...{ source, target, report, clock: systemClock, signal: stopping.signal },

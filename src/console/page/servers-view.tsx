@@ -1,7 +1,7 @@
 import type { NodeRow, StatusReport } from '../../proxy/status.js';
 import { Facts } from './facts.js';
 import { report } from './live.js';
-import { durationText, numberText } from './numbers.js';
+import { bytesText, durationText, numberText, roughText } from './numbers.js';
 import { linkTo, place } from './place.js';
 import { Problems } from './problems.js';
 
@@ -28,7 +28,8 @@ export function ServersView() {
 }
 
 function Server({ node, status }: { readonly node: NodeRow; readonly status: StatusReport }) {
-  const { id, since, revision, lag } = node;
+  const { id, since, revision, lag, uptimeMs, residentBytes, syncMs } = node;
+  const { diskFreeBytes: free, diskTotalBytes: total } = node;
   const server = status.servers.find((each) => each.id === id);
   const coordinator = status.coordinators.find((each) => each.id === server?.coordinator);
   return (
@@ -45,6 +46,13 @@ function Server({ node, status }: { readonly node: NodeRow; readonly status: Sta
           Coordinator: coordinator && (coordinator.answered ? coordinator.role : 'no answer'),
           'Peer address': node.address,
           Version: node.version || undefined,
+          Uptime: uptimeMs === null ? undefined : durationText(uptimeMs),
+          Disk:
+            free === null || total === null
+              ? undefined
+              : `${bytesText(free)} free of ${bytesText(total)}`,
+          Memory: residentBytes === null ? undefined : bytesText(residentBytes),
+          'Sync time (p50)': syncMs === null ? undefined : `${roughText(syncMs)} ms`,
           Revision: revision === null ? undefined : numberText(revision),
           Lag: lag === null ? undefined : numberText(lag),
         }}
