@@ -16,7 +16,7 @@ const pastMax = 40;
 
 interface Watch {
   readonly key: string;
-  /** The newest revision when the client wanted the watch. */
+  /** The time at which the client wanted the watch. */
   readonly since: number;
   /** The revision from which the watch resumes. */
   next: number;
@@ -68,20 +68,19 @@ export class EtcdClient {
     return [...this.#created.values(), ...this.#resuming].every(({ next }) => next > revision);
   }
 
-  /** Has every watch got its events through this revision? */
-  hasEvents(revision: number): boolean {
+  /** Has every watch that is older than `at` got its events through this revision? */
+  hasEvents(revision: number, at: number): boolean {
     const { committed } = this.#options;
     return [...this.#created.values()].every(
       ({ key, next, since }) =>
-        since > revision || committed.between(next, revision).every((change) => change.key !== key),
+        since > at || committed.between(next, revision).every((change) => change.key !== key),
     );
   }
 
   #newWatch(): Watch {
     const { cluster, random, keys, replays } = this.#options;
-    const since = cluster.ghost.revision;
-    const next = Math.max(2, since + 1 - (replays ? random.int(pastMax) : 0));
-    return { key: random.pick(keys), since, next };
+    const next = Math.max(2, cluster.ghost.revision + 1 - (replays ? random.int(pastMax) : 0));
+    return { key: random.pick(keys), since: cluster.schedule.now, next };
   }
 
   #connect(): void {
@@ -127,7 +126,7 @@ export class EtcdClient {
   #act(): void {
     const { random, reconnects, replays } = this.#options;
     if (reconnects) this.#channel?.send({ requestUnion: { $case: 'progressRequest', value: {} } });
-    if (replays && this.#resuming.length === 0 && random.chance(reconnects ? 0.1 : 0.02)) {
+    if (replays && this.#resuming.length === 0 && random.chance(0.1)) {
       const watchId = random.pick([...this.#created.keys()]);
       this.#channel?.send({ requestUnion: { $case: 'cancelRequest', value: { watchId } } });
     }

@@ -1,5 +1,5 @@
 import { kvHandler } from '../../../src/api/service.js';
-import { tokenOf } from '../../../src/auth/token.js';
+import { tokenOf, tokenTtlMsDefault } from '../../../src/auth/token.js';
 import { noBytes } from '../../../src/base/bytes.js';
 import { KeychainError } from '../../../src/base/errors.js';
 import { logBoundsDefault } from '../../../src/chain/protocol/limits.js';
@@ -81,7 +81,8 @@ export async function watchForLong(seed: number): Promise<Seen> {
   const run = await Run.begin(seed, calm, { ...habits, keptRevisions: 0 });
   await run.pass(1_000);
   const { revision } = run.cluster.ghost;
-  await run.pass(tokenMs);
+  for (const { process } of run.cluster.places) process?.jumpWall(2 * tokenTtlMsDefault);
+  await run.pass(4_000);
   for (const { process } of run.cluster.of('node')) {
     process?.pause();
     await run.pass(2_000);
@@ -95,18 +96,21 @@ export async function watchForLong(seed: number): Promise<Seen> {
 
 /** Without faults no event waits for a timer, also in a replay on a stream that was full. */
 export async function watchPromptly(seed: number): Promise<Seen> {
-  const habits = { watches: 6, reconnects: false, replays: true, progressNotify: false };
+  const habits = { watches: 60, reconnects: false, replays: true, progressNotify: false };
   const run = await Run.begin(seed, calm, habits);
-  for (let round = 0; round < 5; round += 1) {
-    const { revision } = run.cluster.ghost;
+  await run.pass(tokenMs);
+  // A later event would carry the earlier ones along.
+  run.isWriting = false;
+  for (let round = 0; round < 10; round += 1) {
+    const [{ revision }, { now }] = [run.cluster.ghost, run.cluster.schedule];
     await run.pass(lateMs);
-    const isPrompt = run.clients.every((client) => client.hasEvents(revision));
+    const isPrompt = run.clients.every((client) => client.hasEvents(revision, now));
     check(isPrompt, 'watches', 'no event waits for a timer', { revision });
   }
   return run.seen;
 }
 
-export const watchScenarios = [watchUnderFaults, watchForLong, watchPromptly];
+export const watchScenarios = [watchForLong, watchPromptly, watchUnderFaults];
 
 interface RunOptions extends Habits {
   /** Absent: the default of the product. */
@@ -118,6 +122,7 @@ interface RunOptions extends Habits {
 class Run {
   readonly clients: EtcdClient[] = [];
   readonly seen = { events: 0, progress: 0, compacted: 0 };
+  isWriting = true;
   readonly cluster: SimCluster;
   readonly #options: RunOptions;
   readonly #random: SeededRandom;
@@ -231,8 +236,7 @@ class Run {
     const { keptRevisions } = this.#options;
     // A watch can't begin in a past that was compacted before the client has opened it.
     const compactsFrom = schedule.now + 3_000;
-    // The run ends when nobody advances the schedule any more.
-    for (;;) {
+    while (this.isWriting) {
       const key = Buffer.from(random.pick(keys.slice(0, random.chance(0.1) ? undefined : -1)));
       await this.#write((request) => ({ $case: 'put', value: { key, value: key, request } }));
       if (keptRevisions !== undefined && schedule.now > compactsFrom && random.chance(0.05)) {
