@@ -9,7 +9,7 @@ import { needs, programPath } from '../support/programs.js';
 
 /*
  * etcd's Go client keeps 50 watches on one stream through cuts, kills, pauses and compactions (R29, R30). KEYCHAINDB_WATCH_SECONDS sets
- * the duration. With KEYCHAINDB_WATCH_FAULTS=0 the servers are left alone, and the test prints their memory in place of each fault.
+ * the duration. With KEYCHAINDB_WATCH_FAULTS=0 the servers are left alone, and their memory must stay flat: give this half an hour.
  */
 
 const seconds = Number(process.env['KEYCHAINDB_WATCH_SECONDS'] ?? 300);
@@ -33,9 +33,22 @@ async function injectFault(lab: Lab, round: number): Promise<void> {
   await lab.serving(ids, 60_000);
 }
 
-function residentKib(lab: Lab): string {
+function residentKib(lab: Lab): readonly number[] {
   const pids = lab.of('proxy').map(({ pid }) => pid);
-  return String(execFileSync('ps', ['-o', 'rss=', '-p', pids.join()])).replace(/\s+/g, ' ');
+  return String(execFileSync('ps', ['-o', 'rss=', '-p', pids.join()]))
+    .trim()
+    .split(/\s+/)
+    .map(Number);
+}
+
+/** The median of one server in a quarter of the samples. */
+function medianIn(
+  samples: readonly (readonly number[])[],
+  server: number,
+  quarter: number,
+): number {
+  const part = samples.slice((quarter * samples.length) / 4, ((quarter + 1) * samples.length) / 4);
+  return part.map((sample) => sample[server] ?? 0).sort((a, b) => a - b)[part.length >> 1] ?? 0;
 }
 
 t.test('no event is lost or repeated', { ...needs('go'), timeout }, async (t) => {
@@ -54,13 +67,20 @@ t.test('no event is lost or repeated', { ...needs('go'), timeout }, async (t) =>
   }
   const closed = once(client, 'close');
   await Promise.race([once(client.stdout, 'data'), closed]);
+  const samples: (readonly number[])[] = [];
   const until = performance.now() + seconds * 1_000 - 8_000;
   for (let round = 0; performance.now() < until && client.exitCode === null; round += 1) {
-    await Promise.race([sleep(hasFaults ? 4_000 : 30_000), closed]);
+    await Promise.race([sleep(4_000), closed]);
     if (hasFaults) await injectFault(lab, round);
-    else t.comment(`resident KiB:${residentKib(lab)}`);
+    else samples.push(residentKib(lab));
   }
   const [code] = await closed;
   t.equal(code, 0, output.replaceAll('\n', '; '));
   t.match(output, /^[1-9]\d+ events$/m);
+  for (const server of samples[0]?.keys() ?? []) {
+    const quarters = [0, 1, 2, 3].map((quarter) => medianIn(samples, server, quarter));
+    // The first quarter warms the server up.
+    const [, second = 0, , last = 0] = quarters;
+    t.ok(last < 1.1 * second, `resident KiB by quarter: ${quarters.join(' ')}`);
+  }
 });
