@@ -1,69 +1,106 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import t from 'tap';
-import { statusOf } from '../../src/backup/snapshot-file.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import t, { type Test } from 'tap';
+import { freePorts } from '../../src/cmd/demo/plan.js';
+import { tlsArgs } from '../../src/cmd/demo/tls.js';
+import { type Lab, main } from '../../tools/lab/processes/cluster.js';
+import { Program } from '../../tools/lab/programs/program.js';
+import { filesOf, startSecureServers, urlsOf } from '../../tools/lab/programs/secure-servers.js';
+import { until } from '../support/asking.js';
 import { needs, programPath } from '../support/programs.js';
 
-t.test('etcdctl finds all servers from one endpoint', needs('etcdctl'), async (t) => {
-  const lab = await Lab.start({ servers: 3 });
-  t.teardown(() => lab.stop());
-  const [first, second, third] = lab.of('proxy');
-  if (!first || !second || !third) throw new Error('three servers were expected');
-  /** The output as rows of fields. */
-  const etcdctl = async (line: string, at = first.grpc): Promise<readonly string[][]> => {
-    const args = [`--endpoints=${at}`, ...line.split(' ')];
-    const { stdout } = await promisify(execFile)(programPath('etcdctl'), args);
+/* etcdctl's commands for operators, over TLS. It knows the address of one server. */
+
+const run = promisify(execFile);
+
+/** Resolves with the output as rows of fields. */
+type Etcdctl = (line: string, at?: string, holder?: string) => Promise<readonly string[][]>;
+
+function etcdctlOf(lab: Lab): Etcdctl {
+  return async (line, at = urlsOf(lab)[0], holder = 'admin') => {
+    const { ca, cert, key } = filesOf(lab, holder);
+    const args = [`--endpoints=${at}`, `--cacert=${ca}`, `--cert=${cert}`, `--key=${key}`];
+    const { stdout } = await run(programPath('etcdctl'), [...args, ...line.split(' ')]);
     return stdout
       .trimEnd()
       .split('\n')
       .map((row) => row.split(', '));
   };
-  const urls = [first, second, third].map(({ grpc }) => `http://${grpc}`);
+}
+
+/** Starts a new cluster of one server from a file of `etcdctl snapshot save`, and returns its URL. */
+async function restore(t: Test, lab: Lab, file: string): Promise<string> {
+  const [listen = '', peer = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+  const id = 'server-1';
+  const place = ['--id', id, '--data-dir', join(lab.dir, 'restored'), '--peer-listen', peer];
+  await run(process.execPath, [main, 'snapshot', 'restore', file, ...place]);
+  const flags = [...place, '--listen', listen, '--initial-cluster', `${id}=${peer}`];
+  const words = [process.execPath, main, 'server', ...flags, ...tlsArgs(id, lab.dir)];
+  const server = new Program(words, join(lab.dir, 'restored.log'));
+  t.teardown(() => server.stop());
+  const url = `https://${listen}`;
+  await server.until('health', () => etcdctlOf(lab)('endpoint health', url).then(() => true));
+  return url;
+}
+
+/** Returns the rows of the member list, and the hash of the data. */
+async function operate(t: Test, lab: Lab) {
+  const etcdctl = etcdctlOf(lab);
+  const urls = urlsOf(lab);
+  const isComplete = async () => (await etcdctl('member list')).every((row) => row[4] !== '');
+  await until('every server has a client URL', isComplete);
   const members = await etcdctl('member list');
   t.same(members.map((row) => row[4]).sort(), urls.toSorted());
-  t.same(await etcdctl('member list', third.grpc), members, 'each server has the same list');
+  t.same(await etcdctl('member list', urls[2]), members, 'each server has the same list');
+  await t.resolves(etcdctl('endpoint health --cluster'));
 
   const empty = await etcdctl('endpoint hashkv');
   await etcdctl('put a b');
-  const hashes = await etcdctl('endpoint hashkv --cluster');
-  t.equal(hashes.length, 3);
-  t.equal(new Set(hashes.map(([, hash]) => hash)).size, 1, 'equal data has equal hashes');
-  t.not(hashes[0]?.[1], empty[0]?.[1]);
+  const hashes = (await etcdctl('endpoint hashkv --cluster')).map(([, hash]) => hash);
+  t.same(hashes, [hashes[0], hashes[0], hashes[0]], 'equal data has equal hashes');
+  t.not(hashes[0], empty[0]?.[1]);
   t.equal((await etcdctl('defrag --cluster')).length, 3);
 
   const leaders = async (): Promise<readonly string[][]> =>
     (await etcdctl('endpoint status --cluster')).filter((row) => row[8] === 'true');
-  const [[headUrl, headId] = []] = await leaders();
+  const [[headUrl, headId, , , size] = []] = await leaders();
+  t.match(size, /^[\d.]+ [kM]B$/);
   const target = members.find(([id]) => id !== headId)?.[0];
+  await t.rejects(etcdctl(`move-leader ${target}`, headUrl, 'app'), /keychaindb:\/\/operator/);
+  await t.rejects(etcdctl(`member remove ${target}`, headUrl, 'app'), /keychaindb:\/\/operator/);
   await etcdctl(`move-leader ${target}`, headUrl);
-  t.same(
-    (await leaders()).map(([, id]) => id),
-    [target],
-  );
+  await until('the new leader', async () => `${(await leaders()).map(([, id]) => id)}` === target);
+  await t.rejects(etcdctl('member add s4 --peer-urls https://127.0.0.1:1'), /server --join/);
 
   const file = join(lab.dir, 'backup.db');
   await etcdctl(`snapshot save ${file}`);
-  t.match(await statusOf(file), { keys: 1, revision: 2 }, 'etcdctl has saved a backup');
-  t.match(await metricsOf(first.grpc), /^etcd_server_has_leader\{.*\} 1$/m);
+  t.same(await etcdctl('get a', await restore(t, lab, file)), [['a'], ['b']], 'the file restores');
+  return { members, hash: hashes[0] };
+}
 
-  await lab.kill(third.id);
-  const unhealthy = new RegExp(`${third.grpc} is unhealthy`);
-  await t.rejects(etcdctl('endpoint health --cluster --command-timeout=2s'), unhealthy);
-  await lab.kill(second.id);
-  t.same(await etcdctl('member list'), members, 'the list needs no majority');
-  t.equal((await etcdctl('endpoint hashkv'))[0]?.[1], hashes[0]?.[1], 'nor does the hash');
-  // The last server believes in the head until its read lease expires.
-  const until = performance.now() + 20_000;
-  let status = '';
-  while (!status.includes('no leader') && performance.now() < until) {
-    status = (await etcdctl('endpoint status')).join();
-  }
-  t.match(status, /etcdserver: no leader/);
-  t.match(await metricsOf(first.grpc), /^etcd_server_has_leader\{.*\} 0$/m);
-});
+for (const workers of [undefined, 2]) {
+  const title = `etcdctl operates a cluster${workers === undefined ? '' : ' with workers'}`;
+  t.test(title, needs('etcdctl'), async (t) => {
+    const lab = await startSecureServers(workers === undefined ? {} : { workers });
+    t.teardown(() => lab.stop());
+    const etcdctl = etcdctlOf(lab);
+    const { members, hash } = await operate(t, lab);
+    const idOf = (name: string) => members.find((row) => row[2] === name)?.[0];
 
-async function metricsOf(address: string): Promise<string> {
-  return (await fetch(`http://${address}/metrics`)).text();
+    await lab.kill('server-3');
+    const unhealthy = new RegExp(`${lab.named('server-3').grpc} is unhealthy`);
+    await t.rejects(etcdctl('endpoint health --cluster --command-timeout=2s'), unhealthy);
+    await lab.serving(['server-1', 'server-2']);
+    await t.rejects(etcdctl(`member remove ${idOf('server-2')}`), /no majority/);
+    await etcdctl(`member remove ${idOf('server-3')}`);
+    await until('two members', async () => (await etcdctl('member list')).length === 2);
+
+    await lab.kill('server-2');
+    t.same(await etcdctl('member list'), members.slice(0, 2), 'the list needs no majority');
+    t.equal((await etcdctl('endpoint hashkv'))[0]?.[1], hash, 'nor does the hash');
+    const status = async (): Promise<string> => (await etcdctl('endpoint status')).join();
+    await until('no leader', async () => (await status()).includes('etcdserver: no leader'));
+    t.same(await etcdctl('get a --consistency=s'), [['a'], ['b']]);
+  });
 }

@@ -1,0 +1,207 @@
+import { generateKeyPairSync, randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import type { IncomingMessage } from 'node:http';
+import { request } from 'node:https';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { setTimeout } from 'node:timers/promises';
+import { freePorts } from '../../../src/cmd/demo/plan.js';
+import { Program } from './program.js';
+import type { TlsFiles } from './secure-servers.js';
+
+export interface ControlPlaneOptions {
+  /** A directory for its files and logs. */
+  readonly dir: string;
+  /** The client URLs of the store. */
+  readonly urls: readonly string[];
+  readonly tls: TlsFiles;
+  /** Finds a program; by default on the PATH. */
+  readonly pathOf?: (name: string) => string;
+}
+
+/** An object of Kubernetes, or a list of them. Only the fields that the callers read. */
+export interface Resource {
+  readonly metadata: { readonly name: string };
+  readonly spec?: { readonly nodeName?: string };
+  readonly items?: readonly Resource[];
+}
+
+export interface Writes {
+  readonly acknowledged: readonly string[];
+  readonly failures: readonly string[];
+}
+
+/** Kubernetes' own programs, unmodified, on loopback. No kubelet runs, so pods are scheduled and never start. */
+export class ControlPlane {
+  readonly #options: ControlPlaneOptions;
+  readonly #port: number;
+  readonly #token = randomUUID();
+  readonly #programs: Program[] = [];
+  #apiServer: Program | undefined;
+
+  private constructor(options: ControlPlaneOptions, port: number) {
+    this.#options = options;
+    this.#port = port;
+    mkdirSync(options.dir, { recursive: true });
+    const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2_048 });
+    writeFileSync(this.#file('accounts.key'), privateKey.export({ type: 'pkcs1', format: 'pem' }));
+    writeFileSync(this.#file('tokens'), `${this.#token},admin,1,system:masters\n`);
+  }
+
+  static async create(options: ControlPlaneOptions): Promise<ControlPlane> {
+    const [port = 0] = await freePorts(1);
+    return new ControlPlane(options, port);
+  }
+
+  /** Resolves when the API server is ready. One that runs is killed first. */
+  async startApiServer(timeoutMs?: number): Promise<void> {
+    await this.#apiServer?.stop();
+    const { urls, tls, dir } = this.#options;
+    this.#apiServer = this.#run('kube-apiserver', {
+      'etcd-servers': urls.join(),
+      'etcd-cafile': tls.ca,
+      'etcd-certfile': tls.cert,
+      'etcd-keyfile': tls.key,
+      'etcd-compaction-interval': '20s',
+      'bind-address': '127.0.0.1',
+      'advertise-address': '127.0.0.1',
+      'endpoint-reconciler-type': 'none',
+      'secure-port': this.#port,
+      'cert-dir': dir,
+      'token-auth-file': this.#file('tokens'),
+      'authorization-mode': 'Node,RBAC',
+      'service-cluster-ip-range': '192.0.2.0/24',
+      'service-account-issuer': 'https://127.0.0.1',
+      'service-account-key-file': this.#file('accounts.key'),
+      'service-account-signing-key-file': this.#file('accounts.key'),
+    });
+    await this.until(
+      'ready',
+      async () => (await text(await this.open('/readyz'))) === 'ok',
+      timeoutMs,
+    );
+  }
+
+  /** Starts the controller manager and the scheduler. Each exits if it cannot renew its lease. */
+  startControllers(): readonly Program[] {
+    const kubeconfig = this.#file('kubeconfig');
+    const server = `https://127.0.0.1:${this.#port}`;
+    const cluster = { server, 'certificate-authority': this.#file('apiserver.crt') };
+    const config = {
+      apiVersion: 'v1',
+      kind: 'Config',
+      clusters: [{ name: 'lab', cluster }],
+      users: [{ name: 'admin', user: { token: this.#token } }],
+      contexts: [{ name: 'lab', context: { cluster: 'lab', user: 'admin' } }],
+      'current-context': 'lab',
+    };
+    writeFileSync(kubeconfig, JSON.stringify(config));
+    const flags = { kubeconfig, 'secure-port': 0, 'kube-api-qps': 500, 'kube-api-burst': 500 };
+    return [
+      this.#run('kube-controller-manager', {
+        ...flags,
+        'flex-volume-plugin-dir': this.#file('plugins'),
+        // Without a kubelet every node would become unreachable.
+        controllers: '*,-node-lifecycle-controller',
+      }),
+      this.#run('kube-scheduler', flags),
+    ];
+  }
+
+  until(what: string, isSo: () => Promise<boolean>, timeoutMs?: number): Promise<void> {
+    if (this.#apiServer === undefined) throw new Error('no API server was started');
+    return this.#apiServer.until(what, isSo, timeoutMs);
+  }
+
+  /** Sends one request, never again. Rejects with the status code and the text of an error. */
+  async open(path: string, method = 'GET', body?: object): Promise<IncomingMessage> {
+    const type = method === 'PATCH' ? 'application/merge-patch+json' : 'application/json';
+    const sent = request(`https://127.0.0.1:${this.#port}${path}`, {
+      method,
+      ca: readFileSync(this.#file('apiserver.crt')),
+      headers: { authorization: `Bearer ${this.#token}`, 'content-type': type },
+    }).end(JSON.stringify(body));
+    const [response] = (await once(sent, 'response')) as [IncomingMessage];
+    if ((response.statusCode ?? 0) < 300) return response;
+    throw new Error(`${method} ${path}: ${response.statusCode} ${await text(response)}`);
+  }
+
+  async call<Answer = Resource>(path: string, method?: string, body?: object): Promise<Answer> {
+    return JSON.parse(await text(await this.open(path, method, body))) as Answer;
+  }
+
+  async list(path: string): Promise<readonly Resource[]> {
+    return (await this.call(path)).items ?? [];
+  }
+
+  /** Counts the objects of a large list, page by page, as kubectl reads it. */
+  async count(path: string): Promise<number> {
+    type Page = { metadata: { continue?: string }; items: unknown[] };
+    let [count, next] = [0, ''];
+    do {
+      const page = await this.call<Page>(`${path}?limit=500&continue=${next}`);
+      count += page.items.length;
+      next = encodeURIComponent(page.metadata.continue ?? '');
+    } while (next !== '');
+    return count;
+  }
+
+  /** The path of each kind that can be listed, from the API server's discovery. */
+  async kinds(): Promise<readonly string[]> {
+    type Groups = { groups: { preferredVersion: { groupVersion: string } }[] };
+    type Resources = { resources: { name: string; verbs: string[] }[] };
+    const { groups } = await this.call<Groups>('/apis');
+    const roots = ['/api/v1', ...groups.map((g) => `/apis/${g.preferredVersion.groupVersion}`)];
+    const paths = roots.map(async (root) => {
+      const { resources } = await this.call<Resources>(root);
+      // A kind without watches is not stored. ComponentStatus would probe the default ports of this machine.
+      return resources
+        .filter(({ verbs }) => verbs.includes('watch'))
+        .map((r) => `${root}/${r.name}`);
+    });
+    return (await Promise.all(paths)).flat();
+  }
+
+  /** Several writers create ConfigMaps in the namespace `default` until the work is done. */
+  async writeDuring(prefix: string, work: () => Promise<void>, writers = 4): Promise<Writes> {
+    const acknowledged: string[] = [];
+    const failures: string[] = [];
+    let [count, isDone] = [0, false];
+    const write = async (): Promise<void> => {
+      while (!isDone) {
+        count += 1;
+        const name = `${prefix}-${count}`;
+        await this.call('/api/v1/namespaces/default/configmaps', 'POST', {
+          metadata: { name },
+        }).then(
+          () => acknowledged.push(name),
+          (error: unknown) => failures.push(String(error)),
+        );
+        await setTimeout(50);
+      }
+    };
+    const running = Array.from({ length: writers }, write);
+    await work().finally(() => {
+      isDone = true;
+    });
+    await Promise.all(running);
+    return { acknowledged, failures };
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.#programs.map((program) => program.stop()));
+  }
+
+  #run(name: string, flags: Readonly<Record<string, string | number>>): Program {
+    const words = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
+    const path = this.#options.pathOf?.(name) ?? name;
+    const program = new Program([path, ...words], this.#file(`${name}.log`));
+    this.#programs.push(program);
+    return program;
+  }
+
+  #file(name: string): string {
+    return join(this.#options.dir, name);
+  }
+}
