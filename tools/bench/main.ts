@@ -1,6 +1,6 @@
 /*
- * Benchmarks: our cluster beside etcd and the floor of Node, in turn within one run.
- * npm run bench -- [PART…|--all] [--rounds 3] [--seconds 3] [--node PATH] [--json FILE] [--markdown] …: README.md here.
+ * Benchmarks: our cluster beside etcd, in turn within one run.
+ * npm run bench -- [PART…|--all] [--rounds 3] [--seconds 3] [--node PATH] [--json FILE] …: README.md here.
  */
 import { writeFile } from 'node:fs/promises';
 import { cpus } from 'node:os';
@@ -8,7 +8,6 @@ import { parseArgs } from 'node:util';
 import { endCommanded } from './generators/commanded.js';
 import { endDrivers } from './generators/driver.js';
 import { endTools } from './generators/tool.js';
-import { goalTable } from './goals.js';
 import { stopAll } from './parts/contenders.js';
 import { chosen, runParts } from './parts/parts.js';
 import { endCaps } from './systems/cpu-cap.js';
@@ -21,21 +20,20 @@ const { values, positionals } = parseArgs({
   options: {
     rounds: { type: 'string', default: '3' },
     'warm-ups': { type: 'string', default: '5' },
-    seconds: { type: 'string', default: '3' },
+    seconds: { type: 'string', default: '2' },
     connections: { type: 'string', default: '6' },
     streams: { type: 'string', default: '16' },
     'value-bytes': { type: 'string', default: '500' },
-    keys: { type: 'string', default: '10000' },
+    keys: { type: 'string', default: '20000' },
     workers: { type: 'string', default: '2' },
     node: { type: 'string', default: process.execPath },
     share: { type: 'string', default: '0.2' },
     watchers: { type: 'string', default: '10000' },
     leases: { type: 'string', default: '100000' },
     'soak-minutes': { type: 'string', default: '10' },
-    'sync-keys': { type: 'string', default: '100000' },
-    'restart-keys': { type: 'string', default: '1000000' },
+    'growth-keys': { type: 'string', default: '1000000' },
+    loads: { type: 'string' },
     all: { type: 'boolean', default: false },
-    markdown: { type: 'boolean', default: false },
     json: { type: 'string' },
     profiles: { type: 'string' },
   },
@@ -55,8 +53,8 @@ const settings: Settings = {
   watchers: Number(values.watchers),
   leases: Number(values.leases),
   soakMinutes: Number(values['soak-minutes']),
-  syncKeys: Number(values['sync-keys']),
-  restartKeys: Number(values['restart-keys']),
+  growthKeys: Number(values['growth-keys']),
+  loads: values.loads?.split(','),
   profiles: values.profiles,
   say: (text) => {
     process.stderr.write(`${text}\n`);
@@ -81,7 +79,6 @@ async function run(): Promise<void> {
     const parts = chosen(positionals, values.all);
     const failed = await runParts(parts, settings, show, () => !isStopping);
     if (failed.length > 0) process.exitCode = 1;
-    if (values.markdown) process.stdout.write(markdown(goalTable(found)));
   } catch (error) {
     if (!isStopping) {
       process.stderr.write(`${error instanceof Error ? (error.stack ?? error.message) : error}\n`);

@@ -1,28 +1,20 @@
 import { once } from 'node:events';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { ChannelCredentials, Client, Metadata, status } from '@grpc/grpc-js';
 import { connect, KeychainError } from '../../../src/client/client.js';
-import { type ProtocolName, protocols } from '../protocols/protocols.js';
-import { ranges } from '../protocols/ranges.js';
-import { transactions } from '../protocols/transactions.js';
+import { protocols } from '../protocols/protocols.js';
 import type { DriverPlan, DriverReport } from './driver.js';
 import { chooser, keyOf } from './keys.js';
 import { Latencies } from './latencies.js';
-import { Schedule } from './schedule.js';
 
 /* A generator in its own process: receives a plan over IPC, runs it once, and answers with its report. */
 
 const timeoutMs = 20_000;
-/** Keys that one transaction writes, where a plan allows transactions. */
-const filledAtOnce = 100;
 
 /** Runs one operation; rejects with the code of the refusal. */
 interface Asker {
   /** True if the tail was asked. */
   read(index: number): Promise<boolean>;
   write(index: number, value: Uint8Array): Promise<unknown>;
-  /** Writes neighbours at once; absent: they are written one by one. */
-  writeAll?(indices: readonly number[], value: Uint8Array): Promise<unknown>;
   close(): void;
 }
 
@@ -47,8 +39,7 @@ async function run(plan: DriverPlan): Promise<DriverReport> {
   try {
     if (plan.fills === true) await fill(plan, asker, value);
     if (plan.warmUpSeconds !== undefined && plan.warmUpSeconds > 0) {
-      const loop = { inFlight: 'inFlight' in plan.loop ? plan.loop.inFlight : 16 };
-      await measured({ ...plan, loop, seconds: plan.warmUpSeconds }, asker, value);
+      await measured({ ...plan, seconds: plan.warmUpSeconds }, asker, value);
     }
     const go = once(process, 'message');
     process.send?.({ warm: true } satisfies DriverReport);
@@ -61,14 +52,8 @@ async function run(plan: DriverPlan): Promise<DriverReport> {
 
 async function fill({ keys }: DriverPlan, asker: Asker, value: Uint8Array): Promise<void> {
   let next = 0;
-  const atOnce = asker.writeAll === undefined ? 1 : filledAtOnce;
   const one = async (): Promise<void> => {
-    while (next < keys.count) {
-      const first = next;
-      next = Math.min(next + atOnce, keys.count);
-      const indices = Array.from({ length: next - first }, (_, i) => first + i);
-      await (asker.writeAll?.(indices, value) ?? asker.write(first, value));
-    }
+    while (next < keys.count) await asker.write(next++, value);
   };
   await Promise.all(Array.from({ length: 64 }, one));
 }
@@ -105,15 +90,11 @@ async function measured(plan: DriverPlan, asker: Asker, value: Uint8Array): Prom
   };
   const cpuBefore = process.cpuUsage();
   const began = performance.now();
-  if ('inFlight' in plan.loop) {
-    const until = began + plan.seconds * 1_000;
-    const loop = async (): Promise<void> => {
-      while (performance.now() < until) await operation(performance.now());
-    };
-    await Promise.all(Array.from({ length: plan.loop.inFlight }, loop));
-  } else {
-    await openLoop(new Schedule(began, plan.loop.perSecond, plan.seconds), operation);
-  }
+  const until = began + plan.seconds * 1_000;
+  const loop = async (): Promise<void> => {
+    while (performance.now() < until) await operation(performance.now());
+  };
+  await Promise.all(Array.from({ length: plan.loop.inFlight }, loop));
   const seconds = (performance.now() - began) / 1_000;
   const cpu = process.cpuUsage(cpuBefore);
   const [readLatency, writeLatency] = [reading.latency, writing.latency];
@@ -123,7 +104,6 @@ async function measured(plan: DriverPlan, asker: Asker, value: Uint8Array): Prom
       cpuMs: (cpu.user + cpu.system) / 1_000,
       answered: all.latency.count,
       failed,
-      ...(plan.range === undefined ? {} : { operations: all.latency.count }),
       codes,
       latency: all.latency,
       readLatency,
@@ -134,28 +114,6 @@ async function measured(plan: DriverPlan, asker: Asker, value: Uint8Array): Prom
       writes: writeLatency.count,
     },
   };
-}
-
-async function openLoop(
-  schedule: Schedule,
-  operation: (due: number) => Promise<void>,
-): Promise<void> {
-  const pending = new Set<Promise<void>>();
-  for (;;) {
-    const due = schedule.take(performance.now());
-    if (due !== undefined) {
-      const begun = operation(due).finally(() => pending.delete(begun));
-      pending.add(begun);
-      continue;
-    }
-    const { next } = schedule;
-    if (next === undefined) break;
-    // A timer is up to 2 ms late. Shorter waits run in turns of the event loop, which costs CPU but no time.
-    const wait = next - performance.now();
-    if (wait > 3) await sleep(wait - 2);
-    else await new Promise((resolve) => setImmediate(resolve));
-  }
-  await Promise.all(pending);
 }
 
 function throughClient({ addresses, node }: DriverPlan): Asker {
@@ -222,43 +180,8 @@ function throughGrpc(plan: DriverPlan): Asker {
       return isDirty;
     },
     write: (index, value) => ask(protocol.putPath, protocol.put(keyOf(index), value)),
-    ...(plan.range === undefined ? {} : rangesBy(ask, system, plan.range)),
-    ...(plan.isTransaction === true ? transactionsBy(ask, system) : {}),
     close: () => {
       for (const client of clients) client.close();
-    },
-  };
-}
-
-function rangesBy(
-  ask: Ask,
-  system: ProtocolName,
-  { keys, page }: NonNullable<DriverPlan['range']>,
-): Pick<Asker, 'read' | 'writeAll'> {
-  const [range, txn] = [ranges[system], transactions[system]];
-  return {
-    read: async (index) => {
-      const asked = { from: keyOf(index), to: keyOf(index + keys), limit: page };
-      let found = 0;
-      for (let next: Uint8Array | undefined = range.first(asked); next !== undefined; ) {
-        const answer = range.found(asked, await ask(range.path, next));
-        found += answer.keys;
-        next = answer.next;
-      }
-      if (found !== keys) throw new Refused('WRONG_RANGE');
-      return false;
-    },
-    writeAll: (indices, value) =>
-      ask(txn.path, txn.putAll(indices.map((index) => [keyOf(index), value]))),
-  };
-}
-
-function transactionsBy(ask: Ask, system: ProtocolName): Pick<Asker, 'write'> {
-  const { path, replace, hasSucceeded } = transactions[system];
-  return {
-    write: async (index, value) => {
-      const answer = await ask(path, replace(keyOf(index), value));
-      if (!hasSucceeded(answer)) throw new Refused('CONDITION_FAILED');
     },
   };
 }

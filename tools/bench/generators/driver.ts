@@ -14,14 +14,9 @@ export interface DriverPlan {
   readonly seconds: number;
   /** Seconds of a closed loop that runs first and is not measured, so that the generator's code is compiled. */
   readonly warmUpSeconds?: number;
-  /** A closed loop with so many operations in flight, or an open loop with so many a second. */
-  readonly loop: { readonly inFlight: number } | { readonly perSecond: number };
+  readonly loop: { readonly inFlight: number };
   /** Part of the operations that reads, 0 to 1. */
   readonly readPart: number;
-  /** A read takes so many keys in order, in answers of at most `page` keys; absent: a read takes one key. */
-  readonly range?: { readonly keys: number; readonly page: number };
-  /** A write is a transaction, which replaces the value of a key if the key exists. */
-  readonly isTransaction?: boolean;
   readonly keys: { readonly choice: KeyChoice; readonly count: number };
   readonly valueBytes: number;
   /** The byte that fills values: readers tell rounds apart by it. */

@@ -4,7 +4,6 @@ import { keyOf } from '../generators/keys.js';
 import { preparedCalls } from '../generators/prepared-calls.js';
 import { wrk } from '../generators/wrk.js';
 import { Etcd, etcdVersion } from '../systems/etcd.js';
-import { Floor } from '../systems/floor.js';
 import { Keychaindb } from '../systems/keychaindb.js';
 import { type Door, protocolOf, readBack, type System } from '../systems/system.js';
 import type { Settings } from '../trials/settings.js';
@@ -14,8 +13,6 @@ import { type Trial, trial } from '../trials/trial.js';
 export interface Contenders {
   readonly own: Keychaindb;
   readonly etcd: Etcd | undefined;
-  readonly grpcEcho: Floor;
-  readonly httpEcho: Floor;
 }
 
 /** Every system that runs or is starting, so that it ends with the run. */
@@ -55,17 +52,15 @@ export function ownCluster(
 }
 
 /** Starts all systems, and writes every key into those that store data. */
-export async function contenders(settings: Settings): Promise<Contenders> {
-  const { node, valueBytes, say } = settings;
+export async function withEtcd(settings: Settings): Promise<Contenders> {
+  const { say } = settings;
   const own = await ownCluster(settings);
   const version = etcdVersion();
   if (version === undefined) say('there is no etcd on the PATH: it is left out');
   const etcd = version === undefined ? undefined : await kept(Etcd.start());
-  const grpcEcho = await kept(Floor.start('grpc', valueBytes, node));
-  const httpEcho = await kept(Floor.start('http', valueBytes, node));
   await fill(own.proxy, settings);
   if (etcd !== undefined) await fill(etcd.leader, settings);
-  return { own, etcd, grpcEcho, httpEcho };
+  return { own, etcd };
 }
 
 /** Writes every key once. */
@@ -109,14 +104,14 @@ export function unaryReads(door: Door, settings: Settings): Promise<Trial> {
 }
 
 /** Unary writes of one key by h2load; the last value is read back. */
-export async function unaryWrites(door: Door, settings: Settings, isFloor = false): Promise<Trial> {
+export async function unaryWrites(door: Door, settings: Settings): Promise<Trial> {
   const protocol = protocolOf(door);
   const value = freshValue(settings.valueBytes);
   const message = protocol.put(keyOf(0), value);
   const done = await trial(door, () =>
     h2load({ addresses: door.grpc, path: protocol.putPath, message, ...settings }),
   );
-  if (!isFloor) await mustHold(door, keyOf(0), value);
+  await mustHold(door, keyOf(0), value);
   return done;
 }
 

@@ -6,7 +6,7 @@ import { capEach } from '../systems/cpu-cap.js';
 import type { Keychaindb } from '../systems/keychaindb.js';
 import { countsOf, type Door, metricsText, protocolOf } from '../systems/system.js';
 import { median } from '../trials/median.js';
-import { type Figures, type Found, ms, ratio } from '../trials/report.js';
+import { type Found, ms, ratio } from '../trials/report.js';
 import type { Settings } from '../trials/settings.js';
 import { type Trial, trial } from '../trials/trial.js';
 import { fill, freshValue, ownCluster, planOf, released } from './contenders.js';
@@ -86,22 +86,11 @@ export async function* scaling(settings: Settings): AsyncGenerator<Found> {
         : 'This machine lets us make no cgroups: nodes share its CPUs, so what grows with the chain is not throughput; look at the CPU per read.',
     ],
     data: all,
-    figures: isCapped ? figuresOf(all) : {},
   };
   yield await latencies(settings);
 }
 
 /** The worst ratio to linear growth of any length, and the part of a chain of three's reads that is left beside writes. */
-function figuresOf(all: readonly Scaled[]): Figures {
-  const [first] = all;
-  const three = all.find(({ length }) => length === 3);
-  if (first === undefined || three === undefined) return {};
-  return {
-    'reads, of linear': Math.min(...all.map(({ reads, length }) => reads / first.reads / length)),
-    'reads beside writes of the key': three.mixedReads / three.reads,
-  };
-}
-
 async function scaled(length: Length, share: number, settings: Settings): Promise<Scaled> {
   const own = await ownCluster(settings, { nodes: length });
   const nodes = own.lab.of('node');

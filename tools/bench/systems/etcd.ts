@@ -4,12 +4,14 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { etcdProgram } from './etcd-program.js';
 import {
   type Counts,
   countsOf,
   type Door,
   metricsText,
+  restartMs,
   type ServerProcess,
   type System,
 } from './system.js';
@@ -22,63 +24,89 @@ export function etcdVersion(): string | undefined {
   return status === 0 ? stdout.split('\n')[0]?.replace('etcd Version: ', '') : undefined;
 }
 
-/** Members of etcd on this machine, each with a real folder and synced writes. */
+interface Member {
+  readonly address: string;
+  readonly peerUrl: string;
+  child?: ChildProcess;
+}
+
+/** Members of etcd on this machine, each with a real data directory and synced writes. */
 export class Etcd implements System {
   readonly name = 'etcd';
-  readonly processes: readonly ServerProcess[];
-  readonly #children: readonly ChildProcess[];
-  readonly #addresses: readonly string[];
+  readonly #members: readonly Member[];
   readonly #dir: string;
-  readonly #leader: number;
+  #leader = 0;
 
-  private constructor(
-    children: readonly ChildProcess[],
-    addresses: readonly string[],
-    dir: string,
-    leader: number,
-  ) {
-    this.#children = children;
-    this.#addresses = addresses;
+  private constructor(members: readonly Member[], dir: string) {
+    this.#members = members;
     this.#dir = dir;
-    this.#leader = leader;
-    this.processes = children.map(({ pid = 0 }, i) => ({ id: nameOf(i), role: 'member', pid }));
   }
 
-  static async start(members = 3): Promise<Etcd> {
-    const dir = await mkdtemp(join(tmpdir(), 'keychaindb-bench-etcd-'));
-    const ports = await freePorts(members * 2);
-    const addresses = ports.slice(0, members).map((port) => `127.0.0.1:${port}`);
-    const peers = ports.slice(members).map((port) => `http://127.0.0.1:${port}`);
-    const cluster = peers.map((url, i) => `${nameOf(i)}=${url}`).join(',');
-    const children = addresses.map((address, i) =>
-      spawn(
-        'setpriv',
-        [
-          // etcd doesn't watch its parent: so the kernel kills it when its parent is gone.
-          ...['--pdeathsig', 'KILL', etcdProgram()],
-          ...['--name', nameOf(i), '--data-dir', join(dir, nameOf(i))],
-          ...['--listen-client-urls', `http://${address}`],
-          ...['--advertise-client-urls', `http://${address}`],
-          ...[
-            '--listen-peer-urls',
-            peers[i] ?? '',
-            '--initial-advertise-peer-urls',
-            peers[i] ?? '',
-          ],
-          ...['--initial-cluster', cluster, '--initial-cluster-state', 'new'],
-          // Default settings, except for the log and for the room that a long run needs.
-          ...['--logger', 'zap', '--log-level', 'error', '--quota-backend-bytes', `${8 * 2 ** 30}`],
-        ],
-        { stdio: 'ignore' },
-      ),
-    );
+  static async start(count = 3): Promise<Etcd> {
+    const ports = await freePorts(count * 2);
+    const members = ports.slice(0, count).map((port, at) => ({
+      address: `127.0.0.1:${port}`,
+      peerUrl: `http://127.0.0.1:${ports[count + at]}`,
+    }));
+    const etcd = new Etcd(members, await mkdtemp(join(tmpdir(), 'keychaindb-bench-etcd-')));
     try {
-      const leader = await ready(addresses);
-      return new Etcd(children, addresses, dir, leader);
+      for (const member of members) etcd.#spawn(member, 'new');
+      etcd.#leader = await ready(etcd.#addresses);
+      return etcd;
     } catch (error) {
-      await end(children, dir);
+      await etcd.stop();
       throw error;
     }
+  }
+
+  get processes(): readonly ServerProcess[] {
+    return this.#members.map(({ child }, at) => ({
+      id: nameOf(at),
+      role: 'member',
+      pid: child?.pid ?? 0,
+    }));
+  }
+
+  get #addresses(): readonly string[] {
+    return this.#members.map(({ address }) => address);
+  }
+
+  #spawn(member: Member, state: 'new' | 'existing'): void {
+    const name = nameOf(this.#members.indexOf(member));
+    // Default settings, except for the log and for the space that a long run needs.
+    const flags = {
+      name,
+      'data-dir': join(this.#dir, name),
+      'listen-client-urls': `http://${member.address}`,
+      'advertise-client-urls': `http://${member.address}`,
+      'listen-peer-urls': member.peerUrl,
+      'initial-advertise-peer-urls': member.peerUrl,
+      'initial-cluster': this.#members.map(({ peerUrl }, at) => `${nameOf(at)}=${peerUrl}`).join(),
+      'initial-cluster-state': state,
+      'log-level': 'error',
+      'quota-backend-bytes': 16 * 2 ** 30,
+    };
+    const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
+    // etcd doesn't watch its parent: so the kernel kills it when its parent is gone.
+    member.child = spawn('setpriv', ['--pdeathsig', 'KILL', etcdProgram(), ...args], {
+      stdio: 'ignore',
+    });
+  }
+
+  /** Kills a follower, and resolves when it answers linearizable reads again. */
+  async restart({ isEmpty }: { readonly isEmpty: boolean }): Promise<void> {
+    const leader = await ready(this.#addresses);
+    const at = (leader + 1) % this.#members.length;
+    const [member, other = ''] = [this.#members[at] as Member, this.#addresses[leader]];
+    const own = isEmpty ? await post(member.address, 'maintenance/status', {}) : undefined;
+    await kill(member);
+    if (own !== undefined) {
+      await rm(join(this.#dir, nameOf(at)), { recursive: true });
+      await post(other, 'cluster/member/remove', { ID: own.header.member_id });
+      await post(other, 'cluster/member/add', { peerURLs: [member.peerUrl] });
+    }
+    this.#spawn(member, 'existing');
+    await post(member.address, 'kv/range', { key: 'AA==' });
   }
 
   get leader(): Door {
@@ -101,21 +129,31 @@ export class Etcd implements System {
     };
   }
 
-  stop(): Promise<void> {
-    return end(this.#children, this.#dir);
+  async stop(): Promise<void> {
+    await Promise.all(this.#members.map(kill));
+    await rm(this.#dir, { recursive: true, force: true });
   }
 }
 
-async function end(children: readonly ChildProcess[], dir: string): Promise<void> {
-  const running = children.filter((child) => child.exitCode === null && child.pid !== undefined);
-  await Promise.all(
-    running.map((child) => {
-      const exited = once(child, 'exit');
-      child.kill('SIGKILL');
-      return exited;
-    }),
-  );
-  await rm(dir, { recursive: true, force: true });
+async function kill({ child }: Member): Promise<void> {
+  if (child?.pid === undefined || child.exitCode !== null || child.signalCode !== null) return;
+  const exited = once(child, 'exit');
+  child.kill('SIGKILL');
+  await exited;
+}
+
+/** Calls the JSON gateway until it succeeds: a member may be starting, and refuses changes of a cluster that is not whole for 5 s. */
+async function post(
+  address: string,
+  path: string,
+  request: object,
+): Promise<{ readonly header: { readonly member_id: string } }> {
+  for (const until = performance.now() + restartMs; performance.now() < until; await sleep(50)) {
+    const options = { method: 'POST', body: JSON.stringify(request) };
+    const response = await fetch(`http://${address}/v3/${path}`, options).catch(() => undefined);
+    if (response?.ok === true) return JSON.parse(await response.text());
+  }
+  throw new Error(`etcd did not answer ${path} within ${restartMs} ms`);
 }
 
 function nameOf(index: number): string {
@@ -134,7 +172,7 @@ async function ready(addresses: readonly string[]): Promise<number> {
     } catch {
       // A member doesn't listen yet.
     }
-    await new Promise((resolve) => setTimeout(resolve, 100));
+    await sleep(100);
   }
   throw new Error(`etcd had no leader within ${readyMs} ms`);
 }

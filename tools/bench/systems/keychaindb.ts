@@ -1,5 +1,7 @@
-import { Lab, type LabOptions, type LabProcess } from '../../lab/processes/cluster.js';
-import { type Counts, countsOf, type Door, metricsText, type System } from './system.js';
+import { rm } from 'node:fs/promises';
+import type { View } from '../../../src/client/client.js';
+import { Lab, type LabOptions, type LabProcess, servingIds } from '../../lab/processes/cluster.js';
+import { type Counts, countsOf, type Door, metricsText, restartMs, type System } from './system.js';
 
 /** Our cluster, by default as a user gets it: three coordinators, three nodes, a proxy. */
 export class Keychaindb implements System {
@@ -32,6 +34,23 @@ export class Keychaindb implements System {
   /** Reads at every node in turn: a node's KV answers Get itself. */
   get nodes(): Door {
     return this.#door('keychaindb, nodes', 'node');
+  }
+
+  /** Kills the tail, and resolves when it serves again. */
+  async restart({ isEmpty }: { readonly isEmpty: boolean }): Promise<void> {
+    const { lab } = this;
+    const ids = lab.of('node').map(({ id }) => id);
+    const { id = '', incarnation = 0 } = (await lab.serving(ids)).members.at(-1) ?? {};
+    await lab.kill(id);
+    if (isEmpty) {
+      await rm(lab.named(id).dataDir, { recursive: true });
+      lab.replaces(id);
+    }
+    lab.start(id);
+    const isBack = (view: View): boolean =>
+      servingIds(view).length === ids.length &&
+      view.members.some((member) => member.id === id && member.incarnation !== incarnation);
+    await lab.until(`${id} serves again`, isBack, restartMs);
   }
 
   #door(name: string, role: 'proxy' | 'node'): Door {

@@ -1,6 +1,9 @@
 import { ChannelCredentials, Client, Metadata } from '@grpc/grpc-js';
 import { type Protocol, type ProtocolName, protocols } from '../protocols/protocols.js';
 
+/** Milliseconds that a member may take to start, or to join. */
+export const restartMs = 600_000;
+
 export interface ServerProcess {
   readonly id: string;
   readonly role: string;

@@ -22,18 +22,6 @@ export interface Share {
   readonly part: number;
 }
 
-/** The last seconds of a profile. */
-export function lastOf({ nodes, samples, timeDeltas }: CpuProfile, seconds: number): CpuProfile {
-  let micros = 0;
-  const from =
-    1 +
-    timeDeltas.findLastIndex((delta) => {
-      micros += delta;
-      return micros > seconds * 1e6;
-    });
-  return { nodes, samples: samples.slice(from), timeDeltas: timeDeltas.slice(from) };
-}
-
 /** Gives each function of a bundle the name of its module, which esbuild writes into a comment. Lines count from that comment. */
 export function unbundled(profile: CpuProfile, read: (url: string) => string): CpuProfile {
   const bundles = new Map<string, readonly string[]>();

@@ -1,5 +1,3 @@
-import type { Row } from './comparison.js';
-
 /** The result of a part: printed as a table, and put into the JSON. */
 export interface Found {
   readonly title: string;
@@ -8,11 +6,7 @@ export interface Found {
   readonly notes?: readonly string[];
   /** All results as numbers, for the JSON. */
   readonly data: unknown;
-  /** Figures for the goals, by name. */
-  readonly figures?: Figures;
 }
-
-export type Figures = Readonly<Record<string, number>>;
 
 export function markdown({ title, header, rows, notes }: Found): string {
   return [
@@ -28,52 +22,6 @@ export function markdown({ title, header, rows, notes }: Found): string {
 
 function tableLine(cells: readonly string[]): string {
   return `| ${cells.join(' | ')} |`;
-}
-
-/** `figure`: begins the names of the figures that goals use; the row's name follows. */
-export function comparisonTable(
-  title: string,
-  unit: string,
-  rows: readonly Row[],
-  figure?: string,
-): Found {
-  return {
-    title,
-    header: [
-      'system',
-      `${unit}/s`,
-      'to the fastest peer',
-      'server CPU',
-      'of it',
-      'CPU to the peer',
-      'generator CPU',
-      'not OK',
-    ],
-    rows: rows.map((row) => [
-      row.name,
-      `${Math.round(row.perSecond)}`,
-      ratio(row.throughputRatio),
-      micros(row.cpuMicros),
-      listed(row.cpuByRole),
-      ratio(row.cpuRatio),
-      micros(row.generatorMicros),
-      listed(row.refused),
-    ]),
-    data: rows,
-    figures: Object.fromEntries(
-      rows.flatMap(({ name, throughputRatio }) =>
-        figure === undefined || throughputRatio === undefined
-          ? []
-          : [[`${figure}: ${name}`, throughputRatio]],
-      ),
-    ),
-  };
-}
-
-function listed(numbers: Readonly<Record<string, number>>): string {
-  return Object.entries(numbers)
-    .map(([name, each]) => `${name} ${Math.round(each)}`)
-    .join(', ');
 }
 
 export function ratio(value: number | undefined): string {

@@ -1,4 +1,7 @@
-/* With `node --import`, SIGUSR2 makes a process write its CPU profile to $PROFILES_DIR/PID.cpuprofile. Node 20 refuses --cpu-prof in NODE_OPTIONS. */
+/*
+ * With `node --import`, SIGUSR2 starts a CPU profile, and the next one writes it to $PROFILES_DIR/NUMBER-PID.cpuprofile. Node 20
+ * refuses --cpu-prof in NODE_OPTIONS.
+ */
 import { writeFileSync } from 'node:fs';
 import { Session } from 'node:inspector';
 import { join } from 'node:path';
@@ -9,10 +12,14 @@ if (dir !== undefined && isMainThread) {
   const session = new Session();
   session.connect();
   session.post('Profiler.enable');
-  session.post('Profiler.start');
-  process.once('SIGUSR2', () => {
-    session.post('Profiler.stop', (_error, { profile }) => {
-      writeFileSync(join(dir, `${process.pid}.cpuprofile`), JSON.stringify(profile));
-    });
+  let signals = 0;
+  process.on('SIGUSR2', () => {
+    const file = join(dir, `${Math.floor(signals / 2)}-${process.pid}.cpuprofile`);
+    signals += 1;
+    if (signals % 2 === 1) session.post('Profiler.start');
+    else
+      session.post('Profiler.stop', (_, { profile }) =>
+        writeFileSync(file, JSON.stringify(profile)),
+      );
   });
 }

@@ -2,7 +2,7 @@
 export interface Settings {
   /** Times that each contender runs; medians are printed. */
   readonly rounds: number;
-  /** Rounds before the measured ones, so that code is compiled. */
+  /** Rounds before the measured ones, so that code is compiled; for etcd's Go client, seconds. */
   readonly warmUps: number;
   /** Duration of each trial. */
   readonly seconds: number;
@@ -22,8 +22,9 @@ export interface Settings {
   readonly watchers: number;
   readonly leases: number;
   readonly soakMinutes: number;
-  readonly syncKeys: number;
-  readonly restartKeys: number;
+  readonly growthKeys: number;
+  /** Of etcd's Go client, e.g. `put:128`; undefined: all. */
+  readonly loads: readonly string[] | undefined;
   /** Folder in which the part `profile` leaves V8's profiles; undefined: they are removed. */
   readonly profiles: string | undefined;
   readonly say: (text: string) => void;

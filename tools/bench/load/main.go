@@ -1,0 +1,185 @@
+// Loads a store through etcd's Go client, with keys and requests like those of Kubernetes. Checks each answer, and prints one line of JSON.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"log"
+	"math/rand"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	etcd "go.etcd.io/etcd/client/v3"
+)
+
+var (
+	endpoints = flag.String("endpoints", "", "host:port,…")
+	work      = flag.String("work", "get", "fill, get, put, update, watched, page, count, list, keepalive or delete")
+	inFlight  = flag.Int("in-flight", 16, "requests at a time")
+	keys      = flag.Int("keys", 20000, "keys that fill writes, and the others expect")
+	size      = flag.Int("bytes", 2000, "of a value")
+	seconds   = flag.Float64("seconds", 3, "of a run; fill and delete take as long as they need")
+
+	ctx   = context.Background()
+	noise = make([]byte, 4<<20)
+	// The next key of fill.
+	filled atomic.Int64
+)
+
+const (
+	prefix = "/registry/pods/"
+	// Each client stands for an API server.
+	clientCount = 3
+	pageKeys    = 500
+)
+
+func key(i int) string { return fmt.Sprintf("%sns-%03d/pod-%08d", prefix, i%100, i) }
+
+func value() string {
+	at := rand.Intn(len(noise) - *size)
+	return string(noise[at : at+*size])
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		log.Fatal(err)
+	}
+	return v
+}
+
+func expect(isSo bool, fault string) {
+	if !isSo {
+		log.Fatal(fault)
+	}
+}
+
+// requestOf returns the function that sends one request of a worker. It returns false when there is nothing left to send.
+func requestOf(c *etcd.Client, worker int) func() bool {
+	always := func(send func()) func() bool { return func() bool { send(); return true } }
+	switch *work {
+	case "fill":
+		return func() bool {
+			i := int(filled.Add(1)) - 1
+			return i < *keys && must(c.Put(ctx, key(i), value())) != nil
+		}
+	case "get":
+		return always(func() { expect(len(must(c.Get(ctx, key(rand.Intn(*keys)))).Kvs) == 1, "a key is missing") })
+	case "put":
+		return always(func() { must(c.Put(ctx, key(rand.Intn(*keys)), value())) })
+	case "update", "watched":
+		known := map[string]int64{}
+		return always(func() { update(c, key((worker+*inFlight*rand.Intn(50))%*keys), known) })
+	case "page":
+		return always(func() {
+			from := fmt.Sprintf("%sns-%03d/", prefix, rand.Intn(90))
+			r := must(c.Get(ctx, from, etcd.WithRange(etcd.GetPrefixRangeEnd(prefix)), etcd.WithLimit(pageKeys)))
+			expect(len(r.Kvs) == pageKeys && r.More, "a page is short")
+		})
+	case "count":
+		return always(func() {
+			expect(must(c.Get(ctx, prefix, etcd.WithPrefix(), etcd.WithCountOnly())).Count == int64(*keys), "a count is wrong")
+		})
+	case "list":
+		return always(func() { expect(len(must(c.Get(ctx, prefix, etcd.WithPrefix())).Kvs) == *keys, "a list is short") })
+	case "keepalive":
+		lease := must(c.Grant(ctx, 60)).ID
+		stream := must(pb.NewLeaseClient(c.ActiveConnection()).LeaseKeepAlive(ctx))
+		return always(func() {
+			expect(stream.Send(&pb.LeaseKeepAliveRequest{ID: int64(lease)}) == nil && must(stream.Recv()).TTL > 0, "a lease has ended")
+		})
+	case "delete":
+		return always(func() { must(c.Put(ctx, "/other", "value")) })
+	}
+	log.Fatalf("there is no work %q", *work)
+	return nil
+}
+
+// update is the API server's: it compares the revision of the key, then puts, or else reads and tries again.
+func update(c *etcd.Client, key string, known map[string]int64) {
+	for {
+		isKnown := etcd.Compare(etcd.ModRevision(key), "=", known[key])
+		r := must(c.Txn(ctx).If(isKnown).Then(etcd.OpPut(key, value())).Else(etcd.OpGet(key)).Commit())
+		if r.Succeeded {
+			known[key] = r.Header.Revision
+			return
+		}
+		known[key] = r.Responses[0].GetResponseRange().Kvs[0].ModRevision
+	}
+}
+
+// watch counts the events of all keys, which come with the values before.
+func watch(c *etcd.Client, events *atomic.Int64) {
+	changes := c.Watch(ctx, prefix, etcd.WithPrefix(), etcd.WithPrevKV(), etcd.WithCreatedNotify())
+	<-changes
+	go func() {
+		for answer := range changes {
+			events.Add(int64(len(answer.Events)))
+		}
+	}()
+}
+
+// run sends requests until isOver, and returns the milliseconds of each one, sorted.
+func run(requests []func() bool, isOver func() bool) []float64 {
+	times := make([][]float64, len(requests))
+	var group sync.WaitGroup
+	for w, request := range requests {
+		group.Go(func() {
+			for began := time.Now(); request(); began = time.Now() {
+				times[w] = append(times[w], time.Since(began).Seconds()*1000)
+				if isOver() {
+					return
+				}
+			}
+		})
+	}
+	group.Wait()
+	all := slices.Concat(times...)
+	slices.Sort(all)
+	return all
+}
+
+func main() {
+	flag.Parse()
+	rand.Read(noise)
+	var clients []*etcd.Client
+	var events atomic.Int64
+	for range clientCount {
+		c := must(etcd.New(etcd.Config{Endpoints: strings.Split(*endpoints, ","), DialTimeout: 5 * time.Second}))
+		must(c.Get(ctx, "warm"))
+		if *work == "watched" {
+			watch(c, &events)
+		}
+		clients = append(clients, c)
+	}
+	var requests []func() bool
+	for w := range *inFlight {
+		requests = append(requests, requestOf(clients[w%clientCount], w))
+	}
+	start := time.Now()
+	isOver := func() bool { return *work != "fill" && time.Since(start).Seconds() >= *seconds }
+	if *work == "delete" {
+		// One call deletes all keys, and the figures are those of the other requests meanwhile.
+		var isDeleted atomic.Bool
+		isOver = isDeleted.Load
+		go func() {
+			expect(must(clients[0].Delete(ctx, prefix, etcd.WithPrefix())).Deleted == int64(*keys), "keys are left")
+			isDeleted.Store(true)
+		}()
+	}
+	times := run(requests, isOver)
+	n := len(times)
+	for *work == "watched" && events.Load() < int64(clientCount*n) {
+		expect(time.Since(start).Seconds() < *seconds+30, "events are missing")
+		time.Sleep(time.Millisecond)
+	}
+	json.NewEncoder(os.Stdout).Encode(map[string]float64{
+		"count": float64(n), "seconds": time.Since(start).Seconds(), "p50": times[n/2], "p99": times[n*99/100], "max": times[n-1],
+	})
+}
