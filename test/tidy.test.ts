@@ -8,7 +8,6 @@ import {
   importsOfFiles,
   importsOfFolders,
 } from '../tools/lab/source/circles.js';
-
 import { readabilityOf } from '../tools/lab/source/readability.js';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -76,7 +75,7 @@ t.test('published files import no file of the lab', async (t) => {
 t.test('time and chance come through the ports alone', async (t) => {
   // Code that talks to the world by itself: the ports, the edges of gRPC and HTTP, the binary, and the pages in a browser.
   const edges =
-    /^(base\/(clock|random)|wire\/|net\/|rpc\/|cmd\/|log\/(rocks-engine|data-folder)|chain\/service|console\/page\/)/;
+    /^(base\/(clock|random)|net\/|rpc\/(request-memory|response-budget)|cmd\/|log\/(rocks-engine|data-folder)|console\/page\/)/;
   for (const { file, text } of sources) {
     if (edges.test(file)) continue;
     t.notMatch(

@@ -11,46 +11,37 @@ import type {
 import { callerWaits } from '../proxy/caller-waits.js';
 import { messageLimits, streamOperationsMax } from '../proxy/routing/limits.js';
 import type { ProxyHandle } from '../proxy/runtime.js';
-import { type AnswerMemory, AnswerRoom } from '../rpc/response-budget.js';
+import type { ResponseBudget } from '../rpc/response-budget.js';
 import { BatchSender } from '../wire/batch-sender.js';
-import type { Acceptor, Channel, ChannelHandler } from '../wire/channel.js';
+import type { Channel, ChannelHandler } from '../wire/channel.js';
 import { errorResult } from '../wire/operation-error.js';
 
 /** Bytes of a result besides its value. */
 const overheadBytes = 64;
 
-/** Serves KV.Session to clients. */
-export function acceptOperations(
-  proxy: ProxyHandle,
-  clock: Omit<Clock, 'wall'>,
-  answers: AnswerMemory,
-): Acceptor<SessionResponse, SessionRequest> {
-  return (channel) => new OperationStream(proxy, clock, answers, channel);
-}
-
-/** One client's stream: every operation of a batch runs by itself, and answers are sent as they are ready. */
-class OperationStream implements ChannelHandler<SessionRequest> {
+/** Serves KV.Session to one client: every operation of a batch runs by itself, and answers are sent as they are ready. */
+export class OperationStream implements ChannelHandler<SessionRequest> {
   readonly #proxy: ProxyHandle;
   readonly #clock: Omit<Clock, 'wall'>;
   readonly #channel: Channel<SessionResponse>;
-  readonly #room: AnswerRoom;
+  readonly #budget: ResponseBudget;
   readonly #sender: BatchSender<OperationResult, SessionResponse>;
   readonly #portions: Portions<Operation>;
   #inFlight = 0;
   #isFinished = false;
+  /** Set when the process stops: the answer to further operations, and the end of the session. */
+  #stopping: KeychainError | undefined;
 
   constructor(
     proxy: ProxyHandle,
     clock: Omit<Clock, 'wall'>,
-    answers: AnswerMemory,
+    budget: ResponseBudget,
     channel: Channel<SessionResponse>,
   ) {
     this.#proxy = proxy;
     this.#clock = clock;
     this.#channel = channel;
-    this.#room = new AnswerRoom(answers, (error) =>
-      channel.close('its answers are not fetched', error),
-    );
+    this.#budget = budget;
     this.#sender = new BatchSender<OperationResult, SessionResponse>(
       channel,
       messageLimits,
@@ -77,12 +68,12 @@ class OperationStream implements ChannelHandler<SessionRequest> {
     this.#portions.add(token === undefined ? admitted : admitted.map(named));
   }
 
-  /** Counts an operation as in flight. False: there are too many, and this one is refused. */
+  /** Counts an operation as in flight. False: it is refused. */
   #admit({ id }: Operation): boolean {
     this.#inFlight += 1;
     const actual = this.#inFlight + this.#sender.waiting.length;
-    if (actual <= streamOperationsMax) return true;
-    this.#answer(errorResult(id, overloaded(actual)));
+    if (actual <= streamOperationsMax && this.#stopping === undefined) return true;
+    this.#answer(errorResult(id, this.#stopping ?? overloaded(actual)));
     return false;
   }
 
@@ -101,7 +92,7 @@ class OperationStream implements ChannelHandler<SessionRequest> {
   #read(operation: Operation, until: number): Promise<OperationResult> {
     const { id, trace, token, operation: asked } = operation;
     const leftMs = (): number => Math.max(1, Math.ceil(until - this.#clock.monotonic()));
-    return this.#room.read({
+    return this.#budget.read({
       id,
       isWrite: !isRead(asked),
       ask: (valueBytesMax) => {
@@ -122,12 +113,12 @@ class OperationStream implements ChannelHandler<SessionRequest> {
   /** A field and not a method: one function serves all operations of the stream. */
   readonly #answer = (result: OperationResult): void => {
     this.#inFlight -= 1;
-    if (this.#channel.isClosed) this.#room.give(result);
+    if (this.#channel.isClosed) this.#budget.give(result);
     else this.#sender.add(result, valueBytesOf(result) + overheadBytes);
   };
 
   #sent(results: readonly OperationResult[]): void {
-    for (const result of results) this.#room.give(result);
+    for (const result of results) this.#budget.give(result);
     this.#endWhenAnswered();
   }
 
@@ -136,17 +127,22 @@ class OperationStream implements ChannelHandler<SessionRequest> {
     this.#endWhenAnswered();
   }
 
+  drain(error: KeychainError): void {
+    this.#stopping = error;
+    this.finished();
+  }
+
   /** A client that has ended its sending side gets every answer before the session ends. */
   #endWhenAnswered(): void {
     if (this.#isFinished && this.#inFlight === 0 && this.#sender.waiting.length === 0) {
-      this.#channel.close('every operation was answered');
+      this.#channel.close('every operation was answered', this.#stopping);
     }
   }
 
   closed(): void {
     // Operations in flight run to their end; their answers go nowhere.
     this.#portions.clear();
-    for (const result of this.#sender.waiting) this.#room.give(result);
+    for (const result of this.#sender.waiting) this.#budget.give(result);
   }
 }
 

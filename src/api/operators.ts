@@ -1,55 +1,39 @@
-import type { Socket } from 'node:net';
 import { whyNoOperator } from '../auth/claim.js';
 import { noBytes } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import { askedOf, responseTo } from '../data/lookup.js';
-import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
 import type { GetAuthResponse } from '../gen/keychaindb/v1/kv.js';
 import { TelemetryService } from '../gen/keychaindb/v1/telemetry.js';
 import { claimedUser } from '../proxy/audit.js';
 import type { ProxyHandle } from '../proxy/runtime.js';
-import type { Access } from '../rpc/access.js';
+import { notOperator } from '../rpc/access.js';
 import { certifiedUser } from '../rpc/certified-user.js';
+import type { OperatorCheck } from '../rpc/guard.js';
+import type { Peer } from '../rpc/identity.js';
 import { failureOf } from '../rpc/operations.js';
 import type { AuditLog } from '../telemetry/audit-log.js';
-
-/** Calls about the cluster that anybody may make: they show its processes, no key, and change nothing. All others are for operators. */
-const openCalls: ReadonlySet<string> = new Set([
-  CoordinatorService.getMembers.path,
-  CoordinatorService.chainStatus.path,
-  CoordinatorService.clusterStatus.path,
-  CoordinatorService.watchViews.path,
-  CoordinatorService.heartbeat.path,
-]);
 
 /** Milliseconds that the chain may take to identify the caller, and then any node. */
 const strongMs = 1_000;
 const localMs = 500;
 
 /** Keeps the verbs of operators for operators. Coordinators know no users, so the proxy asks a node. */
-export class Operators {
+export class Operators implements OperatorCheck {
   readonly #proxy: Pick<ProxyHandle, 'execute' | 'state' | 'needsUsers'>;
-  readonly #access: Pick<Access, 'notOperator'> | undefined;
   readonly #report: AuditLog;
 
-  /**
-   * @param access of the address for clients; undefined: it has no TLS
-   * @param report writes the audit log
-   */
+  /** @param report writes the audit log */
   constructor(
     proxy: Pick<ProxyHandle, 'execute' | 'state' | 'needsUsers'>,
-    access?: Pick<Access, 'notOperator'>,
     report: AuditLog = () => undefined,
   ) {
     this.#proxy = proxy;
-    this.#access = access;
     this.#report = report;
   }
 
   /** Throws the reason why the caller may not make a call. @param path of the gRPC method */
-  async permit(path: string, token: string | undefined, socket: Socket | undefined): Promise<void> {
-    if (openCalls.has(path)) return;
-    const uncertified = this.#access?.notOperator(socket, path);
+  async permit(path: string, token: string | undefined, peer: Peer): Promise<void> {
+    const uncertified = notOperator(peer, path);
     const caller = { verb: path, user: claimedUser(token) };
     try {
       if (uncertified !== undefined) await this.#permitRoot(token, uncertified);

@@ -1,59 +1,52 @@
-import { type ServerDuplexStream, type ServiceDefinition, status } from '@grpc/grpc-js';
+import { KeychainError, type Reason } from '../base/errors.js';
 import {
   type ServerReflectionRequest,
   type ServerReflectionResponse,
   ServerReflectionService,
 } from '../gen/grpc/reflection/v1/reflection.js';
-import type { GrpcService } from '../net/grpc/grpc-service.js';
-
-type Call = ServerDuplexStream<ServerReflectionRequest, ServerReflectionResponse>;
+import { type Method, serviceNames, stream } from '../rpc/method.js';
+import type { Channel, ChannelHandler } from '../wire/channel.js';
 
 /** Requests of one caller. */
 const waitingMax = 100;
 
 /** Tells tools such as grpcurl which services and messages there are. Older tools ask under another name. */
-export function reflection(services: readonly GrpcService[]): readonly GrpcService[] {
-  const paths = services.flatMap(({ definition }) => Object.values(definition));
-  const names = [...new Set(paths.map(({ path }) => path.split('/')[1] ?? ''))].sort();
-  const implementation = { serverReflectionInfo: (call: Call): void => serve(call, names) };
-  const { serverReflectionInfo } = ServerReflectionService;
-  const path = serverReflectionInfo.path.replace('.v1.', '.v1alpha.');
-  const older: ServiceDefinition = { serverReflectionInfo: { ...serverReflectionInfo, path } };
-  return [ServerReflectionService, older].map((definition) => ({ definition, implementation }));
+export function reflectionMethods(methods: readonly Method[]): readonly Method[] {
+  const names = serviceNames(methods);
+  const { serverReflectionInfo: newer } = ServerReflectionService;
+  const older = { ...newer, path: newer.path.replace('.v1.', '.v1alpha.') };
+  return [newer, older].map((definition) =>
+    stream(definition, (_call, channel) => serve(channel, names)),
+  );
 }
 
 /** Answers one request after the other, and each when the answer before it has left. */
-function serve(call: Call, names: readonly string[]): void {
+function serve(
+  channel: Channel<ServerReflectionResponse>,
+  names: readonly string[],
+): ChannelHandler<ServerReflectionRequest> {
   // The descriptions take memory, and few processes are ever asked for them.
   const answers = import('./reflection-answers.js');
-  const waiting: ServerReflectionRequest[] = [];
-  let isBusy = false;
-  let isEnded = false;
-  const next = (): void => {
-    const request = waiting.shift();
-    isBusy = request !== undefined;
-    if (request !== undefined) {
-      answers.then(
-        ({ answerTo }) => call.write(answerTo(request, names), next),
-        // E.g. another version was installed while this process runs.
-        (error: unknown) => {
-          const details = `the descriptions can't be loaded: ${String(error)}`;
-          call.emit('error', { code: status.UNAVAILABLE, details });
-        },
-      );
-    } else if (isEnded) call.end();
+  const refuse = (reason: Reason, why: string): void =>
+    channel.close(why, new KeychainError(reason, why));
+  let last: Promise<unknown> = answers.catch((error: unknown) =>
+    // E.g. another version was installed while this process runs.
+    refuse('NOT_SERVING', `the descriptions can't be loaded: ${String(error)}`),
+  );
+  let waiting = 0;
+  const answer = async (request: ServerReflectionRequest): Promise<void> => {
+    waiting -= 1;
+    if (channel.isClosed) return;
+    channel.send((await answers).answerTo(request, names));
+    await channel.drained();
   };
-  call.on('data', (request: ServerReflectionRequest) => {
-    if (waiting.length === waitingMax) {
-      const details = `at most ${waitingMax} requests can wait for their answers`;
-      call.emit('error', { code: status.RESOURCE_EXHAUSTED, details });
-      return;
-    }
-    waiting.push(request);
-    if (!isBusy) next();
-  });
-  call.on('end', () => {
-    isEnded = true;
-    if (!isBusy) next();
-  });
+  return {
+    message: (request) => {
+      waiting += 1;
+      if (waiting <= waitingMax) last = last.then(() => answer(request));
+      else refuse('OVERLOADED', `at most ${waitingMax} requests can wait for their answers`);
+    },
+    finished: () => void last.then(() => channel.close('ended by the client')),
+    closed: () => undefined,
+  };
 }

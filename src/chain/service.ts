@@ -1,38 +1,18 @@
-import { deadlineMsDefault, deadlineMsMax } from '../base/limits.js';
-import type { ChainServer } from '../gen/keychaindb/v1/chain.js';
-import { serveBidi } from '../net/dial/connections.js';
-import { answer } from '../net/grpc/grpc-answer.js';
-import type { KvHandler, KvStreams } from '../rpc/operations.js';
+import type { OperationLimits } from '../data/limits.js';
+import { ChainService } from '../gen/keychaindb/v1/chain.js';
+import { KVService } from '../gen/keychaindb/v1/kv.js';
+import { type Method, stream, unary } from '../rpc/method.js';
+import { operationMethods } from '../rpc/operations.js';
 import type { NodeHandle } from './node.js';
 
-/** KV at a node: Get is answered here; Put and Delete only by the head. `node`: the present incarnation. */
-export function nodeKvHandler(node: () => NodeHandle): KvHandler {
-  return {
-    budgetMs,
-    execute: (operation) => node().execute(operation),
-  };
-}
-
-export function nodeKvService(node: () => NodeHandle): KvStreams {
-  return {
-    session: serveBidi((channel) => node().acceptOperations(channel)),
-    watch: serveBidi((channel) => node().acceptWatch(channel)),
-  };
-}
-
-export function nodeChainService(node: () => NodeHandle): ChainServer {
-  return {
-    follow: serveBidi((channel) => node().acceptFollow(channel)),
-    peer: serveBidi((channel) => node().acceptPeer(channel)),
-    inspect: (call, callback) => {
-      const inspected = async () => node().inspect(call.request.hash);
-      answer(inspected(), callback);
-    },
-  };
-}
-
-/** Milliseconds that a call may take: 5 s if its caller names no deadline, never more than 60 s. */
-function budgetMs(leftMs: number | undefined): number {
-  if (leftMs === undefined) return deadlineMsDefault;
-  return Math.max(1, Math.min(deadlineMsMax, Math.floor(leftMs)));
+/** What a node offers. It answers reads itself, and writes only as the head. @param node the present incarnation */
+export function nodeMethods(node: () => NodeHandle, limits: OperationLimits): readonly Method[] {
+  return [
+    ...operationMethods({ execute: (operation) => node().execute(operation) }, limits),
+    stream(KVService.session, (_call, channel) => node().acceptOperations(channel)),
+    stream(KVService.watch, (_call, channel) => node().acceptWatch(channel)),
+    stream(ChainService.follow, (_call, channel) => node().acceptFollow(channel)),
+    stream(ChainService.peer, (_call, channel) => node().acceptPeer(channel)),
+    unary(ChainService.inspect, (_call, { hash }) => node().inspect(hash)),
+  ];
 }

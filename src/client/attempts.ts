@@ -1,10 +1,9 @@
 import type { Cancel, Clock } from '../base/clock.js';
 import { KeychainError, type Reason } from '../base/errors.js';
-import type { CallFailure } from '../retry/grpc-call.js';
+import type { CallFailure } from '../net/dial/grpc-call.js';
 import {
   type AttemptHistory,
   type AttemptOutcome,
-  answerWithinMs,
   attemptHistory,
   attemptTimeoutMs,
   begin,
@@ -14,6 +13,7 @@ import {
   type OperationKind,
   reasonAtDeadline,
 } from '../retry/retry.js';
+import { answerWithinMs } from '../rpc/call.js';
 
 /** The refusal of a proxy; becomes an error object only if the caller is told of it. */
 export interface Refusal {

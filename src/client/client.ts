@@ -1,4 +1,4 @@
-import type { Interceptor, MethodDefinition } from '@grpc/grpc-js';
+import type { MethodDefinition } from '@grpc/grpc-js';
 import { endpointOf } from '../base/address.js';
 import { noBytes } from '../base/bytes.js';
 import { type Clock, systemClock } from '../base/clock.js';
@@ -28,13 +28,13 @@ import {
   TelemetryService,
 } from '../gen/keychaindb/v1/telemetry.js';
 import { Locks } from '../locks/locks.js';
-import { sendingToken } from '../net/grpc/bearer-token.js';
+import { failureOf, isReady, metadataOf, noMetadata } from '../net/dial/grpc-call.js';
 import { clientConnector } from '../net/tls/secure-connector.js';
-import { type ClusterVerbs, clusterVerbs } from '../retry/cluster-verbs.js';
-import { failureOf, isReady, noMetadata } from '../retry/grpc-call.js';
+import type { ClusterVerbs } from '../retry/cluster-verbs.js';
 import { parseTraceparent } from '../wire/trace-context.js';
 import { type AttemptResult, runOperation } from './attempts.js';
 import { Auth } from './auth-client.js';
+import { clusterVerbs } from './cluster-verbs.js';
 import { Endpoint } from './endpoint.js';
 import type {
   AddOptions,
@@ -136,7 +136,6 @@ class Client implements KeychainClient {
   readonly locks: Locks;
   /** Gets, puts and deletes that wait for their answer. */
   #operations = 0;
-  readonly #interceptors: Interceptor[];
   #isClosed = false;
 
   constructor({
@@ -156,7 +155,6 @@ class Client implements KeychainClient {
     const login = user === undefined ? undefined : new Login(() => this.#logIn(user, password));
     const token = login?.token;
     this.#login = login;
-    this.#interceptors = token === undefined ? [] : [sendingToken(token)];
     this.#targets = new Rotation(
       addresses.map((address) => {
         const connection = new ProxyConnection(address, clock, connector);
@@ -447,14 +445,15 @@ class Client implements KeychainClient {
     // The client may have been closed meanwhile: a closed channel throws.
     if (this.#isClosed) return { type: 'closed', hasLeft: false };
     const deadline = new Date(wall + remainingMs);
+    const token = this.#login?.token();
     return new Promise((resolve) => {
       connection.calls.makeUnaryRequest(
         path,
         requestSerialize,
         responseDeserialize,
         request,
-        noMetadata,
-        { deadline, interceptors: this.#interceptors },
+        token === undefined ? noMetadata : metadataOf({ authorization: `Bearer ${token}` }),
+        { deadline },
         (error, response) => {
           const result: AttemptResult<Response> =
             error === null

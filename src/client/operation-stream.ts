@@ -3,7 +3,7 @@ import type { KeychainError, Reason } from '../base/errors.js';
 import { copyEvery, youngMap } from '../base/young-copy.js';
 import type { Asked } from '../data/operation.js';
 import type { OperationResult, SessionRequest, SessionResponse } from '../gen/keychaindb/v1/kv.js';
-import { answerWithinMs } from '../retry/retry.js';
+import { answerWithinMs } from '../rpc/call.js';
 import { BatchSender } from '../wire/batch-sender.js';
 import type { Channel, ChannelHandler } from '../wire/channel.js';
 import { toOperationError } from '../wire/operation-error.js';

@@ -10,9 +10,9 @@ import {
   type WatchResponse,
 } from '../gen/keychaindb/v1/kv.js';
 import { openBidi, StreamConnection } from '../net/dial/connections.js';
+import { clientOptions, isReady, newConnection } from '../net/dial/grpc-call.js';
 import { credentialsOf } from '../net/tls/grpc-credentials.js';
 import type { SecureConnector } from '../net/tls/secure-connector.js';
-import { clientOptions, isReady, newConnection } from '../retry/grpc-call.js';
 import type { Channel, ChannelHandler } from '../wire/channel.js';
 import type { Connection } from './endpoint.js';
 

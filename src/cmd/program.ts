@@ -7,10 +7,8 @@ import { logLevels } from '../telemetry/log-levels.js';
 import type { DemoFlags } from './demo/plan.js';
 import { completion, type ShellName, shellNames } from './flags/completion.js';
 import { applyConfigFile } from './flags/config-file.js';
-import type { CoordinatorFlags } from './flags/coordinator-flags.js';
 import { acceptEtcdFlags } from './flags/etcd-flags.js';
 import { extendFlags } from './flags/flag-input.js';
-import type { NodeFlags } from './flags/node-flags.js';
 import {
   addCacheFlags,
   addCompactionFlags,
@@ -33,8 +31,7 @@ import {
   processId,
   wholeNumber,
 } from './flags/options.js';
-import type { ProxyFlags } from './flags/proxy-flags.js';
-import type { ServerFlags } from './flags/server-flags.js';
+import type { CoordinatorFlags, NodeFlags, ProxyFlags, ServerFlags } from './flags/role-flags.js';
 import { addTelemetryFlags } from './flags/telemetry-flags.js';
 import { addTlsFlags } from './flags/tls-flags.js';
 import { shell } from './shell/shell.js';
@@ -223,7 +220,7 @@ function server(): Command {
   );
   return addTlsFlags(addTelemetryFlags(addCompactionFlags(command))).action(
     async (flags: ServerFlags) => {
-      const { runServer } = await import('./server.js');
+      const { runServer } = await import('./roles.js');
       process.exit(await runServer(flags));
     },
   );
@@ -238,7 +235,7 @@ function coordinator(): Command {
   });
   return addTlsFlags(addTelemetryFlags(addTimingFlags(command))).action(
     async (flags: CoordinatorFlags) => {
-      const { runCoordinator } = await import('./coordinator.js');
+      const { runCoordinator } = await import('./roles.js');
       await runCoordinator(flags);
       process.exit(exitCodes.ok);
     },
@@ -290,7 +287,7 @@ function node(): Command {
   const withLimits = addTokenFlags(addCacheFlags(addLimitFlags(command)));
   return addTlsFlags(addTelemetryFlags(addCompactionFlags(withLimits))).action(
     async (flags: NodeFlags) => {
-      const { runNode } = await import('./node.js');
+      const { runNode } = await import('./roles.js');
       await runNode(flags);
       process.exit(exitCodes.ok);
     },
@@ -306,7 +303,7 @@ function proxy(): Command {
         const { runWorkers } = await import('./workers/workers.js');
         process.exit(await runWorkers(flags));
       }
-      const { runProxy } = await import('./proxy.js');
+      const { runProxy } = await import('./roles.js');
       await runProxy({ flags });
       process.exit(exitCodes.ok);
     },

@@ -1,8 +1,9 @@
 /*
  * A worker of a proxy or a server, as the primary of workers.ts starts it.
  */
+
 import { exitCodes } from '../base/exit-codes.js';
-import { runProxy } from './proxy.js';
+import { runProxy } from './roles.js';
 import { collectGarbageRarely, failed, keepDebuggerShut } from './terminal/process.js';
 import { WorkerLink } from './workers/worker-link.js';
 

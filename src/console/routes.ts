@@ -1,14 +1,14 @@
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
-import type { HttpReply, HttpRequest, Route } from '../api/rest/route.js';
 import { KeychainError } from '../base/errors.js';
+import type { HttpReply, HttpRequest, Route } from '../net/http/route.js';
 
 /** The files of the console, which `bundle.mjs` makes. */
 const folder = new URL('./page/', import.meta.url);
 
 /** The console: web pages that use the public API alone. */
 export const consoleRoutes: readonly Route[] = [
-  { method: 'GET', path: '/', run: (_, { message }) => page(message) },
+  { method: 'GET', path: '/', run: (_, { call }) => page(call.message) },
   { method: 'GET', path: '/console/', run: (_, request) => asset(request) },
 ];
 
@@ -31,7 +31,7 @@ const noStore = { 'cache-control': 'no-cache' };
 /** The name of a file changes with its content. */
 const forEver = { 'cache-control': 'public, max-age=31536000, immutable' };
 
-async function asset({ rest, message }: HttpRequest): Promise<HttpReply> {
+async function asset({ rest, call: { message } }: HttpRequest): Promise<HttpReply> {
   const reply = /^[\w-]+\.\w+$/.test(rest) ? await fileReply(rest, message) : undefined;
   if (reply !== undefined) return { ...reply, headers: { ...reply.headers, ...forEver } };
   throw new KeychainError('ROUTE_NOT_FOUND', `there is no GET /console/${rest}`);

@@ -1,13 +1,8 @@
-import { Metadata } from '@grpc/grpc-js';
-import type { Clock } from '../base/clock.js';
+import { type Clock, pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
-import { recordLevelKnown } from '../base/record-level.js';
-import { RaftClient, type RaftServer } from '../gen/keychaindb/v1/raft.js';
-import { answer } from '../net/grpc/grpc-answer.js';
-import { introducing } from '../net/grpc/grpc-handshake.js';
-import type { Handshake } from '../net/grpc/handshake.js';
-import { credentialsOf } from '../net/tls/grpc-credentials.js';
-import { callOnce } from './one-call.js';
+import { RaftService } from '../gen/keychaindb/v1/raft.js';
+import { type Method, unary } from '../rpc/method.js';
+import { type Network, TransportError } from '../rpc/network.js';
 
 /**
  * Asks a coordinator, also this one, to mark its folder for records of this level; resolves when the folder is marked. Rejects if the
@@ -15,33 +10,42 @@ import { callOnce } from './one-call.js';
  */
 export type PrepareRecords = (address: string, records: number, timeoutMs: number) => Promise<void>;
 
-/** Asks over a separate connection, as this happens only once for each level. */
-export function askToPrepare(clock: Clock, handshake: Handshake): PrepareRecords {
-  // In a new cluster the other coordinator may not listen yet, so the call waits for a connection.
-  const options = {
-    interceptors: [introducing(handshake)],
-    'grpc.initial_reconnect_backoff_ms': 50,
-  };
+/** Milliseconds between two attempts to connect. */
+const connectPauseMs = 50;
+
+export function askToPrepare(network: Network, clock: Clock): PrepareRecords {
   return async (address, records, timeoutMs) => {
-    const client = new RaftClient(address, credentialsOf(handshake.connector), options);
-    await callOnce(client, clock.wall() + timeoutMs, (service, call, done) =>
-      service.prepareRecords({ records }, new Metadata({ waitForReady: true }), call, done),
-    );
+    const deadline = clock.monotonic() + timeoutMs;
+    for (;;) {
+      try {
+        const options = { timeoutMs: deadline - clock.monotonic() };
+        await network.call(address, RaftService.prepareRecords, { records }, options);
+        return;
+      } catch (error) {
+        // In a new cluster the other coordinator may not listen yet.
+        const isUnsent = error instanceof TransportError && !error.wasSent;
+        if (!isUnsent || clock.monotonic() + connectPauseMs >= deadline) throw error;
+        await pause(clock, connectPauseMs);
+      }
+    }
   };
 }
 
-/** @param raise marks the own folder for records of a level; resolves when that is on the disk */
-export function preparesRecords(
+/**
+ * @param known the newest level of records that this coordinator reads
+ * @param raise marks the own folder for records of a level; resolves when that is on the disk
+ */
+export function prepareMethod(
   id: string,
+  known: number,
   raise: (records: number) => Promise<void>,
-): RaftServer['prepareRecords'] {
-  const prepare = async (records: number): Promise<Record<string, never>> => {
-    if (records > recordLevelKnown) {
-      const message = `coordinator ${id} reads records through level ${recordLevelKnown}, not ${records}: start it with the program of the others`;
+): Method {
+  return unary(RaftService.prepareRecords, async (_call, { records }) => {
+    if (records > known) {
+      const message = `coordinator ${id} reads records through level ${known}, not ${records}: start it with the program of the others`;
       throw new KeychainError('VERSION_UNKNOWN', message);
     }
     await raise(records);
     return {};
-  };
-  return ({ request }, callback) => answer(prepare(request.records), callback);
+  });
 }

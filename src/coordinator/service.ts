@@ -1,106 +1,89 @@
-import type { handleUnaryCall, ServerUnaryCall } from '@grpc/grpc-js';
 import type { Clock } from '../base/clock.js';
 import { KeychainError, reasonStatus } from '../base/errors.js';
-import { deadlineMsDefault, deadlineMsMax } from '../base/limits.js';
 import type { Timing } from '../base/timing.js';
-import type { CoordinatorServer } from '../gen/keychaindb/v1/coordinator.js';
-import { serveBidi, serveServerStream } from '../net/dial/connections.js';
-import { answer } from '../net/grpc/grpc-answer.js';
-import type { Handshake } from '../net/grpc/handshake.js';
+import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
+import type { Handshake } from '../rpc/handshake.js';
+import { type Definition, type Method, stream, unary } from '../rpc/method.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
 import { repeatingViews } from '../wire/view-streams.js';
 import type { CoordinatorGroup } from './group.js';
 import type { CoordinatorHandle } from './runtime.js';
 
-/** Milliseconds by which an answer is sent before the caller's deadline, so that it still arrives. */
-const answerEarlyMs = 50;
+export interface CoordinatorParts {
+  readonly coordinator: CoordinatorHandle;
+  readonly group: CoordinatorGroup;
+  readonly clock: Clock;
+  readonly meter: RequestMeter;
+  readonly handshake: Pick<Handshake, 'refused'>;
+  readonly timing: Timing;
+}
 
-/** The Coordinator service of one coordinator. Any coordinator answers every verb. */
-export function coordinatorService(
-  coordinator: CoordinatorHandle,
-  group: CoordinatorGroup,
-  clock: Clock,
-  meter: RequestMeter,
-  handshake: Handshake,
-  { detectionMs: silenceMs }: Timing,
-): CoordinatorServer {
-  const verb = countedVerbs(clock, meter);
-  /** Serves a verb that changes something. Its answer is empty. */
+const service = CoordinatorService;
+
+/** The Coordinator service. Any coordinator answers every method. */
+export function coordinatorMethods(parts: CoordinatorParts): readonly Method[] {
+  const { coordinator, group, clock, handshake, timing } = parts;
+  const { operator } = coordinator;
+  const counted = countedMethods(parts);
+  /** A method that changes something. Its response is empty. */
   const change = <Request>(
-    name: string,
+    definition: Definition<Request, object>,
     run: (request: Request, timeoutMs: number) => Promise<void>,
-  ): handleUnaryCall<Request, Record<string, never>> =>
-    verb(name, async (request, timeoutMs) => {
-      await run(request, timeoutMs);
-      return {};
-    });
-  return {
-    getMembers: verb('get_members', async ({ stale }, timeoutMs) => {
-      if (!stale) await group.settleReads(timeoutMs);
+  ): Method => counted(definition, (request, ms) => run(request, ms).then(() => ({})));
+  const views = repeatingViews(coordinator.acceptWatch, {
+    clock,
+    silenceMs: timing.detectionMs,
+    newest: () => coordinator.view,
+  });
+
+  return [
+    counted(service.getMembers, async ({ stale }, ms) => {
+      if (!stale) await group.settleReads(ms);
       return { view: coordinator.members() };
     }),
-    addMember: change('add_member', (request, timeoutMs) =>
-      coordinator.operator.addMember(request, timeoutMs),
-    ),
-    removeMember: change('remove_member', (request, timeoutMs) =>
-      coordinator.operator.removeMember(request, timeoutMs),
-    ),
-    drainMember: change('drain_member', (request, timeoutMs) =>
-      coordinator.operator.drainMember(request, timeoutMs),
-    ),
-    reorderChain: change('reorder_chain', (request, timeoutMs) =>
-      coordinator.operator.reorderChain(request, timeoutMs),
-    ),
-    recoverChain: change('recover_chain', (request, timeoutMs) =>
-      coordinator.operator.recoverChain(request, timeoutMs),
-    ),
-    setChainLength: change('set_chain_length', (request, timeoutMs) =>
-      coordinator.operator.setChainLength(request, timeoutMs),
-    ),
-    joinCluster: change('join_cluster', ({ id, address }, timeoutMs) =>
-      group.join(id, address, timeoutMs),
-    ),
-    removeFromCluster: change('remove_from_cluster', ({ id }, timeoutMs) =>
-      group.remove(id, timeoutMs),
-    ),
-    transferLeadership: verb('transfer_leadership', async ({ id }, timeoutMs) => ({
-      leader: await group.transfer(id, timeoutMs),
+    change(service.addMember, (request, ms) => operator.addMember(request, ms)),
+    change(service.removeMember, (request, ms) => operator.removeMember(request, ms)),
+    change(service.drainMember, (request, ms) => operator.drainMember(request, ms)),
+    change(service.reorderChain, (request, ms) => operator.reorderChain(request, ms)),
+    change(service.recoverChain, (request, ms) => operator.recoverChain(request, ms)),
+    change(service.setChainLength, (request, ms) => operator.setChainLength(request, ms)),
+    change(service.joinCluster, ({ id, address }, ms) => group.join(id, address, ms)),
+    change(service.removeFromCluster, ({ id }, ms) => group.remove(id, ms)),
+    counted(service.transferLeadership, async ({ id }, ms) => ({
+      leader: await group.transfer(id, ms),
     })),
-    chainStatus: verb('chain_status', async () => ({
+    counted(service.chainStatus, async () => ({
       ...coordinator.chainStatus(),
       refused: handshake.refused,
     })),
-    clusterStatus: verb('cluster_status', ({ local }) => group.status(local)),
-    snapshotCluster: verb('snapshot_cluster', (_request, timeoutMs) => group.snapshot(timeoutMs)),
-    watchViews: serveServerStream(
-      repeatingViews(coordinator.acceptWatch, { clock, silenceMs, newest: () => coordinator.view }),
-    ),
-    heartbeat: serveBidi(coordinator.acceptHeartbeat),
-  };
+    counted(service.clusterStatus, ({ local }) => group.status(local)),
+    counted(service.snapshotCluster, (_request, ms) => group.snapshot(ms)),
+    stream(service.watchViews, (_call, channel) => views(channel)),
+    stream(service.heartbeat, (_call, channel) => coordinator.acceptHeartbeat(channel)),
+  ];
 }
 
-/** Serves single verbs, and counts their answers with their durations. */
-function countedVerbs(clock: Clock, meter: RequestMeter) {
+/** Makes methods that count their responses and durations: `GetMembers` under the name `get_members`. */
+function countedMethods({ clock, meter }: CoordinatorParts) {
   return <Request, Response>(
-    name: string,
-    run: (request: Request, timeoutMs: number) => Promise<Response>,
-  ): handleUnaryCall<Request, Response> =>
-    (call, callback) => {
-      const done = run(call.request, timeoutOf(call, clock));
+    definition: Definition<Request, Response>,
+    run: (request: Request, timeoutMs: number) => Promise<NoInfer<Response>>,
+  ): Method => {
+    const name = definition.path
+      .replace(/^.*\//, '')
+      .replace(/\B[A-Z]/g, '_$&')
+      .toLowerCase();
+    return unary(definition, async (call, request) => {
       const from = clock.monotonic();
-      const count = (reason: string): void =>
+      let reason = '';
+      try {
+        return await run(request, call.timeoutMs);
+      } catch (error) {
+        reason = KeychainError.from(error).reason;
+        throw error;
+      } finally {
         meter.observe(name, reasonStatus(reason), reason, clock.monotonic() - from);
-      done.then(
-        () => count(''),
-        (error: unknown) => count(KeychainError.from(error).reason),
-      );
-      answer(done, callback);
-    };
-}
-
-function timeoutOf(call: ServerUnaryCall<unknown, unknown>, clock: Clock): number {
-  const deadline = call.getDeadline();
-  const at = typeof deadline === 'number' ? deadline : deadline.getTime();
-  if (!Number.isFinite(at)) return deadlineMsDefault;
-  return Math.min(Math.max(1, at - clock.wall() - answerEarlyMs), deadlineMsMax);
+      }
+    });
+  };
 }

@@ -3,13 +3,14 @@ import { askedOf, responseTo } from '../data/lookup.js';
 import type { RequestOf, ResponseOf, Verb } from '../data/operation.js';
 import type { ResponseHeader } from '../gen/etcdserverpb/header.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
-import { failureOf, type KvHandler } from '../rpc/operations.js';
+import { timeoutOf } from '../rpc/call.js';
+import { type Executor, failureOf } from '../rpc/operations.js';
 import type { AskedServer, Call } from './call.js';
 import { Headers } from './header.js';
 
 /** What the calls of all clients share. */
 export interface CallsOptions {
-  readonly handler: KvHandler;
+  readonly handler: Executor;
   /** The name of this process. */
   readonly name: string;
   readonly clock: Clock;
@@ -58,7 +59,7 @@ class ClientCall implements Call {
     this.#place = place;
     this.#deadline =
       place.leftMs === undefined ? undefined : options.clock.monotonic() + place.leftMs;
-    this.#until = options.clock.monotonic() + options.handler.budgetMs(place.leftMs);
+    this.#until = options.clock.monotonic() + timeoutOf(place.leftMs);
   }
 
   get token(): string | undefined {
@@ -80,9 +81,7 @@ class ClientCall implements Call {
     // Each page of a list has its own time, so only the client's deadline ends a read that makes progress.
     const now = clock.monotonic();
     const isPage = verb === 'range';
-    const ownMs = isPage
-      ? handler.budgetMs(this.#deadline && this.#deadline - now)
-      : this.#until - now;
+    const ownMs = isPage ? timeoutOf(this.#deadline && this.#deadline - now) : this.#until - now;
     const leftMs = Math.min(ownMs, withinMs);
     const { result } = await handler.execute({
       id: 0,

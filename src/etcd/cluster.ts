@@ -84,7 +84,7 @@ export function clusterCalls(options: ClusterOptions): readonly UnaryCall[] {
 }
 
 /** A call for a task that KeychainDB does in another way. */
-function refused<Request, Response>(
+function refused<Request, Response extends object>(
   method: MethodDefinition<Request, Response>,
   advice: string,
 ): UnaryCall {

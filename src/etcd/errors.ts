@@ -1,5 +1,6 @@
 import { status } from '@grpc/grpc-js';
 import { KeychainError, type Reason, reasonStatus, statusNumber } from '../base/errors.js';
+import { StatusError } from '../rpc/method.js';
 
 /** Clients of etcd recognize an error by its text, so these texts are part of the API. Each begins with `etcdserver: `. */
 const errors = {
@@ -79,18 +80,9 @@ const namesByReason: Partial<Record<Reason, EtcdErrorName>> = {
   NOT_PERMITTED: 'denied',
 };
 
-/** An answer that says why a call failed. It has no stack trace: only faults of the program have one. */
-export class EtcdError extends Error {
+/** An error with the code and the text that etcd would send. */
+export class EtcdError extends StatusError {
   override readonly name = 'EtcdError';
-  readonly code: status;
-
-  constructor(code: status, message: string) {
-    const { stackTraceLimit } = Error;
-    Error.stackTraceLimit = 0;
-    super(message);
-    Error.stackTraceLimit = stackTraceLimit;
-    this.code = code;
-  }
 }
 
 export function etcdError(name: EtcdErrorName): EtcdError {
@@ -119,11 +111,12 @@ function nameOfMissing({ reason, metadata }: KeychainError): EtcdErrorName | und
   return lacks === 'user' ? 'noRootUser' : 'rootWithoutRole';
 }
 
-/** The same for the end of a stream, which takes only errors of ours: with the text of etcd, and nearly the same code. */
+/** The same for the end of a stream, which takes only errors of ours. gRPC sends the status of the cause. */
 export function toStreamError(thrown: unknown): KeychainError {
-  const { code, message } = toEtcdError(thrown);
-  const { reason } = KeychainError.from(thrown);
-  return new KeychainError(code === status.UNAVAILABLE ? 'NOT_SERVING' : reason, message);
+  const error = toEtcdError(thrown);
+  const reason =
+    error.code === status.UNAVAILABLE ? 'NOT_SERVING' : KeychainError.from(thrown).reason;
+  return new KeychainError(reason, error.message, {}, error);
 }
 
 /** Is it an error of this name? */

@@ -11,7 +11,7 @@ import { type UnaryCall, unary } from './unary-calls.js';
 
 /** The calls of the services Lock and Election with one answer. Some of them wait until the client has its turn. */
 export function lockCalls(watches: Watching): readonly UnaryCall[] {
-  function served<Request, Response>(
+  function served<Request, Response extends object>(
     method: MethodDefinition<Request, Response>,
     run: (call: Call, request: Request, store: CallStore) => Promise<Response>,
   ): UnaryCall {

@@ -37,7 +37,7 @@ export function acceptSnapshots(
   return (channel) => {
     void serve(channel);
     const ignore = (): void => undefined;
-    return { message: ignore, finished: ignore, closed: ignore };
+    return { message: ignore, finished: ignore, drain: ignore, closed: ignore };
   };
 }
 

@@ -1,14 +1,14 @@
-import type { MethodDefinition } from '@grpc/grpc-js';
+import { encoded } from '../base/message-writer.js';
 import { AuthService } from '../gen/etcdserverpb/auth.js';
-import { KVService } from '../gen/etcdserverpb/kv.js';
+import { KVService, RangeResponse } from '../gen/etcdserverpb/kv.js';
 import { LeaseService } from '../gen/etcdserverpb/lease.js';
 import { MaintenanceService } from '../gen/etcdserverpb/maintenance.js';
+import type { Definition } from '../rpc/method.js';
 import { authenticate, authStatus, disableAuth, enableAuth } from './auth.js';
 import type { Call } from './call.js';
 import { compact } from './compact.js';
 import { deleteRange } from './delete-range.js';
-import { joined, lengthOf, type Piece } from './encoded.js';
-import { etcdError } from './errors.js';
+import type { Piece } from './encoded.js';
 import { grantLease, leaseTimeToLive, listLeases, revokeLease } from './lease.js';
 import { alarm } from './maintenance.js';
 import { put } from './put.js';
@@ -35,43 +35,27 @@ import {
 /** Bytes of an answer that is put together in memory. */
 export const answerBytesMax = 64 << 20;
 
-/** A call with one request and one answer. */
+/** The translation of a call with one request and one response. */
 export interface UnaryCall {
-  readonly method: MethodDefinition<unknown, unknown>;
+  readonly method: Definition;
   /** Throws EtcdError and KeychainError. */
-  run(call: Call, request: unknown): Promise<unknown>;
+  run(call: Call, request: unknown): Promise<object> | object;
 }
 
-/** The compiler can't tell that the methods in a list belong to their own translations, so it looks at each one here. */
-export function unary<Request, Response>(
-  method: MethodDefinition<Request, Response>,
-  run: (call: Call, request: Request) => Promise<Response> | Response,
+/** @param run may answer with the pieces of an encoded response */
+export function unary<Request, Response extends object>(
+  method: Definition<Request, Response>,
+  run: (call: Call, request: Request) => Promise<Response | readonly Piece[]> | Response,
 ): UnaryCall {
-  return {
-    method: method as MethodDefinition<unknown, unknown>,
-    run: async (call, request) => run(call, request as Request),
-  };
-}
-
-/** A call whose answer may come in pieces, for a transport that sends whole messages. */
-function whole<Request, Response extends { readonly header: unknown }>(
-  method: MethodDefinition<Request, Response>,
-  run: (call: Call, request: Request) => Promise<Response | readonly Piece[]>,
-): UnaryCall {
-  return unary(method, async (call, request) => {
-    const answer = await run(call, request);
-    if ('header' in answer) return answer;
-    if (lengthOf(answer) > answerBytesMax) throw etcdError('answerTooLarge');
-    return method.responseDeserialize(await joined(answer));
-  });
+  return { method: method as Definition, run };
 }
 
 /** The calls that need nothing but our operations. cluster.ts and lock-calls.ts list the others. */
 export const unaryCalls: readonly UnaryCall[] = [
-  whole(KVService.range, range),
+  unary({ ...KVService.range, responseSerialize: (each) => encoded(RangeResponse, each) }, range),
   unary(KVService.put, put),
-  whole(KVService.deleteRange, deleteRange),
-  whole(KVService.txn, txn),
+  unary(KVService.deleteRange, deleteRange),
+  unary(KVService.txn, txn),
   unary(KVService.compact, compact),
   unary(LeaseService.leaseGrant, grantLease),
   unary(LeaseService.leaseRevoke, revokeLease),

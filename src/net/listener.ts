@@ -1,125 +1,65 @@
 import type { Socket } from 'node:net';
-import type { Server } from '@grpc/grpc-js';
-import { HealthImplementation } from 'grpc-health-check';
+import { BehaviorSubject } from 'rxjs';
 import { pause, systemClock } from '../base/clock.js';
-import { messageBytesMax } from '../base/limits.js';
-import { Arriving } from '../rpc/request-memory.js';
-import { FramedServer } from './framed-server.js';
-import type { OwnCluster } from './grpc/cluster-name.js';
-import type { DirectCalls } from './grpc/direct-calls.js';
-import { guarded } from './grpc/grpc-handshake.js';
-import type { GrpcService } from './grpc/grpc-service.js';
-import type { Handshake } from './grpc/handshake.js';
-import { GrpcCalls } from './grpc/server.js';
+import { Guard, type GuardOptions } from '../rpc/guard.js';
+import { serviceNames } from '../rpc/method.js';
+import { FramedServer } from './frames/server.js';
+import { healthMethods } from './grpc/health.js';
+import { serveGrpc } from './grpc/server.js';
+import type { Endpoint, Listener } from './http/endpoint.js';
+import { Router } from './http/router.js';
 import { Http2Server } from './http2/server.js';
 import { type PortSecurity, secured } from './secure-port.js';
-import { SharedPort } from './shared-port.js';
+import { type Protocols, SharedPort } from './shared-port.js';
 
-export interface GrpcListener {
-  /** host:port where it listens. */
-  readonly address: string;
-  /** Sets the answer of grpc.health.v1. */
-  serving(isServing: boolean): void;
-  /** Refuses new calls, lets running unary calls end for a while, then cuts them. */
-  close(): Promise<void>;
-}
+/** Milliseconds that the running calls of clients may take when a listener closes: more than the 5 s of a call without a deadline. */
+const clientsDrainMs = 6_000;
+/** The same for other processes, which repeat their calls elsewhere. */
+const processesDrainMs = 1_000;
 
-/** Milliseconds that running calls may take when a server closes. */
-const drainMs = 1_000;
-
-export interface ListenOptions {
-  /** host:port; port 0: any free one. */
-  readonly address: string;
-  /** The flag that the address came from. */
-  readonly flag: string;
-  /** Their calls are served over gRPC; their streams also as frames, for our own processes. */
-  readonly services: readonly GrpcService[];
-  /** Serves the calls that it knows at less cost. */
-  readonly direct?: DirectCalls;
-  /** Limits the memory of incomplete requests; shared by all listeners of a process. */
-  readonly arriving?: Arriving;
-  /** Introduces this process to its peers. */
-  readonly handshake: Handshake;
-  /** Refuses calls that name another cluster. */
-  readonly cluster?: OwnCluster;
-  /** Serves HTTP/1.1 at the same address, and is closed with this listener. Without it such connections are ended. */
-  readonly http1?: Http1Connections;
-  /** TLS, and the right to make each call. Without it every caller may do everything. */
+export interface ListenOptions
+  extends Endpoint,
+    Pick<GuardOptions, 'memory' | 'random' | 'handshake'> {
+  /** TLS, and the rights that certificates give. Without it every caller may do everything. */
   readonly security?: PortSecurity | undefined;
-  /** The services bound their answers themselves: clients of etcd get large ranges in one message. */
-  readonly hasLargeAnswers?: boolean;
 }
 
-export interface Http1Connections {
-  take(socket: Socket): void;
-  close(): Promise<void>;
-}
+/** Serves methods over gRPC and frames, and routes over HTTP/1.1, at one address. Rejects with ADDRESS_IN_USE, naming the flag. */
+export async function listen(options: ListenOptions): Promise<Listener> {
+  const { address, flag, http, security } = options;
+  const serving$ = new BehaviorSubject(false);
+  const methods = [...options.methods, ...healthMethods(serviceNames(options.methods), serving$)];
+  const guard = new Guard({ ...options, methods, access: security?.access });
+  const router = http && new Router(guard, http, systemClock);
+  const http2 = new Http2Server(serveGrpc(guard));
+  const framed = new FramedServer(guard);
 
-const noHttp1: Http1Connections = {
-  take: (socket) => void socket.destroy(),
-  close: () => Promise.resolve(),
-};
-
-/** Listens with the services and grpc.health.v1. Rejects with ADDRESS_IN_USE, naming the flag. */
-export async function listen(options: ListenOptions): Promise<GrpcListener> {
-  const { address, flag, services, direct, handshake, cluster, security } = options;
-  const { arriving = new Arriving(), http1 = noHttp1, hasLargeAnswers = false } = options;
-  const health = new HealthImplementation();
-  const serving = (isServing: boolean): void => {
-    const status = isServing ? 'SERVING' : 'NOT_SERVING';
-    for (const name of ['', ...services.map(nameOf)]) health.setStatus(name, status);
-  };
-  serving(false);
-  const calls = new GrpcCalls({
-    services: [
-      ...services.map((service) => guarded(service, handshake, cluster)),
-      serviceOf(health),
-    ],
-    direct,
-    arriving,
-    access: security?.access,
-    sentBytesMax: hasLargeAnswers ? Number.POSITIVE_INFINITY : messageBytesMax,
+  const drop = (socket: Socket): void => void socket.destroy();
+  const open = (at: string, flag: string, protocols: Protocols): Promise<SharedPort> =>
+    SharedPort.listen(at, flag, security === undefined ? protocols : secured(protocols, security));
+  const http1 = router?.take ?? drop;
+  const httpPort =
+    http?.address === undefined
+      ? undefined
+      : await open(http.address, '--http', { http1, http2: drop, frames: drop });
+  const port = await open(address, flag, {
+    http1,
+    http2: (socket) => http2.take(socket),
+    frames: (socket) => framed.take(socket),
   });
-  const http2 = new Http2Server((stream, head, socket) => calls.open(stream, head, socket));
-  const access = security?.access;
-  const framed = new FramedServer({ services, handshake, arriving, ...(access && { access }) });
-  const protocols = {
-    http1: (socket: Socket) => http1.take(socket),
-    http2: (socket: Socket) => http2.take(socket),
-    frames: (socket: Socket) => framed.take(socket),
-  };
-  const port = await SharedPort.listen(
-    address,
-    flag,
-    security === undefined ? protocols : secured(protocols, security),
-  );
+
   return {
     address: port.address,
-    serving,
+    http: httpPort?.address ?? port.address,
+    serving: (isServing) => serving$.next(isServing),
     close: async () => {
-      await port.stop();
-      await Promise.all([http2.close(drainMs), inTime(framed.close()), http1.close()]);
+      await Promise.all([port.stop(), httpPort?.stop()]);
+      const drainMs = options.operators === undefined ? processesDrainMs : clientsDrainMs;
+      const framesClosed = Promise.race([framed.close(), pause(systemClock, processesDrainMs)]);
+      const closed = Promise.all([http2.close(drainMs), router?.close(drainMs), framesClosed]);
+      // GOAWAY comes first, so that clients open their next streams elsewhere.
+      guard.drain();
+      await closed;
     },
   };
-}
-
-/** E.g. `keychaindb.v1.KV`. */
-function nameOf({ definition }: GrpcService): string {
-  return Object.values(definition)[0]?.path.split('/')[1] ?? '';
-}
-
-function inTime(done: Promise<void>): Promise<void> {
-  return Promise.race([done, pause(systemClock, drainMs)]);
-}
-
-/** The library can only add its service to a server of grpc-js. */
-function serviceOf(health: HealthImplementation): GrpcService {
-  const services: GrpcService[] = [];
-  const server: Pick<Server, 'addService'> = {
-    addService: (definition, implementation) => void services.push({ definition, implementation }),
-  };
-  health.addToServer(server as Server);
-  const [service] = services;
-  if (service === undefined) throw new Error('grpc-health-check has added no service');
-  return service;
 }

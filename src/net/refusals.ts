@@ -4,9 +4,9 @@ import type { Duplex } from 'node:stream';
 import { httpNumber, type KeychainError } from '../base/errors.js';
 import { FrameConnection } from './frames/frame-connection.js';
 import { takeOver } from './frames/shared-reads.js';
+import { closingOf } from './frames/stream.js';
 import { errorHeaders } from './grpc/errors.js';
-import { closingOf } from './grpc/framed-stream.js';
-import { errorJson } from './http/error-json.js';
+import { errorJson } from './http/route.js';
 
 /** Milliseconds that a refused client may take to read the answer. */
 const lingerMs = 2_000;

@@ -2,10 +2,10 @@ import type { Socket } from 'node:net';
 import { createServer, type Server, type TLSSocket } from 'node:tls';
 import { KeychainError } from '../base/errors.js';
 import type { Access } from '../rpc/access.js';
-import { keepCertificate } from '../rpc/identity.js';
 import { Refusals } from './refusals.js';
 import type { Protocols, TakeConnection, TlsConnections } from './shared-port.js';
 import type { Certificates } from './tls/certificates.js';
+import { peerOf } from './tls/peer.js';
 
 /** Milliseconds that a client may take to shake hands. */
 const handshakeMs = 10_000;
@@ -64,7 +64,8 @@ class TlsTermination implements TlsConnections {
 
   #opened(socket: TLSSocket): void {
     const take = this.#opening.get(addressOf(socket));
-    keepCertificate(socket);
+    // Read now: this also clears the error that OpenSSL keeps of an untrusted certificate, which would fail the first read.
+    peerOf(socket);
     if (take === undefined) socket.destroy();
     else take(socket);
   }

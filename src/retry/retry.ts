@@ -133,18 +133,6 @@ export const faultsMax = 4;
 /** A doubling stops here, so that shifts stay numbers. */
 const doublingsMax = 10;
 
-/**
- * A server answers before the caller's deadline: by at most so many milliseconds, and at most this part of the time left. The
- * answer has to arrive although the server checks its deadlines only every 20 ms, and both machines are busy.
- */
-const answerEarlyMs = 250;
-const answerEarlyPart = 0.2;
-
-/** Milliseconds that a server may take if its caller has `leftMs` left. */
-export function answerWithinMs(leftMs: number): number {
-  return Math.max(1, leftMs - Math.min(answerEarlyMs, leftMs * answerEarlyPart));
-}
-
 /** @param isLong the operation reads many keys */
 export function attemptHistory(kind: OperationKind, isLong = false): AttemptHistory {
   const ofRead = isLong ? longReadAttemptMs : readAttemptMs;

@@ -1,6 +1,6 @@
 import { toHex } from '../base/bytes.js';
 import { systemRandom } from '../base/random.js';
-import { type ClientConnection, type Identity, identityOf, mayActAs } from './identity.js';
+import { type Identity, mayActAs, type Peer } from './identity.js';
 
 /*
  * The common name of a client's certificate names a user, as in etcd. A request without a token carries a text with this name in the place of the
@@ -12,8 +12,7 @@ const word = `${toHex(systemRandom.bytes(16))} `;
 const known = new WeakMap<Identity, string>();
 
 /** Stands for the token of a login. Undefined: the client has proved no name. */
-export function certifiedToken(connection: ClientConnection): string | undefined {
-  const identity = identityOf(connection);
+export function certifiedToken({ identity }: Peer): string | undefined {
   if (identity?.commonName === undefined) return undefined;
   let token = known.get(identity);
   if (token === undefined) {
@@ -29,7 +28,6 @@ export function certifiedUser(token: string | undefined): string | undefined {
 }
 
 /** Has the other end proved that it is a proxy of the cluster? */
-export function isProxy(connection: ClientConnection): boolean {
-  const identity = identityOf(connection);
+export function isProxy({ identity }: Peer): boolean {
   return identity !== undefined && mayActAs(identity, 'proxy');
 }

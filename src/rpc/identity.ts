@@ -1,6 +1,41 @@
-import type { Duplex } from 'node:stream';
-import { type PeerCertificate, TLSSocket } from 'node:tls';
-import { type CertifiedName, type CertifiedRole, certifiedNames } from './certified-name.js';
+/** The parts that the holder of a certificate may play. A `server` is a coordinator, a node and a proxy. */
+export const certifiedRoles = ['server', 'coordinator', 'node', 'proxy', 'operator'] as const;
+
+export type CertifiedRole = (typeof certifiedRoles)[number];
+
+/** A name that a certificate gives its holder, as a URI among the alternative names: `keychaindb://node/n1`. */
+export interface CertifiedName {
+  readonly role: CertifiedRole;
+  readonly id: string;
+}
+
+const ours = /^keychaindb:\/\/([a-z]+)\/([^/?#]+)$/;
+/** One alternative name, as Node writes them: a value that may be misread stands in quotes. */
+const alternative = /([A-Za-z ]+):("(?:[^"\\]|\\.)*"|[^,"]*)(?:, |$)/y;
+
+export function uriOf({ role, id }: CertifiedName): string {
+  return `keychaindb://${role}/${id}`;
+}
+
+/** Undefined if the URI is no name of ours. */
+export function readUri(uri: string): CertifiedName | undefined {
+  const [, role, id = ''] = ours.exec(uri) ?? [];
+  const known = certifiedRoles.find((each) => each === role);
+  return known && { role: known, id };
+}
+
+/** @param alternatives the alternative names of a certificate, as Node's `subjectaltname` lists them */
+export function certifiedNames(alternatives: string): readonly CertifiedName[] {
+  const names: CertifiedName[] = [];
+  alternative.lastIndex = 0;
+  for (;;) {
+    const match = alternative.lastIndex < alternatives.length && alternative.exec(alternatives);
+    if (!match) return names;
+    const [, kind, value = ''] = match;
+    const name = kind === 'URI' ? readUri(value) : undefined;
+    if (name !== undefined) names.push(name);
+  }
+}
 
 /** The holder of a certificate. */
 export interface Identity {
@@ -9,50 +44,15 @@ export interface Identity {
   readonly names: readonly CertifiedName[];
 }
 
-/** A call that grpc-js serves. */
-interface ServedCall {
-  getAuthContext(): { readonly sslPeerCertificate?: PeerCertificate };
-}
-
-/**
- * A call that grpc-js serves; the `socket` of an HTTP/1.1 request; or `stream.session.socket` of an HTTP/2 stream.
- */
-export type ClientConnection = ServedCall | Duplex | undefined;
-
-const identities = new WeakMap<PeerCertificate, Identity>();
-
-/** The common name of the certificate that a client has proved. Undefined: it has proved none. */
-export function commonNameOf(connection: ClientConnection): string | undefined {
-  return identityOf(connection)?.commonName;
-}
-
-/** Undefined if the other end has proved no certificate: it sent none, or none that is valid here. */
-export function identityOf(connection: ClientConnection): Identity | undefined {
-  const certificate = certificateOf(connection);
-  if (certificate === undefined) return undefined;
-  const known = identities.get(certificate);
-  if (known !== undefined) return known;
-  const { subject, subjectaltname = '' } = certificate;
-  // A subject may have several common names: Node then gives a list.
-  const [commonName] = [subject?.CN].flat();
-  const identity = { commonName, names: certifiedNames(subjectaltname) };
-  identities.set(certificate, identity);
-  return identity;
-}
-
-function certificateOf(connection: ClientConnection): PeerCertificate | undefined {
-  if (connection === undefined) return undefined;
-  if ('getAuthContext' in connection) return connection.getAuthContext().sslPeerCertificate;
-  if (!(connection instanceof TLSSocket) || !connection.authorized) return undefined;
-  const certificate = connection.getPeerCertificate();
-  // Node gives an empty object if there is none.
-  return certificate?.raw === undefined ? undefined : certificate;
-}
-
-/** Reads the certificate of a connection only once: each request asks for it. */
-export function keepCertificate(socket: TLSSocket): void {
-  const certificate = socket.getPeerCertificate();
-  Object.assign(socket, { getPeerCertificate: () => certificate });
+/** The other end of a connection. */
+export interface Peer {
+  /** host:port. */
+  readonly address: string;
+  readonly hasTls: boolean;
+  /** Undefined: it has sent no certificate, or none that is valid here. */
+  readonly identity?: Identity | undefined;
+  /** Why its certificate is not accepted, if it has sent one. */
+  readonly untrusted?: string | undefined;
 }
 
 /** May the holder act in this role? @param id of the process that the holder claims to be; undefined: it names none */

@@ -1,20 +1,80 @@
+import { BinaryReader, WireType } from '@bufbuild/protobuf/wire';
 import { KeychainError } from '../base/errors.js';
-import type { KVServer, Operation, OperationResult } from '../gen/keychaindb/v1/kv.js';
+import { encoded } from '../base/message-writer.js';
+import {
+  type OperationLimits,
+  validateKeySize,
+  validateValueSize,
+  valueBytesFlag,
+} from '../data/limits.js';
+import { askedOf, isRead, showsValues, unaryCalls } from '../data/lookup.js';
+import type { Answer, Asked, UnaryCall } from '../data/operation.js';
+import { KVService, type Operation, type OperationResult } from '../gen/keychaindb/v1/kv.js';
 import { fromOperationError } from '../wire/operation-error.js';
+import type { Call } from './call.js';
+import { type Definition, type Method, unary } from './method.js';
+import { heldBytes } from './response-budget.js';
 
-/** Answers the unary calls of KV, at a proxy or at a node. */
-export interface KvHandler {
-  /**
-   * Milliseconds that an operation may take. `leftMs`: time until the caller's deadline, negative if the deadline has
-   * passed; undefined: the caller set none.
-   */
-  budgetMs(leftMs: number | undefined): number;
+/** Runs our operations: a proxy, or a node. */
+export interface Executor {
   /** May reject, and throw, with KeychainError. */
-  execute(operation: Operation): Promise<OperationResult>;
+  execute(operation: Operation, edge?: 'grpc' | 'http'): Promise<OperationResult>;
 }
 
-/** The streams of KV. `DirectCalls` serves its unary calls. */
-export type KvStreams = Pick<KVServer, 'session' | 'watch'>;
+/** The unary methods of KV: each is one operation. */
+export function operationMethods(executor: Executor, limits: OperationLimits): readonly Method[] {
+  return unaryCalls.map((each) => {
+    const { verb, path, request, response } = each;
+    const definition = {
+      path,
+      requestDeserialize: (bytes: Buffer) => request.decode(bytes),
+      responseSerialize: (message: Answer['value']) => encoded(response, message),
+    };
+    const generated = Object.values(KVService).find((method) => method.path === path);
+    return unary(
+      { ...(generated as Definition<Asked['value'], Answer['value']>), ...definition },
+      (call, asked) =>
+        execute(executor, call, askedOf(verb, asked)).then(({ result }) => {
+          if (result?.$case !== verb) throw failureOf(result);
+          return result.value;
+        }),
+      {
+        bytesMax: operationBytesMax(each, limits),
+        refusal: (bytes, part) => validateMessageSize(each, bytes, part, limits),
+      },
+    );
+  });
+}
+
+/** Nobody waits for the value any more. */
+const goneReader = Promise.resolve<OperationResult>({ id: 0, result: undefined });
+
+/** Runs an operation with the deadline, the trace and the token of a call. Large values wait for the budget of its connection. */
+export function execute(
+  executor: Executor,
+  call: Call,
+  operation: Asked,
+): Promise<OperationResult> {
+  const { trace, token, timeoutMs } = call;
+  const edge = call.transport === 'http' ? 'http' : 'grpc';
+  if (!showsValues(operation)) {
+    return executor.execute({ id: 0, timeoutMs, trace, operation, token }, edge);
+  }
+  const { budget } = call.connection;
+  const until = budget.now() + timeoutMs;
+  const leftMs = (): number => Math.max(1, Math.ceil(until - budget.now()));
+  const ask = (valueBytesMax: number | undefined): Promise<OperationResult> =>
+    call.isGone
+      ? goneReader
+      : executor.execute(
+          { id: 0, timeoutMs: leftMs(), trace, operation, valueBytesMax, token },
+          edge,
+        );
+  return budget.read({ id: 0, isWrite: !isRead(operation), ask, leftMs }).then((result) => {
+    if (heldBytes(result) > 0) call.whenGone(() => budget.give(result));
+    return result;
+  });
+}
 
 /** The error for a result that isn't the answer to the request. */
 export function failureOf(result: OperationResult['result']): KeychainError {
@@ -22,8 +82,66 @@ export function failureOf(result: OperationResult['result']): KeychainError {
   return new KeychainError('INTERNAL', 'the answer is to another operation than was asked');
 }
 
-/** Milliseconds until the deadline of a call; undefined: it has none. */
-export function leftMsOf(deadline: Date | number): number | undefined {
-  const at = typeof deadline === 'number' ? deadline : deadline.getTime();
-  return Number.isFinite(at) ? at - Date.now() : undefined;
+/** Bytes of a message besides its key and value. */
+const otherBytesMax = 1 << 10;
+
+/** Bytes of the largest message that can hold a valid operation. */
+function operationBytesMax(call: UnaryCall, limits: OperationLimits): number {
+  const { hasValue, listBytesMax = otherBytesMax } = call;
+  return limits.keyBytesMax + (hasValue ? limits.valueBytesMax : 0) + listBytesMax;
+}
+
+/**
+ * The error for a message above `operationBytesMax`, before the whole message has arrived: its first bytes name the sizes
+ * of its key and value.
+ */
+function validateMessageSize(
+  call: UnaryCall,
+  bytes: number,
+  part: Uint8Array,
+  limits: OperationLimits,
+): KeychainError {
+  if (call.listBytesMax !== undefined) return validateListSize(call, bytes, limits);
+  const { key, value } = sizesIn(part);
+  const ofKey = validateKeySize(key ?? (call.hasValue ? 0 : bytes), limits);
+  if (ofKey !== undefined) return ofKey;
+  const ofValue = call.hasValue ? validateValueSize(value ?? bytes, limits) : undefined;
+  if (ofValue !== undefined) return ofValue;
+  const limit = operationBytesMax(call, limits);
+  return new KeychainError(
+    'BAD_REQUEST',
+    `the message has ${bytes} bytes and the limit is ${limit}: it has fields that no ${call.verb} has`,
+    { limit: String(limit), actual: String(bytes) },
+  );
+}
+
+function validateListSize(call: UnaryCall, bytes: number, limits: OperationLimits): KeychainError {
+  const limit = operationBytesMax(call, limits);
+  return new KeychainError(
+    'REQUEST_TOO_LARGE',
+    `the message has ${bytes} bytes and the limit is ${limit}: send fewer operations at once, or smaller values`,
+    { limit: String(limit), actual: String(bytes), flag: valueBytesFlag },
+  );
+}
+
+/** Sizes of the fields 1 and 2 of an incomplete message. */
+function sizesIn(part: Uint8Array): { readonly key?: number; readonly value?: number } {
+  const sizes: Record<number, number> = {};
+  const reader = new BinaryReader(part);
+  try {
+    while (reader.pos < reader.len) {
+      const [field, wireType] = reader.tag();
+      if (wireType === WireType.LengthDelimited) {
+        const bytes = reader.uint32();
+        sizes[field] = bytes;
+        reader.pos += bytes;
+      } else reader.skip(wireType);
+    }
+  } catch {
+    // The part ends in the middle of a field.
+  }
+  return {
+    ...(sizes[1] !== undefined && { key: sizes[1] }),
+    ...(sizes[2] !== undefined && { value: sizes[2] }),
+  };
 }

@@ -12,10 +12,10 @@ const freedPart = 1 / 8;
 export interface Arrival {
   /** The connection that it comes on; compared by identity. */
   readonly connection: object | undefined;
-  /** Memory that it holds so far. Changed by `Arriving` alone. */
+  /** Memory that it holds so far. Changed by `RequestMemory` alone. */
   heldBytes: number;
-  /** Number of calls of `look` before the request began. Changed by `Arriving` alone. */
-  begunAtLook: number;
+  /** Number of calls of `tick` before the request began. Changed by `RequestMemory` alone. */
+  begunAtTick: number;
   /** Answers the request with the error, and drops its body. */
   refuse(error: KeychainError): void;
 }
@@ -24,12 +24,12 @@ export interface Arrival {
  * Memory of a process for incomplete requests. When it is used up, the connection that holds most of it loses its oldest
  * requests, so that one client can't keep the others out.
  */
-export class Arriving {
+export class RequestMemory {
   readonly limit: number;
   /** Oldest first. */
   #arrivals = new Set<Arrival>();
   #bytes = 0;
-  #looks = 0;
+  #ticks = 0;
   #begun = 0;
   #timer: NodeJS.Timeout | undefined;
 
@@ -43,11 +43,11 @@ export class Arriving {
   }
 
   begin(arrival: Arrival): void {
-    arrival.begunAtLook = this.#looks;
+    arrival.begunAtTick = this.#ticks;
     this.#arrivals.add(arrival);
     this.#begun += 1;
     if (this.#begun % copyEvery === 0) this.#arrivals = youngSet(this.#arrivals);
-    this.#timer ??= setInterval(() => this.look(), 1_000).unref();
+    this.#timer ??= setInterval(() => this.tick(), 1_000).unref();
   }
 
   /** Sets the memory that an arrival holds. May refuse this arrival, or others. */
@@ -69,10 +69,10 @@ export class Arriving {
    * Refuses requests that take too long to arrive. Called every second, and the calls are the clock: a process that was
    * paused has not read the bytes that arrived meanwhile.
    */
-  look(): void {
-    this.#looks += 1;
+  tick(): void {
+    this.#ticks += 1;
     for (const arrival of this.#arrivals) {
-      if (this.#looks - arrival.begunAtLook <= arriveWithinSeconds) break;
+      if (this.#ticks - arrival.begunAtTick <= arriveWithinSeconds) break;
       this.#refuse(arrival, late());
     }
     if (this.#arrivals.size > 0) return;

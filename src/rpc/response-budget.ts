@@ -1,5 +1,6 @@
 import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
+import { deadlineMsMax } from '../base/limits.js';
 import { valueBytesOf } from '../data/lookup.js';
 import type { OperationResult } from '../gen/keychaindb/v1/kv.js';
 import { errorResult } from '../wire/operation-error.js';
@@ -11,6 +12,11 @@ const askedBytesMax = 16 << 20;
 /** Bytes of unfetched answers that a process may hold for all its clients, and for one connection. */
 const heldBytesMax = 128 << 20;
 export const unfetchedBytesMax = 16 << 20;
+/** Encoded responses of at most this many bytes are not counted. */
+const smallMessageBytes = 16 << 10;
+/** Bytes by which responses that can't be made again may exceed the limits: of a connection, and of the process. */
+const overdraftBytes = 64 << 20;
+const overdraftBytesOfAll = 128 << 20;
 /** Seconds in which a connection may fetch nothing while others wait for the memory that it holds. */
 const idleSecondsMax = 10;
 
@@ -19,17 +25,17 @@ const idleSecondsMax = 10;
  * larger value the first answer is only its size, and the read asks again when there is room. So clients that do not fetch
  * their answers cost others nothing.
  */
-export class AnswerMemory {
-  readonly clock: Pick<Clock, 'after'>;
+export class ResponseMemory {
+  readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   /** Connections with reads that wait for room, in the order of their turns. */
-  readonly #waiting = new Set<AnswerRoom>();
-  readonly #rooms = new Set<AnswerRoom>();
+  readonly #waiting = new Set<ResponseBudget>();
+  readonly #rooms = new Set<ResponseBudget>();
   #reads = 0;
   #askedBytes = 0;
   #heldBytes = 0;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(clock: Pick<Clock, 'after'>) {
+  constructor(clock: Pick<Clock, 'after' | 'monotonic'>) {
     this.clock = clock;
   }
 
@@ -68,7 +74,7 @@ export class AnswerMemory {
   }
 
   hasRoom(bytes: number): boolean {
-    return this.#heldBytes + bytes <= heldBytesMax;
+    return this.#heldBytes === 0 || this.#heldBytes + bytes <= heldBytesMax;
   }
 
   /** @param bytes asked for from now on; negative: they came */
@@ -77,15 +83,15 @@ export class AnswerMemory {
   }
 
   /** @param bytes held from now on; negative: free again */
-  hold(room: AnswerRoom, bytes: number): void {
+  hold(room: ResponseBudget, bytes: number): void {
     this.#heldBytes += bytes;
     if (room.bytes > 0) this.#rooms.add(room);
     else this.#rooms.delete(room);
   }
 
-  wait(room: AnswerRoom): void {
+  wait(room: ResponseBudget): void {
     this.#waiting.add(room);
-    this.#timer ??= setInterval(() => this.look(), 1_000).unref();
+    this.#timer ??= setInterval(() => this.tick(), 1_000).unref();
     this.next();
   }
 
@@ -110,7 +116,7 @@ export class AnswerMemory {
   }
 
   /** Ends connections that fetch nothing while others wait. Called every second: seconds in which the process stood still don't count. */
-  look(): void {
+  tick(): void {
     if (this.#waiting.size === 0) {
       clearInterval(this.#timer);
       this.#timer = undefined;
@@ -127,6 +133,17 @@ interface Waiting {
   readonly go: (hasRoom: boolean) => void;
 }
 
+/** The part of a call that the budget needs. */
+interface Waiter {
+  readonly leftMs: number | undefined;
+  whenGone(listener: () => void): unknown;
+}
+
+interface Sized {
+  /** Memory that the response holds until the client has fetched it. */
+  readonly heldBytes: number;
+}
+
 /** An operation that may return large values. */
 export interface LargeRead {
   /** Of the operation. */
@@ -140,8 +157,8 @@ export interface LargeRead {
 }
 
 /** The answers of one connection. */
-export class AnswerRoom {
-  readonly #memory: AnswerMemory;
+export class ResponseBudget {
+  readonly #memory: ResponseMemory;
   readonly #end: (error: KeychainError) => void;
   readonly #waiting = new Set<Waiting>();
   #bytes = 0;
@@ -153,7 +170,7 @@ export class AnswerRoom {
   #lastBytes = 0;
 
   /** @param end ends the connection */
-  constructor(memory: AnswerMemory, end: (error: KeychainError) => void) {
+  constructor(memory: ResponseMemory, end: (error: KeychainError) => void) {
     this.#memory = memory;
     this.#end = end;
   }
@@ -164,6 +181,11 @@ export class AnswerRoom {
 
   get isIdle(): boolean {
     return this.#waiting.size === 0;
+  }
+
+  /** Monotonic milliseconds, for the deadlines of reads. */
+  now(): number {
+    return this.#memory.clock.monotonic();
   }
 
   /** Runs a read. Its result counts with `heldBytes` until the caller gives it back. */
@@ -220,9 +242,57 @@ export class AnswerRoom {
 
   /** An answer was fetched, or nobody will fetch it. */
   give(result: OperationResult): void {
-    const bytes = heldBytes(result);
-    if (bytes === 0) return;
+    this.#release(heldBytes(result));
+  }
+
+  /** The client has fetched a part of a response. */
+  fetched(): void {
     this.#idleSeconds = 0;
+  }
+
+  /**
+   * Runs a read whose size is known only afterwards. A response that does not fit is dropped, and read again in its turn. It counts
+   * until the call is gone. Rejects with DEADLINE if the turn does not come.
+   */
+  load<Response extends Sized>(call: Waiter, read: () => Promise<Response>): Promise<Response> {
+    return read().then((first) => {
+      const bytes = first.heldBytes;
+      if (bytes <= smallMessageBytes) return first;
+      if (!this.isIdle || !this.#fits(bytes)) return this.#loadAgain(call, read, bytes);
+      this.#hold(bytes);
+      call.whenGone(() => this.#release(bytes));
+      return first;
+    });
+  }
+
+  async #loadAgain<Response>(
+    call: Waiter,
+    read: () => Promise<Response>,
+    bytes: number,
+  ): Promise<Response> {
+    if (!(await this.#wait(bytes, call.leftMs ?? deadlineMsMax, call))) throw unfetched();
+    try {
+      return await read();
+    } finally {
+      this.#memory.ask(-bytes);
+      call.whenGone(() => this.#release(bytes));
+      this.#memory.next();
+    }
+  }
+
+  /** Counts a response that can't be made again, until the call is gone. False: the overdraft is used up, too. */
+  charge(call: Waiter, { heldBytes: bytes }: Sized): boolean {
+    if (bytes <= smallMessageBytes) return true;
+    if (this.#bytes > 0 && this.#bytes + bytes > unfetchedBytesMax + overdraftBytes) return false;
+    if (this.#memory.bytes + bytes > heldBytesMax + overdraftBytesOfAll) return false;
+    this.#hold(bytes);
+    call.whenGone(() => this.#release(bytes));
+    return true;
+  }
+
+  #release(bytes: number): void {
+    if (bytes === 0) return;
+    this.fetched();
     this.#hold(-bytes);
     this.#memory.next();
   }
@@ -248,7 +318,7 @@ export class AnswerRoom {
     }
   }
 
-  #wait(bytes: number, leftMs: number): Promise<boolean> {
+  #wait(bytes: number, leftMs: number, call?: Waiter): Promise<boolean> {
     const { clock } = this.#memory;
     return new Promise((resolve) => {
       const waiting: Waiting = {
@@ -261,6 +331,7 @@ export class AnswerRoom {
       };
       const cancel = clock.after(Math.max(0, leftMs), () => waiting.go(false));
       this.#waiting.add(waiting);
+      call?.whenGone(() => this.#waiting.has(waiting) && waiting.go(false));
       this.#memory.wait(this);
     });
   }

@@ -5,7 +5,7 @@ import { KVService } from '../gen/keychaindb/v1/kv.js';
 import { type RaftMessage, RaftService } from '../gen/keychaindb/v1/raft.js';
 import { ServerService } from '../gen/keychaindb/v1/server.js';
 import { TelemetryService } from '../gen/keychaindb/v1/telemetry.js';
-import type { CertifiedRole } from './certified-name.js';
+import type { CertifiedRole } from './identity.js';
 
 /** The callers of a method, and the name that the messages of a stream must carry. */
 export interface Rule {
@@ -13,8 +13,12 @@ export interface Rule {
   readonly callers: readonly CertifiedRole[];
   /** At an address for clients, every client may call it. */
   readonly isForClients?: true;
-  /** A guard behind an address for clients asks whether the caller is an operator. */
-  readonly isGuarded?: true;
+  /** No certificate is needed at any address. */
+  readonly isPublic?: true;
+  /** At an address for clients the chain is asked whether the caller is an operator. */
+  readonly isForOperators?: true;
+  /** Only our own processes call it: a caller that names no protocol version is one of 0.1.0. */
+  readonly isInternal?: true;
   /** A dialer talks only to a process with one of these roles. */
   readonly answerers: readonly CertifiedRole[];
   /** A node may make this call only for itself: the request names it. */
@@ -62,37 +66,42 @@ const forStatus = {
   isForClients: true,
 } as const;
 /** Proxies pass the verbs of operators on. Servers with a lost disk, and new coordinators, make room for themselves. */
-const forOperators = { callers: ['coordinator', 'proxy', 'operator'], isGuarded: true } as const;
+const forOperators = {
+  callers: ['coordinator', 'proxy', 'operator'],
+  isForOperators: true,
+} as const;
+const betweenNodes = {
+  callers: ['node'],
+  answerers: ['node'],
+  isInternal: true,
+  callerIn: senderOf,
+  answererIn: senderOf,
+} as const;
 
 /** One rule for each call of our own services. A call without a rule is refused (test/wire/access.test.ts). */
 const rules: ReadonlyMap<string, Rule> = new Map([
-  rule(ChainService.follow, {
-    callers: ['node'],
-    answerers: ['node'],
-    callerIn: senderOf,
-    answererIn: senderOf,
-  }),
-  rule(ChainService.peer, {
-    callers: ['node'],
-    answerers: ['node'],
-    callerIn: senderOf,
-    answererIn: senderOf,
-  }),
-  rule(ChainService.inspect, { callers: ['operator'], answerers: ['node'] }),
-
+  rule(ChainService.follow, betweenNodes),
+  rule(ChainService.peer, betweenNodes),
+  rule(ChainService.inspect, { callers: ['operator'], answerers: ['node'], isInternal: true }),
   rule(ServerService.describe, { callers: ['proxy', 'operator'], answerers: ['node'] }),
 
   rule(RaftService.messages, {
     callers: ['coordinator'],
     answerers: ['coordinator'],
+    isInternal: true,
     callerIn: voterOf,
     answererIn: voterOf,
   }),
-  rule(RaftService.prepareRecords, { callers: ['coordinator'], answerers: ['coordinator'] }),
+  rule(RaftService.prepareRecords, {
+    callers: ['coordinator'],
+    answerers: ['coordinator'],
+    isInternal: true,
+  }),
 
   rule(CoordinatorService.heartbeat, {
     callers: ['node'],
     answerers: ['coordinator'],
+    isInternal: true,
     // A heartbeat without an id belongs to no member.
     callerIn: ({ id }) => id || undefined,
   }),
@@ -138,11 +147,21 @@ const rules: ReadonlyMap<string, Rule> = new Map([
 const ofEtcd: Rule = { callers: ['operator'], isForClients: true, answerers: ['proxy'] };
 const ofEtcdForOperators: Rule = { callers: ['operator'], answerers: ['proxy'] };
 const changesCluster = /^\/etcdserverpb\.(Maintenance\/MoveLeader|Cluster\/MemberRemove)$/;
-const etcdPath = /^\/(etcdserverpb|v3lockpb|v3electionpb)\./;
 
-/** Undefined: nobody may make this call. @param path of the gRPC method */
+/** Health checks: the programs that make them seldom have a certificate. */
+export const forAnybody: Rule = { callers: [], isPublic: true, answerers: [] };
+/** Whatever needs no role: metrics, reflection, and the routes that stand for no method of an operator. */
+export const forClients: Rule = { callers: [], isForClients: true, answerers: [] };
+
+export function isOfEtcd(path: string): boolean {
+  return /^\/(etcdserverpb|v3lockpb|v3electionpb)\./.test(path);
+}
+
+/** Undefined: with TLS nobody may make this call. @param path of the gRPC method */
 export function ruleFor(path: string): Rule | undefined {
+  if (path.startsWith('/grpc.health.v1.')) return forAnybody;
+  if (path.startsWith('/grpc.reflection.')) return forClients;
   // etcd's API is served only at addresses for clients.
-  if (changesCluster.test(path)) return ofEtcdForOperators;
-  return etcdPath.test(path) ? ofEtcd : rules.get(path);
+  if (isOfEtcd(path)) return changesCluster.test(path) ? ofEtcdForOperators : ofEtcd;
+  return rules.get(path);
 }

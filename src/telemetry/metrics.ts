@@ -20,8 +20,6 @@ interface Shown {
   readonly value: number;
 }
 
-export const metricsContentType = 'text/plain; version=0.0.4; charset=utf-8';
-
 /** A metric as prom-client reads it. Several roles of a process may add values. */
 interface Defined {
   readonly name: string;

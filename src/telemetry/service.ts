@@ -1,13 +1,13 @@
 import { toHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
-import type {
-  GetTraceRequest,
-  GetTraceResponse,
-  SetLogLevelRequest,
-  SetLogLevelResponse,
-  TelemetryServer,
+import {
+  type GetTraceRequest,
+  type GetTraceResponse,
+  type SetLogLevelRequest,
+  type SetLogLevelResponse,
+  TelemetryService,
 } from '../gen/keychaindb/v1/telemetry.js';
-import { answer } from '../net/grpc/grpc-answer.js';
+import { type Method, unary } from '../rpc/method.js';
 import type { Logger } from './log.js';
 import { isLogLevel, type LogLevel, logLevels } from './log-levels.js';
 import { notedAmong } from './noted-requests.js';
@@ -21,11 +21,11 @@ export interface TelemetryServiceOptions {
   readonly log: Logger;
   readonly traces: Traces;
   /** Makes spans on request; a node makes them from its hop records. */
-  readonly find?: (request: GetTraceRequest) => Promise<readonly Span[]>;
+  readonly find?: ((request: GetTraceRequest) => Promise<readonly Span[]>) | undefined;
   /** Set at a proxy: the other processes of the cluster. */
   readonly others?: TelemetryOthers;
   /** Set at a worker: the workers that share its id. */
-  readonly siblings?: TelemetrySiblings;
+  readonly siblings?: TelemetrySiblings | undefined;
 }
 
 /** Processes that count as one, this one included. */
@@ -42,11 +42,11 @@ export interface TelemetryOthers {
 }
 
 /** The service that every process offers. */
-export function telemetryService(options: TelemetryServiceOptions): TelemetryServer {
-  return {
-    getTrace: (call, callback) => answer(getTrace(options, call.request), callback),
-    setLogLevel: (call, callback) => answer(setLogLevel(options, call.request), callback),
-  };
+export function telemetryMethods(options: TelemetryServiceOptions): readonly Method[] {
+  return [
+    unary(TelemetryService.getTrace, (_call, request) => getTrace(options, request)),
+    unary(TelemetryService.setLogLevel, (_call, request) => setLogLevel(options, request)),
+  ];
 }
 
 export async function getTrace(

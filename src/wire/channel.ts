@@ -10,6 +10,8 @@ export interface ChannelHandler<In> {
   closed(reason: CloseReason, error?: KeychainError): void;
   /** The other end sends nothing more, and still takes messages. Without this method the channel closes then. */
   finished?(): void;
+  /** The own process stops: finish the running work, then close the channel. Without this method it closes at once, with the error. */
+  drain?(error: KeychainError): void;
 }
 
 /**

@@ -1,4 +1,3 @@
-import type { MethodDefinition } from '@grpc/grpc-js';
 import { type Clock, systemClock } from '../base/clock.js';
 import type { KeychainError } from '../base/errors.js';
 import {
@@ -10,31 +9,6 @@ import {
 } from './channel.js';
 
 type Turns = Pick<Clock, 'soon'>;
-
-/** The streams that the roles of one process offer to each other, by address and method. */
-export class LocalStreams {
-  // The map holds any stream; the types meet again at `open`, because a method has one pair of types.
-  readonly #acceptors = new Map<string, Acceptor<never, never>>();
-
-  /** Channels to this method at this address stay in the process from now on. */
-  serve<Up, Down>(
-    address: string,
-    { path }: MethodDefinition<Up, Down>,
-    accept: Acceptor<Down, Up>,
-  ): void {
-    this.#acceptors.set(address + path, accept as unknown as Acceptor<never, never>);
-  }
-
-  /** Opens a channel; undefined if no role of this process serves the method at the address. */
-  open<Up, Down>(
-    address: string,
-    { path }: MethodDefinition<Up, Down>,
-    handler: ChannelHandler<Down>,
-  ): Channel<Up> | undefined {
-    const accept = this.#acceptors.get(address + path) as unknown as Acceptor<Down, Up> | undefined;
-    return accept && openLocalChannel(accept, handler);
-  }
-}
 
 /**
  * A channel between two roles of one process. Each message is handed over in a turn of its own, so that sockets are read in

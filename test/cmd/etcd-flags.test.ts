@@ -2,7 +2,7 @@ import { execFile, execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
-import type { ServerFlags } from '../../src/cmd/flags/server-flags.js';
+import type { ServerFlags } from '../../src/cmd/flags/role-flags.js';
 import { program } from '../../src/cmd/program.js';
 import { main } from '../../tools/lab/processes/cluster.js';
 

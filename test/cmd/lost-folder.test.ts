@@ -1,6 +1,6 @@
 import t from 'tap';
-import { refuseLostFolder, refuseTwin } from '../../src/cmd/lost-folder.js';
 import type { ClusterStatusResponse } from '../../src/gen/keychaindb/v1/coordinator.js';
+import { refuseLostFolder, refuseTwin } from '../../src/server/admission.js';
 
 /* A coordinator that starts as c1 asks the others whether c1 runs already, or is known to them. */
 

@@ -14,11 +14,11 @@ import {
   type SessionRequest,
   type SessionResponse,
 } from '../../src/gen/keychaindb/v1/kv.js';
-import { serveBidi } from '../../src/net/dial/connections.js';
 import type { Channel } from '../../src/wire/channel.js';
 import { errorResult } from '../../src/wire/operation-error.js';
 import { formatTraceparent } from '../../src/wire/trace-context.js';
 import { Relay } from '../../tools/lab/processes/relay.js';
+import { serveBidi } from '../support/grpc-js.js';
 import { keyOf } from '../support/operations.js';
 import { refusal } from '../support/refusal.js';
 

@@ -6,7 +6,7 @@ import t from 'tap';
 import { pause, systemClock } from '../../src/base/clock.js';
 import { keyBytesMaxDefault, valueBytesMaxDefault } from '../../src/base/limits.js';
 import { timingDefault } from '../../src/base/timing.js';
-import type { NodeFlags } from '../../src/cmd/flags/node-flags.js';
+import type { NodeFlags } from '../../src/cmd/flags/role-flags.js';
 import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type { StatusReport } from '../../src/proxy/status.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
@@ -28,7 +28,7 @@ function node(id: string, dataDir: string, protocol: { major: number; minor: num
     ...{ slow: 1_000, logLevel: 'info', objectCacheBytes: 0 },
     ...{ logBytesMax: 256 << 20, compactionShare: 0.2 },
   };
-  const script = `import { runNode } from ${JSON.stringify(new URL('../../src/cmd/node.js', import.meta.url).href)};
+  const script = `import { runNode } from ${JSON.stringify(new URL('../../src/cmd/roles.js', import.meta.url).href)};
     await runNode(${JSON.stringify(flags)}, ${JSON.stringify(protocol)});
     process.exit();`;
   const child = spawn(process.execPath, ['--input-type=module', '--eval', script], {

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import t from 'tap';
 import { systemClock } from '../../src/base/clock.js';
 import { KeychainError } from '../../src/client/client.js';
-import { clusterVerbs } from '../../src/retry/cluster-verbs.js';
+import { clusterVerbs } from '../../src/client/cluster-verbs.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
 
 /*

@@ -12,8 +12,8 @@ import t from 'tap';
 import { routes } from '../../src/api/rest/routes.js';
 import { systemClock } from '../../src/base/clock.js';
 import { connect, type KeychainClient } from '../../src/client/client.js';
-import { etcdApi } from '../../src/cmd/etcd.js';
 import { consoleRoutes } from '../../src/console/routes.js';
+import { httpRoutes } from '../../src/etcd/http/routes.js';
 import { AuthService } from '../../src/gen/etcdserverpb/auth.js';
 import { ClusterService } from '../../src/gen/etcdserverpb/cluster.js';
 import { KVService as EtcdService } from '../../src/gen/etcdserverpb/kv.js';
@@ -434,8 +434,8 @@ async function fetched(method: string, path: string, body: string | undefined, c
 
 t.test('routes are served by the rights of the caller', async (t) => {
   // Only the paths of these routes are used here.
-  const etcd = etcdApi({ name: '', clock: systemClock } as Parameters<typeof etcdApi>[0]);
-  for (const { method, path } of [...routes, ...etcd.routes, ...consoleRoutes]) {
+  const etcd = httpRoutes({} as never, systemClock, {} as never);
+  for (const { method, path } of [...routes, ...etcd, ...consoleRoutes]) {
     const rule = ofRoutes[`${method} ${path}`];
     if (rule === undefined) {
       t.fail(`nobody has said which right ${method} ${path} needs`);

@@ -2,6 +2,7 @@
  * A cluster of each release gets this program. The cluster has had several epochs, and its logs have lost their beginning.
  * All requests come from the release's own client and command line, and all processes keep the release's command lines.
  */
+
 import { execFile } from 'node:child_process';
 import { existsSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,24 +1,28 @@
+import { once } from 'node:events';
 import { type IncomingHttpHeaders, request } from 'node:http';
+import { type AddressInfo, createServer } from 'node:net';
 import { NEVER } from 'rxjs';
-import { type GatewayHandle, startGateway } from '../../src/api/rest/gateway.js';
-import type { Route } from '../../src/api/rest/route.js';
-import type { TraceReader } from '../../src/api/rest/trace-reader.js';
+import type { TraceReader } from '../../src/api/rest/route.js';
+import { proxyChecks, restRoutes } from '../../src/api/rest/routes.js';
 import { noBytes, toHex } from '../../src/base/bytes.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import { KeychainError } from '../../src/base/errors.js';
-import { systemRandom } from '../../src/base/random.js';
 import { validateOperation } from '../../src/data/validate.js';
 import { MemberState, NodeStatus, type View } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type { Operation, OperationResult } from '../../src/gen/keychaindb/v1/kv.js';
+import type { Route } from '../../src/net/http/route.js';
+import { Router } from '../../src/net/http/router.js';
 import { noPages, type PageRules } from '../../src/net/http/web-pages.js';
 import { initialState } from '../../src/proxy/routing/state.js';
 import type { ProxyHandle } from '../../src/proxy/runtime.js';
 import type { ClusterVerbs } from '../../src/retry/cluster-verbs.js';
 import type { Watching } from '../../src/retry/watches.js';
-import { Arriving } from '../../src/rpc/request-memory.js';
-import { AnswerMemory } from '../../src/rpc/response-budget.js';
+import { Guard } from '../../src/rpc/guard.js';
+import { RequestMemory } from '../../src/rpc/request-memory.js';
+import { ResponseMemory } from '../../src/rpc/response-budget.js';
 import { SpanKind, spanOf } from '../../src/telemetry/span.js';
 import { errorResult } from '../../src/wire/operation-error.js';
+import { guardParts } from '../../tools/lab/listener.js';
 import { memberOf, viewOf } from '../support/views.js';
 
 const noOperation = (): void => undefined;
@@ -26,7 +30,7 @@ const servedBy = (node: string) => ({ node, epoch: 3, watermark: 41, askedTail: 
 export const limits = { keyBytesMax: 64, valueBytesMax: 300_000 };
 
 interface Fake extends Backend {
-  readonly gateway: GatewayHandle & { readonly address: string };
+  readonly gateway: { readonly address: string; close(): Promise<void> };
 }
 
 /** The requests that came through, and the answers that a test wants. */
@@ -50,7 +54,7 @@ interface Backend {
 export async function startFake(
   t: { teardown(work: () => unknown): void },
   clock: Clock = systemClock,
-  arriving = new Arriving(),
+  arriving = new RequestMemory(),
   others: readonly Route[] = [],
   pages: PageRules = noPages,
 ): Promise<Fake> {
@@ -67,21 +71,34 @@ export async function startFake(
       open: () => ({ resume: noOperation, askProgress: noOperation, close: noOperation }),
     },
   };
-  const gateway = await startGateway({
-    address: '127.0.0.1:0',
+  const proxy = proxyOf(backend);
+  const rest = restRoutes({
     clock,
-    proxy: proxyOf(backend),
+    proxy,
     watches: backend.watches,
     cluster: coordinatorsOf(backend),
-    operators: { permit: () => Promise.resolve() },
-    random: systemRandom,
-    node: 'node-1',
     limits,
-    ...{ arriving, others, pages, traces: tracesOf(backend) },
-    answers: new AnswerMemory(systemClock),
+    traces: tracesOf(backend),
+    checks: (query) => proxyChecks(proxy, 'node-1', query),
+    metrics: { text: () => Promise.resolve('') },
   });
-  t.teardown(() => gateway.close());
-  return Object.assign(backend, { gateway: { ...gateway, address: gateway.address ?? '' } });
+  const memory = { requests: arriving, responses: new ResponseMemory(systemClock) };
+  const guard = new Guard({ ...guardParts(), methods: [], memory });
+  const routes = [...rest, ...others];
+  const router = new Router(
+    guard,
+    { address: undefined, routes, pages, keyBytesMax: limits.keyBytesMax },
+    clock,
+  );
+  const server = createServer({ allowHalfOpen: true }, router.take).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const close = (): Promise<void> => {
+    server.close();
+    return router.close(3_000);
+  };
+  t.teardown(close);
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return Object.assign(backend, { gateway: { address, close } });
 }
 
 interface Reply {
@@ -217,6 +234,7 @@ function coordinatorsOf(fake: Backend): ClusterVerbs {
       Promise.resolve({ view: viewOf(7, ['node-1'], ['node-9']), nodes: [heard], refused: [] }),
     transferLeadership: (id) => Promise.resolve(id === '' ? 'c-2' : id),
     snapshotCluster: () => Promise.reject(new Error('not asked here')),
+    call: () => Promise.reject(new Error('not asked here')),
     follow: () => undefined,
     close: () => undefined,
   };

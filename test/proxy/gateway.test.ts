@@ -1,9 +1,9 @@
 import t from 'tap';
-import { startGateway } from '../../src/api/rest/gateway.js';
 import { routes } from '../../src/api/rest/routes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { type Comparison, txnRequestOf } from '../../src/data/transaction.js';
-import { originForm } from '../../src/net/http/request-target.js';
+import { originForm } from '../../src/net/http/router.js';
+import { listenWith } from '../../tools/lab/listener.js';
 import { keyOf } from '../support/operations.js';
 import { refusal } from '../support/refusal.js';
 import { viewOf } from '../support/views.js';
@@ -337,7 +337,7 @@ t.test('HEAD is a GET without its body, and a whole URL is its path', async (t) 
 t.test('a port in use names the flag', async (t) => {
   const fake = await startFake(t);
   const { address } = fake.gateway;
-  const again = startGateway({ address, limits } as Parameters<typeof startGateway>[0]);
+  const again = listenWith([], { http: { address, routes: [] } });
   await t.rejects(again, refusal('ADDRESS_IN_USE', { flag: '--http' }));
 });
 

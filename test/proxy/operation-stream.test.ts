@@ -1,9 +1,9 @@
 import t from 'tap';
-import { acceptOperations } from '../../src/api/operation-stream.js';
+import { OperationStream } from '../../src/api/operation-stream.js';
 import type { OperationResult, SessionResponse } from '../../src/gen/keychaindb/v1/kv.js';
 import { streamOperationsMax } from '../../src/proxy/routing/limits.js';
 import type { ProxyHandle } from '../../src/proxy/runtime.js';
-import { AnswerMemory } from '../../src/rpc/response-budget.js';
+import { ResponseBudget, ResponseMemory } from '../../src/rpc/response-budget.js';
 import { FakeChannel } from '../support/fake-channel.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
 import { getOf } from '../support/operations.js';
@@ -27,7 +27,12 @@ function session(valueBytes: number) {
   return {
     channel,
     clock,
-    handler: acceptOperations(proxy, clock, new AnswerMemory(clock))(channel),
+    handler: new OperationStream(
+      proxy,
+      clock,
+      new ResponseBudget(new ResponseMemory(clock), (error) => channel.close(error.message)),
+      channel,
+    ),
     executed: () => count,
   };
 }

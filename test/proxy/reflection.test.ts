@@ -1,47 +1,32 @@
-import { EventEmitter, once } from 'node:events';
-import type { ServerDuplexStream } from '@grpc/grpc-js';
+import { Client, credentials } from '@grpc/grpc-js';
 import t from 'tap';
-import { reflection } from '../../src/api/reflection.js';
-import type {
-  ServerReflectionRequest,
-  ServerReflectionResponse,
+import { reflectionMethods } from '../../src/api/reflection.js';
+import {
+  type ServerReflectionRequest,
+  type ServerReflectionResponse,
+  ServerReflectionService,
 } from '../../src/gen/grpc/reflection/v1/reflection.js';
 import { KVService } from '../../src/gen/keychaindb/v1/kv.js';
+import type { Call } from '../../src/rpc/call.js';
+import { type StreamMethod, unary } from '../../src/rpc/method.js';
+import { listenWith } from '../../tools/lab/listener.js';
+import { FakeChannel } from '../support/fake-channel.js';
 
 type Asked = NonNullable<ServerReflectionRequest['messageRequest']>;
 
-/** A caller that asks everything at once. */
-class Caller extends EventEmitter {
-  readonly answers: ServerReflectionResponse[] = [];
-
-  write(answer: ServerReflectionResponse, taken: () => void): boolean {
-    this.answers.push(answer);
-    setImmediate(taken);
-    return true;
-  }
-
-  end(): void {
-    this.emit('over');
-  }
-}
-
+/** Asks everything at once. */
 async function ask(path: string, ...asked: readonly Asked[]): Promise<unknown[]> {
-  const services = reflection([{ definition: KVService, implementation: {} }]);
-  const service = services.find(
-    ({ definition }) => definition['serverReflectionInfo']?.path === path,
-  );
-  const caller = new Caller();
-  const handle = service?.implementation['serverReflectionInfo'] as unknown as (
-    call: ServerDuplexStream<ServerReflectionRequest, ServerReflectionResponse>,
-  ) => void;
-  handle(
-    caller as unknown as ServerDuplexStream<ServerReflectionRequest, ServerReflectionResponse>,
-  );
-  const over = once(caller, 'over');
-  for (const messageRequest of asked) caller.emit('data', { host: '', messageRequest });
-  caller.emit('end');
-  await over;
-  return caller.answers.map(({ messageResponse }) => messageResponse);
+  const get = unary(KVService.get, () => Promise.reject(new Error('not asked')));
+  const listener = await listenWith(reflectionMethods([get]));
+  const client = new Client(listener.address, credentials.createInsecure());
+  const { requestSerialize, responseDeserialize } = ServerReflectionService.serverReflectionInfo;
+  const call = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize);
+  for (const messageRequest of asked) call.write({ host: '', messageRequest });
+  call.end();
+  const answers: ServerReflectionResponse[] = await call.toArray();
+  client.close();
+  await listener.close();
+  return answers.map(({ messageResponse }) => messageResponse);
 }
 
 t.test('tools find services and messages under both names of reflection', async (t) => {
@@ -65,8 +50,15 @@ t.test('tools find services and messages under both names of reflection', async 
 });
 
 t.test('a caller that asks without reading is refused', async (t) => {
-  const many = Array.from({ length: 102 }, (): Asked => ({ $case: 'listServices', value: '' }));
-  const path = '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo';
-  const refusal = await ask(path, ...many).catch((thrown: unknown) => thrown);
-  t.match(refusal, { details: /at most 100 requests/ });
+  const [method] = reflectionMethods([]) as StreamMethod[];
+  const channel = new FakeChannel<unknown, never>('client', {
+    message: () => undefined,
+    closed: () => undefined,
+  });
+  const handler = method?.accept({} as Call, channel);
+  const request = { host: '', messageRequest: { $case: 'listServices', value: '' } };
+  for (let count = 0; count < 100; count += 1) handler?.message(request);
+  t.notOk(channel.isClosed);
+  handler?.message(request);
+  t.ok(channel.isClosed);
 });

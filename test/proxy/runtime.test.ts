@@ -369,6 +369,9 @@ t.test(
     fake.nodes.to('a:1').close('gone');
     await settled();
     const path = '/keychaindb.v1.Coordinator/RecoverChain';
-    await t.rejects(new Operators(fake.proxy).permit(path, undefined, undefined), /nobody can say/);
+    await t.rejects(
+      new Operators(fake.proxy).permit(path, undefined, { address: '', hasTls: false }),
+      /nobody can say/,
+    );
   },
 );

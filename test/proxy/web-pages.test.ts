@@ -1,9 +1,8 @@
-import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
-import { request } from 'node:http';
+import { type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http';
 import { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import t from 'tap';
-import { tokenOf } from '../../src/api/rest/route.js';
+import { HttpCall } from '../../src/net/http/route.js';
 import {
   foreignPage,
   noPages,
@@ -11,6 +10,9 @@ import {
   type PageRules,
 } from '../../src/net/http/web-pages.js';
 import { certifiedUser } from '../../src/rpc/certified-user.js';
+import { Guard } from '../../src/rpc/guard.js';
+import { forClients } from '../../src/rpc/rules.js';
+import { guardParts } from '../../tools/lab/listener.js';
 import { ask, startFake } from './fake-gateway.js';
 
 /** The reason for which a request, by default of a browser, is refused; '' if it is served. */
@@ -127,14 +129,27 @@ t.test('a page that --cors names may repeat a write, compare, and read the answe
 });
 
 t.test('a certificate names no user for a page of another site', async (t) => {
-  const certificate = { raw: Buffer.alloc(1), subject: { CN: 'ann' } };
-  const socket = { getAuthContext: () => ({ sslPeerCertificate: certificate }) };
+  const guard = new Guard({
+    methods: [],
+    operators: { permit: async () => undefined },
+    ...guardParts(),
+  });
+  const peer = { address: '', hasTls: true, identity: { commonName: 'ann', names: [] } };
+  const tokenOf = (headers: IncomingHttpHeaders): string | undefined => {
+    const call = new HttpCall(
+      guard,
+      guard.connect(peer, () => undefined),
+      { req: { headers } } as never,
+    );
+    guard.admit(call, '/v1/keys', forClients);
+    return call.token;
+  };
   const userFor = (headers: IncomingHttpHeaders): string | undefined =>
-    certifiedUser(tokenOf({ headers, socket } as unknown as IncomingMessage));
+    certifiedUser(tokenOf(headers));
   const host = 'db.example.com:7400';
   t.equal(userFor({ host }), 'ann');
   t.equal(userFor({ host, origin: `https://${host}` }), 'ann');
   t.equal(userFor({ host, origin: 'https://other.example.com' }), undefined);
   t.equal(userFor({ host, origin: 'null' }), undefined);
-  t.equal(tokenOf({ headers: { authorization: 'Bearer a.b' }, socket } as never), 'a.b');
+  t.equal(tokenOf({ authorization: 'Bearer a.b' }), 'a.b');
 });

@@ -5,7 +5,7 @@ import protobuf from 'protobufjs';
 import t from 'tap';
 import { routes } from '../../src/api/rest/routes.js';
 import { applyConfigFile } from '../../src/cmd/flags/config-file.js';
-import type { ServerFlags } from '../../src/cmd/flags/server-flags.js';
+import type { ServerFlags } from '../../src/cmd/flags/role-flags.js';
 import { program } from '../../src/cmd/program.js';
 import { KVService } from '../../src/gen/keychaindb/v1/kv.js';
 

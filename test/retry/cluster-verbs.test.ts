@@ -1,12 +1,12 @@
-import type { UntypedServiceImplementation } from '@grpc/grpc-js';
 import t from 'tap';
 import { noBytes, toHex } from '../../src/base/bytes.js';
 import { systemClock } from '../../src/base/clock.js';
 import { CoordinatorService, View } from '../../src/gen/keychaindb/v1/coordinator.js';
-import type { OwnCluster } from '../../src/net/grpc/cluster-name.js';
-import { Handshake } from '../../src/net/grpc/handshake.js';
-import { listen } from '../../src/net/listener.js';
-import { type ClusterVerbs, clusterVerbs } from '../../src/retry/cluster-verbs.js';
+import { SocketNetwork } from '../../src/net/dial/network.js';
+import { type ClusterVerbs, retriedVerbs } from '../../src/retry/cluster-verbs.js';
+import { Handshake } from '../../src/rpc/handshake.js';
+import { type Definition, unary as unaryMethod } from '../../src/rpc/method.js';
+import { listenWith } from '../../tools/lab/listener.js';
 import { Relay } from '../../tools/lab/processes/relay.js';
 import { refusal } from '../support/refusal.js';
 
@@ -14,6 +14,8 @@ import { refusal } from '../support/refusal.js';
 
 const [ours, others] = [Buffer.alloc(16, 0xa1), Buffer.alloc(16, 0xb2)];
 const timeoutMs = 5_000;
+
+type OwnCluster = () => Uint8Array;
 
 interface Teardown {
   teardown(done: () => unknown): void;
@@ -29,37 +31,24 @@ function handshakeOf(process: string): Handshake {
  */
 async function coordinatorOf(t: Teardown, cluster: OwnCluster, hangs = false) {
   const done: string[] = [];
-  const implementation: UntypedServiceImplementation = {};
-  for (const [name, definition] of Object.entries(CoordinatorService)) {
-    const { requestStream, responseStream, responseDeserialize } = definition;
-    if (requestStream || responseStream) continue;
-    const handle = (_call: unknown, callback: (error: null, answer: object) => void): void => {
-      done.push(name);
-      if (hangs) return;
-      callback(null, { ...responseDeserialize(Buffer.alloc(0)), view: View.decode(noBytes) });
-    };
-    implementation[name] = handle as never;
-  }
-  const listener = await listen({
-    address: '127.0.0.1:0',
-    flag: '--listen',
-    handshake: handshakeOf('coordinator c1'),
-    cluster,
-    services: [{ definition: CoordinatorService, implementation }],
-  });
+  const methods = Object.entries<Definition>(CoordinatorService as never).map(
+    ([name, definition]) =>
+      unaryMethod(definition, () => {
+        done.push(name);
+        const empty = definition.responseDeserialize(Buffer.alloc(0)) as object;
+        return hangs ? new Promise(() => undefined) : { ...empty, view: View.decode(noBytes) };
+      }),
+  );
+  const listener = await listenWith(methods, { handshake: handshakeOf('coordinator c1'), cluster });
   t.teardown(() => listener.close());
   return { address: listener.address, done };
 }
 
 /** The verbs, as a proxy of this cluster calls them. */
 function verbsOf(t: Teardown, addresses: readonly string[], cluster?: OwnCluster): ClusterVerbs {
-  const handshake = handshakeOf('proxy p1');
-  const verbs = clusterVerbs({
-    ...{ addresses, clock: systemClock, handshake },
-    ...(cluster && { cluster }),
-  });
-  t.teardown(() => verbs.close());
-  return verbs;
+  const network = new SocketNetwork(handshakeOf('proxy p1'));
+  t.teardown(() => network.close());
+  return retriedVerbs({ addresses, clock: systemClock, network, ...(cluster && { cluster }) });
 }
 
 /** An example call of every verb. */

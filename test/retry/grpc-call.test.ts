@@ -1,7 +1,7 @@
 import { createServer } from 'node:http2';
 import { ChannelCredentials, Client, connectivityState } from '@grpc/grpc-js';
 import t from 'tap';
-import { clientOptions, isReady } from '../../src/retry/grpc-call.js';
+import { clientOptions, isReady } from '../../src/net/dial/grpc-call.js';
 
 t.test('an idle connection is pinged, so that no balancer forgets it', async (t) => {
   const server = createServer();

@@ -1,10 +1,7 @@
 import { readdirSync } from 'node:fs';
-import { Socket } from 'node:net';
-import { TLSSocket } from 'node:tls';
-import type { MethodDefinition, ServiceDefinition, ServiceError } from '@grpc/grpc-js';
+import type { MethodDefinition, ServiceDefinition } from '@grpc/grpc-js';
 import t, { type Test } from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
-import { systemClock } from '../../src/base/clock.js';
 import {
   ChainService,
   FollowDown,
@@ -13,15 +10,14 @@ import {
 } from '../../src/gen/keychaindb/v1/chain.js';
 import { CoordinatorService, NodeHeartbeat } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { RaftMessage, RaftService } from '../../src/gen/keychaindb/v1/raft.js';
-import { Connections, dialBidi, serveBidi } from '../../src/net/dial/connections.js';
+import { dialBidi } from '../../src/net/dial/connections.js';
 import { dialStream } from '../../src/net/dial/framed-dialer.js';
-import { fromServiceError } from '../../src/net/grpc/errors.js';
-import type { GrpcService } from '../../src/net/grpc/grpc-service.js';
-import { Handshake } from '../../src/net/grpc/handshake.js';
-import { listen } from '../../src/net/listener.js';
+import { SocketNetwork } from '../../src/net/dial/network.js';
 import { Certificates } from '../../src/net/tls/certificates.js';
 import { Access, type AccessOptions } from '../../src/rpc/access.js';
+import { type Method as Offered, stream, unary } from '../../src/rpc/method.js';
 import { ruleFor } from '../../src/rpc/rules.js';
+import { listenWith } from '../../tools/lab/listener.js';
 import { Certified, connectorOf, type Files } from '../support/certified.js';
 
 /* Every call of every service, made over TLS with different certificates. */
@@ -42,20 +38,15 @@ const services = await allServices();
 const methods = services.flatMap((definition) => Object.values(definition) as Method[]);
 
 /** Answers every call with an empty message, or with `says` on a stream. */
-function answering(definition: ServiceDefinition, says?: unknown): GrpcService {
-  const implementation = Object.fromEntries(
-    Object.entries(definition).map(([name, method]) => {
-      const answer = says ?? method.responseDeserialize(Buffer.alloc(0));
-      const accepted = serveBidi<unknown, unknown>((channel) => ({
-        message: () => void channel.send(answer),
-        closed: () => undefined,
-      }));
-      const unary = (_call: unknown, done: (error: null, value: unknown) => void): void =>
-        done(null, answer);
-      return [name, method.requestStream || method.responseStream ? accepted : unary];
-    }),
-  );
-  return { definition, implementation };
+function answering(definition: ServiceDefinition, says?: unknown): readonly Offered[] {
+  return Object.values(definition).map((method: Method) => {
+    const answer = says ?? method.responseDeserialize(Buffer.alloc(0));
+    if (!method.requestStream && !method.responseStream) return unary(method, () => answer);
+    return stream(method, (_call, channel) => ({
+      message: () => void channel.send(answer),
+      closed: () => undefined,
+    }));
+  });
 }
 
 /** An address of the server `s0`, which may answer in every role. */
@@ -63,18 +54,14 @@ async function address(
   t: Test,
   files: Files,
   access: AccessOptions,
-  offered = services.map((definition) => answering(definition)),
+  offered: readonly Offered[] = services.flatMap((definition) => answering(definition)),
 ): Promise<string> {
-  const listener = await listen({
-    address: '127.0.0.1:0',
-    flag: '--listen',
-    handshake: new Handshake({ process: 's0', clock: systemClock, refused: () => undefined }),
+  const listener = await listenWith(offered, {
     security: {
       certificates: new Certificates(files),
       access: new Access(access),
       acceptsPlain: false,
     },
-    services: offered,
   });
   t.teardown(() => listener.close());
   return listener.address;
@@ -98,23 +85,22 @@ function makeOnce(
   const asked = message ?? method.requestDeserialize(Buffer.from(noBytes));
   return new Promise<string>((resolve) => {
     if (method.requestStream || method.responseStream) {
-      const channel = dial(connections, 'test', method).dial(at, {
+      const channel = dial(connections.streams, method).dial(at, {
         message: () => resolve('answered'),
         closed: resolve,
       });
       channel.send(asked);
       return;
     }
-    const done = (error: ServiceError | null): void =>
-      resolve(error === null ? 'answered' : `${fromServiceError(error)?.message}`);
-    const { path, requestSerialize, responseDeserialize } = method;
-    const client = connections.client(at, 'test');
-    client?.makeUnaryRequest(path, requestSerialize, responseDeserialize, asked, done);
+    connections.call(at, method, asked, { timeoutMs: 60_000 }).then(
+      () => resolve('answered'),
+      ({ message }: Error) => resolve(message),
+    );
   });
 }
 
-function connections(t: Test, files: Partial<Files>, isForProcesses = false): Connections {
-  const made = new Connections(undefined, undefined, connectorOf(files, isForProcesses));
+function connections(t: Test, files: Partial<Files>, isForProcesses = false): SocketNetwork {
+  const made = new SocketNetwork(undefined, connectorOf(files, isForProcesses));
   t.teardown(() => made.close());
   return made;
 }
@@ -123,13 +109,16 @@ interface Attempt {
   readonly method: Method;
   readonly at: string;
   /** Connects with the certificate of the caller. */
-  readonly by: Connections;
+  readonly by: SocketNetwork;
   readonly message?: unknown;
 }
 
 const roles = ['server', 'coordinator', 'node', 'proxy', 'operator'] as const;
 /** All callers: without a certificate, with that of a client, and with one of each role. */
-async function everyone(t: Test, certified: Certified): Promise<ReadonlyMap<string, Connections>> {
+async function everyone(
+  t: Test,
+  certified: Certified,
+): Promise<ReadonlyMap<string, SocketNetwork>> {
   const all = new Map([['nobody', connections(t, { ca: certified.ca })]]);
   all.set('client', connections(t, await certified.holder('client')));
   for (const role of roles)
@@ -140,7 +129,7 @@ async function everyone(t: Test, certified: Certified): Promise<ReadonlyMap<stri
 async function mayCall(
   method: Method,
   at: string,
-  callers: ReadonlyMap<string, Connections>,
+  callers: ReadonlyMap<string, SocketNetwork>,
 ): Promise<string> {
   const answers = await Promise.all(
     [...callers].map(async ([name, by]) => {
@@ -244,19 +233,12 @@ const named: ReadonlyMap<string, (id: string) => unknown> = new Map([
 ] as [string, (id: string) => unknown][]);
 
 t.test('the guard of an address for clients sees all that is left to it', async (t) => {
-  const guarded = methods.filter(({ path }) => ruleFor(path)?.isGuarded === true);
+  const guarded = methods.filter(({ path }) => ruleFor(path)?.isForOperators === true);
   t.equal(guarded.length, 12);
-  // `withPermit` guards no streams.
+  // The guard asks the chain only about unary calls.
   t.same(
     guarded.filter(({ requestStream, responseStream }) => requestStream || responseStream),
     [],
-  );
-  const access = new Access({ isForProcesses: false, needsCertificate: true, hasGuard: true });
-  const [path = ''] = guarded.map((method) => method.path);
-  t.match(
-    access.notOperator(undefined, path),
-    { reason: 'ROLE_NEEDED' },
-    'a caller without a connection',
   );
 });
 
@@ -291,7 +273,7 @@ t.test(
     const access = { isForProcesses: true, needsCertificate: true };
     const answerOf = async (uri: string): Promise<string> => {
       const files = await certified.holder('dialed', uri);
-      const at = await address(t, files, access, [answering(ChainService, says)]);
+      const at = await address(t, files, access, answering(ChainService, says));
       return make({ method, at, by: own });
     };
     t.equal(await answerOf('node/b'), 'answered');
@@ -349,11 +331,15 @@ t.test('a server speaks for its own node and coordinator, also after a replaceme
 });
 
 t.test('tools may ask for the services wherever clients are served', async (t) => {
-  const stranger = new TLSSocket(new Socket());
-  t.teardown(() => stranger.destroy());
+  const stranger = { address: '', hasTls: true };
   const path = '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo';
   const at = (needsCertificate: boolean): string | undefined =>
-    new Access({ isForProcesses: false, needsCertificate }).grpcRefusal(stranger, path)?.reason;
+    new Access({ isForProcesses: false, needsCertificate }).refusal(
+      stranger,
+      path,
+      ruleFor(path),
+      'grpc',
+    )?.reason;
   t.equal(at(false), undefined);
   t.equal(at(true), 'CERTIFICATE_NEEDED');
 });

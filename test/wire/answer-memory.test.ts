@@ -1,7 +1,11 @@
 import t from 'tap';
 import type { KeychainError } from '../../src/base/errors.js';
 import type { OperationResult } from '../../src/gen/keychaindb/v1/kv.js';
-import { AnswerMemory, AnswerRoom, unfetchedBytesMax } from '../../src/rpc/response-budget.js';
+import {
+  ResponseBudget,
+  ResponseMemory,
+  unfetchedBytesMax,
+} from '../../src/rpc/response-budget.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
 
 const megabyte = 1 << 20;
@@ -14,12 +18,12 @@ const found = (bytes: number): OperationResult => ({
 /** A process with connections that read values of `bytes` bytes. */
 function readers(bytes: number) {
   const clock = new ManualClock();
-  const memory = new AnswerMemory(clock);
+  const memory = new ResponseMemory(clock);
   let sentBytes = 0;
   const connect = () => {
     const cuts: KeychainError[] = [];
     const answers: OperationResult[] = [];
-    const room = new AnswerRoom(memory, (error) => {
+    const room = new ResponseBudget(memory, (error) => {
       cuts.push(error);
       room.close();
     });
@@ -57,7 +61,7 @@ t.test('of many reads at once no more values are sent than there is room for', a
 t.test(
   'a transaction runs once, after those before it have left room for its answer',
   async (t) => {
-    const room = new AnswerRoom(new AnswerMemory(new ManualClock()), () => undefined);
+    const room = new ResponseBudget(new ResponseMemory(new ManualClock()), () => undefined);
     const answers: OperationResult[] = [];
     let asked = 0;
     const run = (): void => {
@@ -91,13 +95,13 @@ t.test('connections that fetch nothing lose their memory to others', async (t) =
   other.read();
   await settled();
   t.equal(other.answers.length, 0);
-  for (let second = 0; second < 11; second += 1) memory.look();
+  for (let second = 0; second < 11; second += 1) memory.tick();
   await settled();
   t.equal(other.answers.length, 1);
   t.equal(idle.flatMap(({ cuts }) => cuts)[0]?.reason, 'OVERLOADED');
   for (const { room } of [...idle, other]) room.close();
   t.equal(memory.bytes, 0);
-  memory.look();
+  memory.tick();
 });
 
 t.test('a read that finds no room is answered in the time of its caller', async (t) => {
@@ -113,10 +117,10 @@ t.test('a read that finds no room is answered in the time of its caller', async 
 });
 
 t.test('smaller values do not pass a large one for ever', async (t) => {
-  const memory = new AnswerMemory(new ManualClock());
+  const memory = new ResponseMemory(new ManualClock());
   const open: (() => void)[] = [];
   const connect = (bytes: number) => {
-    const room = new AnswerRoom(memory, () => undefined);
+    const room = new ResponseBudget(memory, () => undefined);
     let answered = 0;
     const read = (): void => {
       const ask = async (most = Number.POSITIVE_INFINITY): Promise<OperationResult> => {

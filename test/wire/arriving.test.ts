@@ -1,12 +1,12 @@
 import t from 'tap';
 import type { KeychainError } from '../../src/base/errors.js';
-import { type Arrival, Arriving, arriveWithinSeconds } from '../../src/rpc/request-memory.js';
+import { type Arrival, arriveWithinSeconds, RequestMemory } from '../../src/rpc/request-memory.js';
 
 /** A request on a connection; remembers why it was refused. */
 class FakeArrival implements Arrival {
   readonly connection: object;
   heldBytes = 0;
-  begunAtLook = 0;
+  begunAtTick = 0;
   refusal: KeychainError | undefined;
 
   constructor(connection: object) {
@@ -19,7 +19,7 @@ class FakeArrival implements Arrival {
 }
 
 t.test('the connection that holds most makes room, with its oldest requests', async (t) => {
-  const arriving = new Arriving(1_000);
+  const arriving = new RequestMemory(1_000);
   const greedy = {};
   const large = [1, 2, 3, 4].map(() => new FakeArrival(greedy));
   const small = new FakeArrival({});
@@ -43,16 +43,16 @@ t.test('the connection that holds most makes room, with its oldest requests', as
 t.test(
   'a request that takes too long to arrive is refused, and one that is there is not',
   async (t) => {
-    const arriving = new Arriving();
+    const arriving = new RequestMemory();
     const [early, whole, late] = [new FakeArrival({}), new FakeArrival({}), new FakeArrival({})];
     arriving.begin(early);
     arriving.begin(whole);
     arriving.end(whole);
-    arriving.look();
+    arriving.tick();
     arriving.begin(late);
     for (let second = 0; second < arriveWithinSeconds; second += 1) {
       t.equal(early.refusal, undefined);
-      arriving.look();
+      arriving.tick();
     }
     t.equal(early.refusal?.reason, 'DEADLINE');
     t.equal(whole.refusal, undefined);

@@ -5,7 +5,6 @@ import { systemClock } from '../../src/base/clock.js';
 import { messageBytesMax } from '../../src/base/limits.js';
 import { RaftMessage, RaftService } from '../../src/gen/keychaindb/v1/raft.js';
 import { StreamClosing, StreamOpening } from '../../src/gen/keychaindb/v1/stream.js';
-import { serveBidi } from '../../src/net/dial/connections.js';
 import {
   type Frame,
   type FrameKind,
@@ -14,10 +13,11 @@ import {
   writeHead,
 } from '../../src/net/frames/frame.js';
 import { FrameReader } from '../../src/net/frames/frame-reader.js';
-import { Handshake } from '../../src/net/grpc/handshake.js';
-import { listen } from '../../src/net/listener.js';
-import { Arriving } from '../../src/rpc/request-memory.js';
+import { stream } from '../../src/rpc/method.js';
+import { RequestMemory } from '../../src/rpc/request-memory.js';
+import { ResponseMemory } from '../../src/rpc/response-budget.js';
 import type { Channel } from '../../src/wire/channel.js';
+import { guardParts, listenWith } from '../../tools/lab/listener.js';
 
 const framed = (kind: number, body: Uint8Array, length = body.byteLength): Buffer => {
   const head = Buffer.alloc(frameHeadBytes);
@@ -39,28 +39,25 @@ const hello = saying('hello');
 
 interface Served {
   readonly address: string;
-  readonly arriving: Arriving;
+  readonly arriving: RequestMemory;
   readonly heard: string[];
   readonly closings: string[];
   readonly channels: Channel<RaftMessage>[];
 }
 
 async function serving(t: Test): Promise<Served> {
-  const arriving = new Arriving();
+  const arriving = new RequestMemory();
   const served = { arriving, heard: [], closings: [], channels: [] } as Omit<Served, 'address'>;
-  const accept = serveBidi<RaftMessage, RaftMessage>((channel) => {
+  const accept = stream(RaftService.messages, (_call, channel) => {
     served.channels.push(channel);
     return {
       message: ({ from }) => void served.heard.push(from),
       closed: (reason) => void served.closings.push(reason),
     };
   });
-  const listener = await listen({
-    address: '127.0.0.1:0',
-    flag: '--listen',
-    arriving,
-    handshake: new Handshake({ process: 'node n2', clock: systemClock, refused: () => undefined }),
-    services: [{ definition: RaftService, implementation: { messages: accept } }],
+  const listener = await listenWith([accept], {
+    ...guardParts('node n2'),
+    memory: { requests: arriving, responses: new ResponseMemory(systemClock) },
   });
   t.teardown(() => listener.close());
   return { ...served, address: listener.address };
@@ -161,7 +158,7 @@ t.test('a message that does not arrive whole in time ends its stream', async (t)
   socket.write(Buffer.concat([messages, hello.subarray(0, 7)]));
   const answers = answersOn(socket);
   while (served.arriving.bytes === 0) await new Promise(setImmediate);
-  for (let second = 0; second <= 11; second += 1) served.arriving.look();
+  for (let second = 0; second <= 11; second += 1) served.arriving.tick();
   t.match(refusalIn(await answers), /did not arrive whole within 10 s/);
   t.match(served.closings, [/did not arrive whole/]);
 });

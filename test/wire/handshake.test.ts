@@ -4,11 +4,16 @@ import { systemClock } from '../../src/base/clock.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { RaftMessage, type RaftServer, RaftService } from '../../src/gen/keychaindb/v1/raft.js';
 import { type TelemetryServer, TelemetryService } from '../../src/gen/keychaindb/v1/telemetry.js';
-import { Connections, dialBidi, serveBidi } from '../../src/net/dial/connections.js';
+import { Connections, dialBidi } from '../../src/net/dial/connections.js';
 import { dialStream } from '../../src/net/dial/framed-dialer.js';
-import { Handshake, type RefusedPeer } from '../../src/net/grpc/handshake.js';
-import { listen } from '../../src/net/listener.js';
+import { headersIn, metadataOf } from '../../src/net/dial/grpc-call.js';
+import { SocketNetwork } from '../../src/net/dial/network.js';
+import { Handshake, type RefusedPeer } from '../../src/rpc/handshake.js';
+import { stream, unary } from '../../src/rpc/method.js';
 import { TelemetryPeers } from '../../src/telemetry/peers.js';
+import type { Acceptor } from '../../src/wire/channel.js';
+import { listenWith } from '../../tools/lab/listener.js';
+import { serveBidi } from '../support/grpc-js.js';
 import { ManualClock } from '../support/manual-clock.js';
 
 /* Processes of different versions on this machine. Their streams are dialed over gRPC, and as frames first. */
@@ -33,15 +38,19 @@ function side(process: string, version: typeof current, clock = systemClock): Si
   return { handshake: new Handshake({ process, version, clock, refused }), told };
 }
 
+const answering =
+  (heard: string[]): Acceptor<RaftMessage, RaftMessage> =>
+  (channel) => ({
+    message: (message) => {
+      heard.push(message.from);
+      channel.send(saying('answer'));
+    },
+    closed: () => undefined,
+  });
+
 const handlers = (heard: string[]): { raft: RaftServer; telemetry: TelemetryServer } => ({
   raft: {
-    messages: serveBidi((channel) => ({
-      message: (message) => {
-        heard.push(message.from);
-        channel.send(saying('answer'));
-      },
-      closed: () => undefined,
-    })),
+    messages: serveBidi(answering(heard)),
     prepareRecords: (_call, callback) => callback(null, {}),
   },
   telemetry: {
@@ -60,16 +69,14 @@ function saying(from: string): RaftMessage {
 /** A process that listens; `heard`: what reached its handlers. */
 async function accepting(t: Teardown, { handshake }: Side) {
   const heard: string[] = [];
-  const { raft, telemetry } = handlers(heard);
-  const listener = await listen({
-    address: '127.0.0.1:0',
-    flag: '--listen',
-    handshake,
-    services: [
-      { definition: RaftService, implementation: raft },
-      { definition: TelemetryService, implementation: telemetry },
-    ],
-  });
+  const methods = [
+    stream(RaftService.messages, (_call, channel) => answering(heard)(channel)),
+    unary(TelemetryService.setLogLevel, (_call, { process, level }) => {
+      heard.push(level);
+      return { process, before: 'info' };
+    }),
+  ];
+  const listener = await listenWith(methods, { handshake });
   t.teardown(() => listener.close());
   return { address: listener.address, heard };
 }
@@ -120,7 +127,7 @@ async function exchange(
   const connections = new Connections(dialer?.handshake);
   try {
     return await new Promise<string>((resolve) => {
-      const channel = dial(connections, 'raft', RaftService.messages).dial(address, {
+      const channel = dial(connections, RaftService.messages).dial(address, {
         message: ({ from }) => {
           channel.close('answered');
           resolve(from);
@@ -136,8 +143,8 @@ async function exchange(
 
 /** A unary call: `done`, or the error. */
 async function ask(address: string, { handshake }: Side): Promise<string> {
-  const connections = new Connections(handshake);
-  const peers = new TelemetryPeers(connections, systemClock, async () => new Map([['a', address]]));
+  const connections = new SocketNetwork(handshake);
+  const peers = new TelemetryPeers(connections, async () => new Map([['a', address]]));
   try {
     await peers.setLogLevel({ process: 'a', level: 'warn' });
     return 'done';
@@ -210,15 +217,12 @@ eachDialer(
     const { address, heard } = await accepting(t, acceptor);
     t.match(await exchange(dial, address, undefined), /speaks protocol 1\.0, node n2 speaks 2\.0/);
     t.same(heard, []);
-    const client = new Connections().client(address, 'client');
-    const level = await new Promise((resolve) => {
-      const { path, requestSerialize, responseDeserialize } = TelemetryService.setLogLevel;
-      const request = { process: 'n2', level: 'debug' };
-      client?.makeUnaryRequest(path, requestSerialize, responseDeserialize, request, (_, answer) =>
-        resolve(answer?.before),
-      );
+    const client = new SocketNetwork();
+    t.teardown(() => client.close());
+    const request = { process: 'n2', level: 'debug' };
+    const { before: level } = await client.call(address, TelemetryService.setLogLevel, request, {
+      timeoutMs: 60_000,
     });
-    client?.close();
     t.equal(level, 'info');
   },
 );
@@ -226,7 +230,7 @@ eachDialer(
 eachDialer(
   'a dialing process refuses another major version, and hears no message of it',
   async (t, dial) => {
-    const says = side('node n2', newerMajor).handshake.metadata;
+    const says = metadataOf(side('node n2', newerMajor).handshake.headers);
     const { address } = await acceptingAll(t, says);
     const dialer = side('node n1', current);
     for (let attempt = 0; attempt < 3; attempt += 1) {
@@ -249,15 +253,15 @@ t.test('what is no version is refused, and steers no terminal', async (t) => {
   says.set('x-keychaindb-protocol', 'soon');
   says.set('x-keychaindb-process', encodeURIComponent('node \u001b[2J'));
   const { handshake, told } = side('node n1', current);
-  t.equal(handshake.meet(says, '127.0.0.1:1')?.reason, 'VERSION_UNKNOWN');
+  t.equal(handshake.meet(headersIn(says), '127.0.0.1:1')?.reason, 'VERSION_UNKNOWN');
   t.match(told, [{ process: 'node  [2J', version: 'soon' }]);
 });
 
 t.test('one that was upgraded, or is silent, is told of no more', async (t) => {
   const clock = new ManualClock();
   const { handshake, told } = side('coordinator c1', current, clock);
-  const as = (process: string, version: typeof current): Metadata =>
-    side(process, version).handshake.metadata;
+  const as = (process: string, version: typeof current) =>
+    headersIn(metadataOf(side(process, version).handshake.headers));
   handshake.meet(as('node n1', newerMajor), '');
   handshake.meet(as('node n2', newerMajor), '');
   t.equal(handshake.refused.length, 2);
@@ -272,7 +276,7 @@ t.test('one that was upgraded, or is silent, is told of no more', async (t) => {
 t.test('of those that are refused a bounded number is remembered', async (t) => {
   const { handshake } = side('coordinator c1', current);
   for (let n = 0; n < 200; n += 1) {
-    handshake.meet(side(`node n${n}`, newerMajor).handshake.metadata, '');
+    handshake.meet(headersIn(metadataOf(side(`node n${n}`, newerMajor).handshake.headers)), '');
   }
   t.equal(handshake.refused.length, 64);
   t.equal(handshake.refused.at(-1)?.process, 'node n199');

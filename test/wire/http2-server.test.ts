@@ -3,14 +3,12 @@ import { connect, createServer, type Socket } from 'node:net';
 import { ChannelCredentials, Client } from '@grpc/grpc-js';
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
-import { systemClock } from '../../src/base/clock.js';
 import { KVService } from '../../src/gen/keychaindb/v1/kv.js';
-import { Handshake } from '../../src/net/grpc/handshake.js';
 import { encodedHeaders } from '../../src/net/hpack/header-encoder.js';
 import { flag, frameType } from '../../src/net/http2/codes.js';
 import { Http2Server, type OpenStream } from '../../src/net/http2/server.js';
 import type { Http2Stream } from '../../src/net/http2/stream.js';
-import { listen } from '../../src/net/listener.js';
+import { unary } from '../../src/rpc/method.js';
 import {
   callHeaders,
   frame,
@@ -19,6 +17,7 @@ import {
   windowUpdate,
 } from '../../tools/lab/http2/client-frames.js';
 import { ServerOutput } from '../../tools/lab/http2/server-output.js';
+import { listenWith } from '../../tools/lab/listener.js';
 
 type Tap = Pick<typeof t, 'teardown'>;
 
@@ -140,11 +139,9 @@ t.test('a closed server lets its last call end, and cuts a call that does not', 
 });
 
 t.test('the health service tells whether the process serves', async (t) => {
-  const services = [{ definition: KVService, implementation: {} }];
-  const listener = await listen({
-    ...{ address: '127.0.0.1:0', flag: '--listen', services },
-    handshake: new Handshake({ process: 'test', clock: systemClock, refused: () => undefined }),
-  });
+  const listener = await listenWith([
+    unary(KVService.get, () => Promise.reject(new Error('not asked'))),
+  ]);
   t.teardown(() => listener.close());
   const client = new Client(listener.address, ChannelCredentials.createInsecure());
   t.teardown(() => client.close());

@@ -255,7 +255,7 @@ t.test('random frames never break the server', async (t) => {
   let answered = 0;
   for (let seed = 1; seed <= 120; seed += 1) {
     try {
-      answered += new RandomClient(new SeededRandom(seed)).run(80, seed % 2 === 0 ? 0 : 0.05);
+      answered += await new RandomClient(new SeededRandom(seed)).run(80, seed % 2 === 0 ? 0 : 0.05);
     } catch (error) {
       t.fail(`seed ${seed}: ${error}`);
     }

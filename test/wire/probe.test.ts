@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import t from 'tap';
-import { tcpProber } from '../../src/wire/probe.js';
+import { tcpProber } from '../../src/net/dial/probe.js';
 
 const patienceMs = 10_000;
 

@@ -3,13 +3,11 @@ import { createServer } from 'node:http';
 import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import t, { type Test } from 'tap';
-import { Http1Server } from '../../src/net/http1-server.js';
 import { SharedPort, type SilenceLimits } from '../../src/net/shared-port.js';
 import { refusal } from '../support/refusal.js';
 
 interface Shared {
   readonly port: SharedPort;
-  readonly http1: Http1Server;
   /** The first bytes of each connection that was given to the frames. */
   readonly framed: string[];
 }
@@ -22,11 +20,12 @@ async function share(t: Test, limits?: SilenceLimits, address = '127.0.0.1:0'): 
     });
     request.on('end', () => response.end(`${request.method} ${request.url} ${bytes}`));
   });
-  const http1 = await Http1Server.start(server, undefined);
+  t.teardown(() => server.closeAllConnections());
+  server.emit('listening');
   const http2 = createHttp2Server((request, response) => response.end(`HTTP/2 ${request.url}`));
   const framed: string[] = [];
   const protocols = {
-    http1: http1.take,
+    http1: (socket: Socket) => void server.emit('connection', socket),
     http2: (socket: Socket) => void http2.emit('connection', socket),
     frames: (socket: Socket) => {
       socket.once('data', (chunk: Buffer) => {
@@ -37,7 +36,7 @@ async function share(t: Test, limits?: SilenceLimits, address = '127.0.0.1:0'): 
   };
   const port = await SharedPort.listen(address, '--listen', protocols, limits);
   t.teardown(() => port.stop());
-  return { port, http1, framed };
+  return { port, framed };
 }
 
 function dial(t: Test, { port }: Shared): Socket {
@@ -124,7 +123,6 @@ t.test('a port that stops serves the connections that have arrived', async (t) =
   await shared.port.stop();
   t.match(await answer, /GET \/last 0$/);
   await once(silent, 'close');
-  await shared.http1.close();
   const late = dial(t, shared);
   t.match(await once(late, 'error'), [{ code: 'ECONNREFUSED' }]);
 });

@@ -2,10 +2,9 @@ import t, { type Test } from 'tap';
 import { systemClock } from '../../src/base/clock.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { RaftMessage, RaftService } from '../../src/gen/keychaindb/v1/raft.js';
-import { Connections, dialBidi, serveBidi } from '../../src/net/dial/connections.js';
+import { Connections, dialBidi } from '../../src/net/dial/connections.js';
 import { dialStream } from '../../src/net/dial/framed-dialer.js';
-import { Handshake } from '../../src/net/grpc/handshake.js';
-import { listen } from '../../src/net/listener.js';
+import { stream } from '../../src/rpc/method.js';
 import {
   type Acceptor,
   type Channel,
@@ -14,6 +13,7 @@ import {
 } from '../../src/wire/channel.js';
 import { emptyMessages } from '../../src/wire/empty-messages.js';
 import { LinkWatch } from '../../src/wire/link-watch.js';
+import { listenWith } from '../../tools/lab/listener.js';
 import { Relay } from '../../tools/lab/processes/relay.js';
 
 /* The promises of `channel.ts`, kept by each adapter between two ends on this machine. */
@@ -39,13 +39,9 @@ function eachAdapter(
 
 /** A process that accepts streams, behind a relay. */
 async function accepting(t: Test, accept: Accept): Promise<Relay> {
-  const implementation = { messages: serveBidi(accept) };
-  const listener = await listen({
-    address: '127.0.0.1:0',
-    flag: '--listen',
-    handshake: new Handshake({ process: 'c2', clock: systemClock, refused: () => undefined }),
-    services: [{ definition: RaftService, implementation }],
-  });
+  const listener = await listenWith([
+    stream(RaftService.messages, (_call, channel) => accept(channel)),
+  ]);
   const relay = await Relay.listen(listener.address);
   t.teardown(async () => {
     relay.close();
@@ -102,7 +98,7 @@ eachAdapter('messages of all sizes arrive in order, both ways', async (t, dial) 
     closed: () => undefined,
   }));
   const noting = new Noting(sizes.length * 5);
-  const channel = dial(connections(t), 'raft', RaftService.messages).dial(relay.address, noting);
+  const channel = dial(connections(t), RaftService.messages).dial(relay.address, noting);
   const sent = numbers(sizes.length * 5);
   for (const [index, from] of sent.entries()) {
     t.ok(channel.send(saying(from, sizes[index % sizes.length])));
@@ -122,7 +118,7 @@ eachAdapter('the last messages arrive before the close', async (t, dial, name) =
     closed: () => undefined,
   }));
   const noting = new Noting();
-  const channel = dial(connections(t), 'raft', RaftService.messages).dial(relay.address, noting);
+  const channel = dial(connections(t), RaftService.messages).dial(relay.address, noting);
   channel.send(saying('first'));
   const reason = await noting.over;
   t.same(noting.heard, numbers(200));
@@ -136,7 +132,7 @@ eachAdapter('an acceptor may speak and close before it returns', async (t, dial)
     return new Noting();
   });
   const noting = new Noting();
-  dial(connections(t), 'raft', RaftService.messages).dial(relay.address, noting);
+  dial(connections(t), RaftService.messages).dial(relay.address, noting);
   await noting.over;
   t.same(noting.heard, ['go elsewhere']);
 });
@@ -154,7 +150,7 @@ eachAdapter('an error reaches the process that dialed', async (t, dial) => {
   ] satisfies Accept[]) {
     const relay = await accepting(t, accept);
     const noting = new Noting();
-    dial(connections(t), 'raft', RaftService.messages).dial(relay.address, noting);
+    dial(connections(t), RaftService.messages).dial(relay.address, noting);
     t.match(await noting.over, /too many streams: close some/);
   }
 });
@@ -166,7 +162,7 @@ eachAdapter('nothing is called after the close, and nothing is taken', async (t,
     return accepted;
   });
   const noting = new Noting();
-  const channel = dial(connections(t), 'raft', RaftService.messages).dial(relay.address, noting);
+  const channel = dial(connections(t), RaftService.messages).dial(relay.address, noting);
   await noting.came;
   const heard = noting.heard.length;
   channel.close('enough');
@@ -185,7 +181,7 @@ eachAdapter('a full queue takes no more, and goes on when the reader does', asyn
     return accepted;
   });
   const noting = new Noting();
-  const channel = dial(connections(t), 'raft', RaftService.messages).dial(relay.address, noting);
+  const channel = dial(connections(t), RaftService.messages).dial(relay.address, noting);
   await noting.came;
   for (const connection of relay.connections) connection.hold();
   let count = 0;
@@ -210,14 +206,14 @@ eachAdapter('a process that is gone closes the channel at the other end', async 
     return accepted;
   });
   const noting = new Noting();
-  dial(connections(t), 'raft', RaftService.messages).dial(relay.address, noting);
+  dial(connections(t), RaftService.messages).dial(relay.address, noting);
   await noting.came;
   for (const connection of relay.connections) connection.close();
   await Promise.all([noting.over, accepted.over]);
   t.same([noting.closings.length, accepted.closings.length], [1, 1]);
   relay.close();
   const next = new Noting();
-  const channel = dial(connections(t), 'raft', RaftService.messages).dial(relay.address, next);
+  const channel = dial(connections(t), RaftService.messages).dial(relay.address, next);
   channel.send(saying('nobody hears this'));
   t.match(await next.over, /ECONNREFUSED/);
 });
@@ -236,10 +232,7 @@ eachAdapter('a stream that is open and dead ends, and the next one works', async
     emptyMessages.raft,
   );
   const relay = await accepting(t, accept);
-  const dialer = watch.dialer(
-    dial(connections(t), 'raft', RaftService.messages),
-    emptyMessages.raft,
-  );
+  const dialer = watch.dialer(dial(connections(t), RaftService.messages), emptyMessages.raft);
   for (const from of ['first', 'second']) {
     const noting = new Noting();
     dialer.dial(relay.address, noting).send(saying(from));
@@ -259,7 +252,7 @@ eachAdapter('a process that shuts down closes its streams', async (t, dial) => {
   });
   const made = new Connections();
   const noting = new Noting();
-  const dialer = dial(made, 'raft', RaftService.messages);
+  const dialer = dial(made, RaftService.messages);
   const channel = dialer.dial(relay.address, noting);
   await noting.came;
   channel.close('shutting down');

@@ -1,27 +1,29 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { copyFile } from 'node:fs/promises';
-import { createServer } from 'node:http';
 import { request } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect } from 'node:tls';
+import { Client } from '@grpc/grpc-js';
 import t, { type Test } from 'tap';
 import { addressOf } from '../../src/base/address.js';
-import { systemClock } from '../../src/base/clock.js';
 import { lifetimeOf } from '../../src/cmd/verbs/authority.js';
 import { makeCerts } from '../../src/cmd/verbs/certs.js';
 import { RaftMessage, RaftService } from '../../src/gen/keychaindb/v1/raft.js';
 import { TelemetryService } from '../../src/gen/keychaindb/v1/telemetry.js';
-import { Connections, serveBidi } from '../../src/net/dial/connections.js';
+import { Connections } from '../../src/net/dial/connections.js';
 import { dialStream } from '../../src/net/dial/framed-dialer.js';
+import { newConnection } from '../../src/net/dial/grpc-call.js';
 import { fromServiceError } from '../../src/net/grpc/errors.js';
-import { Handshake } from '../../src/net/grpc/handshake.js';
-import { Http1Server } from '../../src/net/http1-server.js';
-import { type GrpcListener, listen } from '../../src/net/listener.js';
+import type { Listener } from '../../src/net/http/endpoint.js';
+import { json, type Route } from '../../src/net/http/route.js';
 import { Certificates } from '../../src/net/tls/certificates.js';
+import { credentialsOf } from '../../src/net/tls/grpc-credentials.js';
 import { SecureConnector } from '../../src/net/tls/secure-connector.js';
 import { Access } from '../../src/rpc/access.js';
-import { type ClientConnection, commonNameOf } from '../../src/rpc/identity.js';
+import type { Call } from '../../src/rpc/call.js';
+import { stream as streamMethod, unary } from '../../src/rpc/method.js';
+import { listenWith } from '../../tools/lab/listener.js';
 import { Certified, connectorOf, type Files } from '../support/certified.js';
 
 /* An address with TLS, on this machine. Its handlers answer everything. */
@@ -34,55 +36,42 @@ interface Options {
 }
 
 /** The services of a coordinator that answer everything. */
-const services = [
-  {
-    definition: RaftService,
-    implementation: {
-      messages: serveBidi<RaftMessage, RaftMessage>((channel) => ({
-        message: () => void channel.send({ ...nothing, from: 'c1' }),
-        closed: () => undefined,
-      })),
-    },
-  },
-  {
-    definition: TelemetryService,
-    implementation: {
-      setLogLevel: (call: ClientConnection, answer: (error: null, value: object) => void) =>
-        answer(null, { process: 'c1', before: commonNameOf(call) ?? 'nobody' }),
-    },
-  },
+const methods = [
+  streamMethod(RaftService.messages, (_call, channel) => ({
+    message: () => void channel.send({ ...nothing, from: 'c1' }),
+    closed: () => undefined,
+  })),
+  unary(TelemetryService.setLogLevel, (call) => ({
+    process: 'c1',
+    before: commonNameOf(call) ?? 'nobody',
+  })),
 ];
 
-const handshake = new Handshake({ process: 'c1', clock: systemClock, refused: () => undefined });
+function commonNameOf({ connection }: Call): string | undefined {
+  return connection.peer.identity?.commonName;
+}
 
-async function plain(t: Test): Promise<GrpcListener> {
-  const listener = await listen({ address: '127.0.0.1:0', flag: '--listen', handshake, services });
+async function plain(t: Test): Promise<Listener> {
+  const listener = await listenWith(methods);
   t.teardown(() => listener.close());
   return listener;
 }
 
 interface Secured {
-  readonly listener: GrpcListener;
+  readonly listener: Listener;
   readonly certificates: Certificates;
 }
 
 async function secure(t: Test, { files, acceptsPlain = false }: Options): Promise<Secured> {
   const certificates = new Certificates(files);
-  const http1 = await Http1Server.start(
-    createServer(({ socket }, response) => response.end(`HTTP/1.1 ${commonNameOf(socket)}`)),
-    undefined,
-  );
-  const listener = await listen({
-    address: '127.0.0.1:0',
-    flag: '--listen',
-    handshake,
-    http1,
+  const run: Route['run'] = (_, { call }) => json(`HTTP/1.1 ${commonNameOf(call)}`);
+  const listener = await listenWith(methods, {
+    http: { address: undefined, routes: [{ method: 'GET', path: '/livez', isHealth: true, run }] },
     security: {
       certificates,
       access: new Access({ isForProcesses: true, needsCertificate: true }),
       acceptsPlain,
     },
-    services,
   });
   t.teardown(() => listener.close());
   return { listener, certificates };
@@ -90,10 +79,10 @@ async function secure(t: Test, { files, acceptsPlain = false }: Options): Promis
 
 /** Says something on a stream of frames. Resolves with the first answer, or the reason why the stream closed. */
 async function stream(address: string, connector?: SecureConnector): Promise<string> {
-  const connections = new Connections(undefined, undefined, connector);
+  const connections = new Connections(undefined, connector);
   try {
     return await new Promise<string>((resolve) => {
-      const channel = dialStream(connections, 'raft', RaftService.messages).dial(address, {
+      const channel = dialStream(connections, RaftService.messages).dial(address, {
         message: ({ from }) => resolve(`answer of ${from}`),
         closed: resolve,
       });
@@ -106,21 +95,15 @@ async function stream(address: string, connector?: SecureConnector): Promise<str
 
 /** A unary call over gRPC: `done`, or the error. */
 async function call(address: string, connector?: SecureConnector): Promise<string> {
-  const connections = new Connections(undefined, undefined, connector);
+  const client = new Client(address, credentialsOf(connector), newConnection);
   const { path, requestSerialize, responseDeserialize } = TelemetryService.setLogLevel;
   const asked = { process: 'c1', level: 'warn' };
-  try {
-    return await new Promise<string>((resolve) => {
-      connections
-        .client(address, 'test')
-        ?.makeUnaryRequest(path, requestSerialize, responseDeserialize, asked, (error, answer) => {
-          if (error === null) resolve(`asked by ${answer?.before}`);
-          else resolve(`${fromServiceError(error)?.reason}: ${error.details}`);
-        });
+  return new Promise<string>((resolve) => {
+    client.makeUnaryRequest(path, requestSerialize, responseDeserialize, asked, (error, answer) => {
+      if (error === null) resolve(`asked by ${answer?.before}`);
+      else resolve(`${fromServiceError(error)?.reason}: ${error.details}`);
     });
-  } finally {
-    connections.close();
-  }
+  }).finally(() => client.close());
 }
 
 function get(address: string, files: Partial<Files>): Promise<string> {
@@ -267,10 +250,10 @@ t.test('new connections get the new certificate, and open ones go on', async (t)
   const files = await certified.holder('c1', 'coordinator/c1');
   const { listener, certificates } = await secure(t, { files });
   const connector = connectorOf(await certified.holder('c2', 'coordinator/c2'), true);
-  const connections = new Connections(undefined, undefined, connector);
+  const connections = new Connections(undefined, connector);
   t.teardown(() => connections.close());
   let came = (_from: string): void => undefined;
-  const channel = dialStream(connections, 'raft', RaftService.messages).dial(listener.address, {
+  const channel = dialStream(connections, RaftService.messages).dial(listener.address, {
     message: ({ from }) => came(from),
     closed: (why) => came(why),
   });

@@ -10,7 +10,7 @@ import { parseArgs } from 'node:util';
 import { ChannelCredentials } from '@grpc/grpc-js';
 import { connect } from '../../src/client/client.js';
 import { KVClient } from '../../src/gen/keychaindb/v1/kv.js';
-import { clientOptions, noMetadata } from '../../src/retry/grpc-call.js';
+import { clientOptions, noMetadata } from '../../src/net/dial/grpc-call.js';
 import { Lab } from '../lab/processes/cluster.js';
 import { cpuOf } from '../lab/processes/usage.js';
 import { median } from './trials/median.js';

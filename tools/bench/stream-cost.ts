@@ -3,16 +3,16 @@
  * node dist/tools/bench/stream-cost.js [--messages 20000] [--rounds 6] [--together 8]
  * One process sends, the other one answers each message with the same message. `--together`: messages sent in one turn.
  */
+
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { systemClock } from '../../src/base/clock.js';
 import { RaftMessage, RaftService } from '../../src/gen/keychaindb/v1/raft.js';
-import { Connections, dialBidi, serveBidi } from '../../src/net/dial/connections.js';
+import { Connections, dialBidi } from '../../src/net/dial/connections.js';
 import { dialStream } from '../../src/net/dial/framed-dialer.js';
-import { Handshake } from '../../src/net/grpc/handshake.js';
-import { listen } from '../../src/net/listener.js';
+import { stream } from '../../src/rpc/method.js';
+import { listenWith } from '../lab/listener.js';
 import { median } from './trials/median.js';
 
 const { values } = parseArgs({
@@ -31,16 +31,11 @@ await (values.answer ? answerAll() : measureAll());
 
 /** The process that answers. At each message from its parent it tells how much CPU it has used. */
 async function answerAll(): Promise<void> {
-  const messages = serveBidi<RaftMessage, RaftMessage>((channel) => ({
+  const messages = stream(RaftService.messages, (_call, channel) => ({
     message: (message) => void channel.send(message),
     closed: () => undefined,
   }));
-  const { address } = await listen({
-    address: '127.0.0.1:0',
-    flag: '--listen',
-    handshake: new Handshake({ process: 'c2', clock: systemClock, refused: () => undefined }),
-    services: [{ definition: RaftService, implementation: { messages } }],
-  });
+  const { address } = await listenWith([messages]);
   process.on('message', () => process.send?.(process.cpuUsage()));
   process.once('disconnect', () => process.exit());
   process.send?.(address);
@@ -90,7 +85,7 @@ async function exchange(dial: typeof dialBidi, address: string, bytes: number): 
   const message = { ...RaftMessage.decode(Buffer.alloc(0)), clusterId: Buffer.alloc(bytes) };
   await new Promise<void>((resolve, reject) => {
     let answered = 0;
-    const channel = dial(connections, 'raft', RaftService.messages).dial(address, {
+    const channel = dial(connections, RaftService.messages).dial(address, {
       message: () => {
         answered += 1;
         if (answered === messages) resolve();

@@ -1,6 +1,6 @@
-import { httpStatusOf } from '../../src/api/json/json.js';
 import { allReasons, KeychainError, type Reason, statusNumber } from '../../src/base/errors.js';
 import { exitCodeOf, exitCodes } from '../../src/base/exit-codes.js';
+import { httpStatusOf } from '../../src/net/http/route.js';
 import { code, page, table } from './markdown.js';
 
 const meanings: Readonly<Record<Reason, string>> = {

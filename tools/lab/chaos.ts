@@ -4,6 +4,7 @@
  * [--netns]. --servers runs N servers in place of separate roles. With --netns (root on Linux, iproute2) every process
  * has a network namespace, and single directions are cut without a sign. The seed fixes the faults and the requests of clients; their timing depends on the machine.
  */
+
 import { appendFileSync, writeFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

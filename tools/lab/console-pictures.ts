@@ -3,6 +3,7 @@
  * node dist/tools/lab/console-pictures.js [--to docs/pictures] [--seconds 60]
  * Look at them before you commit them. Needs Chromium: on the PATH, or named in CHROMIUM.
  */
+
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';

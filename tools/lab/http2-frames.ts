@@ -34,7 +34,7 @@ let before: number | undefined;
 for (; performance.now() < end && seed < first + connections; seed += 1) {
   const random = new SeededRandom(seed);
   try {
-    answered += new RandomClient(random).run(200, seed % 2 === 0 ? 0 : 0.05);
+    answered += await new RandomClient(random).run(200, seed % 2 === 0 ? 0 : 0.05);
   } catch (error) {
     say(`seed ${seed}: ${error instanceof Error ? error.stack : error}`);
     process.exit(1);

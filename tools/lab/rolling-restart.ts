@@ -6,10 +6,11 @@
  * node dist/tools/lab/rolling-restart.js [REQUESTS A SECOND [MAIN]]
  * MAIN: the main.js of another version, with which every process begins: a rolling upgrade.
  */
+
 import { request } from 'node:http';
 import { systemClock } from '../../src/base/clock.js';
+import { clusterVerbs } from '../../src/client/cluster-verbs.js';
 import { statusReport } from '../../src/proxy/status.js';
-import { clusterVerbs } from '../../src/retry/cluster-verbs.js';
 import { Lab, type LabProcess } from './processes/cluster.js';
 
 const perSecond = Number(process.argv[2] ?? 100);

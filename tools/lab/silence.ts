@@ -3,6 +3,7 @@
  * answers to an open-loop load: node dist/tools/lab/silence.js [ID [ID]]. Frozen connections stay open and carry nothing; new
  * ones work. With --cut two of three nodes are cut off from all other processes at once. Needs root on Linux, and iproute2.
  */
+
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,6 +1,5 @@
 import { fromHex } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
-import { deadlineMsDefault, deadlineMsMax } from '../../base/limits.js';
 import { leaseIdOf } from '../../data/lease.js';
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
 import { fromBase64 } from './json.js';
@@ -39,18 +38,6 @@ export function percentDecoded(text: string, field: string): Uint8Array {
 export function keyIn(query: string, name: string): Uint8Array {
   const field = query.split('&').find((part) => part.startsWith(`${name}=`)) ?? '';
   return percentDecoded(field.slice(name.length + 1).replaceAll('+', ' '), name);
-}
-
-/** `x-keychaindb-timeout`, e.g. `2s`, `500ms`; absent: 5 s; more than 60 s is 60 s. In milliseconds. */
-export function timeoutMsOf(header: string | undefined): number {
-  if (header === undefined) return deadlineMsDefault;
-  const parts = /^(\d+(?:\.\d+)?)(ms|s|m)$/.exec(header.trim());
-  const number = Number(parts?.[1]);
-  if (parts === null || !(number > 0)) {
-    throw badRequest('x-keychaindb-timeout', `"${header}" is not a time such as 2s or 500ms`);
-  }
-  const unit = parts[2] === 'ms' ? 1 : parts[2] === 's' ? 1_000 : 60_000;
-  return Math.min(Math.max(1, Math.ceil(number * unit)), deadlineMsMax);
 }
 
 /** `x-keychaindb-request-id: <hex>:<seq>[:<answeredBelow>]`; its values are checked with the operation. */

@@ -1,5 +1,4 @@
 import { toBase64 } from '../../base/bytes.js';
-import { httpNumber, type KeychainError } from '../../base/errors.js';
 import {
   type ClusterStatusResponse,
   type Member,
@@ -120,10 +119,6 @@ export function fromBase64(text: string): Uint8Array | undefined {
   const bytes = Buffer.from(text, 'base64');
   // Node skips characters that aren't base64, or stops at them: then there are too few bytes.
   return bytes.byteLength === Math.floor((end * 3) / 4) ? bytes : undefined;
-}
-
-export function httpStatusOf(error: KeychainError): number {
-  return error.reason === 'CONDITION_FAILED' ? 412 : httpNumber[error.status];
 }
 
 const stateNames: Readonly<Record<MemberState, string>> = {

@@ -1,25 +1,18 @@
-import type { IncomingMessage } from 'node:http';
 import { KeychainError } from '../../base/errors.js';
 import { uint32Max } from '../../base/limits.js';
 import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
 import { readJsonBody } from '../../net/http/body.js';
+import { type HttpReply, type HttpRequest, json } from '../../net/http/route.js';
 import { statusReport } from '../../proxy/status.js';
-import { badRequest, percentDecoded, textOf, timeoutMsOf, wholeOf } from '../json/fields.js';
+import { badRequest, percentDecoded, textOf, wholeOf } from '../json/fields.js';
 import { membersJson, statusJson } from '../json/json.js';
 import { bodyOf, queryOf } from './request-input.js';
-import {
-  type HttpReply,
-  type HttpRequest,
-  headerOf,
-  json,
-  type Route,
-  type RouteContext,
-} from './route.js';
+import type { ApiRoute, RouteContext } from './route.js';
 
 const verbs = CoordinatorService;
 
 /** The chain, its members and the coordinators. */
-export const clusterRoutes: readonly Route[] = [
+export const clusterRoutes: readonly ApiRoute[] = [
   { method: 'GET', path: '/v1/chain/members', run: getMembers },
   { method: 'POST', path: '/v1/chain/members', call: verbs.addMember, run: addMember },
   { method: 'DELETE', path: '/v1/chain/members/', call: verbs.removeMember, run: removeMember },
@@ -46,109 +39,102 @@ export const clusterRoutes: readonly Route[] = [
 
 async function getMembers({ cluster }: RouteContext, request: HttpRequest): Promise<HttpReply> {
   const { stale = false } = queryOf('GET /v1/chain/members', request.query);
-  return json(membersJson(await cluster.members(clusterTimeoutMs(request.message), stale)));
+  return json(membersJson(await cluster.members(request.call.timeoutMs, stale)));
 }
 
-async function addMember(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = bodyOf('POST /v1/chain/members', await readJsonBody(message, context));
+async function addMember(context: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
+  const body = bodyOf('POST /v1/chain/members', await readJsonBody(call, context.limits));
   const { id, address } = body;
   const expectedEpoch = wholeOf(body.expectedEpoch, 'expectedEpoch');
   const spare = body.spare === true;
-  await context.cluster.addMember({ id, address, spare, expectedEpoch }, clusterTimeoutMs(message));
+  await context.cluster.addMember({ id, address, spare, expectedEpoch }, call.timeoutMs);
   return json('{}');
 }
 
 async function removeMember(
   { cluster }: RouteContext,
-  { message, rest, query }: HttpRequest,
+  { call, rest, query }: HttpRequest,
 ): Promise<HttpReply> {
   const id = textOf(percentDecoded(rest, 'id'), 'id');
   const asked = queryOf('DELETE /v1/chain/members/', query);
   const expectedEpoch = wholeOf(asked.expectedEpoch, 'expectedEpoch');
-  await cluster.removeMember({ id, expectedEpoch }, clusterTimeoutMs(message));
+  await cluster.removeMember({ id, expectedEpoch }, call.timeoutMs);
   return json('{}');
 }
 
 /** `{id}/drain` */
-async function drainMember(
-  context: RouteContext,
-  { message, rest }: HttpRequest,
-): Promise<HttpReply> {
+async function drainMember(context: RouteContext, { call, rest }: HttpRequest): Promise<HttpReply> {
   const end = rest.length - drainSuffix.length;
   if (end <= 0 || !rest.endsWith(drainSuffix)) {
     throw new KeychainError('ROUTE_NOT_FOUND', `there is no POST /v1/chain/members/${rest}`);
   }
   const id = textOf(percentDecoded(rest.slice(0, end), 'id'), 'id');
-  const bytes = await readJsonBody(message, context);
+  const bytes = await readJsonBody(call, context.limits);
   const body = bytes.byteLength === 0 ? {} : bodyOf('POST /v1/chain/members/', bytes);
   const expectedEpoch = wholeOf(body.expectedEpoch, 'expectedEpoch');
-  await context.cluster.drainMember({ id, expectedEpoch }, clusterTimeoutMs(message));
+  await context.cluster.drainMember({ id, expectedEpoch }, call.timeoutMs);
   return json('{}');
 }
 
-async function putOrder(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = bodyOf('PUT /v1/chain/order', await readJsonBody(message, context));
+async function putOrder(context: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
+  const body = bodyOf('PUT /v1/chain/order', await readJsonBody(call, context.limits));
   const order = { ids: body.ids, expectedEpoch: wholeOf(body.expectedEpoch, 'expectedEpoch') };
-  await context.cluster.reorderChain(order, clusterTimeoutMs(message));
+  await context.cluster.reorderChain(order, call.timeoutMs);
   return json('{}');
 }
 
-async function recover(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = bodyOf('POST /v1/chain/recover', await readJsonBody(message, context));
+async function recover(context: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
+  const body = bodyOf('POST /v1/chain/recover', await readJsonBody(call, context.limits));
   const { id, lostIds } = body;
   const expectedEpoch = wholeOf(body.expectedEpoch, 'expectedEpoch');
-  await context.cluster.recoverChain({ id, lostIds, expectedEpoch }, clusterTimeoutMs(message));
+  await context.cluster.recoverChain({ id, lostIds, expectedEpoch }, call.timeoutMs);
   return json('{}');
 }
 
-async function putLength(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = bodyOf('PUT /v1/chain/length', await readJsonBody(message, context));
+async function putLength(context: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
+  const body = bodyOf('PUT /v1/chain/length', await readJsonBody(call, context.limits));
   const length = wholeOf(body.length, 'length');
   if (length > uint32Max) throw badRequest('length', `at most ${uint32Max}`);
   const expectedEpoch = wholeOf(body.expectedEpoch, 'expectedEpoch');
-  await context.cluster.setChainLength({ length, expectedEpoch }, clusterTimeoutMs(message));
+  await context.cluster.setChainLength({ length, expectedEpoch }, call.timeoutMs);
   return json('{}');
 }
 
 const drainSuffix = '/drain';
 
-async function getStatus({ cluster }: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  return json(statusJson(await cluster.status(clusterTimeoutMs(message))));
+async function getStatus({ cluster }: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
+  return json(statusJson(await cluster.status(call.timeoutMs)));
 }
 
 /** The same content as `keychaindb status`. */
-async function getReport({ cluster }: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const timeoutMs = clusterTimeoutMs(message);
+async function getReport({ cluster }: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
+  const timeoutMs = call.timeoutMs;
   const both = [cluster.chainStatus(timeoutMs), cluster.status(timeoutMs)] as const;
   return json(JSON.stringify(statusReport(...(await Promise.all(both)))));
 }
 
-async function joinCluster(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = bodyOf('POST /v1/cluster/members', await readJsonBody(message, context));
-  await context.cluster.joinCluster(body.id, body.address, clusterTimeoutMs(message));
+async function joinCluster(context: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
+  const body = bodyOf('POST /v1/cluster/members', await readJsonBody(call, context.limits));
+  await context.cluster.joinCluster(body.id, body.address, call.timeoutMs);
   return json('{}');
 }
 
 async function removeFromCluster(
   { cluster }: RouteContext,
-  { message, rest }: HttpRequest,
+  { call, rest }: HttpRequest,
 ): Promise<HttpReply> {
   const id = textOf(percentDecoded(rest, 'id'), 'id');
-  await cluster.removeFromCluster(id, clusterTimeoutMs(message));
+  await cluster.removeFromCluster(id, call.timeoutMs);
   return json('{}');
 }
 
 /** Transfers to the coordinator with the longest log if the body names none. */
 async function transferLeadership(
   context: RouteContext,
-  { message }: HttpRequest,
+  { call }: HttpRequest,
 ): Promise<HttpReply> {
-  const body = bodyOf('POST /v1/cluster/leader', await readJsonBody(message, context));
+  const body = bodyOf('POST /v1/cluster/leader', await readJsonBody(call, context.limits));
   const { id = '' } = body;
-  const leader = await context.cluster.transferLeadership(id, clusterTimeoutMs(message));
+  const leader = await context.cluster.transferLeadership(id, call.timeoutMs);
   return json(JSON.stringify({ leader }));
-}
-
-function clusterTimeoutMs(message: IncomingMessage): number {
-  return timeoutMsOf(headerOf(message, 'x-keychaindb-timeout'));
 }

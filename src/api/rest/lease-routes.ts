@@ -1,6 +1,7 @@
 import { KeychainError } from '../../base/errors.js';
 import { leaseIdOf } from '../../data/lease.js';
 import { readJsonBody } from '../../net/http/body.js';
+import { type HttpReply, type HttpRequest, json } from '../../net/http/route.js';
 import { leaseOf, wholeOf } from '../json/fields.js';
 import {
   getLeaseJson,
@@ -9,12 +10,11 @@ import {
   listLeasesJson,
   putJson,
 } from '../json/json.js';
-import { requestIn, run } from './key-routes.js';
 import { bodyOf, queryOf } from './request-input.js';
-import { type HttpReply, type HttpRequest, json, type Route, type RouteContext } from './route.js';
+import { type ApiRoute, type RouteContext, requestIn, run } from './route.js';
 
 /** Leases of clients (R25). */
-export const leaseRoutes: readonly Route[] = [
+export const leaseRoutes: readonly ApiRoute[] = [
   { method: 'GET', path: '/v1/leases', run: listLeases },
   { method: 'POST', path: '/v1/leases', run: grantLease },
   { method: 'GET', path: '/v1/leases/', run: getLease },
@@ -22,51 +22,45 @@ export const leaseRoutes: readonly Route[] = [
   { method: 'DELETE', path: '/v1/leases/', run: revokeLease },
 ];
 
-async function listLeases(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const { response, headers } = await run(context, message, 'listLeases', {});
-  return json(listLeasesJson(response), headers);
+async function listLeases(context: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
+  const response = await run(context, call, 'listLeases', {});
+  return json(listLeasesJson(response));
 }
 
-async function grantLease(context: RouteContext, { message }: HttpRequest): Promise<HttpReply> {
-  const body = bodyOf('POST /v1/leases', await readJsonBody(message, context));
+async function grantLease(context: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
+  const body = bodyOf('POST /v1/leases', await readJsonBody(call, context.limits));
   const ttlSeconds = wholeOf(body.ttlSeconds, 'ttlSeconds');
-  const asked = { ttlSeconds, id: leaseOf(body.id, 'id'), request: requestIn(message) };
-  const { response, headers } = await run(context, message, 'grantLease', asked);
-  return json(grantLeaseJson(response), headers);
+  const asked = { ttlSeconds, id: leaseOf(body.id, 'id'), request: requestIn(call) };
+  const response = await run(context, call, 'grantLease', asked);
+  return json(grantLeaseJson(response));
 }
 
 async function getLease(
   context: RouteContext,
-  { message, rest, query }: HttpRequest,
+  { call, rest, query }: HttpRequest,
 ): Promise<HttpReply> {
   const withKeys = queryOf('GET /v1/leases/', query).keys ?? false;
-  const { response, headers } = await run(context, message, 'getLease', {
+  const response = await run(context, call, 'getLease', {
     id: leaseIdOf(rest, 'id'),
     withKeys,
   });
-  return json(getLeaseJson(response), headers);
+  return json(getLeaseJson(response));
 }
 
 const keepAliveSuffix = '/keep-alive';
 
 /** `{id}/keep-alive` */
-async function keepAlive(
-  context: RouteContext,
-  { message, rest }: HttpRequest,
-): Promise<HttpReply> {
+async function keepAlive(context: RouteContext, { call, rest }: HttpRequest): Promise<HttpReply> {
   if (!rest.endsWith(keepAliveSuffix)) {
     throw new KeychainError('ROUTE_NOT_FOUND', `there is no POST /v1/leases/${rest}`);
   }
   const id = leaseIdOf(rest.slice(0, -keepAliveSuffix.length), 'id');
-  const { response, headers } = await run(context, message, 'keepLeaseAlive', { id });
-  return json(keepAliveJson(response), headers);
+  const response = await run(context, call, 'keepLeaseAlive', { id });
+  return json(keepAliveJson(response));
 }
 
-async function revokeLease(
-  context: RouteContext,
-  { message, rest }: HttpRequest,
-): Promise<HttpReply> {
-  const asked = { id: leaseIdOf(rest, 'id'), request: requestIn(message) };
-  const { response, headers } = await run(context, message, 'revokeLease', asked);
-  return json(putJson(response), headers);
+async function revokeLease(context: RouteContext, { call, rest }: HttpRequest): Promise<HttpReply> {
+  const asked = { id: leaseIdOf(rest, 'id'), request: requestIn(call) };
+  const response = await run(context, call, 'revokeLease', asked);
+  return json(putJson(response));
 }

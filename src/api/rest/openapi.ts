@@ -1,13 +1,14 @@
 import { version } from '../../base/version.js';
+import { json } from '../../net/http/route.js';
 import { Failure } from '../json/schemas.js';
 import { type ApiCall, callsByName } from './api-calls.js';
-import { json, type Route } from './route.js';
+import type { ApiRoute } from './route.js';
 
 const octets = { 'application/octet-stream': {} };
 
 /** Serves the description of these routes, and of itself. */
-export function openapiRoute(routes: readonly Route[]): Route {
-  const route: Route = { method: 'GET', path: '/v1/openapi.json', run: () => json(made()) };
+export function openapiRoute(routes: readonly ApiRoute[]): ApiRoute {
+  const route: ApiRoute = { method: 'GET', path: '/v1/openapi.json', run: () => json(made()) };
   let document: string | undefined;
   const made = (): string => {
     document ??= JSON.stringify(openapi([...routes, route]));
@@ -17,7 +18,7 @@ export function openapiRoute(routes: readonly Route[]): Route {
 }
 
 /** OpenAPI 3.1. */
-export function openapi(routes: readonly Route[]): object {
+export function openapi(routes: readonly ApiRoute[]): object {
   const paths: Record<string, Record<string, object>> = {};
   for (const { method, path, isHealth } of routes) {
     const call = callsByName[`${method} ${path}`];

@@ -1,18 +1,19 @@
 import { fromHex, noBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { type GetTraceResponse, TelemetryService } from '../../gen/keychaindb/v1/telemetry.js';
+import { type HttpReply, type HttpRequest, json } from '../../net/http/route.js';
 import { parseTraceId } from '../../wire/trace-context.js';
 import { badRequest } from '../json/fields.js';
-import { type HttpReply, type HttpRequest, json, type Route, type RouteContext } from './route.js';
+import type { ApiRoute, RouteContext } from './route.js';
 
 /** Traces (docs/monitoring.md). */
-export const traceRoutes: readonly Route[] = [
+export const traceRoutes: readonly ApiRoute[] = [
   { method: 'GET', path: '/v1/traces', call: TelemetryService.getTrace, run: getNoted },
   { method: 'GET', path: '/v1/traces/', call: TelemetryService.getTrace, run: getTrace },
 ];
 
 async function getNoted({ traces }: RouteContext): Promise<HttpReply> {
-  const spans = (await traces?.noted()) ?? [];
+  const spans = await traces.noted();
   return json(tracesJson({ spans, silent: [] }));
 }
 
@@ -24,8 +25,8 @@ async function getTrace({ traces }: RouteContext, { rest }: HttpRequest): Promis
     throw badRequest('id', 'a trace has 32 hexadecimal digits, and a revision is a number');
   }
   const entry = revision === undefined ? undefined : { generation: 0, index: revision };
-  const found = await traces?.find({ traceId, entry, request: undefined, keep: false });
-  if (found !== undefined && found.spans.length > 0) return json(tracesJson(found));
+  const found = await traces.find({ traceId, entry, request: undefined, keep: false });
+  if (found.spans.length > 0) return json(tracesJson(found));
   throw new KeychainError('TRACE_NOT_FOUND', `no process remembers ${rest}`);
 }
 

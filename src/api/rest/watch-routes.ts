@@ -2,23 +2,21 @@ import type { ServerResponse } from 'node:http';
 import type { KeychainError } from '../../base/errors.js';
 import { checkWatch } from '../../data/watch.js';
 import type { KeyChange, WatchStart } from '../../gen/keychaindb/v1/kv.js';
-import { errorJson } from '../../net/http/error-json.js';
+import {
+  errorJson,
+  type HttpRequest,
+  type HttpStream,
+  httpStatusOf,
+} from '../../net/http/route.js';
 import { beginStream, sendHeartbeats } from '../../net/http/streamed-answer.js';
 import type { WatchReader } from '../../retry/watches.js';
 import { byRevision } from '../../wire/watch-parts.js';
 import { keyIn, wholeOf } from '../json/fields.js';
-import { changesJson, httpStatusOf } from '../json/json.js';
+import { changesJson } from '../json/json.js';
 import { queryOf } from './request-input.js';
-import {
-  type HttpRequest,
-  type HttpStream,
-  headerOf,
-  type Route,
-  type RouteContext,
-  tokenOf,
-} from './route.js';
+import type { ApiRoute, RouteContext } from './route.js';
 
-export const watchRoutes: readonly Route[] = [{ method: 'GET', path: '/v1/watch', run: watch }];
+export const watchRoutes: readonly ApiRoute[] = [{ method: 'GET', path: '/v1/watch', run: watch }];
 
 /** Bytes that may wait for one client. */
 const unsentBytesMax = 1 << 20;
@@ -27,21 +25,18 @@ const unsentBytesMaxOfAll = 64 << 20;
 /** Responses that wait for their clients. */
 const waiting = new Set<ServerResponse>();
 
-function watch(
-  { watches, limits, clock }: RouteContext,
-  { message, query }: HttpRequest,
-): HttpStream {
+function watch({ watches, limits, clock }: RouteContext, { call, query }: HttpRequest): HttpStream {
   // A browser that connects again names the last revision that it has.
-  const last = headerOf(message, 'last-event-id') ?? '';
+  const last = call.header('last-event-id') ?? '';
   const next = /^\d{1,15}$/.test(last) ? Number(last) + 1 : undefined;
-  const start = { ...startOf(query, next), token: tokenOf(message) };
+  const start = { ...startOf(query, next), token: call.token };
   const error = checkWatch(start, limits);
   if (error !== undefined) throw error;
-  const isEvents = message.headers.accept?.includes('text/event-stream') === true;
+  const isEvents = call.message.headers.accept?.includes('text/event-stream') === true;
   return {
     open: (response) => {
       // Nothing follows the headers of an answer to HEAD.
-      if (message.method === 'HEAD') {
+      if (call.message.method === 'HEAD') {
         response.end();
         return;
       }

@@ -6,6 +6,7 @@ import { KeychainError } from '../../base/errors.js';
 import { recordLevelKnown } from '../../base/record-level.js';
 import { quoted } from '../../base/shell-command.js';
 import { say } from '../../base/terminal-text.js';
+import { clusterVerbs } from '../../client/cluster-verbs.js';
 import {
   CoordinatorService,
   type Member,
@@ -14,7 +15,6 @@ import {
 } from '../../gen/keychaindb/v1/coordinator.js';
 import { Connections, dialServerStream } from '../../net/dial/connections.js';
 import { clientConnector } from '../../net/tls/secure-connector.js';
-import { clusterVerbs } from '../../retry/cluster-verbs.js';
 import { ownName } from '../terminal/own-name.js';
 import { type ReadyNotice, untilStopped } from '../terminal/process.js';
 import { table } from '../terminal/table.js';
@@ -192,7 +192,7 @@ class Demo {
     const addresses = this.#processes.filter(isCoordinator).map(({ peer, grpc }) => peer ?? grpc);
     const connector = this.#tls && clientConnector(this.#tls);
     const verbs = clusterVerbs({ addresses, clock: systemClock, connector });
-    const connections = new Connections(undefined, undefined, connector);
+    const connections = new Connections(undefined, connector);
     try {
       this.#awaited = 'the coordinators have a leader';
       await this.#unlessFailed(this.#addNodes(verbs));
@@ -247,7 +247,7 @@ class Demo {
     const nodes = this.#processes
       .filter(({ role }) => role === 'node' || role === 'server')
       .map(({ id, peer, grpc }) => ({ id, address: peer ?? grpc }));
-    const dialer = dialServerStream(connections, 'views', CoordinatorService.watchViews);
+    const dialer = dialServerStream(connections, CoordinatorService.watchViews);
     return new Promise<void>((resolve) => {
       let most = 0;
       let furthest = 0;

@@ -1,6 +1,6 @@
 import { access } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ownerOf } from '../host/server-folders.js';
+import { directories } from '../host/directories.js';
 
 /**
  * The flags that tell each server of a demo about its group: --initial-cluster for the first servers, and --join for a
@@ -17,7 +17,7 @@ export async function groupFlags(
   const places = await Promise.all(
     servers.map(async ({ id, peer }) => {
       // The coordinator of a former demo has a name of its own.
-      const name = (await ownerOf(join(dir, id, 'coordinator')))?.id;
+      const name = (await directories.ownerOf(join(dir, id, 'coordinator')))?.id;
       return { name: name ?? id, peer, isFirst: name !== undefined || !hasRun };
     }),
   );

@@ -4,9 +4,9 @@ import type { PortSecurity } from '../../net/secure-port.js';
 import { Certificates } from '../../net/tls/certificates.js';
 import { SecureConnector } from '../../net/tls/secure-connector.js';
 import { Access } from '../../rpc/access.js';
-import { certifiedNames, uriOf } from '../../rpc/certified-name.js';
+import { certifiedNames, uriOf } from '../../rpc/identity.js';
+import type { ProcessTelemetry } from '../../server/host.js';
 import { type TlsFlags, tlsFilesOf } from '../flags/tls-flags.js';
-import type { ProcessTelemetry } from './telemetry.js';
 
 /** Milliseconds between two looks at the files of certificates. */
 const lookMs = 2_000;
@@ -65,7 +65,7 @@ export function startTls(
   return {
     clients: forClients && {
       ...{ certificates: forClients, acceptsPlain },
-      access: new Access({ isForProcesses: false, needsCertificate, hasGuard: true, audit }),
+      access: new Access({ isForProcesses: false, needsCertificate, asksChain: true, audit }),
     },
     processes: forProcesses && {
       ...{ certificates: forProcesses, acceptsPlain },

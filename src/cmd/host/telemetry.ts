@@ -1,50 +1,14 @@
 import { type Cancel, systemClock } from '../../base/clock.js';
 import { version } from '../../base/version.js';
-import { type AuditLog, startAuditLog } from '../../telemetry/audit-log.js';
+import type { ProcessTelemetry } from '../../server/host.js';
+import { startAuditLog } from '../../telemetry/audit-log.js';
 import { CollectorExporter } from '../../telemetry/exporter.js';
-import { type Logger, startLog } from '../../telemetry/log.js';
+import { startLog } from '../../telemetry/log.js';
 import { Metrics } from '../../telemetry/metrics.js';
-import type { Instance } from '../../telemetry/span.js';
 import { Traces } from '../../telemetry/traces.js';
 import { WallTime } from '../../telemetry/wall-time.js';
 import type { TelemetryFlags } from '../flags/telemetry-flags.js';
 import { watchDescriptors } from './descriptors.js';
-
-/** The log, traces and metrics of a process. */
-export interface ProcessTelemetry {
-  readonly own: Instance;
-  readonly log: Logger;
-  readonly audit: AuditLog;
-  readonly traces: Traces;
-  readonly metrics: Metrics;
-  readonly wall: WallTime;
-  /** Part of the operations that is traced if the caller hasn't decided. */
-  readonly ratio: number;
-  readonly slowMs: number;
-  readonly contentBytes: number;
-  /** Call this when the process listens: only then are the modules for exports loaded. */
-  begin(): void;
-  close(): Promise<void>;
-}
-
-/**
- * For one role of a process with several: spans and metrics name the role. The log, the memory of spans and their export are
- * those of the process, which begins and closes them.
- */
-export function telemetryOfRole(
-  shared: ProcessTelemetry,
-  role: 'coordinator' | 'node' | 'proxy',
-  id: string,
-): ProcessTelemetry {
-  const own = { service: `keychaindb-${role}`, instance: id };
-  return {
-    ...shared,
-    own,
-    metrics: shared.metrics.ofRole(own),
-    begin: () => undefined,
-    close: () => Promise.resolve(),
-  };
-}
 
 /** @param worker the number of this process, if several processes share the id */
 export function startTelemetry(

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { wrongId } from '../../coordinator/registry/member-name.js';
-import { type CertifiedRole, certifiedRoles, uriOf } from '../../rpc/certified-name.js';
+import { type CertifiedRole, certifiedRoles, uriOf } from '../../rpc/identity.js';
 import { Authority, type CertifiedKey, type Holder, lifetimeOf } from './authority.js';
 
 export interface CertsFlags {

@@ -1,7 +1,8 @@
 import { addressOf } from '../../base/address.js';
 import { KeychainError } from '../../base/errors.js';
 import { say } from '../../base/terminal-text.js';
-import { type Prober, tcpProber } from '../../wire/probe.js';
+import { tcpProber } from '../../net/dial/probe.js';
+import type { Prober } from '../../wire/probe.js';
 import { localProcesses, verbOf } from '../terminal/local-processes.js';
 import { ownName } from '../terminal/own-name.js';
 

@@ -1,9 +1,9 @@
 import { systemClock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
+import type { ProcessTelemetry } from '../../server/host.js';
 import type { LogLevel } from '../../telemetry/log-levels.js';
 import type { TelemetrySiblings } from '../../telemetry/service.js';
 import type { Span } from '../../telemetry/span.js';
-import type { ProcessTelemetry } from '../host/telemetry.js';
 import type { Answer, FromPrimary, Gathered, Question, Telling } from './worker-messages.js';
 
 /** Milliseconds that the primary may take to collect the answers of all processes. */

@@ -1,5 +1,5 @@
 import cluster from 'node:cluster';
-import type { ProxyPlan } from '../flags/proxy-flags.js';
+import type { WorkerPlan } from '../flags/role-flags.js';
 import { Siblings } from './siblings.js';
 import type { FromPrimary, FromWorker } from './worker-messages.js';
 
@@ -18,7 +18,7 @@ export class WorkerLink extends Siblings {
   }
 
   /** Resolves when the primary has said which proxy this worker is to run. */
-  static begin(): Promise<{ readonly link: WorkerLink; readonly plan: ProxyPlan }> {
+  static begin(): Promise<{ readonly link: WorkerLink; readonly plan: WorkerPlan }> {
     return new Promise((resolve) => {
       const heard = (message: FromPrimary): void => {
         if (message.type !== 'run') return;

@@ -1,7 +1,7 @@
 import type { LogLevel } from '../../telemetry/log-levels.js';
 import type { MetricSamples } from '../../telemetry/metrics-sum.js';
 import type { Span } from '../../telemetry/span.js';
-import type { ProxyPlan } from '../flags/proxy-flags.js';
+import type { WorkerPlan } from '../flags/role-flags.js';
 
 /* The messages between the processes of one proxy or server, over the channel between a worker and the primary. */
 
@@ -38,7 +38,7 @@ export type Telling =
   | { readonly type: 'answer'; readonly id: number; readonly answer: Answer };
 
 export type FromPrimary =
-  | { readonly type: 'run'; readonly plan: ProxyPlan }
+  | { readonly type: 'run'; readonly plan: WorkerPlan }
   | { readonly type: 'question'; readonly id: number; readonly question: Question }
   | { readonly type: 'gathered'; readonly id: number; readonly gathered: Gathered }
   | { readonly type: 'stop' };

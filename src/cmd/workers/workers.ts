@@ -3,9 +3,9 @@ import { fileURLToPath } from 'node:url';
 import { type Cancel, systemClock } from '../../base/clock.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { say } from '../../base/terminal-text.js';
+import type { Addresses, ProcessTelemetry } from '../../server/host.js';
 import { type Logger, startLog } from '../../telemetry/log.js';
-import type { ProxyFlags, ProxyPlan } from '../flags/proxy-flags.js';
-import type { ProcessTelemetry } from '../host/telemetry.js';
+import type { ProxyFlags, WorkerPlan } from '../flags/role-flags.js';
 import { announce, untilStopped } from '../terminal/process.js';
 import { Gatherings } from './gatherings.js';
 import { Handoffs } from './handoffs.js';
@@ -31,13 +31,7 @@ export async function runWorkers(flags: ProxyFlags): Promise<number> {
   announce(log, started.grpc, started.http);
   const why = await stopped;
   log.info({ why }, `${why}: the workers finish what they took`);
-  workers.leave();
   return workers.stop();
-}
-
-export interface Addresses {
-  readonly grpc: string;
-  readonly http: string;
 }
 
 /** One worker, from its start to its end. */
@@ -55,7 +49,7 @@ const primary = 0;
 
 /** The workers of one server or proxy. */
 export class Workers {
-  readonly #plan: ProxyPlan;
+  readonly #plan: WorkerPlan;
   readonly #flags: ProxyFlags;
   readonly #log: Logger;
   readonly #gatherings: Gatherings;
@@ -70,15 +64,14 @@ export class Workers {
    * of them lives.
    */
   #told: Pick<ProxyFlags, 'listen' | 'http'>;
-  /** While `leaving`, workers serve on, but none is started again. */
-  #phase: 'starting' | 'serving' | 'leaving' | 'stopping' = 'starting';
+  #phase: 'starting' | 'serving' | 'stopping' = 'starting';
   #exitCode: number = exitCodes.ok;
   #changed: () => void = () => undefined;
   /** Set if this process answers questions, too. */
   #own: Siblings | undefined;
 
   /** @param plan of the proxy that all workers run together */
-  constructor(plan: ProxyPlan, log: Logger) {
+  constructor(plan: WorkerPlan, log: Logger) {
     const { flags } = plan;
     this.#plan = plan;
     this.#flags = flags;
@@ -122,11 +115,11 @@ export class Workers {
   }
 
   /**
-   * Call this at the first signal, and `stop` later: until then the workers serve, also those that got the signal themselves.
-   * The next signal ends this process and all workers at once, with unfinished requests.
+   * Workers finish their running requests. Resolves when all have ended, with the exit code of the first one that failed. The next
+   * signal ends this process and all workers at once, with unfinished requests.
    */
-  leave(): void {
-    this.#phase = 'leaving';
+  async stop(): Promise<number> {
+    this.#phase = 'stopping';
     for (const cancel of this.#restarts.values()) cancel();
     for (const signal of ['SIGINT', 'SIGTERM'] as const) {
       process.once(signal, () => {
@@ -135,11 +128,6 @@ export class Workers {
         process.kill(process.pid, signal);
       });
     }
-  }
-
-  /** Workers finish their running requests. Resolves when all have ended, with the exit code of the first one that failed. */
-  async stop(): Promise<number> {
-    this.#phase = 'stopping';
     const all = [...this.#running.values()];
     for (const { listens, process } of all) if (!listens) process.process.kill('SIGTERM');
     const [last, ...others] = all.filter(({ listens }) => listens);
@@ -207,7 +195,7 @@ export class Workers {
       case 'leaves':
         void this.#handoffs.settled().then(() => {
           // By now this process has got a signal that went to all of them.
-          if (this.#phase !== 'leaving') this.#dismiss(worker);
+          if (this.#phase !== 'stopping') this.#dismiss(worker);
         });
         return;
       case 'listens': {

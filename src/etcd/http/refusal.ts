@@ -2,7 +2,7 @@ import { status } from '@grpc/grpc-js';
 import type { EtcdError } from '../errors.js';
 
 /** The HTTP status of each gRPC status, as in etcd's gateway. Those that are absent are 500. */
-const httpStatuses: Partial<Record<status, number>> = {
+const httpStatuses: Readonly<Record<number, number>> = {
   [status.INVALID_ARGUMENT]: 400,
   [status.FAILED_PRECONDITION]: 400,
   [status.OUT_OF_RANGE]: 400,

@@ -1,50 +1,42 @@
-import type { Socket } from 'node:net';
-import { TLSSocket } from 'node:tls';
 import { status } from '@grpc/grpc-js';
-import { type HttpReply, type Route, tokenOf, traceOf } from '../../api/rest/route.js';
 import { noBytes } from '../../base/bytes.js';
-import type { Cancel } from '../../base/clock.js';
+import type { Clock } from '../../base/clock.js';
+import type { OperationLimits } from '../../data/limits.js';
 import { readJsonBody, txnSlackBytes } from '../../net/http/body.js';
-import type { Call } from '../call.js';
+import type { HttpCall, HttpReply, Route } from '../../net/http/route.js';
+import { bytesOf, EncodedMessage, type UnaryMethod } from '../../rpc/method.js';
 import type { Calls } from '../client-call.js';
-import { EtcdError, toEtcdError } from '../errors.js';
-import { sizeFault } from '../request-size.js';
+import { EtcdError, etcdError, toEtcdError } from '../errors.js';
 import { newestRevision } from '../revision.js';
-import type { ServedCalls } from '../served-calls.js';
-import type { UnaryCall } from '../unary-calls.js';
 import { clusterVersion, etcdVersion, storageVersion } from '../version.js';
 import { methodPath } from './paths.js';
 import { errorJson, httpStatusOf } from './refusal.js';
 import { openStream } from './streams.js';
 
+/** Bytes of a response that is put together in memory, to make JSON of it. */
+const answerBytesMax = 64 << 20;
+
 const version = { etcdserver: etcdVersion, etcdcluster: clusterVersion, storage: storageVersion };
 
 /** etcd's API over HTTP: JSON below /v3/, and what clients ask before they use it. */
-export function httpRoutes(calls: Calls, { unary, streams }: ServedCalls): readonly Route[] {
-  const callsByPath = new Map(unary.map((each) => [each.method.path, each]));
-  const streamsByPath = new Map(streams.map((each) => [each.method.path, each]));
-  const run: Route['run'] = (context, { message, rest }) => {
+export function httpRoutes(calls: Calls, clock: Clock, limits: OperationLimits): readonly Route[] {
+  const run: Route['run'] = (_, { call, rest }) => {
     const path = methodPath(rest);
     if (path === undefined) return refused(new EtcdError(status.NOT_FOUND, 'Not Found'));
-    const body = async (): Promise<string> =>
-      Buffer.from(await readJsonBody(message, context, txnSlackBytes)).toString();
-    const refusal = context.security?.access.refusal(message.socket, path);
-    if (refusal !== undefined) return refused(toEtcdError(refusal));
-    const stream = streamsByPath.get(path);
-    if (stream !== undefined) return openStream(stream, tokenOf(message), body, context.clock);
-    const call = callsByPath.get(path);
-    if (call === undefined) {
+    const method = call.guard.find(path);
+    if (method === undefined) {
       return refused(new EtcdError(status.UNIMPLEMENTED, `unknown method ${path}`));
     }
-    const address = message.headers.host ?? '';
-    const whenGone = (listener: () => void): Cancel => whenClosed(message.socket, listener);
-    const { trace, headers } = traceOf(message, context.random);
-    const begin = (): Call => {
-      const token = tokenOf(message);
-      const hasTls = message.socket instanceof TLSSocket;
-      return calls.begin({ leftMs: undefined, trace, token, address, hasTls, whenGone });
-    };
-    return answer(call, body, begin).then((reply) => ({ ...reply, headers }));
+    // The route is open to clients. A method for fewer callers is admitted by its own rule.
+    const refusal = method.rule?.isForClients
+      ? undefined
+      : call.guard.admit(call, path, method.rule);
+    if (refusal !== undefined) return refused(toEtcdError(refusal));
+    const body = async (): Promise<string> =>
+      Buffer.from(await readJsonBody(call, limits, txnSlackBytes)).toString();
+    return method.kind === 'stream'
+      ? openStream(method, call, body, clock)
+      : answer(method, call, body);
   };
   return [
     { method: 'POST', path: '/v3/', run },
@@ -54,25 +46,21 @@ export function httpRoutes(calls: Calls, { unary, streams }: ServedCalls): reado
   ];
 }
 
-function whenClosed(socket: Socket, listener: () => void): Cancel {
-  if (socket.destroyed) listener();
-  else socket.once('close', listener);
-  return () => socket.off('close', listener);
-}
-
 async function answer(
-  { method, run }: UnaryCall,
+  method: UnaryMethod,
+  call: HttpCall,
   body: () => Promise<string>,
-  begin: () => Call,
 ): Promise<HttpReply> {
-  const { path } = method;
+  const { definition } = method;
   try {
     const { encodeRequest, decodeResponse } = await import('./json-messages.js');
-    const asked = Buffer.from(encodeRequest(path, await body()));
-    const fault = sizeFault(asked.byteLength);
-    if (fault !== undefined) throw fault;
-    const response = await run(begin(), method.requestDeserialize(asked));
-    return reply(200, decodeResponse(path, method.responseSerialize(response)));
+    const request = definition.requestDeserialize(
+      Buffer.from(encodeRequest(definition.path, await body())),
+    );
+    const response = await call.guard.run(method, call, request);
+    if (response instanceof EncodedMessage && response.bytes > answerBytesMax)
+      throw etcdError('answerTooLarge');
+    return reply(200, decodeResponse(definition.path, await bytesOf(definition, response)));
   } catch (thrown) {
     return refused(toEtcdError(thrown));
   }

@@ -1,10 +1,10 @@
 import type { ServerResponse } from 'node:http';
-import type { HttpStream } from '../../api/rest/route.js';
 import type { Clock } from '../../base/clock.js';
+import type { HttpCall, HttpStream } from '../../net/http/route.js';
 import { beginStream, isProxied, sendHeartbeats } from '../../net/http/streamed-answer.js';
+import type { StreamMethod } from '../../rpc/method.js';
 import { StreamChannel } from '../../wire/stream-channel.js';
 import { toEtcdError } from '../errors.js';
-import type { StreamCall } from '../stream-calls.js';
 import { errorJson, httpStatusOf } from './refusal.js';
 
 /**
@@ -12,30 +12,30 @@ import { errorJson, httpStatusOf } from './refusal.js';
  * on after the body.
  */
 export function openStream(
-  call: StreamCall,
-  token: string | undefined,
+  method: StreamMethod,
+  call: HttpCall,
   body: () => Promise<string>,
   clock: Clock,
 ): HttpStream {
-  const channel = new StreamChannel<unknown, unknown>(token);
   return {
     open: (response) => {
       // JSON allows a space before the next message. etcd sends none, and a few clients parse each
       // chunk alone, so only a stream that a proxy would cut gets it.
       if (isProxied(response.req)) sendHeartbeats(response, clock, () => ' ');
-      void serve(response, call, channel, body);
+      void serve(response, method, call, body);
     },
   };
 }
 
 async function serve(
   response: ServerResponse,
-  { method, accept }: StreamCall,
-  channel: StreamChannel<unknown, unknown>,
+  method: StreamMethod,
+  call: HttpCall,
   body: () => Promise<string>,
 ): Promise<void> {
-  const { path } = method;
-  response.on('close', () => channel.ended('the client is gone'));
+  const { path, requestDeserialize, responseSerialize } = method.definition;
+  const channel = new StreamChannel<unknown, unknown>(call.token);
+  call.whenGone(() => channel.ended('the client is gone'));
   const refuse = (thrown: unknown): void => {
     const error = toEtcdError(thrown);
     if (response.headersSent) response.end(`{"error":${errorJson(error)}}\n`);
@@ -47,14 +47,14 @@ async function serve(
   try {
     const { encodeRequest, decodeResponse } = await import('./json-messages.js');
     const requests = requestsIn(await body()).map((text) =>
-      method.requestDeserialize(Buffer.from(encodeRequest(path, text))),
+      requestDeserialize(Buffer.from(encodeRequest(path, text))),
     );
     channel.attach(
       {
         hasRoom: (underway) => underway === 0,
         write: (message, taken) => {
           beginStream(response, 'application/json');
-          const bytes = method.responseSerialize(message);
+          const bytes = responseSerialize(message);
           response.write(`{"result":${decodeResponse(path, bytes)}}\n`, taken);
         },
         end: (_reason, error) => {
@@ -62,7 +62,7 @@ async function serve(
           else refuse(error);
         },
       },
-      accept(channel),
+      call.guard.open(method, call, channel),
     );
     for (const request of requests) channel.arrived(request);
     channel.finished();

@@ -2,28 +2,18 @@ import {
   Client,
   type ClientReadableStream,
   connectivityState,
-  Metadata,
+  type Metadata,
   type MethodDefinition,
-  type ServerDuplexStream,
-  type ServerWritableStream,
   type ServiceError,
 } from '@grpc/grpc-js';
 import { messageBytesMax } from '../../base/limits.js';
-import {
-  type Acceptor,
-  type Channel,
-  type ChannelHandler,
-  connectMs,
-  type Dialer,
-} from '../../wire/channel.js';
-import type { LocalStreams } from '../../wire/local-channel.js';
+import type { Handshake } from '../../rpc/handshake.js';
+import { type Channel, type ChannelHandler, connectMs, type Dialer } from '../../wire/channel.js';
 import { StreamChannel } from '../../wire/stream-channel.js';
-import { tokenOfCall } from '../grpc/bearer-token.js';
-import { fromServiceError, toServiceError } from '../grpc/errors.js';
-import type { Handshake } from '../grpc/handshake.js';
-import { served } from '../grpc/served-streams.js';
+import { fromServiceError } from '../grpc/errors.js';
 import { credentialsOf } from '../tls/grpc-credentials.js';
 import type { SecureConnector } from '../tls/secure-connector.js';
+import { headersIn, metadataOf } from './grpc-call.js';
 
 /** Options of every connection between our own processes. Our processes repeat lost messages themselves, and soon. */
 export const connectionOptions = {
@@ -42,24 +32,19 @@ export const connectionOptions = {
   'grpc.keepalive_timeout_ms': 5_000,
 } as const;
 
-const none = new Metadata();
-
 /**
- * Connections of one process. Unary calls to one address share one connection per lane. Every stream has its own
- * connection: bulk data on one stream delays no other, and a stream that is dialed again never gets a connection that may
+ * The connections of the streams of one process. Every stream has its own:
+ * bulk data on one stream delays no other, and a stream that is dialed again never gets a connection that may
  * be open and dead.
  */
 export class Connections {
   /** Introduces this process to its peers; undefined for a client. */
   readonly handshake: Handshake | undefined;
-  /** Streams to other roles of this process need no connection. */
-  readonly local: LocalStreams | undefined;
   /** Undefined: the connections have no TLS. */
   readonly connector: SecureConnector | undefined;
-  readonly #clients = new Map<string, Client>();
   readonly #streaming = new Set<Client>();
   /**
-   * Connections that have not reached their address, by lane and address. The next stream takes them over, so that gRPC
+   * Connections that have not reached their address, by address and method. The next stream takes them over, so that gRPC
    * paces the attempts.
    */
   readonly #unreached = new Map<string, Client>();
@@ -67,13 +52,8 @@ export class Connections {
   readonly #dialed = new Map<string, string>();
   #closed = false;
 
-  constructor(
-    handshake?: Handshake,
-    local?: LocalStreams,
-    connector: SecureConnector | undefined = handshake?.connector,
-  ) {
+  constructor(handshake?: Handshake, connector?: SecureConnector) {
     this.handshake = handshake;
-    this.local = local;
     this.connector = connector;
   }
 
@@ -87,23 +67,11 @@ export class Connections {
     return this.#dialed.get(address) ?? address;
   }
 
-  client(address: string, lane: string): Client | undefined {
-    if (this.#closed) return undefined;
-    const name = `${lane} ${address}`;
-    let client = this.#clients.get(name);
-    if (client === undefined) {
-      client = newClient(this.dialedFor(address), lane, this.connector);
-      this.#clients.set(name, client);
-    }
-    return client;
-  }
-
   /** A connection for one stream. Undefined: the process is shutting down. */
-  forStream(address: string, lane: string): StreamConnection | undefined {
+  forStream(address: string, path: string): StreamConnection | undefined {
     if (this.#closed) return undefined;
-    const name = `${lane} ${address}`;
-    const client =
-      this.#unreached.get(name) ?? newClient(this.dialedFor(address), lane, this.connector);
+    const name = address + path;
+    const client = this.#unreached.get(name) ?? newClient(this.dialedFor(address), this.connector);
     this.#unreached.delete(name);
     this.#streaming.add(client);
     return new StreamConnection(client, (isUnreached) => {
@@ -127,18 +95,16 @@ export class Connections {
     this.#closed = true;
     for (const end of this.#held) end();
     this.#held.clear();
-    const clients = [...this.#clients.values(), ...this.#streaming, ...this.#unreached.values()];
+    const clients = [...this.#streaming, ...this.#unreached.values()];
     for (const client of clients) client.close();
-    this.#clients.clear();
     this.#streaming.clear();
     this.#unreached.clear();
   }
 }
 
-function newClient(address: string, lane: string, connector: SecureConnector | undefined): Client {
+function newClient(address: string, connector: SecureConnector | undefined): Client {
   return new Client(address, credentialsOf(connector), {
     ...connectionOptions,
-    'grpc.primary_user_agent': `keychaindb-${lane}`,
     // Otherwise grpc-js gives two clients of one address the same connection.
     'grpc.use_local_subchannel_pool': 1,
   });
@@ -191,15 +157,14 @@ export interface GrpcDialer<Out, In> extends Dialer<Out, In> {
   ): Channel<Out>;
 }
 
-/** Dials a bidirectional method. `lane` names the connection to the other end. */
+/** Dials a bidirectional method. */
 export function dialBidi<Out, In>(
   connections: Connections,
-  lane: string,
   method: MethodDefinition<Out, In>,
 ): GrpcDialer<Out, In> {
   return {
     dial(address, handler, channel = new StreamChannel<Out, In>()) {
-      const connection = connections.forStream(address, lane);
+      const connection = connections.forStream(address, method.path);
       if (connection === undefined) return refused(channel, handler);
       return openBidi(connection, method, handler, address, connections.handshake, channel);
     },
@@ -219,7 +184,7 @@ export function openBidi<Out, In>(
     method.path,
     method.requestSerialize,
     method.responseDeserialize,
-    handshake?.metadata ?? none,
+    metadataOf(handshake?.headers),
   );
   listen(call, channel, address, handshake);
   connection.watch(call, () => channel.close('no connection in time'));
@@ -243,12 +208,11 @@ export function openBidi<Out, In>(
 /** Dials a method that answers one request with a stream: the first message sent is the request. */
 export function dialServerStream<Out, In>(
   connections: Connections,
-  lane: string,
   method: MethodDefinition<Out, In>,
 ): GrpcDialer<Out, In> {
   return {
     dial(address, handler, channel = new StreamChannel<Out, In>()) {
-      const connection = connections.forStream(address, lane);
+      const connection = connections.forStream(address, method.path);
       if (connection === undefined) return refused(channel, handler);
       let call: ClientReadableStream<In> | undefined;
       channel.attach(
@@ -261,7 +225,7 @@ export function dialServerStream<Out, In>(
               method.requestSerialize,
               method.responseDeserialize,
               message,
-              connections.handshake?.metadata ?? none,
+              metadataOf(connections.handshake?.headers),
             );
             listen(call, channel, address, connections.handshake);
             connection.watch(call, () => channel.close('no connection in time'));
@@ -302,7 +266,7 @@ function listen<Out, In>(
 ): void {
   // Metadata comes before the first message.
   call.on('metadata', (metadata: Metadata) => {
-    const refusal = handshake?.meet(metadata, address);
+    const refusal = handshake?.meet(headersIn(metadata), address);
     if (refusal !== undefined) channel.close(refusal.message);
   });
   call.on('data', (message: In) => channel.arrived(message));
@@ -312,63 +276,4 @@ function listen<Out, In>(
     channel.ended(error.message, refusal);
   });
   call.on('end', () => channel.close('ended by the server'));
-}
-
-/** Serves a bidirectional method. An acceptor that throws refuses the call. */
-export function serveBidi<Out, In>(
-  acceptor: Acceptor<Out, In>,
-): (call: ServerDuplexStream<In, Out>) => void {
-  return served((call: ServerDuplexStream<In, Out>) => {
-    const channel = new StreamChannel<Out, In>(tokenOfCall(call));
-    let handler: ChannelHandler<In>;
-    try {
-      handler = acceptor(channel);
-    } catch (error) {
-      call.emit('error', toServiceError(error));
-      return;
-    }
-    call.on('data', (message: In) => channel.arrived(message));
-    call.on('end', () => channel.finished());
-    call.on('cancelled', () => channel.ended('cancelled'));
-    call.on('error', (error: Error) => channel.ended(error.message));
-    channel.attach(
-      {
-        hasRoom: isIdle,
-        write: (message, taken) => {
-          call.write(message, taken);
-        },
-        end: (_reason, error) => {
-          if (error === undefined) call.end();
-          else call.emit('error', toServiceError(error));
-        },
-      },
-      handler,
-    );
-  }, acceptor);
-}
-
-/** Serves a method that answers one request with a stream. */
-export function serveServerStream<Out, In>(
-  acceptor: Acceptor<Out, In>,
-): (call: ServerWritableStream<In, Out>) => void {
-  return served((call: ServerWritableStream<In, Out>) => {
-    const channel = new StreamChannel<Out, In>(tokenOfCall(call));
-    const handler = acceptor(channel);
-    call.on('cancelled', () => channel.ended('cancelled'));
-    call.on('error', (error: Error) => channel.ended(error.message));
-    channel.attach(
-      {
-        hasRoom: isIdle,
-        write: (message, taken) => {
-          call.write(message, taken);
-        },
-        end: (_reason, error) => {
-          if (error === undefined) call.end();
-          else call.emit('error', toServiceError(error));
-        },
-      },
-      handler,
-    );
-    channel.arrived(call.request);
-  }, acceptor);
 }

@@ -1,16 +1,17 @@
 import { connect, type Socket } from 'node:net';
-import { TLSSocket } from 'node:tls';
 import type { MethodDefinition } from '@grpc/grpc-js';
 import { addressOf } from '../../base/address.js';
 import { KeychainError } from '../../base/errors.js';
 import { type StreamClosing, StreamOpened, StreamOpening } from '../../gen/keychaindb/v1/stream.js';
 import { fromAnswerer, wrongAnswerer } from '../../rpc/access.js';
+import type { Peer } from '../../rpc/identity.js';
 import { connectMs, type Dialer } from '../../wire/channel.js';
 import { type MessageStream, StreamChannel } from '../../wire/stream-channel.js';
 import { type Frame, frameKind } from '../frames/frame.js';
 import { FrameConnection, type FrameHandler } from '../frames/frame-connection.js';
 import { readsTo, type TakeChunk } from '../frames/shared-reads.js';
-import { errorOf, FramedStream, introductionOf, saidIn } from '../grpc/framed-stream.js';
+import { errorOf, FramedStream, introductionOf, saidIn } from '../frames/stream.js';
+import { peerOf } from '../tls/peer.js';
 import type { SecureConnector } from '../tls/secure-connector.js';
 import { type Connections, dialBidi, dialServerStream } from './connections.js';
 
@@ -20,14 +21,11 @@ import { type Connections, dialBidi, dialServerStream } from './connections.js';
  */
 export function dialStream<Out, In>(
   connections: Connections,
-  lane: string,
   method: MethodDefinition<Out, In>,
 ): Dialer<Out, In> {
-  const viaGrpc = (method.requestStream ? dialBidi : dialServerStream)(connections, lane, method);
+  const viaGrpc = (method.requestStream ? dialBidi : dialServerStream)(connections, method);
   return {
     dial(address, handler) {
-      const local = connections.local?.open(address, method, handler);
-      if (local !== undefined) return local;
       if (connections.isClosed) return viaGrpc.dial(address, handler);
       const channel = new StreamChannel<Out, In>();
       const dialing = new Dialing({ address, method, connections, channel }, () =>
@@ -54,8 +52,7 @@ class Dialing<Out, In> implements FrameHandler {
   #stream: FramedStream<Out, In> | undefined;
   /** The other end took the connection. If it then sends no frames, it is a former release. */
   #isConnected = false;
-  /** Set if the connection has TLS. */
-  #socket: Socket | undefined;
+  #peer: Peer = { address: '', hasTls: false };
   #timer: NodeJS.Timeout | undefined;
 
   /** @param isFormerRelease called if the other end speaks no frames; nothing of the channel has left by then */
@@ -106,7 +103,8 @@ class Dialing<Out, In> implements FrameHandler {
       channel.ended(KeychainError.from(error).message);
       return;
     }
-    const stranger = wrongAnswerer(socket, method.path);
+    this.#peer = peerOf(socket);
+    const stranger = wrongAnswerer(this.#peer, method.path);
     if (stranger !== undefined) channel.ended(stranger.message);
     if (channel.isClosed) {
       clearTimeout(this.#timer);
@@ -114,8 +112,7 @@ class Dialing<Out, In> implements FrameHandler {
       return;
     }
     // A process that speaks TLS speaks frames, too.
-    this.#isConnected = !(socket instanceof TLSSocket);
-    this.#socket = socket;
+    this.#isConnected = !this.#peer.hasTls;
     this.#open((take) => socket.on('data', take));
   }
 
@@ -167,7 +164,7 @@ class Dialing<Out, In> implements FrameHandler {
     }
     this.#stream = new FramedStream(connection, {
       encode: method.requestSerialize,
-      decode: fromAnswerer(this.#socket, method.path, method.responseDeserialize),
+      decode: fromAnswerer(this.#peer, method.path, method.responseDeserialize),
     });
     channel.attach(this.#stream);
   }

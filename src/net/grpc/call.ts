@@ -1,42 +1,45 @@
-import type { Socket } from 'node:net';
 import { status } from '@grpc/grpc-js';
-import type { KeychainError } from '../../base/errors.js';
+import { KeychainError } from '../../base/errors.js';
+import { messageBytesMax } from '../../base/limits.js';
+import { Call, type Connection } from '../../rpc/call.js';
+import { type Definition, EncodedMessage, StatusError } from '../../rpc/method.js';
 import { encodedHeaders, type Header } from '../hpack/header-encoder.js';
+import { errorCode } from '../http2/codes.js';
 import { headerOf, type RequestHead } from '../http2/request-head.js';
 import type { Http2Stream } from '../http2/stream.js';
 import { errorHeaders } from './errors.js';
-import { RpcError, statusHeaders } from './rpc-error.js';
 import { parseGrpcTimeout } from './timeout.js';
+import { frameHeadBytes } from './unary-message.js';
 
 const firstHeaders: readonly Header[] = [
   [':status', '200'],
   ['content-type', 'application/grpc+proto'],
 ];
-const answerHead = encodedHeaders(firstHeaders);
+const responseHead = encodedHeaders(firstHeaders);
 const okTrailers = encodedHeaders([['grpc-status', '0']]);
 
-/** The answering side of one call: its headers, its deadline and its end. */
-export class Rpc {
+/** Messages of at most this many bytes are copied behind their frame head. Larger ones follow it as they are. */
+const copiedBytesMax = 16 << 10;
+/** Bytes of an encoded message that go to the socket at a time, and milliseconds in which the client must take them. */
+const pieceBytes = 240 << 10;
+const stallMsMax = 60_000;
+
+/** A call on a stream of HTTP/2: its headers, its deadline, and the sending side. */
+export class GrpcCall extends Call {
   readonly stream: Http2Stream;
   readonly head: RequestHead;
-  readonly socket: Socket;
-  /** Of messages that are marked as compressed. */
-  readonly encoding: string;
   /** Milliseconds since 1970. */
-  readonly deadline: number | undefined;
+  readonly #deadline: number | undefined;
   readonly #timer: NodeJS.Timeout | undefined;
-  readonly #more: Header[] = [];
+  #headers: Header[] | undefined;
   #hasBegun = false;
   #isOver = false;
-  #isRunning = false;
-  #isAbandoned = false;
 
   /** Over at once if the deadline is unreadable. */
-  constructor(stream: Http2Stream, head: RequestHead, socket: Socket) {
+  constructor(stream: Http2Stream, head: RequestHead, connection: Connection) {
+    super('grpc', connection);
     this.stream = stream;
     this.head = head;
-    this.socket = socket;
-    this.encoding = headerOf(head, 'grpc-encoding') ?? 'identity';
     const timeout = headerOf(head, 'grpc-timeout');
     if (timeout === undefined) return;
     const timeoutMs = parseGrpcTimeout(timeout);
@@ -44,83 +47,141 @@ export class Rpc {
       this.break(status.INTERNAL, `Invalid grpc-timeout value "${timeout}"`);
       return;
     }
-    this.deadline = Date.now() + timeoutMs;
+    this.#deadline = Date.now() + timeoutMs;
     this.#timer = setTimeout(expire, timeoutMs, this);
   }
 
-  /** The last headers were given, or nobody waits for them. */
+  get authority(): string {
+    return this.head.authority;
+  }
+
+  get leftMs(): number | undefined {
+    return this.#deadline === undefined ? undefined : this.#deadline - Date.now();
+  }
+
+  /** The trailers were given, or nobody waits for them. */
   get isOver(): boolean {
     return this.#isOver;
   }
 
-  /** Adds to the first headers. */
-  addHeaders(headers: readonly Header[]): void {
-    this.#more.push(...headers);
+  header(name: string): string | undefined {
+    return headerOf(this.head, name);
+  }
+
+  setHeader(name: string, value: string): void {
+    this.#headers = [...(this.#headers ?? firstHeaders), [name, value]];
   }
 
   /** Sends the first headers, if they have not left. */
   begin(): void {
     if (this.#hasBegun || this.#isOver) return;
     this.#hasBegun = true;
-    const isUsual = this.#more.length === 0;
-    this.stream.begin(isUsual ? answerHead : encodedHeaders([...firstHeaders, ...this.#more]));
+    this.stream.begin(this.#headers === undefined ? responseHead : encodedHeaders(this.#headers));
   }
 
-  /**
-   * @param frame a message with its frame head; must not change any more
-   * @param taken called in a later turn, when the message has gone to the socket or the call is over
-   */
-  send(frame: Uint8Array, taken?: () => void): void {
-    this.begin();
-    this.stream.send(frame, taken);
+  /** Sends the one response of a unary call. */
+  respond(definition: Definition, response: unknown): void {
+    if (this.#isOver) return;
+    if (!(response instanceof EncodedMessage)) this.write(definition, response, messageBytesMax);
+    else if (response.parts instanceof Uint8Array && response.bytes <= copiedBytesMax) {
+      this.#send(response.parts);
+    } else {
+      this.#sendInPieces(response).catch(() => this.#reset());
+      return;
+    }
+    this.succeed();
   }
 
-  succeed(trailers: readonly Header[] = []): void {
+  /** @param taken called in a later turn, when the message has gone to the socket or the call is over */
+  write(definition: Definition, message: unknown, bytesMax: number, taken?: () => void): void {
+    if (this.#isOver) return;
+    let bytes: Uint8Array;
+    try {
+      bytes = definition.responseSerialize(message);
+    } catch {
+      this.break(status.INTERNAL, 'Error serializing response');
+      return;
+    }
+    if (bytes.byteLength <= bytesMax) this.#send(bytes, taken);
+    else {
+      const why = `Sent message larger than max (${bytes.byteLength} vs. ${bytesMax})`;
+      this.break(status.RESOURCE_EXHAUSTED, why);
+    }
+  }
+
+  succeed(): void {
     if (this.#isOver) return;
     this.begin();
-    this.#end(
-      trailers.length === 0 ? okTrailers : encodedHeaders([['grpc-status', '0'], ...trailers]),
-    );
+    this.#end(okTrailers);
   }
 
-  fail(trailers: readonly Header[]): void {
-    if (this.#isOver) return;
-    // Headers that were added come first, as for an answer.
-    if (this.#more.length > 0) this.begin();
-    this.#end(encodedHeaders(this.#hasBegun ? trailers : [...firstHeaders, ...trailers]));
+  /** Takes anything that was thrown. */
+  refuse(thrown: unknown): void {
+    const cause = thrown instanceof KeychainError ? thrown.cause : thrown;
+    if (cause instanceof StatusError) this.break(cause.code, cause.message);
+    else this.#fail(Object.entries(errorHeaders(KeychainError.from(thrown))));
   }
 
-  refuse(error: KeychainError): void {
-    this.fail(Object.entries(errorHeaders(error)));
-  }
-
-  /** Refuses the call with the same status and text as grpc-js. */
+  /** Ends the call with a plain status. For faults of gRPC itself, status and text are those of grpc-js. */
   break(code: status, message: string): void {
-    this.fail(statusHeaders(code, message));
+    this.#fail([
+      ['grpc-status', String(code)],
+      ['grpc-message', encodeURI(message.toWellFormed())],
+    ]);
   }
 
-  /** @param thrown RpcError, or anything else if the request is unreadable */
-  breakWith(thrown: unknown): void {
-    if (thrown instanceof RpcError) this.break(thrown.code, thrown.message);
-    else this.break(status.INTERNAL, 'Error deserializing request');
-  }
-
-  /** The operation begins. Call `ran` at its end, even if nobody waits for the answer. */
-  runs(): void {
-    this.#isRunning = true;
-  }
-
-  ran(): void {
-    this.#isRunning = false;
-    if (this.#isAbandoned) this.stream.connection.abandoned -= 1;
-    this.#isAbandoned = false;
-  }
-
-  /** The stream is over. */
-  closed(): void {
+  override gone(): void {
     this.#settle();
-    this.#isAbandoned = this.#isRunning;
-    if (this.#isAbandoned) this.stream.connection.abandoned += 1;
+    super.gone();
+  }
+
+  #send(message: Uint8Array, taken?: () => void): void {
+    const { byteLength } = message;
+    const isCopied = byteLength <= copiedBytesMax;
+    const frame = frameOf(byteLength, isCopied ? byteLength : 0);
+    this.begin();
+    if (isCopied) frame.set(message, frameHeadBytes);
+    else this.stream.send(frame);
+    this.stream.send(isCopied ? frame : message, taken);
+  }
+
+  async #sendInPieces({ bytes, parts }: EncodedMessage): Promise<void> {
+    this.begin();
+    this.stream.send(frameOf(bytes, 0));
+    const stall = setTimeout(() => this.#reset(), stallMsMax).unref();
+    let wake = (): void => undefined;
+    this.whenGone(() => wake());
+    let left = bytes;
+    try {
+      for await (const part of parts instanceof Uint8Array ? [parts] : parts) {
+        left -= part.length;
+        for (let at = 0; at < part.length && left >= 0; at += pieceBytes) {
+          if (this.isGone) return;
+          await new Promise<void>((taken) => {
+            wake = taken;
+            this.stream.send(part.subarray(at, at + pieceBytes), taken);
+          });
+          stall.refresh();
+          this.connection.budget.fetched();
+        }
+      }
+    } finally {
+      clearTimeout(stall);
+    }
+    if (left === 0) this.succeed();
+    else this.#reset();
+  }
+
+  /** The length of the message has left already, so no status can follow a part of it. */
+  #reset(): void {
+    this.stream.reset(errorCode.internal);
+  }
+
+  #fail(trailers: readonly Header[]): void {
+    if (this.#isOver) return;
+    // Headers that were added come first, as for a response.
+    if (this.#headers !== undefined) this.begin();
+    this.#end(encodedHeaders(this.#hasBegun ? trailers : [...firstHeaders, ...trailers]));
   }
 
   #end(trailers: Uint8Array): void {
@@ -134,6 +195,14 @@ export class Rpc {
   }
 }
 
-function expire(rpc: Rpc): void {
-  rpc.break(status.DEADLINE_EXCEEDED, 'Deadline exceeded');
+/** The head of a message of `length` bytes, with space for so many of them. */
+function frameOf(length: number, spaceBytes: number): Buffer {
+  const frame = Buffer.allocUnsafe(frameHeadBytes + spaceBytes);
+  frame[0] = 0;
+  frame.writeUInt32BE(length, 1);
+  return frame;
+}
+
+function expire(call: GrpcCall): void {
+  call.break(status.DEADLINE_EXCEEDED, 'Deadline exceeded');
 }

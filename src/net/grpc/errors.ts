@@ -1,5 +1,5 @@
 import { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
-import { Metadata, type ServiceError, type StatusObject } from '@grpc/grpc-js';
+import type { ServiceError } from '@grpc/grpc-js';
 import { noBytes } from '../../base/bytes.js';
 import { isReason, KeychainError, statusNumber } from '../../base/errors.js';
 
@@ -10,16 +10,7 @@ const domain = 'keychaindb';
 /** Characters of an error's message that are sent: headers carry the message twice, and peers limit their headers. */
 const messageMax = 1_024;
 
-/** A gRPC status with google.rpc.ErrorInfo {reason, domain, metadata}. Takes anything that was thrown. */
-export function toServiceError(thrown: unknown): Partial<StatusObject> {
-  const error = KeychainError.from(thrown);
-  const code = statusNumber[error.status];
-  const metadata = new Metadata();
-  metadata.set(detailsHeader, Buffer.from(encodeStatus(code, error)));
-  return { code, details: messageOf(error), metadata };
-}
-
-/** The same as trailers on the wire. */
+/** The trailers of an error: a gRPC status with google.rpc.ErrorInfo {reason, domain, metadata}. */
 export function errorHeaders(error: KeychainError): Record<string, string> {
   const code = statusNumber[error.status];
   return {

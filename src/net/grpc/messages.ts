@@ -1,7 +1,7 @@
 import { status } from '@grpc/grpc-js';
 import { GatheredBytes } from '../../base/gathered-bytes.js';
 import { messageBytesMax } from '../../base/limits.js';
-import { RpcError } from './rpc-error.js';
+import { StatusError } from '../../rpc/method.js';
 import { frameHeadBytes } from './unary-message.js';
 
 export interface GrpcMessage {
@@ -27,7 +27,7 @@ export class GrpcMessages {
     this.#part = part;
   }
 
-  /** Throws RpcError if the message is too large. */
+  /** Throws StatusError if the message is too large. */
   next(): GrpcMessage | undefined {
     this.#gather(frameHeadBytes);
     const begun = this.#begun;
@@ -36,7 +36,7 @@ export class GrpcMessages {
     const length = ((a << 24) | (b << 16) | (c << 8) | d) >>> 0;
     if (length > messageBytesMax) {
       const why = `Received message larger than max (${length} vs ${messageBytesMax})`;
-      throw new RpcError(status.RESOURCE_EXHAUSTED, why);
+      throw new StatusError(status.RESOURCE_EXHAUSTED, why);
     }
     const end = frameHeadBytes + length;
     this.#gather(end);

@@ -2,7 +2,8 @@ import type { IncomingMessage } from 'node:http';
 import { KeychainError } from '../../base/errors.js';
 import { GatheredBytes } from '../../base/gathered-bytes.js';
 import { type OperationLimits, validateValueSize } from '../../data/limits.js';
-import type { Arrival, Arriving } from '../../rpc/request-memory.js';
+import type { Arrival, RequestMemory } from '../../rpc/request-memory.js';
+import type { HttpCall } from './route.js';
 
 /** Bytes of JSON around a key and a value. */
 const jsonSlackBytes = 1_024;
@@ -13,26 +14,18 @@ const jsonBytesPerKeyByte = 6;
 /** This many bytes of a body that is too large are read and dropped, so that the client sees the answer. */
 const drainBytesMax = 64 << 20;
 
-export interface BodyContext {
-  readonly limits: OperationLimits;
-  readonly arriving: Arriving;
-}
-
 /** Reads a body that is the value itself. */
-export function readValueBody(
-  message: IncomingMessage,
-  { limits, arriving }: BodyContext,
-): Promise<Uint8Array> {
+export function readValueBody(call: HttpCall, limits: OperationLimits): Promise<Uint8Array> {
   const tooLarge = (bytes: number) => validateValueSize(bytes, limits);
   return new Promise((resolve, reject) => {
-    new Body(message, arriving, limits.valueBytesMax, { resolve, reject, tooLarge });
+    new Body(call, limits.valueBytesMax, { resolve, reject, tooLarge });
   });
 }
 
 /** Reads a body of JSON that holds a key, and a value in base64. @param slackBytes other bytes that it may have */
 export function readJsonBody(
-  message: IncomingMessage,
-  { limits, arriving }: BodyContext,
+  call: HttpCall,
+  limits: OperationLimits,
   slackBytes = jsonSlackBytes,
 ): Promise<Uint8Array> {
   const value = Math.ceil((limits.valueBytesMax * 4) / 3);
@@ -41,7 +34,7 @@ export function readJsonBody(
     // The value's exact size is unknown: the body is larger than any body with a valid value.
     validateValueSize(Math.max(Math.floor((bytes * 3) / 4), limits.valueBytesMax + 1), limits);
   return new Promise((resolve, reject) => {
-    new Body(message, arriving, bytesMax, { resolve, reject, tooLarge });
+    new Body(call, bytesMax, { resolve, reject, tooLarge });
   });
 }
 
@@ -54,7 +47,7 @@ interface Reader {
 /** A body that is too large is refused after it was read to its end, so that the connection stays usable. */
 class Body implements Arrival {
   readonly #message: IncomingMessage;
-  readonly #arriving: Arriving;
+  readonly #requests: RequestMemory;
   readonly #bytesMax: number;
   readonly #reader: Reader;
   readonly #gathered = new GatheredBytes();
@@ -63,20 +56,21 @@ class Body implements Arrival {
   /** Bytes that have arrived, including dropped ones. */
   #bytes = 0;
   heldBytes = 0;
-  begunAtLook = 0;
+  begunAtTick = 0;
 
-  constructor(message: IncomingMessage, arriving: Arriving, bytesMax: number, reader: Reader) {
+  constructor({ message, guard }: HttpCall, bytesMax: number, reader: Reader) {
+    const { requests } = guard.options.memory;
     this.#message = message;
-    this.#arriving = arriving;
+    this.#requests = requests;
     this.#bytesMax = bytesMax;
     this.#reader = reader;
     const length = message.headers['content-length'];
     this.#length = length === undefined ? undefined : Number(length);
-    arriving.begin(this);
+    requests.begin(this);
     message.on('data', (chunk: Buffer) => this.#arrived(chunk));
     message.on('end', () => this.#ended());
     const gone = (): void => {
-      arriving.end(this);
+      requests.end(this);
       reader.reject(new KeychainError('BAD_REQUEST', 'the body ended early', { field: 'body' }));
     };
     message.on('error', gone);
@@ -100,15 +94,15 @@ class Body implements Arrival {
     if (this.#bytes <= this.#bytesMax) {
       this.#gathered.add(chunk, this.#length);
     } else this.#gathered.clear();
-    this.#arriving.holds(this, this.#gathered.heldBytes);
+    this.#requests.holds(this, this.#gathered.heldBytes);
     if (this.#bytes > drainBytesMax + this.#bytesMax) {
-      this.#arriving.end(this);
+      this.#requests.end(this);
       this.refuse(this.#tooLarge());
     }
   }
 
   #ended(): void {
-    this.#arriving.end(this);
+    this.#requests.end(this);
     if (this.#bytes > this.#bytesMax) this.#reader.reject(this.#tooLarge());
     else this.#reader.resolve(this.#gathered.bytes);
   }

@@ -2,7 +2,7 @@ import type { OutgoingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
-import { errorJson } from './error-json.js';
+import { errorJson } from './route.js';
 
 /** A connection, with the answer that Node is sending on it. */
 interface HttpSocket extends Duplex {

@@ -8,10 +8,9 @@ import {
 } from 'node:tls';
 import { addressOf } from '../../base/address.js';
 import { KeychainError } from '../../base/errors.js';
-import { certifiedNames } from '../../rpc/certified-name.js';
-import { keepCertificate } from '../../rpc/identity.js';
-import { whyUntrusted } from '../../rpc/untrusted.js';
+import { certifiedNames } from '../../rpc/identity.js';
 import { type CertificateFiles, Certificates } from './certificates.js';
+import { whyUntrusted } from './peer.js';
 
 /** Milliseconds that the other end may take to shake hands. */
 const handshakeMs = 10_000;
@@ -113,7 +112,6 @@ export class SecureConnector {
       secured.once('error', failed);
       secured.once('close', closed);
       secured.once('secureConnect', () => {
-        keepCertificate(secured);
         const certificate = secured.getPeerCertificate();
         const wrong =
           secured.authorizationError ??

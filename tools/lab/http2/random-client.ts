@@ -52,17 +52,18 @@ export class RandomClient {
       over: () => {
         this.#isOver = true;
       },
-      opened: (stream: Http2Stream, head: RequestHead) => calls.open(stream, head, noSocket),
+      opened: (stream: Http2Stream, head: RequestHead) => calls(stream, head, noSocket),
     };
     this.#connection = new Http2Connection(port, limits);
   }
 
   /** @returns the number of calls that were answered */
-  run(steps: number, wildness: number): number {
+  async run(steps: number, wildness: number): Promise<number> {
     this.#send(Buffer.concat([preface, settings()]));
     for (let step = 0; step < steps && !this.#isOver; step += 1) {
       if (this.#random.chance(wildness)) this.#wild();
       else this.#step();
+      if (this.#random.chance(0.5)) await settled();
     }
     return this.#finish();
   }
@@ -181,13 +182,14 @@ export class RandomClient {
     }
   }
 
-  #finish(): number {
+  async #finish(): Promise<number> {
     if (!this.#output.isWild) {
       this.#output.window += wide;
       this.#send(windowUpdate(0, wide));
       for (const call of this.#calls) this.#complete(call);
     }
     for (const answer of this.#answers.splice(0)) answer();
+    await settled();
     this.#look();
     if (!this.#output.isWild) for (const call of this.#calls) check(call);
     this.#connection.lost();
@@ -204,6 +206,11 @@ export class RandomClient {
       this.#continue(call);
     }
   }
+}
+
+/** Lets the promises of unary methods settle. */
+async function settled(): Promise<void> {
+  for (let turn = 0; turn < 4; turn += 1) await undefined;
 }
 
 function check({ id, seen, body, isCancelled }: Sent): void {

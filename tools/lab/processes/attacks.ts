@@ -1,4 +1,4 @@
-import type { MethodDefinition, ServiceError } from '@grpc/grpc-js';
+import type { MethodDefinition } from '@grpc/grpc-js';
 import { noBytes } from '../../../src/base/bytes.js';
 import { systemClock } from '../../../src/base/clock.js';
 import type { Member, View } from '../../../src/client/client.js';
@@ -7,12 +7,10 @@ import { CoordinatorService, MemberState } from '../../../src/gen/keychaindb/v1/
 import { KVService } from '../../../src/gen/keychaindb/v1/kv.js';
 import { RaftService } from '../../../src/gen/keychaindb/v1/raft.js';
 import { TelemetryService } from '../../../src/gen/keychaindb/v1/telemetry.js';
-import { Connections } from '../../../src/net/dial/connections.js';
-import { dialStream } from '../../../src/net/dial/framed-dialer.js';
-import { fromServiceError } from '../../../src/net/grpc/errors.js';
-import { Handshake } from '../../../src/net/grpc/handshake.js';
+import { SocketNetwork } from '../../../src/net/dial/network.js';
 import { type CertificateFiles, Certificates } from '../../../src/net/tls/certificates.js';
 import { SecureConnector } from '../../../src/net/tls/secure-connector.js';
+import { Handshake } from '../../../src/rpc/handshake.js';
 
 type Method = MethodDefinition<unknown, unknown>;
 type Fields = Readonly<Record<string, unknown>>;
@@ -109,7 +107,7 @@ const takenMs = 1_000;
 
 /** An attacker with the certificate of some process, or with none. */
 export class Attacker {
-  readonly #connections: Connections;
+  readonly #network: SocketNetwork;
 
   /** @param files undefined: it connects without TLS */
   constructor(files: CertificateFiles | undefined) {
@@ -119,15 +117,13 @@ export class Attacker {
       process: 'node x',
       clock: systemClock,
       refused: () => undefined,
-      connector,
     });
-    this.#connections = new Connections(handshake);
+    this.#network = new SocketNetwork(handshake, connector);
   }
 
   /** Resolves with the reason of the refusal, or with 'taken'. */
   run({ method, at, message }: Attack): Promise<string> {
-    const { path, requestStream, requestSerialize, requestDeserialize, responseDeserialize } =
-      method;
+    const { requestStream, requestDeserialize } = method;
     const asked = { ...(requestDeserialize(Buffer.from(noBytes)) as Fields), ...message };
     return new Promise((resolve) => {
       // A call with one request is always answered, on a busy machine late.
@@ -137,20 +133,19 @@ export class Attacker {
         resolve(why);
       };
       if (requestStream) {
-        const dialer = dialStream(this.#connections, 'attack', method);
+        const dialer = this.#network.dialer(method);
         const channel = dialer.dial(at, { message: () => undefined, closed: refused });
         channel.send(asked);
         return;
       }
-      const done = (error: ServiceError | null): void =>
-        refused(error === null ? 'taken' : (fromServiceError(error)?.message ?? error.details));
-      this.#connections
-        .client(at, 'attack')
-        ?.makeUnaryRequest(path, requestSerialize, responseDeserialize, asked, done);
+      this.#network.call(at, method, asked, { timeoutMs: 60_000 }).then(
+        () => refused('taken'),
+        ({ message }: Error) => refused(message),
+      );
     });
   }
 
   close(): void {
-    this.#connections.close();
+    this.#network.close();
   }
 }

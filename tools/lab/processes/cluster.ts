@@ -11,8 +11,8 @@ import {
   type KeychainClient,
   type View,
 } from '../../../src/client/client.js';
-import { coordinatorsMax } from '../../../src/cmd/server-place.js';
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
+import { coordinatorsMax } from '../../../src/server/place.js';
 
 /** A process of the cluster, as cluster.json names it. */
 export interface LabProcess {

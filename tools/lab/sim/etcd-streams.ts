@@ -1,4 +1,3 @@
-import { kvHandler } from '../../../src/api/service.js';
 import { tokenOf, tokenTtlMsDefault } from '../../../src/auth/token.js';
 import { noBytes } from '../../../src/base/bytes.js';
 import { KeychainError } from '../../../src/base/errors.js';
@@ -194,7 +193,7 @@ class Run {
       timing,
       nodes: network.dialer(process, 'watches'),
     });
-    const calls = new Calls({ name: id, clock, handler: kvHandler(proxy), view: () => proxy.view });
+    const calls = new Calls({ name: id, clock, handler: proxy, view: () => proxy.view });
     // Simulated channels have no metadata, so all of them get the one token.
     const begin = () =>
       calls.begin({ leftMs: undefined, trace: noBytes, token: this.#token, address: '' });

@@ -1,0 +1,73 @@
+import { access, rm, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { systemClock } from '../../base/clock.js';
+import { systemRandom } from '../../base/random.js';
+import { DataFolder, type Identity, makeFolder, readIdentity } from '../../log/data-folder.js';
+import { watchFolder } from '../../log/folder-watch.js';
+import { openLog } from '../../log/open-log.js';
+import { RocksEngine } from '../../log/rocks-engine.js';
+import { copiesIn, setAside } from '../../log/set-aside.js';
+import { storeBytes } from '../../log/store-size.js';
+import { isBlank, readDurable } from '../../raft/durable-record.js';
+import type { Directories } from '../../server/host.js';
+import type { Logger } from '../../telemetry/log.js';
+
+/** The data directories on the disks of this machine. */
+export const directories: Directories = {
+  open: async (kind, dir, id, keepsId) => {
+    await makeFolder(dir);
+    const openEngine = (): Promise<RocksEngine> => RocksEngine.open(dir);
+    return DataFolder.open({ dir, kind, id, keepsId, random: systemRandom, openEngine });
+  },
+  hasStore,
+  ownerOf,
+  dropBlank,
+  watch: (dir, gone) => watchFolder(dir, systemClock, gone),
+  setAside,
+  copiesIn,
+  storeBytes,
+  emptyAtNextOpen: (dir, keep) => RocksEngine.emptyAtNextOpen(dir, keep),
+  checkRoomForCopy: (dir) => RocksEngine.checkRoomForCopy(dir),
+};
+
+function hasStore(dir: string): Promise<boolean> {
+  return access(join(dir, 'store')).then(
+    () => true,
+    () => false,
+  );
+}
+
+async function ownerOf(dir: string): Promise<Identity | undefined> {
+  if (!(await hasStore(dir))) return undefined;
+  const engine = await RocksEngine.open(dir, { readOnly: true });
+  try {
+    return await readIdentity(engine);
+  } finally {
+    await engine.close();
+  }
+}
+
+async function dropBlank(dir: string): Promise<void> {
+  const engine = await RocksEngine.open(dir);
+  let isEmpty = false;
+  try {
+    const { log, damage } = await openLog({ engine, fatal: () => undefined });
+    isEmpty = damage === undefined && isBlank(await readDurable(log));
+  } finally {
+    await engine.close();
+  }
+  if (!isEmpty) return;
+  for (const name of ['store', 'high-water']) {
+    await rm(join(dir, name), { recursive: true, force: true });
+  }
+}
+
+/** New data directories are private. One that exists keeps its mode: a group may need it, such as that of a backup agent. */
+export async function warnIfReadable(dir: string, log: Logger): Promise<void> {
+  const mode = ((await stat(dir).catch(() => undefined))?.mode ?? 0) & 0o777;
+  if ((mode & 0o055) === 0) return;
+  log.warn(
+    { dir },
+    `other users of this machine can read the data directory ${dir} (mode ${mode.toString(8)}): make it private with chmod 700`,
+  );
+}

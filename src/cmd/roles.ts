@@ -1,0 +1,172 @@
+import { dialedHere } from '../base/address.js';
+import { exitCodes } from '../base/exit-codes.js';
+import type {
+  CoordinatorConfig,
+  NodeConfig,
+  PeersConfig,
+  ProxyConfig,
+  ServerConfig,
+} from '../server/config.js';
+import type { ClientWorkers, Host, WorkersPlan } from '../server/host.js';
+import { roleDirectories } from '../server/place.js';
+import { startServer } from '../server/server.js';
+import type { ProtocolVersion } from '../wire/protocol-version.js';
+import { checkOpenAddress } from './flags/open-address.js';
+import {
+  compactionOf,
+  comparePaceOf,
+  dialableAddress,
+  limitsOf,
+  timingOf,
+} from './flags/options.js';
+import type {
+  CoordinatorFlags,
+  NodeFlags,
+  ProxyFlags,
+  ServerFlags,
+  WorkerPlan,
+} from './flags/role-flags.js';
+import { directories, warnIfReadable } from './host/directories.js';
+import { type HostOptions, realHost } from './host/host.js';
+import { announce, untilStopped } from './terminal/process.js';
+import type { WorkerLink } from './workers/worker-link.js';
+import { Workers } from './workers/workers.js';
+
+/* The commands that run roles: each turns its flags into a configuration, and serves until a signal comes. */
+
+/** With --workers other processes serve the clients. Resolves with the exit code. */
+export async function runServer(flags: ServerFlags): Promise<number> {
+  const { id, listen, http, peerListen, dataDir } = flags;
+  const advertise = dialableAddress({
+    listen: peerListen,
+    advertise: flags.advertise ?? flags.initialCluster?.get(id),
+  });
+  const host = realHost({ role: 'server', flags });
+  const { log } = host.telemetry;
+  const isNew = !(await directories.hasStore((await roleDirectories(dataDir, directories)).node));
+  const addresses = {
+    clients: { '--listen': listen, '--http': http },
+    processes: { '--peer-listen': peerListen },
+  };
+  checkOpenAddress(addresses, flags, { refuses: isNew, log });
+  await warnIfReadable(dataDir, log);
+
+  let exitCode: number = exitCodes.ok;
+  const workers = ({ node, coordinators }: WorkersPlan): ClientWorkers => {
+    const server = { ...node, localAddress: dialedHere(peerListen) };
+    const all = new Workers({ flags: { ...flags, coordinators }, server }, log);
+    return {
+      siblings: all.answerWith(host.telemetry),
+      start: () =>
+        all
+          .start()
+          .then((started) => (typeof started === 'number' ? process.exit(started) : started)),
+      stop: async () => {
+        exitCode = await all.stop();
+      },
+    };
+  };
+  const config = {
+    id,
+    timing: timingOf(flags),
+    peers: { listen: peerListen, advertise },
+    coordinator: { ...coordinatorOf(flags), replace: flags.replace },
+    node: nodeOf({ ...flags, join: true }),
+    proxy: { ...proxyOf(flags), clientUrls: flags.advertiseClientUrls },
+  };
+  await serve(config, (flags.workers ?? 1) > 1 ? { ...host, workers } : host);
+  return exitCode;
+}
+
+export async function runCoordinator(flags: CoordinatorFlags): Promise<void> {
+  const { id, listen, http, initialCluster } = flags;
+  const advertise = dialableAddress({
+    listen,
+    advertise: initialCluster?.get(id) ?? flags.advertise,
+  });
+  const peers = { listen, advertise, http };
+  const host = await hostForPeers({ role: 'coordinator', flags }, peers, flags.dataDir);
+  await serve({ id, timing: timingOf(flags), peers, coordinator: coordinatorOf(flags) }, host);
+}
+
+/** @param protocol the protocol version that the node names */
+export async function runNode(flags: NodeFlags, protocol?: ProtocolVersion): Promise<void> {
+  const { id, listen, advertise, http, coordinators } = flags;
+  dialableAddress(flags);
+  const peers = { listen, advertise, http };
+  const host = await hostForPeers({ role: 'node', flags, protocol }, peers, flags.dataDir);
+  await serve({ id, timing: timingOf(flags), peers, coordinators, node: nodeOf(flags) }, host);
+}
+
+/** @param link set if several processes form one proxy, and this is one of them */
+export async function runProxy(
+  { flags, worker, server }: WorkerPlan,
+  link?: WorkerLink,
+): Promise<void> {
+  const { id, listen, http, coordinators } = flags;
+  const host = realHost({ role: 'proxy', flags, worker });
+  if (server !== undefined) host.network.streams.reach(server.address, server.localAddress);
+  else if ((worker ?? 1) === 1) {
+    const clients = { '--listen': listen, '--http': http };
+    checkOpenAddress({ clients, processes: {} }, flags, host.telemetry);
+  }
+  const proxy = { ...proxyOf(flags), near: server && { id: server.id, address: server.address } };
+  const config = { id, timing: timingOf(flags), coordinators, proxy };
+  if (link === undefined) return serve(config, host);
+
+  link.answersFor(host.telemetry);
+  const running = await startServer(config, { ...host, siblings: link });
+  void link.untilStopped().then(() => running.stop({ leaves: false }));
+  void running.ready.then(({ grpc, http }) => link.listens(grpc, http));
+  await running.exited;
+}
+
+async function serve(config: ServerConfig, host: Host): Promise<void> {
+  const server = await startServer(config, host);
+  // A signal may come as soon as the process says that it is ready.
+  void untilStopped().then((signal) => server.stop({ leaves: signal === 'SIGTERM' }));
+  void server.ready.then(({ grpc, http }) => announce(host.telemetry.log, grpc, http));
+  await server.exited;
+}
+
+async function hostForPeers(
+  options: HostOptions,
+  { listen, http }: PeersConfig,
+  dataDir: string,
+): Promise<Host> {
+  const host = realHost(options);
+  const processes = { '--listen': listen, '--http': http };
+  checkOpenAddress({ clients: {}, processes }, options.flags, host.telemetry);
+  await warnIfReadable(dataDir, host.telemetry.log);
+  return host;
+}
+
+function coordinatorOf(flags: CoordinatorFlags): CoordinatorConfig {
+  const { dataDir, initialCluster, join, snapshotEntries, keptEntries } = flags;
+  return { dataDir, initialCluster, join, snapshotEntries, keptEntries };
+}
+
+function nodeOf(flags: Omit<NodeFlags, 'coordinators'>): NodeConfig {
+  const { dataDir, join, objectCacheBytes, authTokenTtl } = flags;
+  return {
+    dataDir,
+    join,
+    limits: limitsOf(flags),
+    compaction: compactionOf(flags),
+    compare: comparePaceOf(flags),
+    objectCacheBytes,
+    ...(authTokenTtl !== undefined && { tokenTtlMs: authTokenTtl }),
+  };
+}
+
+function proxyOf(flags: Omit<ProxyFlags, 'coordinators'>): ProxyConfig {
+  const { listen, http, cors = [], hostWhitelist = [] } = flags;
+  const pages = { origins: cors, hosts: hostWhitelist };
+  return {
+    listen,
+    http,
+    limits: limitsOf(flags),
+    pages,
+    progressNotifyMs: flags.watchProgressNotifyInterval,
+  };
+}

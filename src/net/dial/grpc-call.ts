@@ -1,0 +1,81 @@
+import { type Client, connectivityState, Metadata, type ServiceError } from '@grpc/grpc-js';
+import { KeychainError } from '../../base/errors.js';
+import { messageBytesMax } from '../../base/limits.js';
+import { fromServiceError } from '../grpc/errors.js';
+
+/** Options of a client with our own retries: it reconnects soon, and takes the largest message. */
+export const clientOptions = {
+  'grpc.max_receive_message_length': messageBytesMax,
+  'grpc.max_send_message_length': messageBytesMax,
+  'grpc.initial_reconnect_backoff_ms': 100,
+  'grpc.max_reconnect_backoff_ms': 1_000,
+  'grpc.enable_retries': 0,
+  // With HTTP/2's 64 KiB a server would wait for the client after a hundred answers.
+  'grpc-node.flow_control_window': 256 << 10,
+  // A name may have a new address after a restart: grpc-js would look it up again after 30 s.
+  'grpc.dns_min_time_between_resolutions_ms': 1_000,
+  // If the peer's machine is gone, no reset arrives: these end the calls that wait for the peer.
+  'grpc.keepalive_time_ms': 10_000,
+  'grpc.keepalive_timeout_ms': 5_000,
+  // Balancers forget a connection that is idle for a minute, and tell neither end: the next call would get no answer.
+  'grpc.keepalive_permit_without_calls': 1,
+} as const;
+
+/** For a client that follows another one: without an own pool, grpc-js gives it the old connection. */
+export const newConnection = { 'grpc.use_local_subchannel_pool': 1 } as const;
+
+/** Calls carry no metadata. They share one object, as nothing is added to it. */
+export const noMetadata = new Metadata();
+
+/**
+ * Resolves true when calls can leave, false when the address can't be reached now or the deadline passed:
+ * a call that was never begun was certainly not applied.
+ */
+export function isReady(client: Client, deadline: Date): Promise<boolean> {
+  const channel = client.getChannel();
+  if (channel.getConnectivityState(false) === connectivityState.READY) return Promise.resolve(true);
+  return new Promise((resolve) => {
+    const look = (): void => {
+      // A closed channel that is asked to connect leaves a connection behind.
+      if (channel.getConnectivityState(false) === connectivityState.SHUTDOWN) {
+        resolve(false);
+        return;
+      }
+      const state = channel.getConnectivityState(true);
+      if (state === connectivityState.READY) resolve(true);
+      else if (state === connectivityState.IDLE || state === connectivityState.CONNECTING) {
+        channel.watchConnectivityState(state, deadline, (error) => {
+          if (error === undefined || error === null) look();
+          else resolve(false);
+        });
+      } else resolve(false);
+    };
+    look();
+  });
+}
+
+/** How a call failed. */
+export type CallFailure =
+  /** The server itself refused the call. */
+  | { readonly type: 'refused'; readonly error: KeychainError }
+  /** The transport failed: a call that writes may have been applied. */
+  | { readonly type: 'lost' }
+  | { readonly type: 'timedOut' };
+
+const deadlineExceeded = 4;
+
+export function failureOf(error: ServiceError): CallFailure {
+  const known = fromServiceError(error);
+  if (known instanceof KeychainError) return { type: 'refused', error: known };
+  return { type: error.code === deadlineExceeded ? 'timedOut' : 'lost' };
+}
+
+export function metadataOf(headers: Readonly<Record<string, string>> = {}): Metadata {
+  const metadata = new Metadata();
+  for (const [name, value] of Object.entries(headers)) metadata.set(name, value);
+  return metadata;
+}
+
+export function headersIn(metadata: Metadata): (name: string) => string | undefined {
+  return (name) => metadata.get(name)[0]?.toString();
+}

@@ -1,0 +1,123 @@
+import { Client, connectivityState, type Metadata, type ServiceError } from '@grpc/grpc-js';
+import type { KeychainError } from '../../base/errors.js';
+import type { Handshake } from '../../rpc/handshake.js';
+import type { Definition } from '../../rpc/method.js';
+import { type CallOptions, type Network, TransportError } from '../../rpc/network.js';
+import { connectMs, type Dialer } from '../../wire/channel.js';
+import { credentialsOf } from '../tls/grpc-credentials.js';
+import type { SecureConnector } from '../tls/secure-connector.js';
+import { Connections } from './connections.js';
+import { dialStream } from './framed-dialer.js';
+import {
+  clientOptions,
+  failureOf,
+  headersIn,
+  isReady,
+  metadataOf,
+  newConnection,
+} from './grpc-call.js';
+import { tcpProber } from './probe.js';
+
+/** The connection for the unary calls to one address. */
+interface Kept {
+  readonly client: Client;
+  /** Milliseconds since 1970 at which it began to connect; undefined while it is known to be connected. */
+  connectingSince: number | undefined;
+}
+
+/** The network of sockets. Unary calls to one address share one connection, which is kept until it fails. */
+export class SocketNetwork implements Network {
+  readonly streams: Connections;
+  readonly probe = tcpProber.probe;
+  readonly #kept = new Map<string, Kept>();
+
+  /** @param handshake of a process of the cluster; a client has none */
+  constructor(handshake?: Handshake, connector?: SecureConnector) {
+    this.streams = new Connections(handshake, connector);
+  }
+
+  dialer<Request, Response>(method: Definition<Request, Response>): Dialer<Request, Response> {
+    return dialStream(this.streams, method);
+  }
+
+  async call<Request, Response>(
+    address: string,
+    { path, requestSerialize, responseDeserialize }: Definition<Request, Response>,
+    request: Request,
+    { timeoutMs, headers }: CallOptions,
+  ): Promise<Response> {
+    const deadline = new Date(Date.now() + timeoutMs);
+    const kept = await this.#connected(address, deadline);
+    // Another call may have dropped the connection meanwhile: a closed channel throws.
+    if (this.#kept.get(address) !== kept) throw new TransportError(address, 'no connection', false);
+    const { handshake } = this.streams;
+    const metadata = metadataOf({ ...headers, ...handshake?.headers });
+    return new Promise((resolve, reject) => {
+      // A process of another major version refuses this one too, so it has applied nothing.
+      let otherVersion: KeychainError | undefined;
+      const done = (error: ServiceError | null, response?: Response): void => {
+        if (error === null && otherVersion === undefined) resolve(response as Response);
+        else reject(otherVersion ?? this.#failure(address, kept, error as ServiceError));
+      };
+      kept.client
+        .makeUnaryRequest(
+          path,
+          requestSerialize,
+          responseDeserialize,
+          request,
+          metadata,
+          { deadline },
+          done,
+        )
+        .on('metadata', (answered: Metadata) => {
+          otherVersion = handshake?.meet(headersIn(answered), address);
+        });
+    });
+  }
+
+  close(): void {
+    this.streams.close();
+    for (const [address, kept] of this.#kept) this.#drop(address, kept);
+  }
+
+  /** Rejects if there is no connection in time: a call that never began was certainly not applied. */
+  async #connected(address: string, deadline: Date): Promise<Kept> {
+    const { connector, isClosed } = this.streams;
+    if (isClosed) throw new TransportError(address, 'this process is shutting down', false);
+    const dialed = this.streams.dialedFor(address);
+    const kept = this.#kept.get(address) ?? {
+      client: new Client(dialed, credentialsOf(connector), { ...clientOptions, ...newConnection }),
+      connectingSince: undefined,
+    };
+    this.#kept.set(address, kept);
+    const since = kept.connectingSince ?? Date.now();
+    kept.connectingSince = since;
+    if (await isReady(kept.client, deadline)) {
+      kept.connectingSince = undefined;
+      return kept;
+    }
+    // grpc-js and the kernel would pause longer and longer between their attempts. The next call tries at once.
+    const state = kept.client.getChannel().getConnectivityState(false);
+    if (state !== connectivityState.CONNECTING || Date.now() - since > connectMs)
+      this.#drop(address, kept);
+    throw connector?.troubleAt(dialed) ?? new TransportError(address, 'no connection', false);
+  }
+
+  #failure(address: string, kept: Kept, error: ServiceError): KeychainError {
+    const failure = failureOf(error);
+    if (failure.type === 'refused') {
+      this.streams.handshake?.refusedBy(failure.error, address);
+      return failure.error;
+    }
+    // The connection may be open and dead.
+    if (failure.type === 'timedOut') this.#drop(address, kept);
+    return new TransportError(address, error.message, true);
+  }
+
+  /** Calls that are under way on the connection go on. */
+  #drop(address: string, kept: Kept): void {
+    if (this.#kept.get(address) !== kept) return;
+    this.#kept.delete(address);
+    kept.client.close();
+  }
+}

@@ -1,0 +1,131 @@
+import type { Socket } from 'node:net';
+import { KeychainError } from '../../base/errors.js';
+import { type StreamClosing, StreamOpened, StreamOpening } from '../../gen/keychaindb/v1/stream.js';
+import { type Call, PlainCall } from '../../rpc/call.js';
+import { isProxy } from '../../rpc/certified-user.js';
+import type { Guard } from '../../rpc/guard.js';
+import { headersOf } from '../../rpc/handshake.js';
+import type { Peer } from '../../rpc/identity.js';
+import type { StreamMethod } from '../../rpc/method.js';
+import type { Arrival } from '../../rpc/request-memory.js';
+import { ruleFor } from '../../rpc/rules.js';
+import { StreamChannel } from '../../wire/stream-channel.js';
+import { peerOf } from '../tls/peer.js';
+import { type Frame, frameKind } from './frame.js';
+import { FrameConnection, type FrameHandler } from './frame-connection.js';
+import { takeOver } from './shared-reads.js';
+import { closingOf, FramedStream, introductionOf, saidIn } from './stream.js';
+
+/** Serves the streams of a guard to processes that send them as frames. */
+export class FramedServer {
+  readonly #guard: Guard;
+  readonly #accepted = new Set<Accepted>();
+  #emptied: () => void = () => undefined;
+
+  constructor(guard: Guard) {
+    this.#guard = guard;
+  }
+
+  /** Takes a connection that begins with a frame. */
+  take(socket: Socket): void {
+    const accepted = new Accepted(socket, this.#guard);
+    this.#accepted.add(accepted);
+    accepted.connection.whenClosed(() => {
+      this.#accepted.delete(accepted);
+      if (this.#accepted.size === 0) this.#emptied();
+    });
+  }
+
+  /** Ends the streams that are still open. Resolves when every connection is closed: the other ends know by then. */
+  async close(): Promise<void> {
+    if (this.#accepted.size === 0) return;
+    const emptied = new Promise<void>((resolve) => {
+      this.#emptied = resolve;
+    });
+    const why = new KeychainError('SHUTTING_DOWN', 'this process is shutting down');
+    for (const accepted of this.#accepted) accepted.refuse(why);
+    await emptied;
+  }
+}
+
+/** One accepted connection, with its stream. */
+class Accepted implements FrameHandler, Arrival {
+  readonly connection: FrameConnection;
+  readonly #peer: Peer;
+  readonly #guard: Guard;
+  readonly #channel = new StreamChannel<unknown, unknown>();
+  #stream: FramedStream<unknown, unknown> | undefined;
+  heldBytes = 0;
+  begunAtTick = 0;
+
+  constructor(socket: Socket, guard: Guard) {
+    this.#peer = peerOf(socket);
+    this.#guard = guard;
+    this.connection = new FrameConnection((take) => takeOver(socket, take), this);
+  }
+
+  frame(frame: Frame): void {
+    if (this.#stream !== undefined) this.#stream.arrived(frame, this.#channel);
+    else if (frame.kind === frameKind.opening) this.#open(frame.body);
+    else this.refuse(new KeychainError('BAD_REQUEST', 'a stream begins with its opening'));
+  }
+
+  closed({ reason }: StreamClosing): void {
+    this.#channel.ended(reason);
+  }
+
+  lost(why: string): void {
+    this.#channel.ended(why);
+  }
+
+  /** Each message has its own time to arrive. */
+  holds(bytes: number, isNew: boolean): void {
+    const { requests } = this.#guard.options.memory;
+    if (isNew) requests.end(this);
+    if (bytes === 0) return;
+    if (isNew) requests.begin(this);
+    requests.holds(this, bytes);
+  }
+
+  refuse(error: KeychainError): void {
+    if (this.#stream !== undefined) this.#channel.close(error.message, error);
+    else this.connection.close(closingOf(error.message, error));
+  }
+
+  #open(body: Buffer): void {
+    let opening: StreamOpening;
+    try {
+      opening = StreamOpening.decode(body);
+    } catch {
+      this.refuse(new KeychainError('BAD_REQUEST', 'the opening of the stream is unreadable'));
+      return;
+    }
+    const { method: path, process } = opening;
+    const guard = this.#guard;
+    const connection = guard.connect(this.#peer, (error) => this.refuse(error));
+    const call = new PlainCall('frames', connection, headersOf(saidIn(process)));
+    this.connection.whenClosed(() => call.gone());
+    const method = guard.find(path);
+    const refusal = guard.admit(call, path, ruleFor(path));
+    if (refusal !== undefined) this.refuse(refusal);
+    else if (method?.kind === 'stream') this.#serve(method, call);
+    else this.refuse(new KeychainError('BAD_REQUEST', `this process serves no stream ${path}`));
+  }
+
+  #serve(method: StreamMethod, call: Call): void {
+    const { handshake, access } = this.#guard.options;
+    const { path, responseSerialize: encode, requestDeserialize } = method.definition;
+    const process = introductionOf(handshake.said);
+    this.connection.send(frameKind.opened, StreamOpened.encode({ process }).finish());
+    const decode = access?.fromCaller(this.#peer, path, requestDeserialize) ?? requestDeserialize;
+    const stream = new FramedStream<unknown, unknown>(this.connection, { encode, decode });
+    this.#channel.isOfProxy = isProxy(this.#peer);
+    try {
+      const handler = this.#guard.open(method, call, this.#channel);
+      this.#stream = stream;
+      this.#channel.attach(stream, handler);
+    } catch (error) {
+      this.refuse(KeychainError.from(error));
+    }
+  }
+}

@@ -1,0 +1,53 @@
+import { type HttpReply, json, type Route } from './route.js';
+
+export interface HealthCheck {
+  readonly name: string;
+  /** '' if the check passes. */
+  readonly failed: string;
+}
+
+export interface HealthParts {
+  /** The conditions for the process to serve. @param query of /readyz, which may ask for more */
+  checks(query: URLSearchParams): readonly HealthCheck[];
+  readonly metrics: { text(): Promise<string> };
+}
+
+/** What monitors ask of every process. */
+export const healthRoutes: readonly Route<HealthParts>[] = [
+  { method: 'GET', path: '/livez', isHealth: true, run: () => text(200, 'ok\n') },
+  {
+    method: 'GET',
+    path: '/readyz',
+    isHealth: true,
+    run: (parts, { query }) => ready(parts, query),
+  },
+  { method: 'GET', path: '/healthz', isHealth: true, run: health },
+  { method: 'GET', path: '/metrics', run: metrics },
+];
+
+function ready({ checks }: HealthParts, query: string): HttpReply {
+  const asked = new URLSearchParams(query);
+  const all = checks(asked);
+  const isReady = all.every(({ failed }) => failed === '');
+  if (isReady && !asked.has('verbose')) return text(200, 'ok\n');
+  const lines = all.map(({ name, failed }) =>
+    failed === '' ? `[+]${name} ok` : `[-]${name} failed: ${failed}`,
+  );
+  const verdict = `readyz check ${isReady ? 'passed' : 'failed'}`;
+  return text(isReady ? 200 : 503, `${[...lines, verdict].join('\n')}\n`);
+}
+
+function health({ checks }: HealthParts): HttpReply {
+  const isServing = checks(new URLSearchParams()).every(({ failed }) => failed === '');
+  const body = `{"status":"${isServing ? 'SERVING' : 'NOT_SERVING'}"}`;
+  return { ...json(body), status: isServing ? 200 : 503 };
+}
+
+async function metrics(parts: HealthParts): Promise<HttpReply> {
+  const contentType = 'text/plain; version=0.0.4; charset=utf-8';
+  return { status: 200, contentType, body: await parts.metrics.text() };
+}
+
+function text(status: number, body: string): HttpReply {
+  return { status, contentType: 'text/plain; charset=utf-8', body };
+}

@@ -1,0 +1,182 @@
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import { afterArrivals, type Clock } from '../../base/clock.js';
+import { KeychainError } from '../../base/errors.js';
+import type { Connection } from '../../rpc/call.js';
+import type { Guard } from '../../rpc/guard.js';
+import { forAnybody, forClients, ruleFor } from '../../rpc/rules.js';
+import { peerOf } from '../tls/peer.js';
+import type { HttpEndpoint } from './endpoint.js';
+import { refuseMalformed } from './malformed.js';
+import { Pipeline } from './pipeline.js';
+import { HttpCall, type HttpReply, type Route, refusal } from './route.js';
+import { allowPage, foreignPage, normalizedRules, type PageRules } from './web-pages.js';
+
+/** Milliseconds that an idle connection is kept; longer than the 60 s of usual balancers. */
+const keepAliveMs = 65_000;
+/** Bytes of a request's first line and headers, in addition to a key with every byte written as %XX. */
+const headerBytesMax = 64 << 10;
+
+interface Served {
+  readonly connection: Connection;
+  readonly requests: Pipeline;
+}
+
+/** Serves routes on the connections of HTTP/1.1 that it is given. */
+export class Router {
+  readonly #guard: Guard;
+  readonly #endpoint: HttpEndpoint;
+  readonly #pages: PageRules | undefined;
+  readonly #clock: Clock;
+  readonly #server: Server;
+  readonly #served = new Map<Socket, Served>();
+  #isClosing = false;
+  #emptied: () => void = () => undefined;
+
+  /** Throws BAD_REQUEST if the rules for pages are malformed. */
+  constructor(guard: Guard, endpoint: HttpEndpoint, clock: Clock) {
+    const { pages, keyBytesMax = 0 } = endpoint;
+    this.#guard = guard;
+    this.#endpoint = endpoint;
+    this.#pages = pages && normalizedRules(pages);
+    this.#clock = clock;
+    const maxHeaderSize = headerBytesMax + 3 * keyBytesMax;
+    this.#server = createServer({ keepAliveTimeout: keepAliveMs, maxHeaderSize }, (_, response) =>
+      this.#arrived(response),
+    );
+    this.#server.on('clientError', (error, socket) => refuseMalformed(error, socket, clock));
+    // Node looks for slow requests and idle connections from this event on.
+    this.#server.emit('listening');
+  }
+
+  readonly take = (socket: Socket): void => {
+    const connection = this.#guard.connect(peerOf(socket), () => socket.destroy());
+    this.#served.set(socket, { connection, requests: new Pipeline(socket) });
+    socket.once('close', () => {
+      connection.budget.close();
+      this.#served.delete(socket);
+      if (this.#served.size === 0) this.#emptied();
+    });
+    this.#server.emit('connection', socket);
+  };
+
+  /** Ends idle connections, and each of the others with its answer. A connection that takes longer is cut. */
+  async close(withinMs: number): Promise<void> {
+    this.#isClosing = true;
+    const cancel = this.#clock.after(withinMs, () => this.#server.closeAllConnections());
+    await new Promise<void>((resolve) => afterArrivals(this.#clock, resolve));
+    this.#server.close();
+    await new Promise<void>((resolve) => {
+      this.#emptied = resolve;
+      if (this.#served.size === 0) resolve();
+    });
+    cancel();
+  }
+
+  #arrived(response: ServerResponse): void {
+    const served = this.#served.get(response.req.socket);
+    if (served === undefined) return;
+    const call = new HttpCall(this.#guard, served.connection, response);
+    response.on('close', () => {
+      call.gone();
+      served.requests.ended();
+      if (this.#isClosing) this.#server.closeIdleConnections();
+    });
+    served.requests.add(() => this.#begin(call, response));
+  }
+
+  #begin(call: HttpCall, response: ServerResponse): void {
+    if (this.#pages !== undefined && allowPage(call.message, response, this.#pages)) return;
+    const fail = (thrown: unknown): void =>
+      this.#respond(response, refusal(KeychainError.from(thrown)));
+    try {
+      const reply = this.#answer(call);
+      if (reply instanceof Promise) reply.then((ready) => this.#respond(response, ready), fail);
+      else if ('open' in reply) reply.open(response);
+      else this.#respond(response, reply);
+    } catch (thrown) {
+      fail(thrown);
+    }
+  }
+
+  #answer(call: HttpCall): ReturnType<Route['run']> {
+    const { message } = call;
+    const { routes, audit } = this.#endpoint;
+    const url = originForm(message.url ?? '/');
+    // Node sends no body in answer to HEAD.
+    const method = message.method === 'HEAD' ? 'GET' : message.method;
+    const mark = url.indexOf('?');
+    const path = mark < 0 ? url : url.slice(0, mark);
+    const route = routes.find((each) => each.method === method && matches(each, path));
+    if (route === undefined) return notFound(routes, message, path);
+
+    const foreign = route.isHealth ? undefined : this.#pages && foreignPage(message, this.#pages);
+    if (foreign !== undefined) {
+      audit?.({ verb: route.path, user: '', reason: foreign.reason });
+      return refusal(foreign);
+    }
+    // The same callers may use a route and the method that it stands for.
+    const stands = route.call?.path;
+    const rule = stands !== undefined ? ruleFor(stands) : route.isHealth ? forAnybody : forClients;
+    const refused = this.#guard.admit(call, stands ?? route.path, rule);
+    if (refused !== undefined) return refusal(refused);
+
+    const query = mark < 0 ? '' : url.slice(mark + 1);
+    const request = { call, rest: path.slice(route.path.length), query };
+    if (stands === undefined) return route.run(undefined, request);
+    // The routes of operators answer once.
+    return this.#guard.permit(call, stands).then(() => route.run(undefined, request) as HttpReply);
+  }
+
+  /** If an answer can't be sent, e.g. because of a header that HTTP has no letters for, only this answer fails, not the process. */
+  #respond(response: ServerResponse, reply: HttpReply): void {
+    try {
+      send(response, reply, this.#isClosing);
+    } catch (thrown) {
+      if (response.headersSent) response.destroy();
+      else send(response, refusal(KeychainError.from(thrown)), this.#isClosing);
+    }
+  }
+}
+
+/**
+ * The path and query of a request line. A client may send a whole URL, as to a forward proxy (RFC 9112, 3.2.2): every server has
+ * to take it.
+ */
+export function originForm(target: string): string {
+  if (target.startsWith('/')) return target;
+  const [url = '', ...rest] = /^https?:\/\/[^/?]*(.*)$/i.exec(target) ?? [];
+  if (url === '') return target;
+  const [path = ''] = rest;
+  return path.startsWith('/') ? path : `/${path}`;
+}
+
+/** Compares the path as it was sent: nothing is decoded or normalised. */
+function matches(route: Route, path: string): boolean {
+  const isPrefix = route.path !== '/' && route.path.endsWith('/');
+  return isPrefix ? path.startsWith(route.path) : path === route.path;
+}
+
+function notFound(routes: readonly Route[], { method }: IncomingMessage, path: string): HttpReply {
+  const reply = refusal(new KeychainError('ROUTE_NOT_FOUND', `there is no ${method} ${path}`));
+  const allowed = routes.filter((route) => matches(route, path)).map((route) => route.method);
+  if (allowed.length === 0) return reply;
+  return { ...reply, status: 405, headers: { allow: allowed.join(', ') } };
+}
+
+/** @param isLast the connection closes with this answer */
+function send(response: ServerResponse, reply: HttpReply, isLast: boolean): void {
+  const { status, contentType, body, headers } = reply;
+  const message = response.req;
+  const bytes = typeof body === 'string' ? Buffer.byteLength(body) : body.byteLength;
+  // The rest of an unread body would be taken for the next request.
+  const unread = !message.complete && message.readableFlowing === false;
+  const lines: (string | number)[] = ['content-type', contentType, 'content-length', bytes];
+  if (headers !== undefined) for (const name in headers) lines.push(name, headers[name] ?? '');
+  if (unread || isLast) lines.push('connection', 'close');
+  response.writeHead(status, lines);
+  // If each character takes one byte, latin1 gives the same bytes, and Node need not look at each character.
+  if (typeof body === 'string' && bytes === body.length) response.end(body, 'latin1');
+  else response.end(body);
+  if (!message.complete && !unread) message.resume();
+}

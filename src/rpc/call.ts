@@ -1,0 +1,116 @@
+import { noBytes } from '../base/bytes.js';
+import type { Cancel } from '../base/clock.js';
+import { deadlineMsDefault, deadlineMsMax } from '../base/limits.js';
+import type { Peer } from './identity.js';
+import type { ResponseBudget } from './response-budget.js';
+
+/** One connection of a caller. Its calls share the budget. */
+export interface Connection {
+  readonly peer: Peer;
+  readonly budget: ResponseBudget;
+}
+
+export type Transport = 'grpc' | 'http' | 'frames' | 'local';
+
+/** One call, whichever transport has brought it. The transport provides the headers, and the guard reads token and trace from them. */
+export abstract class Call {
+  readonly transport: Transport;
+  readonly connection: Connection;
+  /** Of the user's login. Without a login it stands for the name in the caller's certificate (certified-user.ts). */
+  token: string | undefined;
+  /** The caller's trace context; empty if it has none. */
+  trace: Uint8Array = noBytes;
+  #isGone = false;
+  #listeners: Set<() => void> | undefined;
+
+  constructor(transport: Transport, connection: Connection) {
+    this.transport = transport;
+    this.connection = connection;
+  }
+
+  /** host:port at which the caller reaches this process. */
+  abstract get authority(): string;
+
+  /** Milliseconds until the caller's deadline, negative after it; undefined: the caller set none. */
+  abstract get leftMs(): number | undefined;
+
+  /** @param name in lower case */
+  abstract header(name: string): string | undefined;
+
+  /** Adds a header to the response. */
+  abstract setHeader(name: string, value: string): void;
+
+  /** False if the caller's certificate may have been sent against its will, and so names no user. */
+  get presentsCertificate(): boolean {
+    return true;
+  }
+
+  /** Milliseconds that the work may take from now on. */
+  get timeoutMs(): number {
+    return timeoutOf(this.leftMs);
+  }
+
+  /** The response has left, or nobody waits for it any more. */
+  get isGone(): boolean {
+    return this.#isGone;
+  }
+
+  /** Calls the listener as soon as `isGone` holds. */
+  whenGone(listener: () => void): Cancel {
+    if (this.#isGone) listener();
+    else this.#listeners = (this.#listeners ?? new Set()).add(listener);
+    return () => void this.#listeners?.delete(listener);
+  }
+
+  /** Called by the transport. */
+  gone(): void {
+    if (this.#isGone) return;
+    this.#isGone = true;
+    if (this.#listeners !== undefined) for (const listener of this.#listeners) listener();
+  }
+}
+
+/** A call without a deadline of its own, whose headers are a plain object: a stream of frames, or a call within the process. */
+export class PlainCall extends Call {
+  readonly authority: string = '';
+  readonly leftMs: number | undefined;
+  readonly responseHeaders: Record<string, string> = {};
+  readonly #headers: Readonly<Record<string, string>>;
+
+  constructor(
+    transport: Transport,
+    connection: Connection,
+    headers: Readonly<Record<string, string>> = {},
+    leftMs?: number,
+  ) {
+    super(transport, connection);
+    this.#headers = headers;
+    this.leftMs = leftMs;
+  }
+
+  header(name: string): string | undefined {
+    return this.#headers[name];
+  }
+
+  setHeader(name: string, value: string): void {
+    this.responseHeaders[name] = value;
+  }
+}
+
+/**
+ * A server answers before the caller's deadline: by at most so many milliseconds, and at most this part of the time left. The
+ * answer has to arrive although the server checks its deadlines only every 20 ms, and both machines are busy.
+ */
+const answerEarlyMs = 250;
+const answerEarlyPart = 0.2;
+
+/** Milliseconds that a server may take if its caller has `leftMs` left. */
+export function answerWithinMs(leftMs: number): number {
+  return Math.max(1, leftMs - Math.min(answerEarlyMs, leftMs * answerEarlyPart));
+}
+
+/** Milliseconds that a call may take: 5 s if its caller names no deadline, never more than 60 s. */
+export function timeoutOf(leftMs: number | undefined): number {
+  if (leftMs === undefined) return deadlineMsDefault;
+  return Math.min(Math.ceil(answerWithinMs(leftMs)), deadlineMsMax);
+}

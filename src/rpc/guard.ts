@@ -1,0 +1,167 @@
+import { toHex } from '../base/bytes.js';
+import { KeychainError } from '../base/errors.js';
+import type { Random } from '../base/random.js';
+import { plain } from '../base/terminal-text.js';
+import type { Channel, ChannelHandler } from '../wire/channel.js';
+import { forced, parseTraceparent, traceIdOf } from '../wire/trace-context.js';
+import { type Access, notItself } from './access.js';
+import type { Call, Connection } from './call.js';
+import { certifiedToken } from './certified-user.js';
+import { type Handshake, versionHeader } from './handshake.js';
+import type { Peer } from './identity.js';
+import type { Method, StreamMethod, UnaryMethod } from './method.js';
+import type { RequestMemory } from './request-memory.js';
+import { ResponseBudget, type ResponseMemory } from './response-budget.js';
+import type { Rule } from './rules.js';
+
+/** Names the cluster that a call is meant for: an address may have passed to a process of another cluster. */
+export const clusterHeader = 'x-keychaindb-cluster';
+/** With the value 1 the call is traced for certain, and the response names the trace. */
+export const traceAskedHeader = 'x-keychaindb-trace';
+export const traceIdHeader = 'x-keychaindb-trace-id';
+
+/** The memory of a process for calls. All of its addresses share it. */
+export interface CallMemory {
+  readonly requests: RequestMemory;
+  readonly responses: ResponseMemory;
+}
+
+/** Asks the chain whether a caller is an operator. */
+export interface OperatorCheck {
+  /** Rejects with the refusal. */
+  permit(path: string, token: string | undefined, peer: Peer): Promise<void>;
+}
+
+export interface GuardOptions {
+  readonly methods: readonly Method[];
+  readonly memory: CallMemory;
+  readonly random: Random;
+  readonly handshake: Handshake;
+  /** The rights that certificates give. Undefined: the address has no TLS. */
+  readonly access?: Access | undefined;
+  /** The own cluster; empty while it is unknown. Absent: calls for any cluster are served. */
+  readonly cluster?: (() => Uint8Array) | undefined;
+  /** Set at an address for clients. There the name in a certificate also stands for a login. */
+  readonly operators?: OperatorCheck | undefined;
+}
+
+/**
+ * The table of methods at one address, and the one way to them. A transport calls `connect` for each connection, `admit` for each call
+ * as soon as it has the headers, then `run` with the request, or `open` with the channel of a stream.
+ */
+export class Guard {
+  readonly options: GuardOptions;
+  readonly #methods: ReadonlyMap<string, Method>;
+  /** Each tells the caller of an open stream to move. */
+  readonly #streams = new Set<() => void>();
+  #isDraining = false;
+
+  constructor(options: GuardOptions) {
+    this.options = options;
+    this.#methods = new Map(options.methods.map((method) => [method.definition.path, method]));
+  }
+
+  find(path: string): Method | undefined {
+    return this.#methods.get(path);
+  }
+
+  /** @param cut ends the connection, if it holds memory and fetches nothing */
+  connect(peer: Peer, cut: (error: KeychainError) => void): Connection {
+    return { peer, budget: new ResponseBudget(this.options.memory.responses, cut) };
+  }
+
+  /** Checks certificate, protocol version and cluster, and gives the call its token and trace. Returns the refusal, if there is one. */
+  admit(call: Call, path: string, rule: Rule | undefined): KeychainError | undefined {
+    const { access, random, operators } = this.options;
+    const { peer } = call.connection;
+    const isOfProcess = rule?.isInternal === true || call.header(versionHeader) !== undefined;
+    const refusal =
+      access?.refusal(peer, path, rule, call.transport) ??
+      (isOfProcess ? this.#meet(call) : undefined);
+    if (refusal !== undefined) return refusal;
+
+    // Clients of etcd call the header `token`.
+    call.token = call.header('token') || bearerToken(call.header('authorization'));
+    if (operators !== undefined && call.presentsCertificate) call.token ??= certifiedToken(peer);
+
+    call.trace = parseTraceparent(call.header('traceparent'));
+    if (call.header(traceAskedHeader) === '1') {
+      call.trace = forced(call.trace, random);
+      call.setHeader(traceIdHeader, traceIdOf(call.trace));
+    }
+    return undefined;
+  }
+
+  /** Runs an admitted call. Throws or rejects with its error. */
+  run(method: UnaryMethod, call: Call, request: unknown): unknown {
+    const { rule, definition } = method;
+    if (rule?.isForOperators !== true) return method.run(call, request);
+    const refusal = notItself(call.connection.peer, definition.path, rule, request);
+    if (refusal !== undefined) throw refusal;
+    return this.permit(call, definition.path).then(() => method.run(call, request));
+  }
+
+  /** Gives an admitted stream to its method. Throws if the method refuses it. */
+  open(method: StreamMethod, call: Call, channel: Channel<unknown>): ChannelHandler<unknown> {
+    if (this.#isDraining) throw shuttingDown();
+    const handler = method.accept(call, channel);
+    const drain = (): void => {
+      const error = shuttingDown();
+      if (handler.drain === undefined) channel.close(error.message, error);
+      else handler.drain(error);
+    };
+    this.#streams.add(drain);
+    call.whenGone(() => this.#streams.delete(drain));
+    return handler;
+  }
+
+  /** Tells the callers of all streams to go on at another process: most streams never end by themselves. */
+  drain(): void {
+    this.#isDraining = true;
+    for (const drain of this.#streams) drain();
+  }
+
+  /** Rejects unless the caller may make this call of an operator. */
+  async permit({ token, connection }: Call, path: string): Promise<void> {
+    await this.options.operators?.permit(path, token, connection.peer);
+  }
+
+  /** Exchanges names and versions with another process of ours. */
+  #meet(call: Call): KeychainError | undefined {
+    const { handshake, cluster } = this.options;
+    const refusal = handshake.meet((name) => call.header(name), call.connection.peer.address);
+    if (refusal !== undefined) return refusal;
+    for (const [name, value] of Object.entries(handshake.headers)) call.setHeader(name, value);
+    const named = call.header(clusterHeader);
+    return named === undefined || cluster === undefined
+      ? undefined
+      : otherCluster(named, cluster());
+  }
+}
+
+function shuttingDown(): KeychainError {
+  return new KeychainError('SHUTTING_DOWN', 'this process is shutting down');
+}
+
+/** The token of a login in `authorization: Bearer TOKEN`, or alone, as clients of etcd's gateway send it. */
+function bearerToken(authorization: string | undefined): string | undefined {
+  if (authorization === undefined) return undefined;
+  const [first = '', second] = authorization.trim().split(/\s+/);
+  if (second === undefined) return first === '' ? undefined : first;
+  return first.toLowerCase() === 'bearer' ? second : undefined;
+}
+
+/** Characters of the caller's cluster that a message quotes. */
+const clusterNameMax = 32;
+
+/** A process that doesn't know its own cluster yet refuses, too. NO_LEADER: nothing was done, and another address may fare better. */
+function otherCluster(named: string, cluster: Uint8Array): KeychainError | undefined {
+  const own = toHex(cluster);
+  if (named === own) return undefined;
+  const theirs = plain(named).slice(0, clusterNameMax);
+  const message =
+    own === ''
+      ? `it does not know its cluster yet, and this was meant for cluster ${theirs}`
+      : `it belongs to cluster ${own}, and this was meant for cluster ${theirs}: nothing was done; if the cluster was made anew, restart the proxy or node that asks`;
+  return new KeychainError('NO_LEADER', message);
+}

@@ -1,0 +1,69 @@
+import type { Timing } from '../base/timing.js';
+import type { NodeOptions } from '../chain/node.js';
+import type { OperationLimits } from '../data/limits.js';
+import type { PageRules } from '../net/http/web-pages.js';
+import type { NodePlace } from '../proxy/routing/state.js';
+import type { RaftOptions } from '../raft/runtime.js';
+
+/** What one process runs. A server has all three roles; `keychaindb coordinator`, `node` and `proxy` have one. */
+export interface ServerConfig {
+  readonly id: string;
+  readonly timing: Timing;
+  /** The newest level of records that the process reads; by default that of this program. */
+  readonly recordLevel?: number;
+  /** Absent if the process is a proxy alone. */
+  readonly peers?: PeersConfig;
+  readonly coordinator?: CoordinatorConfig;
+  readonly node?: NodeConfig;
+  readonly proxy?: ProxyConfig;
+  /** host:port of coordinators, for a process without `coordinator`. */
+  readonly coordinators?: readonly string[];
+}
+
+/** The address for the other processes of the cluster. */
+export interface PeersConfig {
+  /** host:port; port 0: any free one. */
+  readonly listen: string;
+  /** host:port that the others dial; undefined: where the process listens. */
+  readonly advertise: string | undefined;
+  /** One more address for the health routes of a process without a proxy. */
+  readonly http?: string | undefined;
+}
+
+export interface CoordinatorConfig extends Pick<RaftOptions, 'snapshotEntries' | 'keptEntries'> {
+  readonly dataDir: string;
+  /** Either the founders by id, or host:port of a running cluster. */
+  readonly initialCluster?: ReadonlyMap<string, string> | undefined;
+  readonly join?: readonly string[] | undefined;
+  /** The id of a server with a lost disk: this server takes its place. */
+  readonly replace?: string | undefined;
+}
+
+export interface NodeConfig
+  extends Pick<
+    NodeOptions,
+    | 'join'
+    | 'limits'
+    | 'compaction'
+    | 'compare'
+    | 'objectCacheBytes'
+    | 'tokenTtlMs'
+    | 'sessionSilenceMs'
+    | 'indexLeafKeys'
+  > {
+  readonly dataDir: string;
+}
+
+export interface ProxyConfig {
+  /** host:port for clients, and one more for HTTP. */
+  readonly listen: string;
+  readonly http?: string | undefined;
+  readonly limits: OperationLimits;
+  readonly pages: PageRules;
+  /** Milliseconds between two notices of progress to a quiet watch of etcd. */
+  readonly progressNotifyMs?: number | undefined;
+  /** The URLs that etcd's member list names for this server. */
+  readonly clientUrls?: readonly string[] | undefined;
+  /** Set for a worker: the node of its server, which runs in another process. */
+  readonly near?: NodePlace | undefined;
+}

@@ -1,0 +1,100 @@
+import type { Cancel, Clock } from '../base/clock.js';
+import type { Random } from '../base/random.js';
+import type { DataFolder, FolderKind, Identity } from '../log/data-folder.js';
+import type { WriteOp } from '../log/engine.js';
+import type { Endpoint, Listener } from '../net/http/endpoint.js';
+import type { NodePlace } from '../proxy/routing/state.js';
+import type { CallMemory } from '../rpc/guard.js';
+import type { Handshake } from '../rpc/handshake.js';
+import type { Network } from '../rpc/network.js';
+import type { AuditLog } from '../telemetry/audit-log.js';
+import type { Logger } from '../telemetry/log.js';
+import type { Metrics } from '../telemetry/metrics.js';
+import type { TelemetrySiblings } from '../telemetry/service.js';
+import type { Instance } from '../telemetry/span.js';
+import type { Traces } from '../telemetry/traces.js';
+import type { WallTime } from '../telemetry/wall-time.js';
+
+/** All that a server takes from its surroundings. The command line gives it a real host, and the simulator a simulated one. */
+export interface Host {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly network: Network;
+  readonly handshake: Handshake;
+  readonly memory: CallMemory;
+  readonly directories: Directories;
+  readonly telemetry: ProcessTelemetry;
+  /** Clients connect with TLS. */
+  readonly hasClientTls: boolean;
+  /** Rejects with ADDRESS_IN_USE. An endpoint with `operators` is one for clients. */
+  listen(endpoint: Endpoint): Promise<Listener>;
+  /** Ends the process. */
+  fatal(error: unknown): void;
+  /** Set if other processes serve the clients of this server. */
+  readonly workers?: (plan: WorkersPlan) => ClientWorkers;
+  /** Set in such a process: it answers with the traces and metrics of all of them. */
+  readonly siblings?: TelemetrySiblings & Pick<Metrics, 'text'>;
+}
+
+/** The data directories of the machine. */
+export interface Directories {
+  /** Makes the directory if it is missing. `keepsId`: an existing one keeps the id that it has. */
+  open(kind: FolderKind, dir: string, id: string, keepsId: boolean): Promise<DataFolder>;
+  hasStore(dir: string): Promise<boolean>;
+  /** The node or coordinator that a directory belongs to; undefined if there is no store in it. */
+  ownerOf(dir: string): Promise<Identity | undefined>;
+  /** Removes the store of a coordinator that has never taken part: it holds a name, and nothing else. */
+  dropBlank(dir: string): Promise<void>;
+  /** Calls `gone` once if the files of the open store disappear. */
+  watch(dir: string, gone: () => void): Cancel;
+  /** Copies an open store before it is emptied. Returns the directory of the copy. */
+  setAside(dir: string): Promise<string>;
+  copiesIn(dir: string): Promise<readonly string[]>;
+  storeBytes(dir: string): number;
+  emptyAtNextOpen(dir: string, keep: readonly WriteOp[]): Promise<void>;
+  /** Rejects if the disk has no space for a second copy of the store. */
+  checkRoomForCopy(dir: string): Promise<void>;
+}
+
+/** The log, traces and metrics of a process. */
+export interface ProcessTelemetry {
+  readonly own: Instance;
+  readonly log: Logger;
+  readonly audit: AuditLog;
+  readonly traces: Traces;
+  readonly metrics: Metrics;
+  readonly wall: WallTime;
+  /** Part of the operations that is traced if the caller hasn't decided. */
+  readonly ratio: number;
+  readonly slowMs: number;
+  readonly contentBytes: number;
+  /** Call this when the process listens: only then are the modules for exports loaded. */
+  begin(): void;
+  close(): Promise<void>;
+}
+
+/** Where a process serves clients, or else other processes: host:port. */
+export interface Addresses {
+  readonly grpc: string;
+  readonly http: string;
+}
+
+export interface WorkersPlan {
+  /** The node of the server, and host:port at which other servers reach it. */
+  readonly node: NodePlace;
+  readonly coordinators: readonly string[];
+}
+
+export interface ClientWorkers {
+  readonly siblings: TelemetrySiblings;
+  start(): Promise<Addresses>;
+  /** Finishes the running requests. */
+  stop(): Promise<void>;
+}
+
+/** For one role of a process with several: spans and metrics name the role. The log and the spans are those of the process. */
+export function hostOfRole(host: Host, role: 'coordinator' | 'node' | 'proxy', id: string): Host {
+  const own = { service: `keychaindb-${role}`, instance: id };
+  const metrics = host.telemetry.metrics.ofRole(own);
+  return { ...host, telemetry: { ...host.telemetry, own, metrics } };
+}

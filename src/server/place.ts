@@ -1,0 +1,175 @@
+import { join as joinPath } from 'node:path';
+import { pause } from '../base/clock.js';
+import { KeychainError } from '../base/errors.js';
+import { commandLine } from '../base/shell-command.js';
+import type { DataFolder, FolderKind } from '../log/data-folder.js';
+import { type ClusterVerbs, retriedVerbs } from '../retry/cluster-verbs.js';
+import { askStatus } from './admission.js';
+import type { CoordinatorConfig } from './config.js';
+import type { Directories, Host } from './host.js';
+import type { CoordinatorPlan } from './roles/coordinator.js';
+
+/** Servers that run a coordinator; more coordinators would make every decision slower, and bear little more. */
+export const coordinatorsMax = 5;
+/** Milliseconds that one request to the cluster may take, and the pause before it is sent again. */
+const tryMs = 10_000;
+const pauseMs = 500;
+/** Milliseconds that a process may take to show that it runs. */
+const askMs = 1_000;
+
+/** The part that a process takes in the group of coordinators. */
+export interface Place {
+  /** Undefined: it runs no coordinator. */
+  readonly coordinator: CoordinatorPlan | undefined;
+  /** host:port of coordinators. */
+  readonly coordinators: readonly string[];
+}
+
+export interface PlaceOptions extends CoordinatorConfig {
+  readonly id: string;
+  /** host:port at which the others reach this process. */
+  readonly address: string;
+  readonly host: Host;
+}
+
+/**
+ * The directory of each role of a server: `coordinator` and `node` in the server's directory. A directory that a separate node or
+ * coordinator has written may be the server's: that role goes on in it, and the other role gets a directory inside.
+ */
+export async function roleDirectories(
+  dataDir: string,
+  directories: Directories,
+): Promise<Readonly<Record<FolderKind, string>>> {
+  const kind = (await directories.ownerOf(dataDir))?.kind;
+  const dirOf = (role: FolderKind): string => (kind === role ? dataDir : joinPath(dataDir, role));
+  return { coordinator: dirOf('coordinator'), node: dirOf('node') };
+}
+
+/** Throws BAD_REQUEST unless the configuration either founds a cluster or joins one. */
+function checkOrigin(
+  { initialCluster, join }: CoordinatorConfig,
+  first: 'servers' | 'coordinators',
+): void {
+  if ((initialCluster === undefined) !== (join === undefined)) return;
+  const message = `one of --initial-cluster (the first ${first}) and --join (one more) is wanted`;
+  throw new KeychainError('BAD_REQUEST', message);
+}
+
+function checkFounder({ id, initialCluster }: PlaceOptions): void {
+  if (initialCluster === undefined || initialCluster.has(id)) return;
+  throw new KeychainError('BAD_REQUEST', `--initial-cluster does not name ${id} (--id)`);
+}
+
+/** A separate coordinator has the place that its configuration names. */
+export async function placeOfCoordinator(options: PlaceOptions): Promise<Place> {
+  const { id, address, dataDir, initialCluster: founders = new Map(), join, host } = options;
+  checkOrigin(options, 'coordinators');
+  checkFounder(options);
+  const folder = await host.directories.open('coordinator', dataDir, id, false);
+  const remedy = `Replace it: ${commandLine(['cluster', 'remove'], [id])}, then start another one under a new --id, with an empty --data-dir and --join`;
+  return { coordinator: { address, founders, join, folder, remedy }, coordinators: [] };
+}
+
+/** A server founds the cluster, goes on in its place, or asks the running cluster for one. */
+export async function placeOfServer(options: PlaceOptions): Promise<Place> {
+  const { id, address, dataDir, initialCluster, join, replace } = options;
+  const { directories } = options.host;
+  checkOrigin(options, 'servers');
+  const first = new Map([...(initialCluster ?? [])].slice(0, coordinatorsMax));
+  const named = join ?? [...first.values()];
+  const others = (all: readonly string[]): readonly string[] =>
+    all.filter((each) => each !== address);
+  const remedy = `If the disk of ${id} is lost or damaged, remove ${dataDir} and start ${id} once with --replace ${id}`;
+  const placed = (folder: DataFolder, isFounder: boolean, coordinators = named): Place => {
+    const origin = isFounder
+      ? { founders: first }
+      : { founders: new Map(), join: others(coordinators) };
+    return { coordinator: { address, folder, remedy, ...origin }, coordinators };
+  };
+
+  if (replace !== undefined && (await directories.hasStore(dataDir)))
+    await directories.dropBlank(dataDir);
+  if (await directories.hasStore(dataDir)) {
+    const folder = await directories.open('coordinator', dataDir, id, true);
+    return placed(folder, first.has(folder.id));
+  }
+  if (initialCluster !== undefined && replace === undefined) {
+    checkFounder(options);
+    if (!first.has(id)) return { coordinator: undefined, coordinators: named };
+    return placed(await directories.open('coordinator', dataDir, id, false), true);
+  }
+  const { name, coordinators } = await joined(options, others(named));
+  if (name === undefined) return { coordinator: undefined, coordinators };
+  return placed(await directories.open('coordinator', dataDir, name, false), false, coordinators);
+}
+
+interface Joined {
+  /** The name of the new coordinator; undefined: there are enough. */
+  readonly name: string | undefined;
+  readonly coordinators: readonly string[];
+}
+
+/** Asks until the running cluster has given this server its place. */
+async function joined(options: PlaceOptions, addresses: readonly string[]): Promise<Joined> {
+  const { clock, network, telemetry } = options.host;
+  const verbs = retriedVerbs({ addresses, clock, network });
+  for (;;) {
+    try {
+      if (options.replace !== undefined) await giveUp(options.replace, options, verbs);
+      return await takePlace(options, verbs);
+    } catch (thrown) {
+      const error = KeychainError.from(thrown);
+      const isPassing = error.status === 'UNAVAILABLE' || error.status === 'DEADLINE_EXCEEDED';
+      if (!isPassing && error.reason !== 'MEMBER_BEHIND') throw error;
+      telemetry.log.warn({ reason: error.reason }, `not taken in yet: ${error.message}`);
+      await pause(clock, pauseMs);
+    }
+  }
+}
+
+/** Removes the coordinator, and under another id also the node, of a server with a lost disk. */
+async function giveUp(
+  lost: string,
+  { id: own, host }: PlaceOptions,
+  verbs: ClusterVerbs,
+): Promise<void> {
+  const { members } = await verbs.status(tryMs);
+  const view = await verbs.members(tryMs);
+  const node = [...view.members, ...view.others].find(({ id }) => id === lost);
+  // After an earlier replacement the coordinator has another name than its server, but the same address as the node.
+  const votes = Object.entries(members).filter(([id, at]) => id === lost || at === node?.address);
+  if (votes.length === 0 && node === undefined) {
+    // This succeeds if an earlier try has removed the coordinator.
+    await verbs.removeFromCluster(lost, tryMs);
+  }
+  for (const [id, at] of votes) {
+    const answer = await askStatus(host.network)(at, askMs).catch(() => undefined);
+    if (answer?.coordinators.some((c) => c.id === id && c.answered) === true) {
+      const message = `${lost} runs at ${at}: end it before another server takes its place`;
+      throw new KeychainError('MEMBER_EXISTS', message);
+    }
+    await verbs.removeFromCluster(id, tryMs);
+  }
+  if (node !== undefined && lost !== own) {
+    await verbs.removeMember({ id: lost, expectedEpoch: 0 }, tryMs);
+  }
+}
+
+async function takePlace({ id, address }: PlaceOptions, verbs: ClusterVerbs): Promise<Joined> {
+  const { members } = await verbs.status(tryMs);
+  const coordinators = Object.values(members);
+  // An earlier try may have ended before the folder was made. A coordinator that has voted is refused when its log is opened.
+  const known = Object.entries(members).find(([, at]) => at === address);
+  if (known !== undefined) return { name: known[0], coordinators };
+  if (coordinators.length >= coordinatorsMax) return { name: undefined, coordinators };
+  for (let count = 1; ; count += 1) {
+    // The name of a removed coordinator is never used again.
+    const name = count === 1 ? id : `${id}-${count}`;
+    try {
+      await verbs.joinCluster(name, address, tryMs);
+      return { name, coordinators };
+    } catch (thrown) {
+      if (KeychainError.from(thrown).reason !== 'MEMBER_REMOVED') throw thrown;
+    }
+  }
+}

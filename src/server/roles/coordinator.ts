@@ -1,0 +1,260 @@
+import { distinctUntilChanged, map, type Observable } from 'rxjs';
+import { type Cancel, pause } from '../../base/clock.js';
+import { KeychainError } from '../../base/errors.js';
+import { recordLevelKnown } from '../../base/record-level.js';
+import { commandLine } from '../../base/shell-command.js';
+import { version } from '../../base/version.js';
+import { CoordinatorGroup } from '../../coordinator/group.js';
+import { coordinatorMetrics } from '../../coordinator/metrics.js';
+import {
+  askToPrepare,
+  type PrepareRecords,
+  prepareMethod,
+} from '../../coordinator/prepare-records.js';
+import { RegistryMachine } from '../../coordinator/registry-machine.js';
+import { type CoordinatorHandle, startCoordinator } from '../../coordinator/runtime.js';
+import { coordinatorMethods } from '../../coordinator/service.js';
+import { traceCoordinator } from '../../coordinator/tracing.js';
+import type { RaftGroup } from '../../gen/keychaindb/v1/log.js';
+import { RaftService } from '../../gen/keychaindb/v1/raft.js';
+import { type DataFolder, formatOfRecords } from '../../log/data-folder.js';
+import type { EventLog } from '../../log/event-log.js';
+import { openLog } from '../../log/open-log.js';
+import { isBlank, readDurable } from '../../raft/durable-record.js';
+import { isVoter } from '../../raft/group.js';
+import { type RaftHandle, startRaft } from '../../raft/runtime.js';
+import { currentGroup } from '../../raft/state.js';
+import { retriedVerbs } from '../../retry/cluster-verbs.js';
+import { type Method, stream } from '../../rpc/method.js';
+import { RequestMeter } from '../../telemetry/request-meter.js';
+import { storageMetrics } from '../../telemetry/storage-metrics.js';
+import {
+  admission,
+  askStatus,
+  type FreshCoordinator,
+  refuseLostFolder,
+  refuseTwin,
+} from '../admission.js';
+import type { ServerConfig } from '../config.js';
+import type { Host } from '../host.js';
+
+/** The place of a coordinator in its group. */
+export interface CoordinatorPlan
+  extends Pick<FreshCoordinator, 'address' | 'founders' | 'join' | 'remedy'> {
+  readonly folder: DataFolder;
+}
+
+/** A removed coordinator exits after this time: the request for its removal may have come through it, and waits for the answer. */
+const removedExitMs = 1_000;
+/** Milliseconds that one try to join may take, and the pause before the next one. */
+const joinTryMs = 10_000;
+const joinPauseMs = 500;
+/** Pauses in which a coordinator waits for a leader to confirm that it is a member. */
+const waitsMax = 10;
+
+interface Voter {
+  readonly own: FreshCoordinator;
+  readonly folder: DataFolder;
+  readonly log: EventLog;
+  readonly raft: RaftHandle;
+  /** The machine that `raft` applies to. */
+  readonly registry: RegistryMachine;
+}
+
+/** A member of the Raft group, which decides the views of the chain while it leads. */
+export class CoordinatorRole {
+  readonly id: string;
+  readonly raft: RaftHandle;
+  readonly coordinator: CoordinatorHandle;
+  readonly methods: readonly Method[];
+  readonly #voter: Voter;
+  readonly #config: ServerConfig;
+  readonly #host: Host;
+  readonly #cancels: readonly Cancel[];
+
+  /** Rejects if the log is damaged, or if this coordinator must not vote with it. */
+  static async start(
+    plan: CoordinatorPlan,
+    config: ServerConfig,
+    host: Host,
+  ): Promise<CoordinatorRole> {
+    return new CoordinatorRole(await startVoter(plan, config, host), config, host);
+  }
+
+  private constructor(voter: Voter, config: ServerConfig, host: Host) {
+    const { own, folder, raft, registry } = voter;
+    const { clock, random, network, handshake, telemetry, fatal } = host;
+    const { timing, recordLevel = recordLevelKnown } = config;
+    const { id, dataDir } = own;
+    this.id = id;
+    this.raft = raft;
+    this.#voter = voter;
+    this.#config = config;
+    this.#host = host;
+
+    const raise = (records: number): Promise<void> => folder.raiseFormat(formatOfRecords(records));
+    const askOther = askToPrepare(network, clock);
+    // A machine may not reach its own address from inside.
+    const prepareRecords: PrepareRecords = (address, records, timeoutMs) =>
+      address === own.address ? raise(records) : askOther(address, records, timeoutMs);
+    const coordinator = startCoordinator({
+      raft,
+      registry,
+      clock,
+      random,
+      timing,
+      prober: network,
+      fatal,
+      ...(recordLevel > 0 && { prepareRecords }),
+    });
+    this.coordinator = coordinator;
+
+    const { log, traces, metrics, wall } = telemetry;
+    const micros = (): number => wall.micros(clock.monotonic());
+    this.#cancels = [
+      traceCoordinator({ raft, coordinator, own: telemetry.own, traces, log, micros }),
+      host.directories.watch(dataDir, () => {
+        const message = `the files of ${id} in ${dataDir} are deleted, or their disk is gone: it votes on until it ends, and can't start again. Replace it while it runs: start another one under a new --id with --join, then ${commandLine(['cluster', 'remove'], [id])}`;
+        log.error({ reason: 'CORRUPT' }, message);
+      }),
+    ];
+    const meter = new RequestMeter();
+    coordinatorMetrics(metrics, raft, coordinator, meter);
+    storageMetrics(metrics, folder.engine);
+    const group = new CoordinatorGroup({
+      raft,
+      registry,
+      clock,
+      version: version(),
+      askStatus: own.ask,
+    });
+    this.methods = [
+      ...coordinatorMethods({ coordinator, group, clock, meter, handshake, timing }),
+      stream(RaftService.messages, (_call, channel) => raft.accept(channel)),
+      prepareMethod(id, recordLevel, raise),
+    ];
+  }
+
+  get clusterId(): Uint8Array {
+    return this.#voter.folder.clusterId;
+  }
+
+  get hasLeader$(): Observable<boolean> {
+    return this.raft.status$.pipe(
+      map(({ leader }) => leader !== undefined),
+      distinctUntilChanged(),
+    );
+  }
+
+  /** Call this when the process listens: the leader of a running group dials a coordinator that joins. */
+  begin(): void {
+    const { join } = this.#voter.own;
+    if (join !== undefined) joinGroup(this.#voter, join, this.#host).catch(this.#host.fatal);
+  }
+
+  /** A leader hands over first, so that nobody waits for an election. */
+  async stop(): Promise<void> {
+    const { raft } = this;
+    if (raft.status.role === 'leader' && raft.status.group.members.length > 1) {
+      const timeoutMs = 3 * this.#config.timing.electionMs;
+      await raft.change({ $case: 'transfer', value: '' }, { timeoutMs });
+    }
+    for (const cancel of this.#cancels) cancel();
+    this.coordinator.close();
+    await raft.close();
+    await this.#voter.log.close();
+  }
+}
+
+async function startVoter(plan: CoordinatorPlan, config: ServerConfig, host: Host): Promise<Voter> {
+  const { folder, address, founders } = plan;
+  const { clock, random, network, telemetry, fatal } = host;
+  const { id } = folder;
+  const own = { ...plan, id, dataDir: folder.dir, ask: askStatus(network) };
+  const log = await openVote(own, folder, fatal);
+  const registry = new RegistryMachine();
+  const raft = await startRaft({
+    ...config.coordinator,
+    id,
+    address,
+    founders,
+    admission: () => admission(own, clock, (message) => telemetry.log.warn({}, message)),
+    clusterId: () => folder.clusterId,
+    clock,
+    random,
+    timing: config.timing,
+    log,
+    dialer: network.dialer(RaftService.messages),
+    prober: network,
+    machine: registry,
+    fatal,
+  });
+  registry.state$.subscribe(({ clusterId, view }) => {
+    if (clusterId.byteLength > 0) folder.bindCluster(clusterId).catch(fatal);
+    if (view.records > 0) folder.raiseFormat(formatOfRecords(view.records)).catch(fatal);
+  });
+  void raft.removed.then(async () => {
+    await pause(clock, removedExitMs);
+    const message = `${id} votes no more: another coordinator says that it was removed. If \`keychaindb cluster members\` does not name it, start another one under a new --id with an empty --data-dir`;
+    fatal(new KeychainError('MEMBER_REMOVED', message));
+  });
+  return { own, folder, log, raft, registry };
+}
+
+/** Opens the log. Rejects if it is damaged, if this id has voted with a directory that is lost, or if it votes in another process. */
+async function openVote(
+  own: FreshCoordinator,
+  { engine, dir }: DataFolder,
+  fatal: Host['fatal'],
+): Promise<EventLog> {
+  const { log, damage } = await openLog({ engine, fatal });
+  if (damage !== undefined) {
+    await engine.close();
+    throw new KeychainError(
+      'CORRUPT',
+      `the log in ${dir} is damaged (${damage.kind}): ${damage.message}. ${own.id} votes no more with it, and never again with an empty folder. ${own.remedy}`,
+    );
+  }
+  const durable = await readDurable(log);
+  const known = currentGroup(durable).group.members.find((m) => m.id === own.id)?.address ?? '';
+  try {
+    await (isBlank(durable) ? refuseLostFolder(own) : refuseTwin(own, known));
+    return log;
+  } catch (error) {
+    await log.close();
+    throw error;
+  }
+}
+
+/** Asks the running coordinators to take this one in, until they do. Asks again after a restart, which changes nothing. */
+async function joinGroup(
+  { own, folder, raft }: Voter,
+  addresses: readonly string[],
+  { clock, network, telemetry }: Host,
+): Promise<void> {
+  const { id, address } = own;
+  const { log } = telemetry;
+  const cluster = () => folder.clusterId;
+  const verbs = retriedVerbs({ addresses, clock, network, cluster });
+  const isMember = ({ members }: RaftGroup): boolean => members.some((m) => m.id === id);
+  for (let waits = 0; !isMember(raft.appliedEntry.group); waits += 1) {
+    // The log names this coordinator as a member, but that entry may still be cut: the next leader soon decides.
+    if (isMember(raft.status.group) && waits < waitsMax) {
+      await pause(clock, joinPauseMs);
+      continue;
+    }
+    try {
+      await verbs.joinCluster(id, address, joinTryMs);
+      log.info({ address }, `${id} joins the coordinators`);
+      return;
+    } catch (thrown) {
+      const error = KeychainError.from(thrown);
+      const isPassing = error.status === 'UNAVAILABLE' || error.status === 'DEADLINE_EXCEEDED';
+      // A voter with a new address: the leader learns the address when this voter stands for election.
+      const isIn = isVoter(raft.status.group, id) && error.reason !== 'MEMBER_REMOVED';
+      if (!isPassing && !isIn && error.reason !== 'MEMBER_BEHIND') throw error;
+      log.warn({ reason: error.reason }, `not taken in yet: ${error.message}`);
+      await pause(clock, joinPauseMs);
+    }
+  }
+}

@@ -1,0 +1,318 @@
+import { BehaviorSubject } from 'rxjs';
+import { equalBytes, noBytes, toHex } from '../../base/bytes.js';
+import { pause } from '../../base/clock.js';
+import { KeychainError } from '../../base/errors.js';
+import { recordLevelKnown } from '../../base/record-level.js';
+import { version } from '../../base/version.js';
+import { describeNode } from '../../chain/describe.js';
+import { nodeMetrics } from '../../chain/metrics.js';
+import type { NodeHandle, NodeOptions, Removal } from '../../chain/node.js';
+import type { ChainEvent } from '../../chain/protocol/events.js';
+import type { NodeState } from '../../chain/protocol/state.js';
+import { sameName, servesIn } from '../../chain/protocol/views.js';
+import { startNode } from '../../chain/runtime.js';
+import { nodeMethods } from '../../chain/service.js';
+import {
+  emptyDamaged,
+  giveUpStore,
+  type OpenStoreOptions,
+  openStore,
+} from '../../chain/store/open-store.js';
+import { NodeMeter } from '../../chain/telemetry/meter.js';
+import { placeIn } from '../../chain/telemetry/tracing.js';
+import { ChainService } from '../../gen/keychaindb/v1/chain.js';
+import { CoordinatorService, type View } from '../../gen/keychaindb/v1/coordinator.js';
+import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
+import type { GetTraceRequest } from '../../gen/keychaindb/v1/telemetry.js';
+import { type DataFolder, formatOfRecords } from '../../log/data-folder.js';
+import { type EventLog, isDamage } from '../../log/event-log.js';
+import { retriedVerbs } from '../../retry/cluster-verbs.js';
+import type { Method } from '../../rpc/method.js';
+import type { Span } from '../../telemetry/span.js';
+import type { NodeConfig, ServerConfig } from '../config.js';
+import type { Host } from '../host.js';
+
+/** Milliseconds that a stopping node may take to leave the chain; then it ends anyway. */
+const leaveMs = 2_000;
+/** Milliseconds for which the node still answers after it has left: it tells others that it stopped, and names the head. */
+const answerOnMs = 200;
+
+export interface NodePlan extends NodeConfig {
+  readonly folder: DataFolder;
+  /** host:port of coordinators. */
+  readonly coordinators: readonly string[];
+}
+
+/** One chain node: one incarnation after the other, on one store. Until the first one runs, its methods answer NOT_SERVING. */
+export class NodeRole {
+  readonly id: string;
+  readonly methods: readonly Method[];
+  readonly meter = new NodeMeter();
+  /** Does the node serve in the chain? */
+  readonly serving$ = new BehaviorSubject(false);
+  readonly #plan: NodePlan;
+  readonly #config: ServerConfig;
+  readonly #host: Host;
+  readonly #store: OpenStoreOptions;
+  #current: NodeHandle | undefined;
+  #firstIncarnation: number | undefined;
+  /** The warning about an empty directory is logged once, not by each incarnation. */
+  #isStoreMissed = false;
+  #isStopping = false;
+  /** Resolves when this node is told to stop, and has left the chain if it should. */
+  readonly #left: Promise<void>;
+  #onLeft: (leaving: Promise<void> | undefined) => void = () => undefined;
+
+  constructor(plan: NodePlan, config: ServerConfig, host: Host) {
+    const { folder, limits } = plan;
+    const { id, dir, engine } = folder;
+    const { clock, directories, fatal } = host;
+    const { log, metrics } = host.telemetry;
+    this.id = id;
+    this.#plan = plan;
+    this.#config = config;
+    this.#host = host;
+    this.#store = {
+      folder,
+      id,
+      fatal,
+      notice: (text) => log.warn(text),
+      emptyAtNextOpen: (keep) => directories.emptyAtNextOpen(dir, keep),
+      beforeConversion: async () => {
+        await directories.checkRoomForCopy(dir);
+        log.warn(`converting the store in ${dir}; older programs can't open it afterwards`);
+      },
+    };
+    this.#left = new Promise((resolve) => {
+      this.#onLeft = resolve;
+    });
+    const now = (): number => clock.monotonic();
+    nodeMetrics({ metrics, meter: this.meter, node: () => this.#current, now, engine });
+    this.methods = nodeMethods(() => {
+      if (this.#current !== undefined) return this.#current;
+      throw new KeychainError('NOT_SERVING', `${id} is starting`);
+    }, limits);
+  }
+
+  /** The present incarnation; undefined before the first one. */
+  get current(): NodeHandle | undefined {
+    return this.#current;
+  }
+
+  get isServing(): boolean {
+    const { active, self, removed } = this.#current?.state ?? {};
+    return active !== undefined && self !== undefined && !removed && servesIn(active, self);
+  }
+
+  /** Makes the spans of a write from the records of the present incarnation. */
+  readonly findSpans = async ({
+    traceId,
+    entry: id,
+    request,
+  }: GetTraceRequest): Promise<readonly Span[]> => {
+    const trace = traceId.byteLength > 0 ? toHex(traceId) : undefined;
+    return (await this.#current?.tracing.find({ traceId: trace, id, request })) ?? [];
+  };
+
+  describe(): Omit<DescribeResponse, 'clientUrls'> {
+    const { engine, dir } = this.#plan.folder;
+    const { clock, directories } = this.#host;
+    const storeBytes = directories.storeBytes(dir);
+    return describeNode({
+      state: this.#current?.state,
+      engine,
+      storeBytes,
+      now: clock.monotonic(),
+    });
+  }
+
+  openStore(): Promise<EventLog> {
+    return openStore(this.#store);
+  }
+
+  /** Runs until `stop` is called, then closes the store. @param address host:port at which the others reach this node */
+  async run(opened: EventLog, address: string): Promise<void> {
+    const { directories, telemetry, fatal } = this.#host;
+    const { id, dir } = this.#plan.folder;
+    let gone = '';
+    const stopWatching = directories.watch(dir, () => {
+      gone = `the files of ${id} in ${dir} are deleted, or their disk is gone`;
+      this.#current?.damaged(gone);
+    });
+    let log = opened;
+    let above = 0;
+    while (!this.#isStopping) {
+      const removal = await this.#runIncarnation(log, address, above);
+      if (removal === undefined) break;
+      if (removal instanceof KeychainError) {
+        log = await giveUpStore(log, { kind: 'gap', message: removal.message }, this.#store);
+        continue;
+      }
+      // An open store can't be emptied without its files; the next start begins with a new one.
+      if (gone !== '') {
+        fatal(new KeychainError('CORRUPT', `${gone}: start ${id} again, and it is synced anew`));
+      }
+      if (removal.wipe) await this.#stopIfGivenUpBefore(removal.why);
+      telemetry.log.warn(
+        `${removal.why}; starting anew${removal.wipe ? ' from an empty store' : ''}`,
+      );
+      above = removal.above;
+      if (!removal.wipe) continue;
+      const kept = await directories.setAside(dir);
+      telemetry.log.warn(
+        `the former store of ${id} is in ${kept}: remove it if nobody misses any data`,
+      );
+      log = await emptyDamaged(log, removal.why, this.#store);
+    }
+    stopWatching();
+    await log.close();
+  }
+
+  /** Ends `run`. `leaves`: the node first tells the coordinators that it leaves the chain. */
+  stop(leaves: boolean): void {
+    this.#isStopping = true;
+    this.#onLeft(leaves ? this.#leaveChain() : undefined);
+  }
+
+  /** If a store that was filled from the chain is given up as well, a third one would fare no better. */
+  async #stopIfGivenUpBefore(why: string): Promise<void> {
+    const state = this.#current?.state;
+    // A part of a snapshot holds nothing that could be lost, and is left by any failover during the transfer.
+    if (state === undefined || state.servedEpoch > 0 || state.incomplete) return;
+    const { id, dir } = this.#plan.folder;
+    const copies = await this.#host.directories.copiesIn(dir);
+    if (copies.length === 0) return;
+    const message = `${id} would give up its store a second time without having served in between: ${why}. Nothing was changed. Check the other members with \`keychaindb status\`; to try again, move ${copies.join(' and ')} away and start ${id}`;
+    this.#host.fatal(new KeychainError('CORRUPT', message));
+  }
+
+  /**
+   * Runs one incarnation until it is out of the chain. Returns undefined if the node stops, and an error if its store lacks records.
+   * @param above the new incarnation gets a higher number than this one
+   */
+  async #runIncarnation(
+    log: EventLog,
+    address: string,
+    above: number,
+  ): Promise<Removal | KeychainError | undefined> {
+    const { folder } = this.#plan;
+    const incarnation = await folder.nextIncarnation(this.#host.clock.wall(), above);
+    this.#firstIncarnation ??= incarnation;
+    const { id, storeId } = folder;
+    const identity = { id, storeId, address, incarnation, process: this.#firstIncarnation };
+    const handle = await startNode(this.#optionsOf(identity, log)).catch((error: unknown) => {
+      if (!isDamage(error)) throw error;
+      return KeychainError.from(error);
+    });
+    if (handle instanceof KeychainError) return handle;
+    this.#current = handle;
+    const following = handle.events$.subscribe((event) => this.#follow(event, handle.state.self));
+    const removal = await Promise.race([handle.removed, this.#left]);
+    this.serving$.next(false);
+    // A removed node goes on answering until the process has left the chain, so that others learn from it that it stopped.
+    if (this.#isStopping) await this.#left;
+    following.unsubscribe();
+    await handle.close();
+    return removal === undefined || this.#isStopping ? undefined : removal;
+  }
+
+  #optionsOf(identity: NodeOptions['identity'], log: EventLog): NodeOptions {
+    const { clock, random, network, telemetry, fatal } = this.#host;
+    const { timing, recordLevel: records = recordLevelKnown } = this.#config;
+    const { coordinators: addresses, folder: _, dataDir: __, ...tuning } = this.#plan;
+    return {
+      ...tuning,
+      version: version(),
+      identity,
+      chainId: 1,
+      clock,
+      random,
+      timing,
+      log,
+      records,
+      peers: network.dialer(ChainService.peer),
+      links: network.dialer(ChainService.follow),
+      coordinators: { addresses, dialer: network.dialer(CoordinatorService.heartbeat) },
+      fatal,
+      notice: (text) => {
+        if (text !== '') telemetry.log.warn(text);
+      },
+      telemetry: {
+        meter: this.meter,
+        sink: telemetry.traces,
+        originMs: () => telemetry.wall.origin(),
+        contentBytes: telemetry.contentBytes,
+      },
+    };
+  }
+
+  /** Logs the changes of the chain, and adapts the directory and the health of the node to them. */
+  #follow(event: ChainEvent, self: NodeState['self']): void {
+    const { log } = this.#host.telemetry;
+    if (event.type === 'Activated') {
+      this.serving$.next(this.isServing);
+      const { epoch, position, role } = placeIn(event.view, self);
+      log.info({ epoch, position, role }, `takes part in epoch ${epoch} as ${role}`);
+    }
+    if (event.type === 'ViewSeen') this.#viewSeen(event.view, self);
+    if (event.type === 'DamageFound') {
+      const { what, outlier } = event.damage;
+      log.error({ outlier }, outlier === '' ? `damaged: ${what}` : what);
+    }
+    if (rareEvents.has(event.type) && log.isLevelEnabled('debug')) log.debug({ event }, event.type);
+  }
+
+  #viewSeen({ members, others, records }: View, { id, storeId }: NodeState['self']): void {
+    const { folder } = this.#plan;
+    const known = [...members, ...others].filter((m) => m.id === id && m.incarnation > 0);
+    if (
+      folder.isNew &&
+      !this.#isStoreMissed &&
+      known.some((m) => !equalBytes(m.storeId, storeId))
+    ) {
+      this.#isStoreMissed = true;
+      this.#host.telemetry.log.warn(
+        `${id} runs with an empty --data-dir (${folder.dir}), and the chain knows ${id} with another store: is its disk mounted?`,
+      );
+    }
+    if (records > 0) folder.raiseFormat(formatOfRecords(records)).catch(this.#host.fatal);
+  }
+
+  /** R16: if a node says that it leaves, the chain goes on at once; otherwise the chain would wait for a read lease. */
+  async #leaveChain(): Promise<void> {
+    const handle = this.#current;
+    if (!handle?.state.seen?.members.some((m) => sameName(m, handle.state.self))) return;
+    const { clock, network, telemetry } = this.#host;
+    const cluster = (): Uint8Array => handle.state.seen?.clusterId ?? noBytes;
+    const verbs = retriedVerbs({ addresses: this.#plan.coordinators, clock, network, cluster });
+    const deadline = clock.monotonic() + leaveMs;
+    try {
+      await verbs.drainMember({ id: this.id, expectedEpoch: 0 }, leaveMs);
+      await Promise.race([handle.removed, pause(clock, Math.max(0, deadline - clock.monotonic()))]);
+      await pause(clock, answerOnMs);
+    } catch (error) {
+      const { message } = KeychainError.from(error);
+      telemetry.log.warn(`${this.id} ends without having left the chain: ${message}`);
+    }
+  }
+}
+
+/** Events of changes of the chain, not of requests: only these are shown by `--log-level debug`. */
+const rareEvents: ReadonlySet<ChainEvent['type']> = new Set([
+  'ViewSeen',
+  'Removed',
+  'SuffixCut',
+  'BaseMade',
+  'LogDropped',
+  'SnapshotBegun',
+  'ReadLeaseLimitRaised',
+  'ReadLeasesDropped',
+  'PeerStopped',
+  'UpDialed',
+  'UpReconciled',
+  'UpClosed',
+  'DownReconciled',
+  'DownClosed',
+  'TokenReceived',
+  'AuthorityTaken',
+]);

@@ -1,0 +1,276 @@
+import {
+  BehaviorSubject,
+  distinctUntilChanged,
+  map,
+  Observable,
+  of,
+  type Subscription,
+  switchMap,
+} from 'rxjs';
+import { Operators } from '../../api/operators.js';
+import { reflectionMethods } from '../../api/reflection.js';
+import { proxyChecks, restRoutes } from '../../api/rest/routes.js';
+import { kvMethods, relayedMethods } from '../../api/service.js';
+import { noBytes } from '../../base/bytes.js';
+import { every } from '../../base/clock.js';
+import type { Timing } from '../../base/timing.js';
+import { consoleRoutes } from '../../console/routes.js';
+import { Calls } from '../../etcd/client-call.js';
+import { httpRoutes } from '../../etcd/http/routes.js';
+import { etcdMethods } from '../../etcd/methods.js';
+import { headOf } from '../../etcd/metrics.js';
+import { type Describe, membersOf, ServerDirectory } from '../../etcd/servers.js';
+import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
+import { KVService } from '../../gen/keychaindb/v1/kv.js';
+import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
+import type { Listener } from '../../net/http/endpoint.js';
+import type { Route } from '../../net/http/route.js';
+import { Audit } from '../../proxy/audit.js';
+import { proxyMetrics } from '../../proxy/metrics.js';
+import type { NodePlace } from '../../proxy/routing/state.js';
+import { type ProxyHandle, startProxy } from '../../proxy/runtime.js';
+import type { ProxyTelemetry } from '../../proxy/tracing.js';
+import { ProxyWatches } from '../../proxy/watches.js';
+import { type ClusterVerbs, retriedVerbs } from '../../retry/cluster-verbs.js';
+import type { Method } from '../../rpc/method.js';
+import { TelemetryPeers } from '../../telemetry/peers.js';
+import { RequestMeter } from '../../telemetry/request-meter.js';
+import {
+  getTrace,
+  notedRequests,
+  type TelemetryServiceOptions,
+  telemetryMethods,
+} from '../../telemetry/service.js';
+import { traceIdOf } from '../../wire/trace-context.js';
+import { watchedViews } from '../../wire/view-streams.js';
+import type { ProxyConfig, ServerConfig } from '../config.js';
+import { etcdBackup } from '../etcd-backup.js';
+import type { Host, ProcessTelemetry } from '../host.js';
+import type { CoordinatorRole } from './coordinator.js';
+import type { NodeRole } from './node.js';
+
+export interface ProxyPlan extends ProxyConfig {
+  /** host:port of the coordinators that are known at the start. */
+  readonly coordinators: readonly string[];
+  /** The other roles of this process, if it is a server. */
+  readonly here?: RolesHere | undefined;
+}
+
+export interface RolesHere {
+  readonly node: NodeRole;
+  readonly coordinator: CoordinatorRole | undefined;
+  /** host:port at which other servers reach them. */
+  readonly address: string;
+  describe(): DescribeResponse;
+}
+
+/** Milliseconds between two requests for the coordinators' addresses, and the time for an answer: coordinators come and go. */
+const coordinatorsMs = 1_000;
+
+/** A proxy, which knows the chain and the coordinators, and offers both APIs to clients. */
+export class ProxyRole {
+  readonly proxy: ProxyHandle;
+  readonly watches: ProxyWatches;
+  /** The coordinators, for the calls that the proxy relays. */
+  readonly cluster: ClusterVerbs;
+  readonly #id: string;
+  readonly #plan: ProxyPlan;
+  readonly #host: Host;
+  /** The node of the same server. */
+  readonly #near: NodePlace | undefined;
+  readonly #meter = new RequestMeter();
+  /** The other processes of the cluster, for traces. */
+  readonly #peers: TelemetryPeers;
+  readonly #following: Subscription;
+
+  constructor(plan: ProxyPlan, { id, timing: ofNodes }: ServerConfig, host: Host) {
+    const { coordinators, here, limits } = plan;
+    const { clock, random, network, fatal } = host;
+    const near = here === undefined ? plan.near : { id: here.node.id, address: here.address };
+    this.#id = id;
+    this.#plan = plan;
+    this.#host = host;
+    this.#near = near;
+    this.cluster = retriedVerbs({
+      addresses: coordinators,
+      clock,
+      network,
+      cluster: this.clusterId,
+    });
+    this.#peers = new TelemetryPeers(network, () => this.#processes());
+
+    const addresses$ = new BehaviorSubject(coordinators);
+    addresses$.subscribe((addresses) => this.cluster.follow(addresses));
+    this.#following = this.#coordinators$().subscribe((addresses) => addresses$.next(addresses));
+    // A coordinator that has a leader learns each view at once, so the others need not repeat it here.
+    const watched$ = here?.coordinator?.hasLeader$.pipe(
+      switchMap((hasLeader) => (hasLeader ? of([here.address]) : addresses$)),
+    );
+
+    const timing = calmer(ofNodes);
+    const telemetry = operationTelemetry(host.telemetry, this.#meter, this.#peers);
+    const dialer = watchedViews(network.dialer(CoordinatorService.watchViews), clock, timing);
+    this.proxy = startProxy({
+      id,
+      clock,
+      random,
+      timing,
+      views: { addresses$: watched$ ?? addresses$, dialer },
+      nodes: network.dialer(KVService.session),
+      ...(near && { near }),
+      limits,
+      telemetry,
+      fatal,
+      notice: (text) => host.telemetry.log.warn(text),
+    });
+    const { view$, users } = this.proxy;
+    const nodes = network.dialer(KVService.watch);
+    this.watches = new ProxyWatches({
+      view$,
+      nodes,
+      users,
+      clock,
+      timing,
+      random,
+      telemetry,
+      ...(near && { near: near.id }),
+    });
+  }
+
+  /** The first view names the cluster. */
+  readonly clusterId = (): Uint8Array => this.proxy.view?.clusterId ?? noBytes;
+
+  /** Serves clients. @param own the telemetry service of the process */
+  async listen(own: TelemetryServiceOptions): Promise<Listener> {
+    const { proxy, watches, cluster } = this;
+    const { listen: address, http, limits, pages } = this.#plan;
+    const { clock, telemetry, siblings } = this.#host;
+    const { audit, metrics, slowMs } = telemetry;
+    proxyMetrics(metrics, this.#meter, proxy, watches.watches);
+    const traced = { ...own, others: this.#peers };
+    const parts = { proxy, watches, cluster, clock, limits };
+    const etcd = this.#etcd();
+    const methods = [
+      ...kvMethods(parts),
+      ...relayedMethods(parts),
+      ...telemetryMethods(traced),
+      ...etcd.methods,
+    ];
+    const rest = restRoutes({
+      ...parts,
+      checks: (query) => proxyChecks(proxy, this.#near?.id, query),
+      metrics: siblings ?? metrics,
+      traces: {
+        find: (request) => getTrace(traced, request),
+        noted: () => notedRequests(traced, slowMs),
+      },
+    });
+    const routes = [...rest, ...etcd.routes, ...consoleRoutes];
+    const listener = await this.#host.listen({
+      address,
+      flag: '--listen',
+      methods: [...methods, ...reflectionMethods(methods)],
+      cluster: this.clusterId,
+      operators: new Operators(proxy, audit),
+      http: { address: http, routes, pages, keyBytesMax: limits.keyBytesMax, audit },
+    });
+    proxy.view$.subscribe((view) => listener.serving(headOf(view) !== undefined));
+    return listener;
+  }
+
+  async close(): Promise<void> {
+    this.#following.unsubscribe();
+    await this.proxy.close();
+    this.cluster.close();
+  }
+
+  #etcd(): { readonly methods: readonly Method[]; readonly routes: readonly Route[] } {
+    const { proxy, watches } = this;
+    const { here, limits, progressNotifyMs } = this.#plan;
+    const { clock } = this.#host;
+    const node = this.#near;
+    const describe: Describe = async ({ id, address }) =>
+      id === here?.node.id ? here.describe() : this.#peers.describe(address);
+    const directory = new ServerDirectory(describe);
+    if (node !== undefined) proxy.view$.subscribe((view) => void directory.refresh(view));
+    const reclaim = here && (async (): Promise<void> => here.node.current?.reclaim());
+    const cluster = { clock, node, describe, directory, reclaim, coordinators: this.cluster };
+    const calls = new Calls({ name: this.#id, handler: proxy, clock, view: () => proxy.view });
+    const save = etcdBackup(watches, clock);
+    return {
+      methods: etcdMethods(calls, { clock, cluster, watches, save, progressNotifyMs }),
+      routes: httpRoutes(calls, clock, limits),
+    };
+  }
+
+  /** host:port of every coordinator as they come and go, and of those that were named at the start. */
+  #coordinators$(): Observable<readonly string[]> {
+    const { coordinators: named, here } = this.#plan;
+    if (here?.coordinator !== undefined) {
+      return here.coordinator.raft.status$.pipe(
+        map(({ group }) => group),
+        distinctUntilChanged(),
+        map(({ members }) => [
+          ...new Set([here.address, ...members.map((m) => m.address), ...named]),
+        ]),
+      );
+    }
+    return new Observable((subscriber) =>
+      every(this.#host.clock, coordinatorsMs, () => {
+        // Before the first view, a coordinator of another cluster might answer.
+        if (this.proxy.view === undefined) return;
+        // If nobody answers, keep the known addresses: the coordinators named at the start may be gone for good.
+        void this.#group().then(
+          (group) => group && subscriber.next([...new Set([...named, ...Object.values(group)])]),
+        );
+      }),
+    );
+  }
+
+  /** host:port of the coordinators by id; undefined if none answers. */
+  async #group(): Promise<Readonly<Record<string, string>> | undefined> {
+    return (await this.cluster.status(coordinatorsMs).catch(() => undefined))?.members;
+  }
+
+  /** host:port of every other node and coordinator, by id. */
+  async #processes(): Promise<ReadonlyMap<string, string>> {
+    const nodes = membersOf(this.proxy.view).map(({ id, address }) => [id, address] as const);
+    const all = [...nodes, ...Object.entries((await this.#group()) ?? {})];
+    return new Map(all.filter(([, address]) => address !== this.#plan.here?.address));
+  }
+}
+
+/**
+ * A proxy looks at its streams half as often as a node, because nobody's place in the chain depends on them. A stream that is
+ * open and dead is noticed after the same time, or one heartbeat interval later.
+ */
+function calmer(timing: Timing): Timing {
+  const { heartbeatMs, detectionMs } = timing;
+  return { ...timing, heartbeatMs: 2 * heartbeatMs, detectionMs: detectionMs + heartbeatMs };
+}
+
+/** Traces and logs the operations of clients. */
+function operationTelemetry(
+  { own, log, audit, traces, ratio, slowMs, contentBytes, wall }: ProcessTelemetry,
+  meter: RequestMeter,
+  peers: TelemetryPeers,
+): ProxyTelemetry {
+  return {
+    ...{ meter, own, sink: traces, ratio, slowMs, contentBytes },
+    micros: (ms) => wall.micros(ms),
+    audit: new Audit(audit, contentBytes),
+    keep: async (request, traceId) => {
+      const asked = Buffer.from(traceId, 'hex');
+      const wanted = { traceId: asked, entry: undefined, request, keep: true };
+      return (await peers.getTrace(wanted)).spans;
+    },
+    answered: (verb, reason, ms, trace) => {
+      if (!log.isLevelEnabled('debug')) return;
+      log.debug({ verb, reason, ms, trace_id: traceIdOf(trace) || undefined }, 'answered');
+    },
+    noted: ({ traceId, verb, milliseconds, reason, unsaid }) => {
+      const fields = { trace_id: traceId, verb, ms: Math.round(milliseconds), reason, unsaid };
+      log.warn(fields, reason === '' ? 'a write was slow' : 'a write failed');
+    },
+  };
+}

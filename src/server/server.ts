@@ -1,0 +1,254 @@
+import { distinctUntilChanged, filter, map } from 'rxjs';
+import { relayedMethods } from '../api/service.js';
+import { addressOf } from '../base/address.js';
+import { assert } from '../base/assert.js';
+import { etcdGauges, headOf } from '../etcd/metrics.js';
+import { defaultClientUrl } from '../etcd/servers.js';
+import { type DescribeResponse, ServerService } from '../gen/keychaindb/v1/server.js';
+import type { Listener } from '../net/http/endpoint.js';
+import { type HealthCheck, healthRoutes } from '../net/http/health.js';
+import { bindRoutes } from '../net/http/route.js';
+import type { ProxyHandle } from '../proxy/runtime.js';
+import { unary } from '../rpc/method.js';
+import { LocalNetwork } from '../rpc/network.js';
+import { ResponseBudget } from '../rpc/response-budget.js';
+import type { Metrics } from '../telemetry/metrics.js';
+import { type TelemetryServiceOptions, telemetryMethods } from '../telemetry/service.js';
+import type { ServerConfig } from './config.js';
+import { type Addresses, type Host, hostOfRole } from './host.js';
+import { placeOfCoordinator, placeOfServer, roleDirectories } from './place.js';
+import { CoordinatorRole } from './roles/coordinator.js';
+import { NodeRole } from './roles/node.js';
+import { ProxyRole, type RolesHere } from './roles/proxy.js';
+
+/** A process that listens. It handles no signals. */
+export interface RunningServer {
+  /** Resolves when the store is open and clients are served. Stays pending if that fails: `exited` has the error. */
+  readonly ready: Promise<Addresses>;
+  /** Resolves when all is closed after `stop`. Rejects if the node can't go on with its store. */
+  readonly exited: Promise<void>;
+  /** `leaves`: the node tells the coordinators that it leaves the chain. */
+  stop(how: { readonly leaves: boolean }): void;
+}
+
+/** Starts the roles of a configuration: founds or joins the cluster, and listens. Rejects with the reason why it can't. */
+export async function startServer(config: ServerConfig, given: Host): Promise<RunningServer> {
+  const { clock, memory } = given;
+  const peer = { address: '', hasTls: false };
+  const budget = new ResponseBudget(memory.responses, () => undefined);
+  const network = new LocalNetwork(given.network, clock, { peer, budget });
+  const server = new Server(config, { ...given, network });
+  await server.openRoles(network);
+  return server.listen();
+}
+
+class Server {
+  readonly #config: ServerConfig;
+  readonly #host: Host;
+  /** host:port at which the other processes reach this one. */
+  #address: string;
+  /** host:port for clients; the port is 0 until the kernel has chosen one. */
+  #clientAddress: string;
+  #coordinators: readonly string[];
+  #coordinator: CoordinatorRole | undefined;
+  #node: NodeRole | undefined;
+  #proxy: ProxyRole | undefined;
+
+  constructor(config: ServerConfig, host: Host) {
+    this.#config = config;
+    this.#host = host;
+    this.#address = config.peers?.advertise ?? config.peers?.listen ?? '';
+    this.#clientAddress = config.proxy?.listen ?? '';
+    this.#coordinators = config.coordinators ?? [];
+  }
+
+  /** Each role may dial the ones before it at once. */
+  async openRoles(network: LocalNetwork): Promise<void> {
+    const config = this.#config;
+    const host = this.#host;
+    const address = this.#address;
+    const { id, coordinator, node, proxy } = config;
+    const isServer = coordinator !== undefined && node !== undefined;
+    const dirs = isServer ? await roleDirectories(node.dataDir, host.directories) : undefined;
+    const hostOf: typeof hostOfRole = isServer ? hostOfRole : () => host;
+
+    if (coordinator !== undefined) {
+      const options = {
+        ...coordinator,
+        dataDir: dirs?.coordinator ?? coordinator.dataDir,
+        id,
+        address,
+        host,
+      };
+      const place = await (isServer ? placeOfServer : placeOfCoordinator)(options);
+      const plan = place.coordinator;
+      this.#coordinator =
+        plan &&
+        (await CoordinatorRole.start(plan, config, hostOf(host, 'coordinator', plan.folder.id)));
+      network.offer(address, this.#coordinator?.methods ?? []);
+      const members = this.#coordinator?.raft.status.group.members ?? [];
+      this.#coordinators = [...new Set([...place.coordinators, ...members.map((m) => m.address)])];
+    }
+    const coordinators = this.#coordinators;
+    if (node !== undefined) {
+      const folder = await host.directories.open('node', dirs?.node ?? node.dataDir, id, isServer);
+      this.#node = new NodeRole(
+        { ...node, folder, coordinators },
+        config,
+        hostOf(host, 'node', folder.id),
+      );
+      network.offer(address, this.#node.methods);
+    }
+    if (proxy !== undefined) {
+      const here = this.#node && {
+        node: this.#node,
+        coordinator: this.#coordinator,
+        address,
+        describe: this.#describe,
+      };
+      this.#proxy = new ProxyRole(
+        { ...proxy, coordinators, here },
+        config,
+        hostOf(host, 'proxy', id),
+      );
+      if (here !== undefined) etcdMetrics(host.telemetry.metrics, here, this.#proxy.proxy);
+    }
+  }
+
+  async listen(): Promise<RunningServer> {
+    const { telemetry } = this.#host;
+    const node = this.#node;
+    // The address of this server answers for the coordinators, too: it always knows the present ones.
+    const coordinators = [...new Set([this.#address, ...this.#coordinators])];
+    const workers =
+      node && this.#host.workers?.({ node: { id: node.id, address: this.#address }, coordinators });
+    const own: TelemetryServiceOptions = {
+      id: this.#config.id,
+      names: [node, this.#coordinator].flatMap((role) => role?.id ?? []),
+      log: telemetry.log,
+      traces: telemetry.traces,
+      find: node?.findSpans,
+      siblings: workers?.siblings ?? this.#host.siblings,
+    };
+    const peers = await this.#listenForPeers(own);
+    const clients = workers === undefined ? await this.#proxy?.listen(own) : undefined;
+    const { address: grpc = '', http = '' } = clients ?? peers ?? {};
+    // The node joins the chain while workers are still starting.
+    const served = workers?.start() ?? Promise.resolve({ grpc, http });
+    void served.then((addresses) => {
+      this.#clientAddress = addresses.grpc;
+    });
+    telemetry.begin();
+    this.#coordinator?.begin();
+
+    const store = node?.openStore();
+    const running = store?.then((log) => node?.run(log, this.#address));
+    let stop: RunningServer['stop'] = () => undefined;
+    const stopped = new Promise<{ readonly leaves: boolean }>((resolve) => {
+      stop = resolve;
+    }).then(async ({ leaves }) => {
+      // Clients go first, while the node and the coordinator still serve their last calls.
+      this.#proxy?.watches.close();
+      await (workers?.stop() ?? clients?.close());
+      node?.stop(leaves);
+      await running;
+      await this.#proxy?.close();
+      await this.#coordinator?.stop();
+      this.#host.network.close();
+      await peers?.close();
+      await telemetry.close();
+    });
+    return {
+      ready: new Promise(
+        (resolve) =>
+          void Promise.allSettled([store]).then(
+            ([{ status }]) => status === 'fulfilled' && resolve(served),
+          ),
+      ),
+      exited: Promise.all([running, stopped]).then(() => undefined),
+      stop: (how) => stop(how),
+    };
+  }
+
+  /** Listens for the other processes: Raft, heartbeats, the chain, and the operations that proxies pass on. */
+  async #listenForPeers(own: TelemetryServiceOptions): Promise<Listener | undefined> {
+    const { peers } = this.#config;
+    if (peers === undefined) return undefined;
+    const [coordinator, node, proxy] = [this.#coordinator, this.#node, this.#proxy];
+    const { metrics } = this.#host.telemetry;
+    const routes = bindRoutes(healthRoutes, { checks: () => this.#checks(), metrics });
+    const listener = await this.#host.listen({
+      address: peers.listen,
+      flag: proxy === undefined ? '--listen' : '--peer-listen',
+      methods: [
+        // A server without a coordinator passes questions about the cluster on, so that every server can be named in --join.
+        ...(coordinator?.methods ?? (proxy === undefined ? [] : relayedMethods(proxy))),
+        ...(node?.methods ?? []),
+        ...telemetryMethods(own),
+        ...(proxy === undefined ? [] : [unary(ServerService.describe, this.#describe)]),
+      ],
+      cluster: coordinator === undefined ? proxy?.clusterId : () => coordinator.clusterId,
+      ...(proxy === undefined && { http: { address: peers.http, routes } }),
+    });
+    if (proxy === undefined) this.#address = peers.advertise ?? listener.address;
+    (node?.serving$ ?? coordinator?.hasLeader$)?.subscribe(listener.serving);
+    return listener;
+  }
+
+  /** The health of a separate node or coordinator. */
+  #checks(): readonly HealthCheck[] {
+    if (this.#node !== undefined) {
+      return [
+        {
+          name: 'chain',
+          failed: this.#node.isServing ? '' : 'this node does not serve in the chain',
+        },
+      ];
+    }
+    const hasLeader = this.#coordinator?.raft.status.leader !== undefined;
+    return [{ name: 'leader', failed: hasLeader ? '' : 'this coordinator knows of no leader' }];
+  }
+
+  readonly #describe = (): DescribeResponse => {
+    const node = this.#node;
+    assert(node !== undefined, 'a server has a node');
+    const listen = this.#clientAddress;
+    const url = defaultClientUrl({ listen, peer: this.#address, hasTls: this.#host.hasClientTls });
+    const clientUrls =
+      this.#config.proxy?.clientUrls ?? (addressOf(listen).port === 0 ? [] : [url]);
+    return { clientUrls, ...node.describe() };
+  };
+}
+
+function etcdMetrics(
+  metrics: Metrics,
+  { node, coordinator, describe }: RolesHere,
+  proxy: ProxyHandle,
+): void {
+  for (const [name, help, read] of etcdGauges) {
+    metrics.gauge(name, help, () => {
+      const lacksMajority =
+        coordinator !== undefined && coordinator.raft.status.leader === undefined;
+      return read({ id: node.id, view: proxy.view, own: describe(), lacksMajority });
+    });
+  }
+  let heads = 0;
+  const heads$ = proxy.view$.pipe(
+    map(headOf),
+    filter((id) => id !== undefined),
+    distinctUntilChanged(),
+  );
+  heads$.subscribe(() => {
+    heads += 1;
+  });
+  metrics.counter(
+    'etcd_server_leader_changes_seen_total',
+    'Heads that this server has seen.',
+    () => heads,
+  );
+  metrics.histogram(
+    'etcd_disk_wal_fsync_duration_seconds',
+    'The time that a write of the log takes, with its sync.',
+    () => [{ histogram: node.meter.syncs }],
+  );
+}
