@@ -24,12 +24,6 @@ export async function* partsOf(pieces: readonly Piece[]): AsyncIterable<Uint8Arr
   }
 }
 
-export async function joined(pieces: readonly Piece[]): Promise<Buffer> {
-  const parts: Uint8Array[] = [];
-  for await (const part of partsOf(pieces)) parts.push(part);
-  return Buffer.concat(parts);
-}
-
 /** The tag of a field with a length. It has one byte up to field 15. */
 function tagOf(field: number): number {
   return (field << 3) | 2;

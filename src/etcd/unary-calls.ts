@@ -1,6 +1,5 @@
-import { encoded } from '../base/message-writer.js';
 import { AuthService } from '../gen/etcdserverpb/auth.js';
-import { KVService, RangeResponse } from '../gen/etcdserverpb/kv.js';
+import { KVService } from '../gen/etcdserverpb/kv.js';
 import { LeaseService } from '../gen/etcdserverpb/lease.js';
 import { MaintenanceService } from '../gen/etcdserverpb/maintenance.js';
 import type { Definition } from '../rpc/method.js';
@@ -32,9 +31,6 @@ import {
   revokeRole,
 } from './users.js';
 
-/** Bytes of an answer that is put together in memory. */
-export const answerBytesMax = 64 << 20;
-
 /** The translation of a call with one request and one response. */
 export interface UnaryCall {
   readonly method: Definition;
@@ -52,7 +48,7 @@ export function unary<Request, Response extends object>(
 
 /** The calls that need nothing but our operations. cluster.ts and lock-calls.ts list the others. */
 export const unaryCalls: readonly UnaryCall[] = [
-  unary({ ...KVService.range, responseSerialize: (each) => encoded(RangeResponse, each) }, range),
+  unary(KVService.range, range),
   unary(KVService.put, put),
   unary(KVService.deleteRange, deleteRange),
   unary(KVService.txn, txn),

@@ -6,7 +6,9 @@ import {
   RangeRequest_SortOrder as Order,
   RangeRequest,
   type RangeResponse,
+  type RequestOp,
   RangeRequest_SortTarget as Target,
+  type TxnResponse,
 } from '../../src/gen/etcdserverpb/kv.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 
@@ -24,8 +26,9 @@ const keys = Array.from({ length: 70 }, (_, i) => `big/${String(i).padStart(2, '
 const contentOf = (key: string): Buffer => Buffer.alloc(1_000_000, key);
 for (const key of keys) await own.put(key, contentOf(key));
 
+const all = { key: Buffer.from('big/'), rangeEnd: Buffer.from('big0') };
+
 function range(asked: Partial<RangeRequest>): Promise<RangeResponse> {
-  const all = { key: Buffer.from('big/'), rangeEnd: Buffer.from('big0') };
   return new Promise((resolve, reject) => {
     etcd.range({ ...RangeRequest.decode(noBytes), ...all, ...asked }, (error, response) =>
       error === null ? resolve(response) : reject(error),
@@ -70,4 +73,50 @@ t.test('sorted, filtered and serializable lists have no limit of their own', asy
   t.same(shown(newestFirst), [...keys.toReversed(), false, 70]);
   t.same(shown(await range({ minModRevision: 1 })), [...keys, false, 70]);
   t.same(shown(await range({ serializable: true })), [...keys, false, 70]);
+});
+
+t.test('a list of more than 64 MiB comes as JSON', async (t) => {
+  const body = JSON.stringify({ key: btoa('big/'), range_end: btoa('big0'), limit: 69 });
+  const url = `http://${lab.of('proxy')[0]?.http}/v3/kv/range`;
+  const response = await fetch(url, { method: 'POST', body });
+  const { kvs, more, count } = JSON.parse(await response.text());
+  const decoded = kvs.map(({ key, value }: { key: string; value: string }) => ({
+    key: Buffer.from(key, 'base64'),
+    value: Buffer.from(value, 'base64'),
+  }));
+  t.same(shown({ header: undefined, kvs: decoded, more, count }), [
+    ...keys.slice(0, 69),
+    true,
+    '70',
+  ]);
+});
+
+function txn(...requests: RequestOp['request'][]): Promise<TxnResponse> {
+  const success = requests.map((request) => ({ request }));
+  return new Promise((resolve, reject) => {
+    etcd.txn({ compare: [], success, failure: [] }, (error, response) =>
+      error === null ? resolve(response) : reject(error),
+    );
+  });
+}
+
+t.test('a transaction shows ranges of any size, before and after its writes', async (t) => {
+  const read = {
+    $case: 'requestRange',
+    value: { ...RangeRequest.decode(noBytes), ...all },
+  } as const;
+  const deletion = { $case: 'requestDeleteRange', value: { ...all, prevKv: true } } as const;
+  const nested = { compare: [], success: [{ request: read }], failure: [] };
+  const [only] = (await txn({ $case: 'requestTxn', value: nested })).responses;
+  const inner = only?.response?.$case === 'responseTxn' ? only.response.value.responses : [];
+  const shownIn = ({ responses }: Pick<TxnResponse, 'responses'>): readonly unknown[] =>
+    responses.map(({ response }) => {
+      if (response?.$case === 'responseRange') return shown(response.value);
+      if (response?.$case !== 'responseDeleteRange') return response?.$case;
+      const { header, prevKvs: kvs, deleted: count } = response.value;
+      return shown({ header, kvs, more: false, count });
+    });
+  const whole = [...keys, false, 70];
+  t.same(shownIn({ responses: inner }), [whole]);
+  t.same(shownIn(await txn(read, deletion, read)), [whole, whole, [false, 0]]);
 });

@@ -128,6 +128,23 @@ t.test('bytes that the socket still reads are not written over', async (t) => {
   t.same(sent, before);
 });
 
+t.test('the ping by which grpc-go sizes its window is answered when that may matter', async (t) => {
+  const { connection } = new Conversation();
+  const { output } = connection.sender;
+  const payload = Buffer.from('02041010090e0707', 'hex');
+  const isAnswered = (bytes: Buffer, now: number): boolean => {
+    connection.receive(bytes, now);
+    return output.take().includes(frame(frameType.ping, flag.ack, 0, payload));
+  };
+  const ping = frame(frameType.ping, 0, 0, payload);
+  const other = frame(frameType.ping, 0, 0, Buffer.alloc(8));
+  t.same(
+    [isAnswered(ping, 0), isAnswered(other, 99), isAnswered(other, 100)],
+    [false, false, true],
+  );
+  t.same([isAnswered(ping, 200), isAnswered(windowUpdate(0, 16_384), 200)], [false, true]);
+});
+
 t.test('trailers of a client that has not heard of a reset are no fault', async (t) => {
   const talk = new Conversation();
   talk.call(1, [], 0);

@@ -63,4 +63,6 @@ export function keepDebuggerShut(): void {
 export function collectGarbageRarely(): void {
   const flag = '--heap-growing-percent';
   if (!process.execArgv.some((word) => word.startsWith(flag))) setFlagsFromString(`${flag}=200`);
+  // Node's pool of 8 KiB holds three values of Kubernetes, and each new pool is work for the collector.
+  Buffer.poolSize = 64 << 10;
 }

@@ -56,6 +56,26 @@ export function decodeResponse(path: string, bytes: Uint8Array): string {
   return JSON.stringify(jsonOf(reflect(output, fromBinary(output, bytes))));
 }
 
+/**
+ * A response as JSON after its opening brace, part by part.
+ * @param parts the first one has all fields but the list, and each other one has items of the list
+ */
+export async function* listResponse(
+  path: string,
+  list: string,
+  parts: AsyncIterable<Uint8Array>,
+): AsyncIterable<string> {
+  const opening = `{"${list}":[`;
+  let before: string | undefined;
+  for await (const part of parts) {
+    const json = decodeResponse(path, part);
+    if (before === undefined) yield `${json.slice(1, -1)},${opening.slice(1)}`;
+    else yield before + json.slice(opening.length, -2);
+    before = before === undefined ? '' : ',';
+  }
+  yield ']}';
+}
+
 /** The library's `toJson` builds base64 character by character, in 40 times the memory of a value. etcd's messages have no maps. */
 function jsonOf(value: unknown, field?: DescField): unknown {
   if (isReflectMessage(value)) {

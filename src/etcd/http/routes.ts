@@ -1,7 +1,8 @@
 import { status } from '@grpc/grpc-js';
 import { noBytes } from '../../base/bytes.js';
 import type { Clock } from '../../base/clock.js';
-import type { OperationLimits } from '../../data/limits.js';
+import { type OperationLimits, pageBytesMax } from '../../data/limits.js';
+import { KVService } from '../../gen/etcdserverpb/kv.js';
 import { readJsonBody, txnSlackBytes } from '../../net/http/body.js';
 import type { HttpCall, HttpReply, Route } from '../../net/http/route.js';
 import { bytesOf, EncodedMessage, type UnaryMethod } from '../../rpc/method.js';
@@ -15,6 +16,12 @@ import { openStream } from './streams.js';
 
 /** Bytes of a response that is put together in memory, to make JSON of it. */
 const answerBytesMax = 64 << 20;
+
+/** The responses that are sent in parts, each with its long field. */
+const listFields: Readonly<Record<string, string>> = {
+  [KVService.range.path]: 'kvs',
+  [KVService.deleteRange.path]: 'prev_kvs',
+};
 
 const version = { etcdserver: etcdVersion, etcdcluster: clusterVersion, storage: storageVersion };
 
@@ -53,13 +60,19 @@ async function answer(
 ): Promise<HttpReply> {
   const { definition } = method;
   try {
-    const { encodeRequest, decodeResponse } = await import('./json-messages.js');
+    const { encodeRequest, decodeResponse, listResponse } = await import('./json-messages.js');
     const request = definition.requestDeserialize(
       Buffer.from(encodeRequest(definition.path, await body())),
     );
     const response = await call.guard.run(method, call, request);
-    if (response instanceof EncodedMessage && response.bytes > answerBytesMax)
-      throw etcdError('answerTooLarge');
+    if (response instanceof EncodedMessage) {
+      const { bytes, parts } = response;
+      const list = listFields[definition.path];
+      if (list !== undefined && bytes > pageBytesMax && !(parts instanceof Uint8Array)) {
+        return { ...reply(200, '{'), rest: listResponse(definition.path, list, parts) };
+      }
+      if (bytes > answerBytesMax) throw etcdError('answerTooLarge');
+    }
     return reply(200, decodeResponse(definition.path, await bytesOf(definition, response)));
   } catch (thrown) {
     return refused(toEtcdError(thrown));

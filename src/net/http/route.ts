@@ -34,6 +34,8 @@ export interface HttpReply {
   readonly status: number;
   readonly contentType: string;
   readonly body: string | Uint8Array;
+  /** The rest of a body that is too large for memory. Each part is read when the client has taken the one before. */
+  readonly rest?: AsyncIterable<string>;
   readonly headers?: Readonly<Record<string, string>> | undefined;
 }
 

@@ -1,5 +1,6 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { pipeline } from 'node:stream/promises';
 import { afterArrivals, type Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import type { Connection } from '../../rpc/call.js';
@@ -164,19 +165,28 @@ function notFound(routes: readonly Route[], { method }: IncomingMessage, path: s
   return { ...reply, status: 405, headers: { allow: allowed.join(', ') } };
 }
 
+/** Milliseconds in which a client must take the next part of a large body. */
+const stallMsMax = 60_000;
+
 /** @param isLast the connection closes with this answer */
 function send(response: ServerResponse, reply: HttpReply, isLast: boolean): void {
-  const { status, contentType, body, headers } = reply;
+  const { status, contentType, body, rest, headers } = reply;
   const message = response.req;
   const bytes = typeof body === 'string' ? Buffer.byteLength(body) : body.byteLength;
   // The rest of an unread body would be taken for the next request.
   const unread = !message.complete && message.readableFlowing === false;
-  const lines: (string | number)[] = ['content-type', contentType, 'content-length', bytes];
+  const lines: (string | number)[] = ['content-type', contentType];
+  if (rest === undefined) lines.push('content-length', bytes);
   if (headers !== undefined) for (const name in headers) lines.push(name, headers[name] ?? '');
   if (unread || isLast) lines.push('connection', 'close');
   response.writeHead(status, lines);
-  // If each character takes one byte, latin1 gives the same bytes, and Node need not look at each character.
-  if (typeof body === 'string' && bytes === body.length) response.end(body, 'latin1');
-  else response.end(body);
+  if (rest !== undefined) {
+    response.setTimeout(stallMsMax, () => response.destroy()).write(body);
+    // The status has left, so an error can only cut the response off.
+    pipeline(rest, response).catch(() => response.destroy());
+  } else if (typeof body === 'string' && bytes === body.length) {
+    // If each character takes one byte, latin1 gives the same bytes, and Node need not look at each character.
+    response.end(body, 'latin1');
+  } else response.end(body);
   if (!message.complete && !unread) message.resume();
 }

@@ -40,6 +40,12 @@ const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 /** A client that grants fewer bytes at a time makes work without content. */
 const tinyGrant = 1 << 10;
 const lastPing = Buffer.from('goodbye!');
+/**
+ * grpc-go sends this ping after each response, to size its window. Each ping wakes the server, and each reply the client. So the reply
+ * waits until the window may matter, or until a request comes after this many milliseconds. Meanwhile grpc-go sends no further one.
+ */
+const windowPing = Buffer.from([2, 4, 16, 16, 9, 14, 7, 7]);
+const windowPingMs = 100;
 
 /** The server's side of one HTTP/2 connection, without a socket: bytes in, calls of the port and `sender.output` out. */
 export class Http2Connection {
@@ -51,6 +57,8 @@ export class Http2Connection {
   readonly #headers: HeaderBlocks;
   readonly #settings = new ClientSettings();
   readonly #patience = new Patience();
+  /** When the window ping came that has no reply yet. */
+  #windowPingAt: number | undefined;
   #prefaceBytes = 0;
   #isGreeted = false;
   #isDraining = false;
@@ -84,6 +92,7 @@ export class Http2Connection {
     try {
       reader.add(this.#prefaceBytes < preface.byteLength ? this.#greet(chunk) : chunk);
       while (!this.#isOver && reader.next()) this.#frame(reader);
+      if (now - (this.#windowPingAt ?? now) >= windowPingMs) this.#answerWindowPing();
     } catch (error) {
       if (error instanceof ConnectionError) this.end(error.code, error.message);
       else if (error instanceof HpackError) this.end(errorCode.compression, error.message);
@@ -188,10 +197,11 @@ export class Http2Connection {
   }
 
   #pinged(payload: Buffer, isAck: boolean): void {
-    if (!isAck) {
-      this.#output.frame(frameType.ping, flag.ack, 0, 8);
-      this.#output.add(payload);
-    } else if (this.#isDraining && !this.streams.isFinal && payload.equals(lastPing)) {
+    if (!isAck && payload.equals(windowPing)) {
+      this.#answerWindowPing();
+      this.#windowPingAt = this.#patience.now;
+    } else if (!isAck) this.#answerPing(payload);
+    else if (this.#isDraining && !this.streams.isFinal && payload.equals(lastPing)) {
       // All requests that were sent before the client heard of the end have arrived.
       this.streams.isFinal = true;
       this.#goaway(this.streams.lastId, errorCode.none, '');
@@ -199,7 +209,19 @@ export class Http2Connection {
     }
   }
 
+  #answerWindowPing(): void {
+    if (this.#windowPingAt !== undefined) this.#answerPing(windowPing);
+    this.#windowPingAt = undefined;
+  }
+
+  #answerPing(payload: Buffer): void {
+    this.#output.frame(frameType.ping, flag.ack, 0, 8);
+    this.#output.add(payload);
+  }
+
   #windowUpdate(frame: FrameReader): void {
+    // The client has used a good part of a window.
+    this.#answerWindowPing();
     const { streamId, bytes, begin } = frame;
     expect(frame, 4, undefined);
     const more = bytes.readUInt32BE(begin) & windowMax;

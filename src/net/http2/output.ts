@@ -3,10 +3,17 @@ import { flag, frameBytesDefault, frameHeadBytes, frameType } from './codes.js';
 const firstBytes = 1 << 10;
 /** A larger buffer is given back after each turn. */
 const keptBytes = 64 << 10;
+/** Holds the frames of a full turn (sender.ts). */
+const largeBytes = 320 << 10;
+/** Large buffers that all connections share: a new one would cost a page fault for every 4 KiB of a list. */
+const spares: Buffer<ArrayBuffer>[] = [];
+const sparesMax = 8;
 
 /** Frames that leave in one write at the end of the turn. */
 export class Output {
-  #room = Buffer.allocUnsafeSlow(firstBytes);
+  /** The buffer that this connection keeps. */
+  #own = Buffer.allocUnsafeSlow(firstBytes);
+  #room = this.#own;
   #filled = 0;
   readonly #begun: () => void;
 
@@ -28,9 +35,10 @@ export class Output {
 
   /** Call this after `take`, and before the next frame. False: the bytes that were taken are still being read. */
   reuse(isFree: boolean): void {
-    const { byteLength } = this.#room;
-    if (isFree && byteLength <= keptBytes) return;
-    this.#room = Buffer.allocUnsafeSlow(byteLength <= keptBytes ? byteLength : firstBytes);
+    const room = this.#room;
+    if (room === this.#own) this.#own = isFree ? room : Buffer.allocUnsafeSlow(room.length);
+    else if (isFree && room.length === largeBytes && spares.length < sparesMax) spares.push(room);
+    this.#room = this.#own;
   }
 
   /** Adds the head of a frame. The caller adds the payload with `add` or `add32`. */
@@ -100,7 +108,10 @@ export class Output {
   }
 
   #grow(wanted: number): void {
-    const room = Buffer.allocUnsafeSlow(Math.max(wanted, 2 * this.#room.byteLength));
+    const bytes = Math.max(wanted, 2 * this.#room.byteLength);
+    const isLarge = bytes > keptBytes && bytes <= largeBytes;
+    const room = (isLarge && spares.pop()) || Buffer.allocUnsafeSlow(isLarge ? largeBytes : bytes);
+    if (bytes <= keptBytes) this.#own = room;
     room.set(this.#room.subarray(0, this.#filled));
     this.#room = room;
   }
