@@ -205,7 +205,9 @@ function messageOf(
       return `${address} is the address of coordinator ${user?.id ?? 'another'}`;
     }
     case 'MEMBER_NOT_FOUND':
-      return `${id} is not a coordinator of this cluster`;
+      return id === ''
+        ? 'there is no other coordinator'
+        : `${id} is not a coordinator of this cluster`;
     case 'MEMBER_REMOVED':
       return `${id} was a coordinator and was removed: what it voted for may be forgotten; add it under a new id, with an empty folder`;
     case 'LAST_MAJORITY':

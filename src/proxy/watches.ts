@@ -7,6 +7,7 @@ import type { Member, View } from '../gen/keychaindb/v1/coordinator.js';
 import type { WatchRequest, WatchResponse, WatchStart } from '../gen/keychaindb/v1/kv.js';
 import {
   LastingWatches,
+  type ListedWatch,
   type OpenWatch,
   type Watching,
   type WatchReader,
@@ -78,6 +79,10 @@ export class ProxyWatches implements Watching {
   /** For /metrics; nobody outside the room changes it. */
   get watches(): Readonly<Pick<LastingWatches, 'count' | 'paused' | 'events'>> {
     return this.#watches;
+  }
+
+  list(): Iterable<ListedWatch> {
+    return this.#watches.list();
   }
 
   open(start: WatchStart, reader: WatchReader): OpenWatch {

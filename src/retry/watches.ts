@@ -35,6 +35,12 @@ export interface Watching {
   open(start: WatchStart, reader: WatchReader): OpenWatch;
 }
 
+export interface ListedWatch {
+  readonly start: WatchStart;
+  /** Its reader is slow, or no process serves it. */
+  readonly isPaused: boolean;
+}
+
 export interface LastingWatchesOptions {
   readonly clock: Clock;
   readonly random: Random;
@@ -107,6 +113,10 @@ export class LastingWatches implements Watching {
   /** Watches that hear nothing now: their readers are slow, or no process serves them. */
   get paused(): number {
     return this.#watches.size - this.#byId.size;
+  }
+
+  *list(): Iterable<ListedWatch> {
+    for (const { start, id } of this.#watches) yield { start, isPaused: id === 0 };
   }
 
   open(start: WatchStart, reader: WatchReader): OpenWatch {

@@ -132,6 +132,25 @@ t.test('a watch over HTTP is one line for each revision', async (t) => {
   t.match(await refused.json(), { details: [{ reason: 'COMPACTED' }] });
 });
 
+t.test('the open watches are listed by their keys', async (t) => {
+  const api = `http://${lab.of('proxy')[0]?.http}/v1`;
+  const end = new AbortController();
+  t.teardown(() => end.abort());
+  for (const query of ['prefix=listed/', 'from=listed/&to=listed0', 'from=listed&to=m']) {
+    await fetch(`${api}/watch?${query}`, { signal: end.signal });
+  }
+  const { watched } = (await (await fetch(`${api}/watches`)).json()) as {
+    watched: { from: string }[];
+  };
+  t.same(
+    watched.filter(({ from }) => atob(from).startsWith('listed')),
+    [
+      { type: 'prefix', from: btoa('listed/'), to: '', watches: 2, paused: 0 },
+      { type: 'range', from: btoa('listed'), to: btoa('m'), watches: 1, paused: 0 },
+    ],
+  );
+});
+
 t.test('the command line prints changes until it is ended', async (t) => {
   const { revision } = await client.put('line', 'first');
   await client.delete('line');

@@ -128,7 +128,8 @@ async function fitsDarkPhone(t: Test, { page }: Scene): Promise<void> {
     Chain: 'Coordinators',
     Keys: 'All keys',
     Writes: 'Slow and',
-    Locks: 'Watches',
+    Locks: 'Locks and elections',
+    Watches: 'Open watches',
   };
   for (const [name, text] of Object.entries(texts)) {
     await page.getByRole('link', { name, exact: true }).click();
@@ -188,6 +189,14 @@ async function fill(client: KeychainClient): Promise<void> {
 
 async function bearsRealData(t: Test, { page, client, see }: Scene): Promise<void> {
   await fill(client);
+  const watching = new AbortController();
+  t.teardown(() => watching.abort());
+  for (const keys of [{ prefix: '/registry/kind-0/' }, { key: '<img src=x>'.repeat(20) }]) {
+    void client
+      .watch({ ...keys, signal: watching.signal })
+      [Symbol.asyncIterator]()
+      .next();
+  }
   const open = (place: string) => page.goto(new URL(`#/${place}`, page.url()).href);
   const click = (name: string) => page.getByRole('button', { name }).first().click();
   await open('keys?key=account');
@@ -212,6 +221,7 @@ async function bearsRealData(t: Test, { page, client, see }: Scene): Promise<voi
     leases: /1,00\d leases/,
     usage: '(other keys)',
     servers: /free of \d/,
+    watches: '/registry/kind-0/…',
   };
   for (const width of [400, 1_280]) {
     await page.setViewportSize({ width, height: 800 });
@@ -300,6 +310,8 @@ t.test('over TLS a user sees only one prefix', { skip }, async (t) => {
     if (view === 'usage') await reader.getByText('2 keys').waitFor();
     t.notMatch(await reader.locator('main').textContent(), 'secret', view);
   }
+  await reader.goto(`${origin}/#/watches`);
+  t.match(await reader.getByRole('alert').textContent(), /operator|root/);
   const admin = await pageOf('admin');
   await admin.goto(`${origin}/#/keys?key=app/a`);
   const save = async (): Promise<Buffer> => {

@@ -75,7 +75,7 @@ export async function startFake(
   const rest = restRoutes({
     clock,
     proxy,
-    watches: backend.watches,
+    watches: { open: (start, reader) => backend.watches.open(start, reader), list: () => [] },
     cluster: coordinatorsOf(backend),
     limits,
     traces: tracesOf(backend),

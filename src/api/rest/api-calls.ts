@@ -100,6 +100,15 @@ export const apiCalls = {
     }),
     answer: Changes,
   },
+  'GET /v1/watches': {
+    says: 'List the keys that are watched at this process: paused watches first, then the most watched',
+    answer: answer({
+      watched: listOf(
+        answer({ type: text, from: text, to: text, watches: number, paused: number }),
+      ),
+      more: number,
+    }),
+  },
   'POST /v1/txn': {
     says: 'Compare keys, then read and write keys, all at once',
     body: Txn,

@@ -8,7 +8,7 @@ import type { GetTraceRequest, GetTraceResponse } from '../../gen/keychaindb/v1/
 import type { HealthParts } from '../../net/http/health.js';
 import type { Route } from '../../net/http/route.js';
 import type { ClusterVerbs } from '../../retry/cluster-verbs.js';
-import type { Watching } from '../../retry/watches.js';
+import type { ListedWatch, Watching } from '../../retry/watches.js';
 import type { Call } from '../../rpc/call.js';
 import { traceAskedHeader } from '../../rpc/guard.js';
 import { type Executor, execute, failureOf } from '../../rpc/operations.js';
@@ -19,7 +19,7 @@ import { requestIdOf } from '../json/fields.js';
 /** The parts of a proxy that the routes of our API use. */
 export interface RouteContext extends HealthParts {
   readonly proxy: Executor;
-  readonly watches: Watching;
+  readonly watches: Watching & { list(): Iterable<ListedWatch> };
   readonly cluster: ClusterVerbs;
   readonly clock: Clock;
   readonly limits: OperationLimits;

@@ -1,12 +1,16 @@
 import type { ServerResponse } from 'node:http';
+import { fromMapKey, toBase64 } from '../../base/bytes.js';
 import type { KeychainError } from '../../base/errors.js';
-import { checkWatch } from '../../data/watch.js';
+import { checkWatch, type WatchedKeys, watchedKeys } from '../../data/watch.js';
 import type { KeyChange, WatchStart } from '../../gen/keychaindb/v1/kv.js';
+import { TelemetryService } from '../../gen/keychaindb/v1/telemetry.js';
 import {
   errorJson,
+  type HttpReply,
   type HttpRequest,
   type HttpStream,
   httpStatusOf,
+  json,
 } from '../../net/http/route.js';
 import { beginStream, sendHeartbeats } from '../../net/http/streamed-answer.js';
 import type { WatchReader } from '../../retry/watches.js';
@@ -16,7 +20,38 @@ import { changesJson } from '../json/json.js';
 import { queryOf } from './request-input.js';
 import type { ApiRoute, RouteContext } from './route.js';
 
-export const watchRoutes: readonly ApiRoute[] = [{ method: 'GET', path: '/v1/watch', run: watch }];
+export const watchRoutes: readonly ApiRoute[] = [
+  { method: 'GET', path: '/v1/watch', run: watch },
+  // Like a trace, the list shows the keys of other users.
+  { method: 'GET', path: '/v1/watches', call: TelemetryService.getTrace, run: listWatches },
+];
+
+/** Rows in the list of watched keys. Further ones are only counted. */
+const listedMax = 1_000;
+
+async function listWatches({ watches }: RouteContext): Promise<HttpReply> {
+  const rows = new Map<string, { keys: WatchedKeys; watches: number; paused: number }>();
+  for (const { start, isPaused } of watches.list()) {
+    const keys = watchedKeys(start);
+    const name = JSON.stringify(keys);
+    const row = rows.get(name) ?? { keys, watches: 0, paused: 0 };
+    rows.set(name, row);
+    row.watches += 1;
+    row.paused += Number(isPaused);
+  }
+  const sorted = [...rows.values()].sort((a, b) => b.paused - a.paused || b.watches - a.watches);
+  const watched = sorted.slice(0, listedMax).map(({ keys, ...counts }) => {
+    const from = keys.type === 'key' ? keys.name : keys.type === 'prefix' ? keys.prefix : keys.from;
+    const to = (keys.type === 'range' && keys.to) || '';
+    return {
+      type: keys.type,
+      from: toBase64(fromMapKey(from)),
+      to: toBase64(fromMapKey(to)),
+      ...counts,
+    };
+  });
+  return json(JSON.stringify({ watched, more: sorted.length - watched.length }));
+}
 
 /** Bytes that may wait for one client. */
 const unsentBytesMax = 1 << 20;

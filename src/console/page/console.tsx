@@ -10,6 +10,7 @@ import { setUser, user } from './request.js';
 import { ServersView } from './servers-view.js';
 import { ThemeButton } from './theme.js';
 import { UsageView } from './usage-view.js';
+import { WatchesView } from './watches-view.js';
 import { WritesView } from './writes-view.js';
 
 const titles: Readonly<Record<ViewName, string>> = {
@@ -20,6 +21,7 @@ const titles: Readonly<Record<ViewName, string>> = {
   writes: 'Writes',
   locks: 'Locks',
   leases: 'Leases',
+  watches: 'Watches',
 };
 
 const contents: Readonly<Record<ViewName, () => ComponentChild>> = {
@@ -30,6 +32,7 @@ const contents: Readonly<Record<ViewName, () => ComponentChild>> = {
   writes: () => <WritesView />,
   locks: () => <WithLogin view={(readable) => <LocksView readable={readable} />} />,
   leases: () => <LeasesView />,
+  watches: () => <WatchesView />,
 };
 
 export function Console() {

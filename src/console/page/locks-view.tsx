@@ -4,7 +4,7 @@ import { holdersIn, type LeasedKey, type Queue, queuesAmong } from '../model/loc
 import type { KeyRange } from '../model/rights.js';
 import { useAsked } from './asked.js';
 import { ErrorNote } from './error-note.js';
-import { calmRevision, counts, tick } from './live.js';
+import { calmRevision, tick } from './live.js';
 import { countText, leaseHex, numberText } from './numbers.js';
 import { linkTo } from './place.js';
 import { read, scan } from './stored.js';
@@ -57,41 +57,34 @@ export function LocksView({ readable }: { readonly readable: readonly KeyRange[]
   );
   const queues = answer?.queues ?? [];
   return (
-    <>
-      <section class="stack">
-        <h2>Locks and elections</h2>
-        <ErrorNote error={error} />
-        {answer === undefined && error === undefined && <p class="hint">Searching…</p>}
-        {answer?.isComplete === false && (
-          <p class="note">
-            Only the first keys were searched: there may be more locks.{' '}
-            <button
-              type="button"
-              class="quiet"
-              onClick={() => setPagesMax(Number.POSITIVE_INFINITY)}
-            >
-              Search all keys
-            </button>
-          </p>
-        )}
-        {answer?.isComplete && queues.length === 0 && (
-          <p class="hint">
-            Nobody holds a lock now. <code>keychaindb lock NAME</code> takes one.
-          </p>
-        )}
-        <ul class="cards">
-          {queues.slice(0, cards).map((queue) => (
-            <LockCard key={queue.name} queue={queue} />
-          ))}
-        </ul>
-        {queues.length > cards && (
-          <button type="button" onClick={() => setCards(cards + pageCards)}>
-            Show more of {countText(queues.length, 'lock')}
+    <section class="stack">
+      <h2>Locks and elections</h2>
+      <ErrorNote error={error} />
+      {answer === undefined && error === undefined && <p class="hint">Searching…</p>}
+      {answer?.isComplete === false && (
+        <p class="note">
+          Only the first keys were searched: there may be more locks.{' '}
+          <button type="button" class="quiet" onClick={() => setPagesMax(Number.POSITIVE_INFINITY)}>
+            Search all keys
           </button>
-        )}
-      </section>
-      <Watches />
-    </>
+        </p>
+      )}
+      {answer?.isComplete && queues.length === 0 && (
+        <p class="hint">
+          Nobody holds a lock now. <code>keychaindb lock NAME</code> takes one.
+        </p>
+      )}
+      <ul class="cards">
+        {queues.slice(0, cards).map((queue) => (
+          <LockCard key={queue.name} queue={queue} />
+        ))}
+      </ul>
+      {queues.length > cards && (
+        <button type="button" onClick={() => setCards(cards + pageCards)}>
+          Show more of {countText(queues.length, 'lock')}
+        </button>
+      )}
+    </section>
   );
 }
 
@@ -130,21 +123,5 @@ function LockCard({ queue: { name, contenders } }: { readonly queue: Queue }) {
         {countText(waiting, 'client waits', 'clients wait')}.
       </p>
     </li>
-  );
-}
-
-function Watches() {
-  const now = counts.value;
-  if (now === undefined) return null;
-  const { watches, watchesBehind, watchEvents } = now;
-  return (
-    <section>
-      <h2>Watches</h2>
-      <p>
-        This server has <b>{countText(watches, 'watch', 'watches')}</b>
-        {watchesBehind > 0 && `; ${numberText(watchesBehind)} of them read too slowly`}. It has sent{' '}
-        {countText(watchEvents, 'change')} since it started.
-      </p>
-    </section>
   );
 }

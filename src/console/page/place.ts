@@ -2,7 +2,16 @@ import { signal } from '@preact/signals';
 
 /* The part of the address after the `#` says what is shown, so that a link leads there, and the browser's buttons work. */
 
-export const views = ['chain', 'servers', 'keys', 'usage', 'writes', 'locks', 'leases'] as const;
+export const views = [
+  'chain',
+  'servers',
+  'keys',
+  'usage',
+  'writes',
+  'locks',
+  'leases',
+  'watches',
+] as const;
 export type ViewName = (typeof views)[number];
 
 export interface Place {

@@ -1,0 +1,71 @@
+import { fromBase64, keyText } from '../model/key-text.js';
+import { useAsked } from './asked.js';
+import { ErrorNote } from './error-note.js';
+import { counts, tick } from './live.js';
+import { countText, numberText } from './numbers.js';
+import { linkTo } from './place.js';
+import { ask } from './request.js';
+
+interface Watched {
+  readonly type: 'key' | 'prefix' | 'range';
+  /** Base64. An empty `to` of a range: through the last key. */
+  readonly from: string;
+  readonly to: string;
+  readonly watches: number;
+  readonly paused: number;
+}
+
+/** The open watches of this server, by the keys that they watch. */
+export function WatchesView() {
+  const { answer, error } = useAsked(
+    (signal) => ask<{ watched: readonly Watched[]; more: number }>('/v1/watches', { signal }),
+    [],
+    tick.value,
+  );
+  const now = counts.value;
+  return (
+    <section class="stack">
+      <h2>Open watches</h2>
+      {now !== undefined && (
+        <p class="lead">
+          This server has <b>{countText(now.watches, 'watch', 'watches')}</b>
+          {now.watchesBehind > 0 && `; ${numberText(now.watchesBehind)} of them read too slowly`}.
+          It has sent {countText(now.watchEvents, 'change')} since it started.
+        </p>
+      )}
+      <ErrorNote error={error} />
+      {answer !== undefined && answer.watched.length > 0 && (
+        <table>
+          <thead>
+            <tr>
+              <th>Keys</th>
+              <th>Watches</th>
+              <th>Paused</th>
+            </tr>
+          </thead>
+          <tbody>
+            {answer.watched.map((row) => (
+              <tr key={`${row.type} ${row.from} ${row.to}`}>
+                <td>
+                  <Keys row={row} />
+                </td>
+                <td>{numberText(row.watches)}</td>
+                <td>{numberText(row.paused)}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      )}
+      {answer !== undefined && answer.more > 0 && (
+        <p class="note">{countText(answer.more, 'further row is', 'further rows are')} left out.</p>
+      )}
+    </section>
+  );
+}
+
+function Keys({ row }: { readonly row: Watched }) {
+  const [from = '', to = ''] = [row.from, row.to].map((key) => keyText(fromBase64(key)));
+  if (row.type === 'key') return <a href={linkTo('keys', { key: from })}>{from}</a>;
+  if (row.type === 'range') return <>{`from ${from} ${to === '' ? 'on' : `up to ${to}`}`}</>;
+  return <a href={linkTo('keys', { prefix: from })}>{from === '' ? 'all keys' : `${from}…`}</a>;
+}
