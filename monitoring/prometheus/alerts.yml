@@ -57,6 +57,34 @@ groups:
           summary: "nothing is committed at {{ $labels.id }}"
           description: "{{ $value }} entries wait at {{ $labels.id }} and the watermark has not moved for 30 seconds."
           runbook: docs/operations.md#commitsstuck
+      - alert: MemberSlow
+        # Every coordinator reports it.
+        expr: "max by (member, cause) (keychaindb_member_delay_seconds)"
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.member }} is much slower than its peers: {{ $labels.cause }}"
+          description: "Its delay is {{ $value | humanizeDuration }}. It is out of the chain, unless too few members serve."
+          runbook: docs/operations.md#memberslow
+      - alert: SpaceLow
+        expr: "keychaindb_disk_room_bytes / keychaindb_disk_total_bytes < 0.15 or 1 - keychaindb_data_bytes / (keychaindb_quota_bytes > 0) < 0.2"
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.id }} has {{ $value | humanizePercentage }} of its disk or quota left"
+          description: "When nothing is left, writes that add data are refused."
+          runbook: docs/operations.md#spacelow
+      - alert: NoSpace
+        expr: "keychaindb_no_space == 1"
+        for: 0s
+        labels:
+          severity: critical
+        annotations:
+          summary: "writes are refused for lack of space"
+          description: "A disk is nearly full, or the quota is reached. Reads and deletions go on."
+          runbook: docs/operations.md#nospace
       - alert: LagHigh
         expr: "keychaindb_lag_entries > 20000"
         for: 30s

@@ -344,3 +344,44 @@ tests:
               summary: a certificate of s1 expires in 10d 0h 0m 0s
               description: "After that nobody can connect with TLS: the certificate is for clients."
               runbook: docs/operations.md#certificateexpires
+  - name: a slow member, and space that runs out
+    interval: 1m
+    input_series:
+      - series: 'keychaindb_member_delay_seconds{id="s1",member="s2",cause="disk"}'
+        values: "0.5x5"
+      - series: 'keychaindb_member_delay_seconds{id="s3",member="s2",cause="disk"}'
+        values: "0.5x5"
+      - series: 'keychaindb_disk_room_bytes{id="s1"}'
+        values: "10x5"
+      - series: 'keychaindb_disk_total_bytes{id="s1"}'
+        values: "100x5"
+      - series: 'keychaindb_data_bytes{id="s2"}'
+        values: "875x5"
+      - series: 'keychaindb_quota_bytes{id="s2"}'
+        values: "1000x5"
+      - series: 'keychaindb_data_bytes{id="s3"}'
+        values: "875x5"
+      - series: 'keychaindb_quota_bytes{id="s3"}'
+        values: "0x5"
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: MemberSlow
+        exp_alerts:
+          - exp_labels: { severity: warning, member: s2, cause: disk }
+            exp_annotations:
+              summary: "s2 is much slower than its peers: disk"
+              description: Its delay is 500ms. It is out of the chain, unless too few members serve.
+              runbook: docs/operations.md#memberslow
+      - eval_time: 3m
+        alertname: SpaceLow
+        exp_alerts:
+          - exp_labels: { severity: warning, id: s1 }
+            exp_annotations:
+              summary: s1 has 10% of its disk or quota left
+              description: When nothing is left, writes that add data are refused.
+              runbook: docs/operations.md#spacelow
+          - exp_labels: { severity: warning, id: s2 }
+            exp_annotations:
+              summary: s2 has 12.5% of its disk or quota left
+              description: When nothing is left, writes that add data are refused.
+              runbook: docs/operations.md#spacelow

@@ -10,7 +10,11 @@ export interface Timing {
   readonly drift: number;
   /** Raft: an election timeout is drawn from [this, 2 × this). */
   readonly electionMs: number;
+  /** The least delay for which a member that is slower than its peers is evicted; 0: it is only named. */
+  readonly slowMemberMs?: number;
 }
+
+export const slowMemberMsDefault = 40;
 
 /**
  * L bounds the write gap after a kill (about W). T is wide, so that a saturated machine of two cores does not lose live
@@ -38,7 +42,7 @@ export const clientSilenceMs = 15_000;
 /** After this many milliseconds silence always counts as evidence: two of three machines may really be gone. */
 export const patienceMsMax = 10_000;
 /** Smaller delays of timers say nothing: they come from garbage collection, or from another process for a moment. */
-const lateMsMin = 50;
+export const lateMsMin = 50;
 /**
  * Milliseconds of extra silence for each millisecond that timers are late: messages wait for the processor at both ends,
  * and some wait longest.

@@ -44,6 +44,7 @@ export function nodeMetrics({ metrics, meter, node, now, engine }: NodeMetricsOp
   readLeaseGauges(gauge, now);
   viewGauges(gauge);
   damageGauges(gauge);
+  spaceGauges(gauge);
   placeGauges(gauge, metrics, node);
   cacheMetrics(metrics, node);
   metrics.counter('keychaindb_incarnations_total', 'Incarnations since the process began.', () => {
@@ -121,6 +122,29 @@ function damageGauges(gauge: StateGauge): void {
   });
   gauge('store_damaged', '1 where a record of this store can’t be read.', (s) => {
     return s.damage?.outlier === '' ? 1 : 0;
+  });
+}
+
+function spaceGauges(gauge: StateGauge): void {
+  gauge('disk_free_bytes', 'Free space of the file system of the data directory.', (s) => {
+    return s.space.reading.disk?.freeBytes ?? Number.NaN;
+  });
+  gauge('disk_total_bytes', 'Size of that file system.', (s) => {
+    return s.space.reading.disk?.totalBytes ?? Number.NaN;
+  });
+  gauge(
+    'disk_room_bytes',
+    'Free space beyond what compactions need; at 0 writes are refused.',
+    (s) => {
+      return s.space.diskRoomBytes ?? Number.NaN;
+    },
+  );
+  gauge('data_bytes', 'The data and its history, as the quota counts them.', (s) => {
+    return s.space.reading.dataBytes;
+  });
+  gauge('quota_bytes', 'The value of --quota-bytes; 0: no quota.', (s) => s.bounds.quotaBytes ?? 0);
+  gauge('no_space', '1 at a head that refuses writes for lack of space.', (s) => {
+    return s.space.alarm === undefined ? 0 : 1;
   });
 }
 

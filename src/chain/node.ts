@@ -45,7 +45,7 @@ export interface NodeOptions {
   readonly chainId: number;
   readonly clock: Clock;
   readonly random: Random;
-  readonly usage?: ProcessUsage;
+  readonly usage?: ProcessUsage | undefined;
   readonly timing: Timing;
   readonly log: EventLog;
   /** Ask to be a member. */

@@ -24,6 +24,7 @@ import type { ChainEvent } from './protocol/events.js';
 import type { ChainEffect, ChainInput } from './protocol/inputs.js';
 import type { Token } from './protocol/messages.js';
 import { heartbeatOf } from './protocol/report.js';
+import { spaceReport } from './protocol/space.js';
 import type { Remembered } from './protocol/start.js';
 import type { NodeState } from './protocol/state.js';
 import { everyoneIn, mayPeerShow } from './protocol/views.js';
@@ -53,7 +54,7 @@ import { Hops } from './telemetry/hops.js';
 import { NodeMeter } from './telemetry/meter.js';
 import { NodeTracing } from './telemetry/tracing.js';
 import { Ticks } from './ticks.js';
-import { Vitals } from './vitals.js';
+import { needsProbes, Vitals } from './vitals.js';
 import { Watches } from './watches/watches.js';
 
 /** Starts a chain node on its log. Throws KeychainError CORRUPT if records of the store are missing. */
@@ -128,7 +129,7 @@ class NodeRuntime implements NodeHandle {
     const telemetry = options.telemetry ?? { meter: new NodeMeter() };
     this.meter = telemetry.meter;
     this.meter.incarnations += 1;
-    this.#vitals = new Vitals(options, this.meter.pausedAt);
+    this.#vitals = new Vitals(options, this.meter.pauses);
     this.#hops = new Hops((passage) => this.tracing.passed(passage));
     this.tracing = new NodeTracing(this.state, log, clock, telemetry, this.#hops);
     this.#pending = new PendingOperations(identity.id, chainId, (answered, result) =>
@@ -402,8 +403,10 @@ class NodeRuntime implements NodeHandle {
   #tick(): void {
     const now = this.#clock.monotonic();
     this.#vitals.ticked(now);
+    if (needsProbes(this.state)) this.#vitals.probe();
     this.#changes.look(now);
-    this.#loop.give({ type: 'Ticked', now, wall: this.#clock.wall() });
+    const space = { disk: this.#log.space(), dataBytes: this.#versions.index.bytes };
+    this.#loop.give({ type: 'Ticked', now, wall: this.#clock.wall(), space });
     const uses = this.#tickets.report(now);
     if (uses.length > 0) this.#loop.give({ type: 'TokensUsed', uses, now });
     this.#pending.expire(now);
@@ -447,7 +450,8 @@ class NodeRuntime implements NodeHandle {
     const { join, version = '', records = recordLevelKnown } = this.#options;
     const stuckMs = Math.max(this.#vitals.stuckMs, this.#links.faultMs(now));
     const beat = heartbeatOf(this.state, join, clusterId, now, stuckMs, lateMs);
-    return { ...beat, version, records, vitals: this.#vitals.report(now) };
+    const vitals = { ...this.#vitals.report(now), ...spaceReport(this.state) };
+    return { ...beat, version, records, vitals };
   }
 
   execute(operation: Operation): Promise<OperationResult> {
@@ -489,6 +493,8 @@ class NodeRuntime implements NodeHandle {
     this.#pending.failAll(
       new KeychainError('SHUTTING_DOWN', `${this.state.self.id} is shutting down`),
     );
+    // A pause that ends this incarnation may do so before its first tick.
+    this.#vitals.ticked(this.#clock.monotonic());
     this.#hops.close();
     this.tracing.close();
     this.#loop.close();

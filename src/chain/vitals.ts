@@ -1,9 +1,13 @@
 import { AwakeClock } from '../base/awake-clock.js';
 import type { Clock } from '../base/clock.js';
+import { type Peak, peakOf } from '../base/peak.js';
 import type { ProcessUsage } from '../base/process-usage.js';
 import type { Timing } from '../base/timing.js';
 import type { NodeVitals } from '../gen/keychaindb/v1/coordinator.js';
 import type { EventLog } from '../log/event-log.js';
+import type { SpaceReport } from './protocol/space.js';
+import type { NodeState } from './protocol/state.js';
+import { countsIn } from './protocol/views.js';
 
 /*
  * What a node measures about its disk, its process and its peers. It judges nothing: no limit fits all machines, so the coordinators
@@ -13,39 +17,39 @@ import type { EventLog } from '../log/event-log.js';
 export interface VitalsParts {
   readonly clock: Pick<Clock, 'monotonic'>;
   readonly timing: Pick<Timing, 'heartbeatMs' | 'detectionMs'>;
-  readonly log: Pick<EventLog, 'last' | 'synced' | 'space'>;
-  readonly usage?: ProcessUsage;
+  readonly log: Pick<EventLog, 'last' | 'synced' | 'space' | 'record'>;
+  readonly usage?: ProcessUsage | undefined;
 }
 
 /** A report covers this many milliseconds. */
 const windowMs = 1_000;
 const syncSamplesMax = 31;
+/** Milliseconds without a sync before a probe. */
+const probeMs = 400;
 /** Milliseconds for which a pause is reported. */
 const pauseMemoryMs = 30_000;
 /** A process that used this share of a core between two ticks was late because of its own work. */
 const busyShare = 0.1;
 
-interface Sample {
-  readonly at: number;
-  readonly ms: number;
-}
-
 export class Vitals {
   readonly #parts: VitalsParts;
-  readonly #pausedAt: number[];
+  readonly #pauses: Peak[];
   /** Times the disk: a pause of the process is not the disk's fault. */
   readonly #awake: AwakeClock;
+  readonly #startedAt: number;
   #syncingSince: number | undefined;
-  #syncs: Sample[] = [];
-  readonly #roundTrips = new Map<string, Sample>();
+  readonly #syncs: Peak[] = [];
+  #longestSync: Peak | undefined;
+  readonly #roundTrips = new Map<string, Peak>();
   #lastTick: { readonly at: number; readonly cpuMs: number } | undefined;
   #gap = { at: 0, ms: 0, isBusy: false };
 
-  /** @param pausedAt when the process stood still; the array outlives this incarnation, because a pause often ends one */
-  constructor(parts: VitalsParts, pausedAt: number[]) {
+  /** @param pauses of the process; the array outlives this incarnation, because a pause often ends one */
+  constructor(parts: VitalsParts, pauses: Peak[]) {
     this.#parts = parts;
-    this.#pausedAt = pausedAt;
+    this.#pauses = pauses;
     this.#awake = new AwakeClock(parts.clock, 2 * parts.timing.heartbeatMs);
+    this.#startedAt = this.#awake.monotonic();
   }
 
   /** The age of the running sync in milliseconds; 0: none runs. */
@@ -62,36 +66,48 @@ export class Vitals {
   synced(): void {
     const { log } = this.#parts;
     const at = this.#awake.monotonic();
-    if (this.#syncingSince !== undefined) this.#syncs.push({ at, ms: at - this.#syncingSince });
-    if (this.#syncs.length > syncSamplesMax) this.#syncs.shift();
+    if (this.#syncingSince !== undefined) {
+      const sync = { at, ms: at - this.#syncingSince };
+      this.#longestSync = peakOf(this.#longestSync, sync, 2 * windowMs);
+      if (this.#syncs.push(sync) > syncSamplesMax) this.#syncs.shift();
+    }
     this.#syncingSince = log.last.index > log.synced.index ? at : undefined;
+  }
+
+  /** Syncs an empty batch if the disk has been idle for a while. */
+  probe(): void {
+    const idleMs = this.#awake.monotonic() - (this.#syncs.at(-1)?.at ?? this.#startedAt);
+    if (this.#syncingSince !== undefined || idleMs < probeMs) return;
+    this.#parts.log.record([], { sync: true });
+    this.syncAsked();
   }
 
   /** A peer has granted a promise, `ms` after the request. */
   answered(peer: string, ms: number, at: number): void {
-    if (replaces({ at, ms }, this.#roundTrips.get(peer))) this.#roundTrips.set(peer, { at, ms });
+    this.#roundTrips.set(peer, peakOf(this.#roundTrips.get(peer), { at, ms }));
   }
 
   ticked(at: number): void {
     const { usage, timing } = this.#parts;
-    const pausedAt = this.#pausedAt;
+    const pauses = this.#pauses;
     this.#awake.monotonic();
     const cpuMs = usage?.cpuMs() ?? 0;
     const last = this.#lastTick ?? { at, cpuMs };
     this.#lastTick = { at, cpuMs };
     const ms = at - last.at;
     const gap = { at, ms, isBusy: cpuMs - last.cpuMs > busyShare * ms };
-    if (replaces(gap, this.#gap)) this.#gap = gap;
-    if (ms > timing.detectionMs / 2 && !gap.isBusy) pausedAt.push(at);
-    while (at - (pausedAt[0] ?? at) > pauseMemoryMs) pausedAt.shift();
+    this.#gap = peakOf(this.#gap, gap);
+    if (ms > timing.detectionMs / 2 + timing.heartbeatMs / 2 && !gap.isBusy) pauses.push(gap);
+    while (at - (pauses[0]?.at ?? at) > pauseMemoryMs) pauses.shift();
   }
 
-  report(now: number): NodeVitals {
+  report(now: number): Omit<NodeVitals, keyof SpaceReport> {
     const { log, usage } = this.#parts;
     const awake = this.#awake.monotonic();
     const recent = this.#syncs.filter(({ at }) => awake - at < windowMs);
     const syncs = (recent.length > 0 ? recent : this.#syncs.slice(-1)).map(({ ms }) => ms);
     const medianMs = syncs.sort((a, b) => a - b)[(syncs.length - 1) >> 1] ?? 0;
+    const syncMs = Math.max(medianMs, this.stuckMs);
     for (const [peer, { at }] of this.#roundTrips) {
       if (now - at > 2 * windowMs) this.#roundTrips.delete(peer);
     }
@@ -101,17 +117,24 @@ export class Vitals {
       diskTotalBytes: space?.totalBytes ?? 0,
       uptimeMs: Math.floor(usage?.uptimeMs() ?? 0),
       residentBytes: usage?.residentBytes() ?? 0,
-      syncMs: Math.max(medianMs, this.stuckMs),
+      syncMs,
+      syncPeakMs: Math.max(syncMs, this.#longestSync?.ms ?? 0),
       syncIsRecent: recent.length > 0 || this.#syncingSince !== undefined,
+      throttled: space?.isThrottled ?? false,
       roundTrips: Array.from(this.#roundTrips, ([peer, { ms }]) => ({ peer, ms })),
       tickGapMs: this.#gap.ms,
       busy: this.#gap.isBusy,
-      pauses: this.#pausedAt.length,
+      pauses: this.#pauses.length,
+      pauseMs: this.#pauses.at(-1)?.ms ?? 0,
     };
   }
 }
 
-/** A peak is kept for the length of the window. */
-function replaces(sample: Sample, peak: Sample | undefined): boolean {
-  return peak === undefined || sample.ms >= peak.ms || sample.at - peak.at >= windowMs;
+/**
+ * A node outside the chain must show that its disk is well before it may return. A node that waits for a commit must show that its
+ * disk is not as stuck as that of the member it waits for. An idle serving node leaves its disk alone.
+ */
+export function needsProbes({ seen, self, ledger, removed }: NodeState): boolean {
+  if (seen === undefined || removed) return false;
+  return !countsIn(seen, self) || ledger.last.index > ledger.watermark.index;
 }

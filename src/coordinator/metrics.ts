@@ -32,6 +32,16 @@ export function coordinatorMetrics(
       return membersByState(members, others);
     },
   );
+  metrics.gauge(
+    'keychaindb_member_delay_seconds',
+    'The delay of each member that is much slower than its peers, with the cause; other members have no series.',
+    () =>
+      coordinator
+        .nodes()
+        .flatMap(({ id: member, slow }) =>
+          slow ? [{ labels: { member, cause: slow.cause }, value: slow.delayMs / 1_000 }] : [],
+        ),
+  );
   metrics.queues(() => [
     { name: 'proposals', length: raft.waiting, limit: proposalsMax },
     { name: 'uncommitted_bytes', length: raft.state.uncommittedBytes, limit: uncommittedBytesMax },

@@ -1,4 +1,4 @@
-import { BehaviorSubject } from 'rxjs';
+import { BehaviorSubject, Subject } from 'rxjs';
 import { assert } from '../base/assert.js';
 import { RegistryCommand, RegistryResult, type View } from '../gen/keychaindb/v1/coordinator.js';
 import type { CommittedEntry, ReplicatedStateMachine } from '../raft/raft.js';
@@ -10,6 +10,8 @@ import { decodeRegistry, encodeRegistry } from './registry/snapshot.js';
 /** The registry on the Raft log, which gives every coordinator the same events in the same order. */
 export class RegistryMachine implements ReplicatedStateMachine {
   readonly state$ = new BehaviorSubject<RegistryState>(emptyRegistry);
+  /** The id in each command that adds a member, also if it was a member already. */
+  readonly added$ = new Subject<string>();
 
   get state(): RegistryState {
     return this.state$.value;
@@ -20,6 +22,8 @@ export class RegistryMachine implements ReplicatedStateMachine {
     const isNew = state !== this.state;
     if (isNew) assertView(this.state.view, state.view);
     if (isNew) this.state$.next(state);
+    const { command } = RegistryCommand.decode(entry.payload);
+    if (command?.$case === 'addMember' && reason === '') this.added$.next(command.value.id);
     return RegistryResult.encode({ reason, message, view: state.view }).finish();
   }
 

@@ -56,6 +56,8 @@ export interface CoordinatorHandle {
   members(): View;
   /** The status that the nodes report of themselves in heartbeats. Throws as `members` does. */
   chainStatus(): Pick<ChainStatusResponse, 'view' | 'nodes'>;
+  /** The nodes of `chainStatus`; never throws. */
+  nodes(): ChainStatusResponse['nodes'];
   /** The changes that an operator asks for. */
   readonly operator: Operator;
   /** Milliseconds since the present command was proposed here; undefined: none is being decided. */
@@ -137,6 +139,7 @@ class CoordinatorRuntime implements CoordinatorHandle {
     this.#subscriptions.push(
       leads$.subscribe(() => this.#give({ type: 'LeadershipChanged' })),
       this.view$.subscribe((view) => this.#give({ type: 'ViewApplied', view })),
+      registry.added$.subscribe((id) => this.#give({ type: 'MemberAdded', id })),
       group$.subscribe(() => this.#give({ type: 'GroupChanged' })),
     );
     const lateness = new Lateness(clock, lookMs);
@@ -154,6 +157,7 @@ class CoordinatorRuntime implements CoordinatorHandle {
     const known = (): Known => ({
       registry: registry.state,
       isLeader: raft.status.isCurrent,
+      address: raft.status.group.members.find(({ id }) => id === raft.id)?.address,
       isInformed: this.#isInformed(),
       coordinators: raft.status.group.members,
       addresses,
@@ -166,7 +170,7 @@ class CoordinatorRuntime implements CoordinatorHandle {
   }
 
   #effects(): Subscribers<CoordinatorEffect> {
-    const { random, prober, prepareRecords, timing } = this.#options;
+    const { raft, random, prober, prepareRecords, timing } = this.#options;
     return {
       propose: ({ command }) => this.#propose(command),
       createCluster: () => {
@@ -179,6 +183,8 @@ class CoordinatorRuntime implements CoordinatorHandle {
         this.#give({ type: 'StreamOverrun', stream });
         channel.close('the node does not keep up');
       },
+      handOver: () =>
+        void raft.change({ $case: 'transfer', value: '' }, { timeoutMs: commandTimeoutMs }),
       probe: ({ probed }) => {
         const beganAt = probed.probedAt;
         void prober
@@ -250,8 +256,12 @@ class CoordinatorRuntime implements CoordinatorHandle {
   }
 
   chainStatus(): Pick<ChainStatusResponse, 'view' | 'nodes'> {
-    const view = this.members();
-    return { view, nodes: nodesHeard(this.#state.detector, view, this.#awake.monotonic()) };
+    return { view: this.members(), nodes: this.nodes() };
+  }
+
+  nodes(): ChainStatusResponse['nodes'] {
+    const { view } = this.#options.registry.state;
+    return nodesHeard(this.#state.detector, view, this.#awake.monotonic());
   }
 
   close(): void {

@@ -1,5 +1,11 @@
-import { statfsSync } from 'node:fs';
+import { randomBytes } from 'node:crypto';
+import { rmSync, statfsSync, statSync } from 'node:fs';
+import { appendFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { systemClock } from '../base/clock.js';
 import type { DiskSpace } from './engine.js';
+import { storeBytes } from './store-size.js';
 
 /** The kernel answers from counters in memory. Undefined: it can't tell, e.g. because the directory is gone. */
 export function spaceOf(dir: string): DiskSpace | undefined {
@@ -11,5 +17,71 @@ export function spaceOf(dir: string): DiskSpace | undefined {
     return { freeBytes: Math.min(bavail * bsize, totalBytes), totalBytes };
   } catch {
     return undefined;
+  }
+}
+
+/** All reserves of a server together have at most so many bytes, and at most a tenth of the file system. */
+const reserveBytesMax = 64 << 20;
+/** A small store needs little for its repair: its reserve has this size, and twice that of the store. */
+const reserveBytesMin = 1 << 20;
+/** Bytes that are added at a time, so that the syncs of the store hardly notice. */
+const stepBytesMax = 8 << 20;
+/** With so many free bytes, a reading is trusted for so many milliseconds. */
+const plentyBytes = 2 ** 30;
+const trustedMs = 25;
+
+/**
+ * A file beside a store that holds space for the day on which another program fills the disk. The file is deleted just before a
+ * write would fail, because the other program would take any space that is freed earlier. The store can then still open, and take
+ * deletions. The file grows back when the disk has room.
+ */
+export class Reserve {
+  readonly #dir: string;
+  readonly #file: string;
+  readonly #share: number;
+  #trustedUntil = 0;
+  #growing: Promise<void> | undefined;
+
+  /** @param share this store's part of the server's reserve */
+  constructor(dir: string, share: number) {
+    this.#dir = dir;
+    this.#file = join(dir, 'reserve');
+    this.#share = share;
+  }
+
+  /** Call this before the store writes about so many bytes. */
+  releaseFor(bytes: () => number): void {
+    const now = systemClock.monotonic();
+    if (now < this.#trustedUntil) return;
+    const free = spaceOf(this.#dir)?.freeBytes ?? Infinity;
+    if (free > plentyBytes) this.#trustedUntil = now + trustedMs;
+    else if (free < bytes() + reserveBytesMin) rmSync(this.#file, { force: true });
+  }
+
+  /** Adds one step, if the disk can spare it. Never rejects: after a failure the next call tries again. */
+  grow(): Promise<void> {
+    this.#growing ??= this.#addStep()
+      .catch(() => undefined)
+      .finally(() => {
+        this.#growing = undefined;
+      });
+    return this.#growing;
+  }
+
+  async settled(): Promise<void> {
+    await this.#growing;
+  }
+
+  async #addStep(): Promise<void> {
+    const { freeBytes = 0, totalBytes = 0 } = spaceOf(this.#dir) ?? {};
+    const ofServer = Math.min(reserveBytesMax, totalBytes / 10);
+    const most = Math.floor(ofServer * this.#share);
+    const size = statSync(this.#file, { throwIfNoEntry: false })?.size ?? 0;
+    if (size >= most) return;
+    const wanted = Math.min(most, reserveBytesMin + 2 * storeBytes(this.#dir));
+    const step = Math.min(wanted - size, stepBytesMax);
+    if (step <= 0 || freeBytes - step < 2 * ofServer) return;
+    // A file system that compresses would keep no space for zeros.
+    await appendFile(this.#file, await promisify(randomBytes)(step));
   }
 }

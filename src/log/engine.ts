@@ -21,6 +21,8 @@ export interface ScanRange {
 export interface DiskSpace {
   readonly freeBytes: number;
   readonly totalBytes: number;
+  /** The engine holds writes back until its compactions have caught up. */
+  readonly isThrottled?: boolean;
 }
 
 /**

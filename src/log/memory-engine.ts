@@ -1,6 +1,6 @@
 import { fromMapKey, toMapKey } from '../base/bytes.js';
 import { type Clock, pause } from '../base/clock.js';
-import type { Page, ScanRange, StorageEngine, StoredRecord, WriteOp } from './engine.js';
+import type { DiskSpace, Page, ScanRange, StorageEngine, StoredRecord, WriteOp } from './engine.js';
 
 /** Records in a page: few, so that tests meet the ends of pages. */
 const pageRecords = 3;
@@ -18,6 +18,12 @@ export interface MemoryEngineOptions {
    * read up to its first torn record. Without this option, none.
    */
   readonly survivors?: (batches: number) => number;
+}
+
+/** The size of a file system, and what other programs take of it. */
+interface FileSystem {
+  readonly totalBytes: number;
+  readonly takenBytes: number;
 }
 
 interface Change {
@@ -43,6 +49,8 @@ export class MemoryEngine implements StorageEngine {
   #failure: Error | undefined;
   #failsAll = false;
   #lies: boolean;
+  #extraSyncMs = 0;
+  #space: FileSystem | undefined;
   #last: Promise<void> = Promise.resolve();
 
   constructor(options: MemoryEngineOptions = {}, content?: ReadonlyMap<string, Uint8Array>) {
@@ -73,11 +81,12 @@ export class MemoryEngine implements StorageEngine {
     this.#unsynced.push(changes);
     const upTo = this.#madeDurable + this.#unsynced.length;
     const milliseconds = sync ? this.#options.syncMs?.() : this.#options.writeMs?.();
+    const extraMs = sync ? this.#extraSyncMs : 0;
     const before = this.#last;
     const failure = sync || this.#failsAll ? this.#failure : undefined;
     this.#last = (async () => {
       await before;
-      await this.#delay(milliseconds ?? 0);
+      await this.#delay((milliseconds ?? 0) + extraMs);
       if (this.#crashed) return never();
       if (failure !== undefined) throw failure;
       if (sync && !this.#lies) this.#makeDurable(upTo);
@@ -132,6 +141,8 @@ export class MemoryEngine implements StorageEngine {
     const next = new MemoryEngine(this.#options, options.power ? this.#durable : this.#values);
     next.#highWater = options.power ? this.#durableHighWater : this.#highWater;
     next.#durableHighWater = next.#highWater;
+    next.#extraSyncMs = this.#extraSyncMs;
+    next.#space = this.#space;
     return next;
   }
 
@@ -147,6 +158,24 @@ export class MemoryEngine implements StorageEngine {
     copy.#highWater = this.#highWater;
     copy.#durableHighWater = this.#highWater;
     return copy;
+  }
+
+  /** From now on each sync takes so many milliseconds longer. */
+  slowSyncs(milliseconds: number): void {
+    this.#extraSyncMs = milliseconds;
+  }
+
+  /** From now on `space` answers for this file system; undefined: it does not know. */
+  setSpace(space: FileSystem | undefined): void {
+    this.#space = space;
+  }
+
+  space(): DiskSpace | undefined {
+    if (this.#space === undefined) return undefined;
+    const { totalBytes, takenBytes } = this.#space;
+    let freeBytes = totalBytes - takenBytes;
+    for (const [key, value] of this.#values) freeBytes -= key.length + value.length;
+    return { freeBytes: Math.max(0, freeBytes), totalBytes };
   }
 
   /** From now on every synced write rejects. */

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { RocksDatabase, RocksIterator } from 'rocksdb';
 import { asBuffer, fromHex, noBytes, toHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
-import { spaceOf } from './disk-space.js';
+import { Reserve, spaceOf } from './disk-space.js';
 import type { DiskSpace, Page, ScanRange, StorageEngine, StoredRecord, WriteOp } from './engine.js';
 import { RocksBatches } from './rocks-batches.js';
 import { databaseAt } from './rocks-binding.js';
@@ -15,6 +15,8 @@ const cacheBytes = 8 << 20;
 const writeBufferBytes = 16 << 20;
 /** Milliseconds between two looks at RocksDB's count of background errors. */
 const backgroundCheckMs = 1_000;
+/** A write that takes so many of these intervals fails, so that the process exits and its supervisor notices. */
+const hungChecks = 60;
 /** Bytes of records that are read at a time. */
 const pageBytesMax = 256 << 10;
 /**
@@ -22,6 +24,11 @@ const pageBytesMax = 256 << 10;
  * has merged, and only an open table can still be read. The binding takes -1, all, as an unsigned number.
  */
 const allFiles = 0xff_ff_ff_ff;
+
+interface OpenOptions {
+  readonly readOnly?: boolean;
+  readonly reserveShare?: number;
+}
 
 /** StorageEngine on RocksDB or LevelDB (rocks-binding.ts), in `dir`; the high-water file stands beside the database. */
 export class RocksEngine implements StorageEngine {
@@ -39,22 +46,32 @@ export class RocksEngine implements StorageEngine {
   #stuck = false;
   /** Rejects each write that is under way. */
   readonly #writes = new Set<(error: Error) => void>();
+  /** The oldest of them at the last check, and the checks that it has lasted. */
+  #oldest: { readonly write: unknown; readonly checks: number } = { write: undefined, checks: 0 };
+  readonly #reserve: Reserve | undefined;
   #failure: Error | undefined;
   readonly #poll = setInterval(() => this.#checkBackground(), backgroundCheckMs).unref();
 
-  private constructor(db: RocksDatabase, dir: string) {
+  private constructor(db: RocksDatabase, dir: string, reserve: Reserve | undefined) {
     this.#db = db;
+    this.#reserve = reserve;
     this.#batches = new RocksBatches(db);
     this.#dir = dir;
     this.#highWaterFile = join(dir, 'high-water');
   }
 
-  /** `readOnly`: opens the store as it is at this moment, beside the process that writes it. Rejects as `openError` says. */
+  /**
+   * `readOnly`: opens the store as it is at this moment, beside the process that writes it. `reserveShare`: keeps a reserve
+   * (disk-space.ts). Rejects as `openError` says.
+   */
   static async open(
     dir: string,
-    { readOnly = false }: { readonly readOnly?: boolean } = {},
+    { readOnly = false, reserveShare }: OpenOptions = {},
   ): Promise<RocksEngine> {
     const location = join(dir, 'store');
+    const reserve = reserveShare === undefined ? undefined : new Reserve(dir, reserveShare);
+    // Opening turns the write-ahead logs into a table.
+    reserve?.releaseFor(() => 2 * writeBufferBytes);
     const db = databaseAt(location);
     const kept = readOnly ? undefined : await emptyIfMarked(dir);
     const options = {
@@ -68,7 +85,8 @@ export class RocksEngine implements StorageEngine {
     await new Promise<void>((resolve, reject) => {
       db.open(options, (error) => (error ? reject(openError(dir, error)) : resolve()));
     });
-    const engine = new RocksEngine(db, dir);
+    const engine = new RocksEngine(db, dir, reserve);
+    void reserve?.grow();
     if (kept !== undefined) {
       await engine.write(kept, { sync: true });
       await rm(join(dir, marker));
@@ -115,7 +133,13 @@ export class RocksEngine implements StorageEngine {
   }
 
   space(): DiskSpace | undefined {
-    return spaceOf(this.#dir);
+    const space = spaceOf(this.#dir);
+    const isThrottled =
+      this.#writes.size > 0 &&
+      this.property('rocksdb.is-write-stopped') +
+        this.property('rocksdb.actual-delayed-write-rate') >
+        0;
+    return space && { ...space, isThrottled };
   }
 
   get(key: Uint8Array): Promise<Uint8Array | undefined> {
@@ -132,6 +156,7 @@ export class RocksEngine implements StorageEngine {
   write(ops: readonly WriteOp[], options: { readonly sync: boolean }): Promise<void> {
     return new Promise((resolve, reject) => {
       if (this.#failure !== undefined) throw this.#failure;
+      this.#reserve?.releaseFor(() => bytesOf(ops));
       this.#open += 1;
       this.#writes.add(reject);
       this.#batches.write(ops, options, (error) => {
@@ -190,6 +215,7 @@ export class RocksEngine implements StorageEngine {
 
   reclaim({ gte, lt }: Pick<ScanRange, 'gte' | 'lt'>): Promise<void> {
     return new Promise((resolve, reject) => {
+      this.#reserve?.releaseFor(() => 2 * writeBufferBytes);
       this.#open += 1;
       this.#db.compactRange(asBuffer(gte), asBuffer(lt), (error) => {
         this.#release();
@@ -233,6 +259,7 @@ export class RocksEngine implements StorageEngine {
     if (this.#closed) return;
     this.#closed = true;
     clearInterval(this.#poll);
+    await this.#reserve?.settled();
     if (this.#open > 0) {
       await new Promise<void>((resolve) => {
         this.#idle = resolve;
@@ -247,8 +274,18 @@ export class RocksEngine implements StorageEngine {
 
   /** The binding hides failed flushes and compactions: RocksDB tries them again for ever, and writes stall. So they fail the writes. */
   #checkBackground(): void {
-    if (!(this.property('rocksdb.background-errors') > 0)) return;
-    const what = `RocksDB could not write a table of the store in ${this.#dir} in the background`;
+    void this.#reserve?.grow();
+    const [write] = this.#writes;
+    const isSame = write !== undefined && write === this.#oldest.write;
+    this.#oldest = { write, checks: isSame ? this.#oldest.checks + 1 : 0 };
+    if (this.#oldest.checks >= hungChecks) {
+      this.#fail(`a write to the store in ${this.#dir} has not ended for a minute`);
+    } else if (this.property('rocksdb.background-errors') > 0) {
+      this.#fail(`RocksDB could not write a table of the store in ${this.#dir} in the background`);
+    }
+  }
+
+  #fail(what: string): void {
     this.#failure ??= new KeychainError(
       'INTERNAL',
       `${what}: look at the disk and its free space, then start this process again`,
@@ -260,6 +297,13 @@ export class RocksEngine implements StorageEngine {
     this.#open -= 1;
     if (this.#open === 0) this.#idle?.();
   }
+}
+
+function bytesOf(ops: readonly WriteOp[]): number {
+  return ops.reduce(
+    (sum, op) => sum + op.key.length + (op.type === 'put' ? op.value.length : 0),
+    0,
+  );
 }
 
 /** The file that marks a store to be emptied, and holds the records that the new store keeps. */

@@ -34,6 +34,12 @@ export function isServing({ state }: Member): boolean {
   return state === MemberState.SERVING || state === MemberState.LASTSRV;
 }
 
+/** R31: why the head refuses writes that grow the data; '' if it takes them. */
+export function noSpaceOf({ view, nodes }: Pick<ChainStatusResponse, 'view' | 'nodes'>): string {
+  const [head] = view?.members ?? [];
+  return (head && heardOf(head, nodes)?.vitals?.noSpace) ?? '';
+}
+
 /** Head to tail, then those outside the chain. */
 export function participantsOf(
   { view, nodes }: ChainStatusResponse,

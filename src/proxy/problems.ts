@@ -5,8 +5,9 @@ import {
   type CoordinatorStatus,
   MemberState,
   type NodeStatus,
+  type Slowness,
 } from '../gen/keychaindb/v1/coordinator.js';
-import { isServing, type Participant } from './participants.js';
+import { isServing, noSpaceOf, type Participant } from './participants.js';
 
 /*
  * What is wrong with a cluster, and how to repair it. Three rules hold for all advice:
@@ -31,7 +32,10 @@ export const problemKinds = [
   'node-waiting',
   'node-joining',
   'node-idle',
+  'node-slow',
   'disk-stuck',
+  'disk-low',
+  'no-space',
   'peers-apart',
   'version-unknown',
   'store-damaged',
@@ -70,6 +74,9 @@ const lagMax = 1_000;
 /** Milliseconds for which a healthy serving node may miss from the newest view, or wait for its disk. */
 const idleMsMax = 500;
 const stuckMsMax = 2_000;
+/** Space is low when this part of a disk or quota is left for writes; of a large disk, when so many bytes are. */
+const lowShare = 0.2;
+const lowBytesMax = 2 * 2 ** 30;
 
 export function problemsIn(situation: Situation): readonly Problem[] {
   const { participants, chain, cluster } = situation;
@@ -82,6 +89,7 @@ export function problemsIn(situation: Situation): readonly Problem[] {
     ...coordinators.flatMap((each) => coordinatorProblem(each, undefined, situation) ?? []),
     ...groupProblems(situation),
     ...chainProblems(situation, own),
+    ...spaceProblems(situation),
     ...chain.refused.map(({ process, message, remedy }) =>
       lasting('version-unknown', process, message, [step(remedy)]),
     ),
@@ -154,6 +162,10 @@ function nodeProblem(participant: Participant, situation: Situation): Problem | 
   const { member, heard, coordinator, isDown } = participant;
   const { id, state, drained, spare, note } = member;
   if (state === MemberState.LASTSRV) return lastServingProblem(participant, situation);
+  // A node with a hung disk can't store its eviction, and so counts as offline although its server runs.
+  const slow = situation.chain.nodes.find((node) => node.id === id)?.slow;
+  const runs = !isDown || coordinator?.answered === true;
+  if (slow !== undefined && runs && !drained) return slowProblem(participant, slow, situation);
   // A drained node was taken out on purpose. But the vote of a stopped server is missed.
   if (isDown && (!drained || coordinator !== undefined)) return downProblem(participant, situation);
   if (drained || (spare && state === MemberState.WAITING)) return undefined;
@@ -174,6 +186,67 @@ function nodeProblem(participant: Participant, situation: Situation): Problem | 
     id,
     `${id} serves, and the coordinator that answers has not heard it yet`,
   );
+}
+
+const slowCauses: Readonly<Record<string, { readonly what: string; readonly check: string }>> = {
+  disk: { what: 'needs # for a sync', check: 'disk' },
+  process: {
+    what: 'waits # for the processor',
+    check: 'processor limit and the load on the machine',
+  },
+  network: { what: 'needs # for an answer', check: 'network link' },
+  pauses: { what: 'stands still again and again, last for #', check: 'memory and the host' },
+};
+
+function slowProblem({ member }: Participant, slow: Slowness, situation: Situation): Problem {
+  const { id, address, spare } = member;
+  const { cause, delayMs, othersMs, probationSeconds } = slow;
+  const { what = 'is late by #', check = 'machine' } = slowCauses[cause] ?? {};
+  const measured = `${id} ${what.replace('#', `${delayMs} ms`)}; the others need at most ${othersMs} ms`;
+  const repair = step(`check the ${check} of ${id}`);
+  if (isServing(member)) return lasting('node-slow', id, measured, [repair]);
+  const message = `${measured}. It is out of the chain until it has been well for ${probationSeconds} s more`;
+  const add = clientCommand(
+    situation,
+    ['chain', 'add', ...(spare ? ['--spare'] : [])],
+    [id, address],
+  );
+  return lasting('node-slow', id, message, [repair, step('or admit it at once', add)]);
+}
+
+function spaceProblems(situation: Situation): readonly Problem[] {
+  const steps = [
+    step('make room on the disks, enlarge them, or raise --quota-bytes'),
+    step(
+      'or delete keys, and then compact the history',
+      clientCommand(situation, ['compact'], ['REVISION']),
+    ),
+  ];
+  const noSpace = noSpaceOf(situation.chain);
+  if (noSpace !== '') {
+    return [lasting('no-space', '', `writes that add data are refused: ${noSpace}`, steps)];
+  }
+  return situation.participants.flatMap(({ member: { id }, heard }) => {
+    if (heard?.vitals === undefined) return [];
+    const {
+      diskRoomBytes = Infinity,
+      diskFreeBytes,
+      diskTotalBytes,
+      dataBytes,
+      quotaBytes,
+    } = heard.vitals;
+    if (diskRoomBytes < Math.min(lowShare * diskTotalBytes, lowBytesMax)) {
+      const message = `the disk of ${id} has ${mebibytes(diskFreeBytes)} free, of which ${mebibytes(diskRoomBytes)} are left for writes`;
+      return lasting('disk-low', id, message, steps);
+    }
+    if (quotaBytes === 0 || dataBytes < (1 - lowShare) * quotaBytes) return [];
+    const message = `the data of ${id} takes ${mebibytes(dataBytes)} of its quota of ${mebibytes(quotaBytes)}`;
+    return lasting('disk-low', id, message, steps);
+  });
+}
+
+function mebibytes(bytes: number): string {
+  return `${(bytes / 2 ** 20).toFixed(1)} MiB`;
 }
 
 function downProblem(participant: Participant, situation: Situation): Problem {

@@ -5,9 +5,10 @@ import {
   type Member,
   MemberState,
   type NodeVitals,
+  type Slowness,
 } from '../gen/keychaindb/v1/coordinator.js';
 import { stateName } from '../telemetry/view-spans.js';
-import { isServing, type Participant, participantsOf } from './participants.js';
+import { isServing, noSpaceOf, type Participant, participantsOf } from './participants.js';
 import { type Problem, problemsIn } from './problems.js';
 
 /** The overview for an operator: `keychaindb status -o json` and GET /v1/status (docs/cli.md). */
@@ -18,6 +19,8 @@ export interface StatusReport {
   /** The coordinators' leader; empty: none. */
   readonly leader: string;
   readonly term: string;
+  /** Why writes that grow the data are refused; '' if they are taken. */
+  readonly noSpace: string;
   /** Empty if the roles run as separate processes. */
   readonly servers: readonly ServerRow[];
   readonly nodes: readonly NodeRow[];
@@ -69,6 +72,8 @@ export interface NodeRow {
   readonly syncMs: number | null;
   readonly uptimeMs: number | null;
   readonly residentBytes: number | null;
+  /** How the node is slower than its peers; `null` if it is not. */
+  readonly slow: Slowness | null;
   readonly version: string;
 }
 
@@ -124,8 +129,9 @@ export function statusReport(
     lineage: String(view?.lineage ?? 0),
     leader: cluster.leader,
     term: String(cluster.term),
+    noSpace: noSpaceOf(chain),
     servers: servers.map((server) => serverRow(server, members)),
-    nodes: participants.map((participant) => nodeRow(participant, members)),
+    nodes: participants.map((participant) => nodeRow(participant, chain)),
     coordinators: cluster.coordinators.map(coordinatorRow),
     problems,
   };
@@ -153,7 +159,8 @@ function stateOf({ member, isDown, substitute }: Participant): string {
   return spare ? 'spare' : 'waiting';
 }
 
-function nodeRow({ member, heard }: Participant, members: readonly Member[]): NodeRow {
+function nodeRow({ member, heard }: Participant, chain: ChainStatusResponse): NodeRow {
+  const members = chain.view?.members ?? [];
   const { id, address, incarnation, since, drained, spare, note } = member;
   return {
     ...{ id, address, state: stateName(member.state), role: roleOf(member, members) },
@@ -175,6 +182,7 @@ function nodeRow({ member, heard }: Participant, members: readonly Member[]): No
     comparedIndex: heard === undefined ? null : String(heard.comparedIndex),
     comparedRevision: heard === undefined ? null : String(heard.comparedIndex),
     ...vitalsRow(heard?.vitals),
+    slow: chain.nodes.find((node) => node.id === id)?.slow ?? null,
     version: heard?.version ?? '',
   };
 }

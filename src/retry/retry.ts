@@ -113,7 +113,7 @@ export const meanings: Readonly<Record<Reason, Meaning>> = {
   SHUTTING_DOWN: again,
   DEADLINE: again,
   OUTCOME_UNKNOWN: doubtful,
-  DISK_FULL: doubtful,
+  DISK_FULL: final,
   CORRUPT: doubtful,
   INTERNAL: doubtful,
 };

@@ -1,4 +1,5 @@
 import type { Cancel, Clock } from '../base/clock.js';
+import type { ProcessUsage } from '../base/process-usage.js';
 import type { Random } from '../base/random.js';
 import type { DataFolder, FolderKind, Identity } from '../log/data-folder.js';
 import type { WriteOp } from '../log/engine.js';
@@ -19,6 +20,8 @@ import type { WallTime } from '../telemetry/wall-time.js';
 export interface Host {
   readonly clock: Clock;
   readonly random: Random;
+  /** Absent: the process is never taken for busy. */
+  readonly usage?: ProcessUsage;
   readonly network: Network;
   readonly handshake: Handshake;
   readonly memory: CallMemory;

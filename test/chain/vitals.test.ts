@@ -5,7 +5,9 @@ import { Vitals } from '../../src/chain/vitals.js';
 function setUp() {
   const time = { now: 0, cpuMs: 0 };
   const entry = { generation: 1, index: 1 };
-  const log = { last: entry, synced: entry, space: () => ({ freeBytes: 3, totalBytes: 10 }) };
+  const probes: number[] = [];
+  const space = () => ({ freeBytes: 3, totalBytes: 10 });
+  const log = { last: entry, synced: entry, space, record: () => probes.push(time.now) };
   const usage = { cpuMs: () => time.cpuMs, uptimeMs: () => time.now, residentBytes: () => 7 };
   const clock = { monotonic: () => time.now };
   const vitals = new Vitals({ clock, timing: timingDefault, log, usage }, []);
@@ -23,13 +25,19 @@ function setUp() {
     vitals.synced();
   };
   tick(0);
-  return { vitals, time, tick, run, sync, report: () => vitals.report(time.now) };
+  return { vitals, probes, time, tick, run, sync, report: () => vitals.report(time.now) };
 }
 
 t.test('the sync time is the median of the last second, and then the last one', async (t) => {
   const { sync, run, report } = setUp();
   for (const ms of [2, 300, 3, 1, 4]) sync(ms);
-  t.has(report(), { syncMs: 3, syncIsRecent: true, diskFreeBytes: 3, diskTotalBytes: 10 });
+  t.has(report(), {
+    syncMs: 3,
+    syncPeakMs: 300,
+    syncIsRecent: true,
+    diskFreeBytes: 3,
+    diskTotalBytes: 10,
+  });
   run(1_000);
   t.has(report(), { syncMs: 4, syncIsRecent: false, uptimeMs: 1_310, residentBytes: 7 });
 });
@@ -45,6 +53,17 @@ t.test('a sync that hangs counts from its start, but not through a pause', async
   t.equal(vitals.stuckMs, 2_200);
   vitals.synced();
   t.equal(vitals.stuckMs, 0);
+});
+
+t.test('a probe syncs only a disk that has been idle', async (t) => {
+  const { vitals, probes, run, sync } = setUp();
+  sync(5);
+  for (let i = 0; i < 10; i += 1) {
+    run(100);
+    vitals.probe();
+  }
+  t.same(probes, [405]);
+  t.equal(vitals.stuckMs, 600, 'a probe that hangs shows a hung disk');
 });
 
 t.test('a late tick is a pause only if the process did not work meanwhile', async (t) => {

@@ -39,7 +39,7 @@ t.test('only a process that was taken for dead and lives is a mistake', async (t
   const next = (incarnation: number): number => {
     noteMistake(
       pace,
-      beatOf('a', { process: 1, incarnation: incarnation - 1 }),
+      new Map([['a', { beat: beatOf('a', { process: 1, incarnation: incarnation - 1 }) }]]),
       beatOf('a', { process: 1, incarnation }),
       0,
     );

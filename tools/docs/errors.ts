@@ -47,7 +47,8 @@ const meanings: Readonly<Record<Reason, string>> = {
   ROLE_NEEDED: 'The role in the certificate may not make this call.',
   FOREIGN_PAGE: 'The origin is not in `--cors`, or the host is not in `--host-whitelist`.',
   OVERLOADED: 'A queue is full. Nothing was applied: back off and retry.',
-  DISK_FULL: 'The disk is full: the process exits, or does not start.',
+  DISK_FULL:
+    'A disk is nearly full, or the data has reached `--quota-bytes`: the write was not applied.',
   NO_LEADER: 'The coordinators have no leader. Nothing was applied.',
   CHANGE_PENDING: 'Another change of the coordinators is under way. Nothing was applied.',
   TRANSFER_FAILED: 'No other coordinator took over in time; the leader stays.',

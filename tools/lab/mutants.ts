@@ -40,10 +40,12 @@ const roomTests: Readonly<Record<string, readonly string[]>> = {
     'coordinator/name-holder.test.js',
     'coordinator/older-copy.test.js',
     'coordinator/flapping.test.js',
+    'coordinator/slowness.test.js',
     'coordinator/runtime.test.js',
   ],
   chain: [
     'chain/core.test.js',
+    'chain/space.test.js',
     'chain/states.test.js',
     'chain/local-reads.test.js',
     'chain/compact.test.js',

@@ -35,6 +35,7 @@ import {
   repeatLateQuery,
 } from './read.js';
 import { dropLog, onBaseWritten, onChunksStored, onInstalled } from './snapshot.js';
+import { noteRoom, tickSpace } from './space.js';
 import type { ClockReading, NodeState } from './state.js';
 import { onStatesAsked, showStates } from './states.js';
 import { prolongTokens, reportTokens } from './tokens.js';
@@ -64,6 +65,7 @@ export function step(state: NodeState, input: ChainInput, changes?: StoreChanges
   switch (input.type) {
     case 'Ticked':
       onTick(turn, input.now, input.wall);
+      if (input.space !== undefined) tickSpace(turn, input.space, input.now);
       break;
     case 'ViewPersisted':
       onViewPersisted(turn, input.view, input.now);
@@ -205,6 +207,7 @@ function onPeerSaid(turn: Turn, message: PeerMessage, now: number): void {
       return;
     case 'promiseGrant':
       onPromiseGrant(turn, from, message.message.value.nonce, now);
+      noteRoom(state, from.id, message.message.value.diskRoomBytes);
       tryActivate(turn, now);
       afterReadLeaseChange(turn, now);
       return;

@@ -28,6 +28,7 @@ import { type Ledger, stagedVersionsOf } from '../ledger/ledger.js';
 import { historyFromAfter } from './history.js';
 import { whyNoRoom } from './leases.js';
 import type { Evaluated, Refusal, WriteRequest } from './messages.js';
+import { whyNoSpace } from './space.js';
 import type { NodeState } from './state.js';
 import type { Turn } from './turn.js';
 import { bytesOf, waitFor } from './waiting-writes.js';
@@ -106,7 +107,7 @@ export class Draft {
     const { record, results } = operationOf(asked).decide(asked.value, next, found, this.#limits);
     if (stored.lacksValues) return undefined;
     if (levelOf(record) > active.records) return tooNew;
-    const full = whyNoRoom(ledger, record);
+    const full = whyNoRoom(ledger, record) ?? whyNoSpace(this.#state, record, this.bytes);
     if (full !== undefined) return full;
     if (record.$case === 'compacted') this.#compacted = record.value.revision;
     const revision = isOld ? next : revisionAfter(this.#revision, record);

@@ -16,11 +16,17 @@ import type {
   WriteAnswer,
   WriteRequest,
 } from './messages.js';
+import type { SpaceReading } from './state.js';
 import type { Name } from './views.js';
 
 /** Everything that the core reacts to. `now`: monotonic milliseconds, read when the shell hands the input over. */
 export type ChainInput =
-  | { readonly type: 'Ticked'; readonly now: number; readonly wall: number }
+  | {
+      readonly type: 'Ticked';
+      readonly now: number;
+      readonly wall: number;
+      readonly space?: SpaceReading;
+    }
   /** The view is already on the disk. */
   | { readonly type: 'ViewPersisted'; readonly view: View; readonly now: number }
   | {

@@ -69,7 +69,10 @@ export function onPromiseRequest(turn: Turn, from: Name, message: PeerMessage, n
     to: member,
     message: {
       header: headerTo(state, from),
-      message: { $case: 'promiseGrant', value: { nonce } },
+      message: {
+        $case: 'promiseGrant',
+        value: { nonce, diskRoomBytes: state.space.diskRoomBytes },
+      },
     },
   });
 }

@@ -6,6 +6,7 @@ import type { Ledger } from '../ledger/ledger.js';
 import { everythingKept, type Kept, type LogBounds } from '../ledger/log-range.js';
 import { type ComparePace, comparePaceDefault, emptyComparison } from './comparison.js';
 import { logBoundsDefault, sessionSilenceMs } from './limits.js';
+import { unknownSpace } from './space.js';
 import type { NodeIdentity, NodeState, NodeTiming } from './state.js';
 import { everyoneIn, nameKey } from './views.js';
 
@@ -84,6 +85,7 @@ export function startState(
     lastTick: undefined,
     lastPromiseRound: Number.NEGATIVE_INFINITY,
     historyMarks: [],
+    space: unknownSpace(),
     silence: { afterMs: silenceMs, marks: [], lookAt: now, found: [], through: 0 },
     leaseTimes: {
       ends: new WeakMap(),

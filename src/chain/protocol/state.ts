@@ -154,6 +154,33 @@ export interface TailQuery {
   readonly covers: readonly ParkedRead[];
 }
 
+/** What the shell measures at each tick. */
+export interface SpaceReading {
+  readonly disk: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
+  /** Of all kept versions. */
+  readonly dataBytes: number;
+}
+
+/** How much the disks and the quota can still take (R31). */
+export interface Space {
+  reading: SpaceReading;
+  /** Of this node's disk; undefined: not known. */
+  diskRoomBytes: number | undefined;
+  /** By member id: the value of `ledger.bytes` at which its disk is short. */
+  readonly diskLimits: Map<string, number>;
+  /** The value of `ledger.bytes` at which the data reaches the quota. */
+  quotaLimit: number;
+  /** Head only: writes are refused. It began at this time, with this beginning of history, in this epoch. */
+  alarm: Alarm | undefined;
+}
+
+interface Alarm {
+  readonly why: string;
+  readonly since: number;
+  readonly historyFrom: number;
+  readonly epoch: number;
+}
+
 export interface Counters {
   queriesAnswered: number;
   queriesSent: number;
@@ -252,4 +279,5 @@ export interface NodeState {
   readonly historyMarks: HistoryMark[];
   readonly silence: Silence;
   readonly leaseTimes: LeaseTimes;
+  readonly space: Space;
 }

@@ -49,12 +49,14 @@ export function onWritesReceived(
     return;
   }
   const draft = new Draft(state, Math.max(ledger.lastAt, wall));
+  const { alarm } = state.space;
   for (const write of writes) {
     if (now >= write.deadline) continue;
     const refusal = whyNotPermitted(state, write.claim);
     if (refusal === undefined) admit(turn, draft, write);
     else refuse(turn, write.token, hasReadLease(state, now) ? refusal : uncertain);
   }
+  if (state.space.alarm !== alarm) turn.effect({ type: 'beat' });
   draft.appendTo(turn);
   commitWhatMay(turn, now);
 }

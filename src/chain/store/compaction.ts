@@ -6,12 +6,19 @@ import { ChainRecord, type Envelope } from '../../gen/keychaindb/v1/log.js';
 import { type EventLog, isDamage, type LogBlock } from '../../log/event-log.js';
 import { blockKey, blockPrefix, rangeOfPrefix, versionPrefix } from '../../log/keys.js';
 import { cutAfter } from '../ledger/epoch-ranges.js';
-import { commitThrough, revisionOf, sortExpired, stageBlock } from '../ledger/fold.js';
+import {
+  commitThrough,
+  emptyRevision,
+  revisionOf,
+  sortExpired,
+  stageBlock,
+} from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';
 import type { LogBounds } from '../ledger/log-range.js';
 import type { ChainInput } from '../protocol/inputs.js';
 import { logBoundsDefault } from '../protocol/limits.js';
 import { fillOf, isBaseDue, isWorthBase } from '../protocol/retention.js';
+import { canRewrite, isTight } from '../protocol/space.js';
 import type { NodeState } from '../protocol/state.js';
 import { deleteRecords, readWholeBase, recordBase, type WholeBase } from './base.js';
 import { type CommittedPart, RecordChanges } from './commit-changes.js';
@@ -79,6 +86,8 @@ export class Compaction {
   #deletedBytes = 0;
   /** Callers of `reclaim` that wait: the work goes on without rests. */
   #hurried = 0;
+  /** The beginning of history when space was last freed because it was short (R31). */
+  #reclaimedFrom = emptyRevision;
 
   constructor(parts: CompactionParts, options: CompactionOptions) {
     this.#parts = parts;
@@ -95,10 +104,18 @@ export class Compaction {
 
   /** Starts a run if there is something to do. */
   look(): void {
-    const { clock } = this.#parts;
+    const { clock, state, versions, failed } = this.#parts;
     if (this.isRunning || this.#pace.isStopped || clock.monotonic() < this.#notBefore) return;
+    const { bytes, live } = versions.index;
+    const { historyFrom } = state.ledger;
+    const mayGain = historyFrom > this.#reclaimedFrom && bytes > live.bytes;
+    if (mayGain && isTight(state) && canRewrite(state, live.bytes)) {
+      this.#reclaimedFrom = historyFrom;
+      this.reclaim().catch(failed);
+      return;
+    }
     const isDue = this.#isBaseDue();
-    if (isDue || this.#hasDropped) this.#start({ isDue, isAll: false }).catch(this.#parts.failed);
+    if (isDue || this.#hasDropped) this.#start({ isDue, isAll: false }).catch(failed);
   }
 
   /** Frees all that history does not need, however little. Resolves when the disk has the space back. */
@@ -169,7 +186,7 @@ export class Compaction {
     if (this.#hasDropped && !this.#isOver) await this.#deleteDropped();
     const deleted = this.#deletedBytes;
     const isMuch = deleted >= versions.index.bytes / 2 && isWorthBase(state, deleted, 0);
-    if (this.#isOver || !(isAll || isMuch)) return;
+    if (this.#isOver || !(isAll || isMuch) || !canRewrite(state, versions.index.bytes)) return;
     this.#deletedBytes = 0;
     await log.reclaim(rangeOfPrefix(versionPrefix, blockPrefix));
   }

@@ -1,3 +1,4 @@
+import type { Peak } from '../../base/peak.js';
 import { Histogram, sizeBounds } from '../../telemetry/histogram.js';
 import { RequestMeter } from '../../telemetry/request-meter.js';
 
@@ -13,8 +14,8 @@ export class NodeMeter {
   /** Entries in a group commit. */
   readonly batches = new Histogram(sizeBounds);
   incarnations = 0;
-  /** When the process last stood still (../vitals.ts), in monotonic milliseconds. */
-  readonly pausedAt: number[] = [];
+  /** The recent times at which the process stood still (../vitals.ts). */
+  readonly pauses: Peak[] = [];
 
   /** A block has passed this node. Milliseconds; NaN for a stage that it didn't pass. */
   passed(times: {

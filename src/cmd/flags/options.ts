@@ -4,7 +4,7 @@ import parseDuration from 'parse-duration';
 import { endpointOf, isWildcard } from '../../base/address.js';
 import { KeychainError } from '../../base/errors.js';
 import { keyBytesMaxDefault, valueBytesMaxDefault } from '../../base/limits.js';
-import { type Timing, timingDefault } from '../../base/timing.js';
+import { slowMemberMsDefault, type Timing, timingDefault } from '../../base/timing.js';
 import { type ComparePace, comparePaceDefault } from '../../chain/protocol/comparison.js';
 import { logBoundsDefault } from '../../chain/protocol/limits.js';
 import type { CompactionOptions } from '../../chain/store/compaction.js';
@@ -231,6 +231,7 @@ export interface TimingFlags {
   readonly leaseMs?: number;
   readonly drift: number;
   readonly electionMs: number;
+  readonly slowMemberMs?: number;
 }
 
 /** For a demo: its processes share one machine with many others, so pauses are longer, and nobody waits for the last tenth of a second. */
@@ -273,13 +274,21 @@ export function addTimingFlags(command: Command, defaults = timingDefault): Comm
       flag('--election-ms <ms>', 'least time without a leader before an election')
         .argParser(ms)
         .default(defaults.electionMs),
+    )
+    .addOption(
+      flag(
+        '--slow-member-ms <ms>',
+        'least delay for which a member that is five times slower than the others is evicted; 0: it is only named',
+      )
+        .argParser(wholeMilliseconds(0, 60_000))
+        .default(slowMemberMsDefault),
     );
 }
 
 export function timingOf(flags: TimingFlags): Timing {
-  const { heartbeatMs, detectionMs, drift, electionMs } = flags;
+  const { heartbeatMs, detectionMs, drift, electionMs, slowMemberMs = slowMemberMsDefault } = flags;
   const { leaseMs: readLeaseMs = flags.readLeaseMs } = flags;
-  return { heartbeatMs, detectionMs, readLeaseMs, drift, electionMs };
+  return { heartbeatMs, detectionMs, readLeaseMs, drift, electionMs, slowMemberMs };
 }
 
 export interface CompareFlags {
@@ -401,6 +410,8 @@ export interface CompactionFlags {
   readonly logEntriesMax?: number;
   readonly compactionShare: number;
   readonly historyAge?: number;
+  readonly quotaBytes?: number;
+  readonly quotaBackendBytes?: number;
 }
 
 /** How far a node's log may grow. */
@@ -429,17 +440,29 @@ export function addCompactionFlags(command: Command): Command {
       )
         .argParser(part(0.01, 1))
         .default(compactionShareDefault),
+    )
+    .addOption(
+      flag(
+        '--quota-bytes <bytes>',
+        'of the data and its history, above which writes that add to it are refused; 0 or absent: no quota',
+      ).argParser(size(0, Number.MAX_SAFE_INTEGER)),
+    )
+    .addOption(
+      flag('--quota-backend-bytes <bytes>', "etcd's name of --quota-bytes")
+        .argParser(size(0, Number.MAX_SAFE_INTEGER))
+        .conflicts('quotaBytes'),
     );
 }
 
 export function compactionOf(flags: CompactionFlags): Pick<CompactionOptions, 'bounds' | 'share'> {
   const { logBytesMax, logEntriesMax = logBoundsDefault.entriesMax, compactionShare } = flags;
-  const { historyAge: historyAgeMs } = flags;
+  const { historyAge: historyAgeMs, quotaBytes = flags.quotaBackendBytes ?? 0 } = flags;
   return {
     bounds: {
       bytesMax: logBytesMax,
       entriesMax: logEntriesMax,
       ...(historyAgeMs !== undefined && { historyAgeMs }),
+      ...(quotaBytes > 0 && { quotaBytes }),
     },
     share: compactionShare,
   };

@@ -16,7 +16,8 @@ import type { Logger } from '../../telemetry/log.js';
 export const directories: Directories = {
   open: async (kind, dir, id, keepsId) => {
     await makeFolder(dir);
-    const openEngine = (): Promise<RocksEngine> => RocksEngine.open(dir);
+    const reserveShare = kind === 'node' ? 15 / 16 : 1 / 16;
+    const openEngine = (): Promise<RocksEngine> => RocksEngine.open(dir, { reserveShare });
     return DataFolder.open({ dir, kind, id, keepsId, random: systemRandom, openEngine });
   },
   hasStore,

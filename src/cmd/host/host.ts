@@ -1,4 +1,5 @@
 import { systemClock } from '../../base/clock.js';
+import { systemUsage } from '../../base/process-usage.js';
 import { systemRandom } from '../../base/random.js';
 import { SocketNetwork } from '../../net/dial/network.js';
 import { listen } from '../../net/listener.js';
@@ -54,6 +55,7 @@ export function realHost({
   return {
     clock,
     random,
+    usage: systemUsage,
     network: new SocketNetwork(handshake, tls.connector),
     handshake,
     memory,

@@ -2,11 +2,12 @@ import { unreachable } from '../../base/assert.js';
 import { noBytes } from '../../base/bytes.js';
 import type { Timing } from '../../base/timing.js';
 import type { Decision } from '../../flow/loop.js';
-import type { NodeHeartbeat, View } from '../../gen/keychaindb/v1/coordinator.js';
+import { MemberState, type NodeHeartbeat, type View } from '../../gen/keychaindb/v1/coordinator.js';
 import { highestIncarnation } from '../registry/registry-state.js';
 import { detect } from './detector.js';
 import { noteView } from './flapping.js';
 import type { CoordinatorEffect, CoordinatorInput, Known } from './inputs.js';
+import { handOverAgainMs } from './limits.js';
 import { doubtHolder, whyNameTaken } from './name-holder.js';
 import { isGone, isMember, isOfOtherCluster, noticeFor, whyUnnamed } from './notices.js';
 import { hearProgress, noteProgress } from './older-copy.js';
@@ -44,6 +45,7 @@ export interface CoordinatorState {
   isProposing: boolean;
   isLeader: boolean;
   isAsleep: boolean;
+  handedOverAt: number;
 }
 
 export function startState(timing: Timing, now: number): CoordinatorState {
@@ -56,6 +58,7 @@ export function startState(timing: Timing, now: number): CoordinatorState {
     isProposing: false,
     isLeader: false,
     isAsleep: false,
+    handedOverAt: Number.NEGATIVE_INFINITY,
   };
 }
 
@@ -86,6 +89,7 @@ function decide(turn: Turn, input: CoordinatorInput): void {
   switch (input.type) {
     case 'Ticked':
       Object.assign(state.detector.pace, { lateMs: input.lateMs, awakeShare: input.awakeShare });
+      judgeSpeeds(turn);
       probe(turn);
       look(turn);
       return;
@@ -115,6 +119,9 @@ function decide(turn: Turn, input: CoordinatorInput): void {
     case 'ViewApplied':
       see(turn, input.view);
       look(turn);
+      return;
+    case 'MemberAdded':
+      state.detector.slow.pardon(input.id);
       return;
     case 'GroupChanged':
       for (const stream of state.streams.keys()) show(turn, stream);
@@ -164,6 +171,20 @@ function look({ state, known, now, effects }: Turn): void {
   if (command === undefined) return;
   state.isProposing = true;
   effects.push({ type: 'propose', command });
+}
+
+/** A leader in a slow server hands over once its node is evicted: it would decide late, and hear the others badly. */
+function judgeSpeeds({ state, known, now, effects }: Turn): void {
+  if (state.isAsleep) return;
+  const { detector, timing } = state;
+  const { view } = known.registry;
+  detector.slow.judge(view, detector.heard, patientTiming(view, detector, timing, now), now);
+  if (!known.isLeader || state.isProposing || now - state.handedOverAt < handOverAgainMs) return;
+  const own = [...view.members, ...view.others].find(({ address }) => address === known.address);
+  if (own === undefined || own.state === MemberState.SERVING) return;
+  if (!detector.slow.isOnProbation(own.id)) return;
+  state.handedOverAt = now;
+  effects.push({ type: 'handOver' });
 }
 
 /** Asks the kernels of all members that are due. */

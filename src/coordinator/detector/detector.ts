@@ -13,7 +13,7 @@ import { Complaints } from './complaints.js';
 import { heldForMs } from './flapping.js';
 import { servingMin, stuckMsMax } from './limits.js';
 import { type DetectorState, isHeard, patientTiming } from './state.js';
-import { isIntact, isOfLineage, olderCopy, readsRecords } from './stores.js';
+import { isIntact, isOfLineage, lacksRoom, olderCopy, readsRecords } from './stores.js';
 
 /**
  * The command that the leader proposes now, if any. One command at a time: the next one is decided after the outcome is known.
@@ -35,6 +35,8 @@ export function detect(
     look.idleMember() ??
     look.severedMember() ??
     look.stuckMember() ??
+    look.slowMember() ??
+    look.fullMember() ??
     look.damagedMember() ??
     look.reported() ??
     look.nextToSync()
@@ -297,6 +299,29 @@ class Look {
     return stuck === undefined ? undefined : this.#evict(stuck);
   }
 
+  /** R13: evicts a member that is much slower than its peers (slowness.ts), unless another one is out for that reason. */
+  slowMember(): RegistryCommand | undefined {
+    const { members, others } = this.#registry.view;
+    const { slow } = this.#state;
+    const counts = ({ state }: Member): boolean =>
+      state === MemberState.SERVING || state === MemberState.JOINING;
+    const member = members.findLast((m) => counts(m) && slow.isConvicted(m.id));
+    if (member === undefined || !this.#canSpare(member)) return undefined;
+    const isOut = (m: Member): boolean => !counts(m) && this.#hears(m) && slow.isOnProbation(m.id);
+    return [...members, ...others].some(isOut) ? undefined : this.#evict(member);
+  }
+
+  /** R31: evicts a member that alone is short of space, so that the head need not refuse writes. */
+  fullMember(): RegistryCommand | undefined {
+    const { view } = this.#registry;
+    const member = view.members.findLast((m) => this.#hears(m) && lacksRoom(this.#state, m, view));
+    return member !== undefined && this.#canSpare(member) ? this.#evict(member) : undefined;
+  }
+
+  #canSpare(member: Member): boolean {
+    return this.#serving.filter((m) => m !== member && this.#hears(m)).length >= servingMin;
+  }
+
   /**
    * R18: evicts a member with a damaged store, or with a state that differs from the others, so that it is synced anew. Never
    * evicts the last serving member with readable records.
@@ -334,6 +359,7 @@ class Look {
     const { id, incarnation } = report;
     if (fed?.id !== id || fed.incarnation !== incarnation || !this.#hears(fed)) return undefined;
     if (fed.state === MemberState.SYNCING && report.next === MemberState.JOINING) {
+      if (this.#isOnProbation(fed)) return undefined;
       return this.#change({ $case: 'startJoin', value: { id, incarnation } });
     }
     // Before its boot wait is over, the member could not activate a view in which it serves (R5): the chain would stand still.
@@ -351,28 +377,43 @@ class Look {
    */
   nextToSync(): RegistryCommand | undefined {
     const { view } = this.#registry;
-    if (!this.#isServed || view.members.some((m) => m.state !== MemberState.SERVING)) {
-      return undefined;
-    }
+    if (!this.#isServed) return undefined;
     const { readLeaseMs, drift } = this.#timing;
     const usual = Math.ceil(promiseMs(readLeaseMs, drift));
-    const isEnough = this.#serving.length >= servingMin;
-    const ready = view.others.filter(
-      (m) =>
-        !(isEnough && heldForMs(this.#state.flaps, m.id, this.#now) > 0) &&
-        m.state === MemberState.WAITING &&
-        !m.drained &&
-        this.#hears(m) &&
-        readsRecords(this.#state, m, view) &&
-        // A store of another lineage is wiped first; the node joins under its next incarnation.
-        isOfLineage(this.#state, m, view.lineage) &&
-        !view.members.some(({ id }) => id === m.id),
-    );
-    const isShort = view.members.length < view.length;
+    const fed = view.members.find((m) => m.state !== MemberState.SERVING);
+    if (fed !== undefined && !this.#isOnProbation(fed)) return undefined;
+    const ready = view.others.filter((m) => this.#isReady(m));
+    const isShort = this.#serving.length < view.length;
     const may = [...ready.filter((m) => !m.spare), ...ready.filter((m) => m.spare && isShort)];
-    const next = may.find((m) => this.#bootWaitMs(m) <= usual) ?? may[0];
+    const well = may.filter((m) => !this.#isOnProbation(m));
+    // A member on probation gives its place to any other one.
+    if (fed !== undefined) return well.length > 0 ? this.#evict(fed) : undefined;
+    const next = well.find((m) => this.#bootWaitMs(m) <= usual) ?? well[0] ?? may[0];
     if (next === undefined) return undefined;
     const { id, incarnation } = next;
     return this.#change({ $case: 'startSync', value: { id, incarnation } });
+  }
+
+  #isReady(member: Member): boolean {
+    const { view } = this.#registry;
+    const { flaps, slow } = this.#state;
+    const isHeld =
+      heldForMs(flaps, member.id, this.#now) > 0 || slow.isStalling(member.id, this.#now);
+    return (
+      !(isHeld && this.#serving.length >= servingMin) &&
+      member.state === MemberState.WAITING &&
+      !member.drained &&
+      this.#hears(member) &&
+      readsRecords(this.#state, member, view) &&
+      !lacksRoom(this.#state, member, view) &&
+      // A store of another lineage is wiped first; the node joins under its next incarnation.
+      isOfLineage(this.#state, member, view.lineage) &&
+      !view.members.some(({ id }) => id === member.id)
+    );
+  }
+
+  /** A slow chain is better than a single copy, so probation ends when too few members serve. */
+  #isOnProbation({ id }: Member): boolean {
+    return this.#serving.length >= servingMin && this.#state.slow.isOnProbation(id);
   }
 }

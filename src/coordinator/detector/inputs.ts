@@ -14,6 +14,8 @@ export interface Known {
   readonly registry: RegistryState;
   /** This coordinator leads, and has applied every entry of earlier leaders. */
   readonly isLeader: boolean;
+  /** The address of this coordinator. A node at the same address runs in the same process. */
+  readonly address?: string | undefined;
   /** Does this coordinator know which entries are committed? */
   readonly isInformed: boolean;
   /** The newest group of coordinators, committed or not. */
@@ -41,6 +43,8 @@ export type CoordinatorInput = { readonly now: number } & (
   | { readonly type: 'StreamOverrun'; readonly stream: number }
   | { readonly type: 'StreamClosed'; readonly stream: number }
   | { readonly type: 'ViewApplied'; readonly view: View }
+  /** An operator has added this member, perhaps one that was a member already. */
+  | { readonly type: 'MemberAdded'; readonly id: string }
   | { readonly type: 'GroupChanged' }
   | { readonly type: 'LeadershipChanged' }
   | {
@@ -62,4 +66,6 @@ export type CoordinatorEffect =
   | { readonly type: 'push'; readonly stream: number; readonly push: CoordinatorPush }
   /** Asks the kernel at the address of a member whether the process is there. */
   | { readonly type: 'probe'; readonly probed: Probed }
+  /** Another coordinator should lead. */
+  | { readonly type: 'handOver' }
   | PrepareLevel;

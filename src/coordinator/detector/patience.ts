@@ -1,4 +1,4 @@
-import { patienceMs, patienceMsMax, type Timing } from '../../base/timing.js';
+import { lateMsMin, patienceMs, patienceMsMax, type Timing } from '../../base/timing.js';
 import type { NodeHeartbeat, View } from '../../gen/keychaindb/v1/coordinator.js';
 import { mistakeMs, mistakesMax } from './limits.js';
 
@@ -18,18 +18,26 @@ export function emptyPace(): Pace {
   return { lateMs: 0, awakeShare: 1, mistakes: [], takenForDead: new Map() };
 }
 
-/** Notes a mistake: a process that was taken for dead still lives, and begins anew under its next incarnation. */
+/**
+ * Notes a mistake: a process that was taken for dead still lives, and begins anew under its next incarnation. A process that alone
+ * stood still was evicted rightly: more patience would let its next pause stop the chain.
+ */
 export function noteMistake(
-  { mistakes, takenForDead }: Pace,
-  before: NodeHeartbeat | undefined,
+  { mistakes, takenForDead, lateMs }: Pace,
+  heard: ReadonlyMap<string, { readonly beat: NodeHeartbeat }>,
   beat: NodeHeartbeat,
   now: number,
 ): void {
+  const before = heard.get(beat.id)?.beat;
   const isSameProcess = beat.process !== 0 && before?.process === beat.process;
   if (!isSameProcess || before.incarnation === beat.incarnation) return;
   // The process may have lost its place for another reason: an operator, or a damaged store.
   if (takenForDead.get(beat.id) !== before.incarnation) return;
   takenForDead.delete(beat.id);
+  const others = [...heard.values()].map((each) => each.beat).filter(({ id }) => id !== beat.id);
+  const areOthersOnTime =
+    lateMs < lateMsMin && others.every((each) => each.lateMs < lateMsMin && !each.vitals?.pauses);
+  if (beat.vitals?.pauses && areOthersOnTime) return;
   mistakes.push(now);
   if (mistakes.length > mistakesMax) mistakes.shift();
 }

@@ -1,10 +1,12 @@
 import { equalBytes } from '../../base/bytes.js';
+import { type Peak, peakOf } from '../../base/peak.js';
 import type { Timing } from '../../base/timing.js';
 import type { NodeHeartbeat, View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { Flaps } from './flapping.js';
 import { type HeardProgress, nothingHeard } from './older-copy.js';
 import { detectionPatienceMs, emptyPace, noteMistake, type Pace } from './patience.js';
 import { Probes } from './probes.js';
+import { SlowMembers } from './slowness.js';
 
 /** The newest heartbeat of a node, timed by this coordinator's clock. */
 export interface Heard {
@@ -13,6 +15,8 @@ export interface Heard {
   readonly at: number;
   /** When this incarnation was first heard. */
   readonly since: number;
+  /** The longest time between two heartbeats in the last second. */
+  readonly gap: Peak;
 }
 
 /** A coordinator's knowledge of the nodes. Followers keep it too, so that a new leader has it at once (R13). */
@@ -37,6 +41,7 @@ export interface DetectorState {
   survivorSince: number | undefined;
   /** How often nodes have lost their places. */
   readonly flaps: Flaps;
+  readonly slow: SlowMembers;
   /** The progress that serving members have reported. */
   readonly progress: HeardProgress;
 }
@@ -52,6 +57,7 @@ export function emptyDetector(now: number): DetectorState {
     suspected: new Map(),
     survivorSince: undefined,
     flaps: new Map(),
+    slow: new SlowMembers(),
     progress: nothingHeard(),
   };
 }
@@ -67,8 +73,9 @@ export function onHeartbeat(state: DetectorState, beat: NodeHeartbeat, now: numb
   const known = state.heard.get(beat.id);
   if (known !== undefined && known.beat.incarnation > beat.incarnation) return;
   const isSame = known?.beat.incarnation === beat.incarnation;
-  noteMistake(state.pace, known?.beat, beat, now);
-  state.heard.set(beat.id, { beat, at: now, since: isSame ? known.since : now });
+  noteMistake(state.pace, state.heard, beat, now);
+  const gap = isSame ? peakOf(known.gap, { at: now, ms: now - known.at }) : { at: now, ms: 0 };
+  state.heard.set(beat.id, { beat, at: now, since: isSame ? known.since : now, gap });
   state.probes.heard(beat.id);
 }
 

@@ -1,5 +1,6 @@
-import type { Member, View } from '../../gen/keychaindb/v1/coordinator.js';
+import { type Member, MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { RegistryState } from '../registry/registry-state.js';
+import { servingMin } from './limits.js';
 import { whyOlderCopy } from './older-copy.js';
 import type { DetectorState } from './state.js';
 
@@ -14,6 +15,20 @@ export function readsRecords({ heard }: DetectorState, { id }: Member, { records
 export function olderCopy(registry: RegistryState, state: DetectorState, { id }: Member): string {
   const beat = state.heard.get(id)?.beat;
   return beat === undefined ? '' : whyOlderCopy(registry, state.progress, beat);
+}
+
+/**
+ * R31: is the member's disk nearly full, while enough other serving members have clearly more room? Equal disks fill together, and
+ * then an eviction would gain nothing.
+ */
+export function lacksRoom({ heard }: DetectorState, { id }: Member, { members }: View): boolean {
+  const shareOf = (node: string): number => {
+    const { diskRoomBytes = Number.NaN, diskFreeBytes = 0 } = heard.get(node)?.beat.vitals ?? {};
+    return diskRoomBytes / Math.max(1, diskFreeBytes);
+  };
+  const hasPlenty = (m: Member): boolean =>
+    m.state === MemberState.SERVING && shareOf(m.id) >= 1 / 3;
+  return shareOf(id) < 1 / 8 && members.filter(hasPlenty).length >= servingMin;
 }
 
 /** Is the member's store whole, and of this lineage? */

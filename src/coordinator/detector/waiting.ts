@@ -3,7 +3,7 @@ import type { Timing } from '../../base/timing.js';
 import { type Member, MemberState } from '../../gen/keychaindb/v1/coordinator.js';
 import type { RegistryState } from '../registry/registry-state.js';
 import { type DetectorState, isHeard } from './state.js';
-import { isIntact, isOfLineage, olderCopy, readsRecords } from './stores.js';
+import { isIntact, isOfLineage, lacksRoom, olderCopy, readsRecords } from './stores.js';
 
 /** Why a waiting member that is heard isn't fed yet; '' if nothing is in its way. */
 export function whyNotFed(
@@ -29,6 +29,7 @@ export function whyNotFed(
   if (!isOfLineage(state, member, view.lineage)) {
     return 'its store is from before the chain was recovered: it is emptied first';
   }
+  if (lacksRoom(state, member, view)) return 'its disk is short of space';
   if (fed !== undefined) return `${fed.id} is fed first`;
   const isPart = state.heard.get(member.id)?.beat.incomplete === true;
   return isPart ? 'its store holds a part of a snapshot: it gets a whole one' : '';

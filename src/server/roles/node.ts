@@ -217,7 +217,7 @@ export class NodeRole {
   }
 
   #optionsOf(identity: NodeOptions['identity'], log: EventLog): NodeOptions {
-    const { clock, random, network, telemetry, fatal } = this.#host;
+    const { clock, random, usage, network, telemetry, fatal } = this.#host;
     const { timing, recordLevel: records = recordLevelKnown } = this.#config;
     const { coordinators: addresses, folder: _, dataDir: __, ...tuning } = this.#plan;
     return {
@@ -227,6 +227,7 @@ export class NodeRole {
       chainId: 1,
       clock,
       random,
+      usage,
       timing,
       log,
       records,

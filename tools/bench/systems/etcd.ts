@@ -188,7 +188,7 @@ async function counted(addresses: readonly string[]): Promise<Counts> {
 }
 
 /** Ports that are free now. */
-async function freePorts(count: number): Promise<readonly number[]> {
+export async function freePorts(count: number): Promise<readonly number[]> {
   const servers = Array.from({ length: count }, () => createServer());
   await Promise.all(
     servers.map((server) => new Promise<void>((done) => server.listen(0, '127.0.0.1', done))),

@@ -365,8 +365,7 @@ const coordinator: readonly Mutant[] = [
       },
       {
         file: 'coordinator/detector/detector.ts',
-        find: `        !m.drained &&
-`,
+        find: '!member.drained &&',
         put: '',
       },
     ],
@@ -1483,6 +1482,128 @@ const users: readonly Mutant[] = [
   ),
 ];
 
+const sickMembers: readonly Mutant[] = [
+  one(
+    'slowness: a member is judged by a fixed limit',
+    'R13',
+    'coordinator/detector/slowness.ts',
+    'slowFactor * othersMs',
+    '0',
+  ),
+  one(
+    'slowness: one witness convicts',
+    'R13',
+    'coordinator/detector/slowness.ts',
+    'Math.min(...reported)',
+    'Math.max(...reported)',
+  ),
+  one(
+    'slowness: a busy member is blamed',
+    'R13',
+    'coordinator/detector/slowness.ts',
+    'busy ? tickGapMs : 0',
+    '0',
+  ),
+  one(
+    'slowness: idle disks count as fast',
+    'R13',
+    'coordinator/detector/slowness.ts',
+    'return peers.every(({ vitals }) => vitals.syncIsRecent);',
+    'return peers.length > 0;',
+  ),
+  one(
+    'slowness: a good second takes nothing away',
+    'R13',
+    'coordinator/detector/slowness.ts',
+    'standing.score - 1',
+    'standing.score',
+  ),
+  one(
+    'slowness: a relapse costs no more',
+    'R13',
+    'coordinator/detector/slowness.ts',
+    'standing.relapses + 1',
+    '0',
+  ),
+  one(
+    'slowness: one member may be left',
+    'R13',
+    'coordinator/detector/detector.ts',
+    'this.#hears(m)).length >= servingMin',
+    'this.#hears(m)).length >= 1',
+  ),
+  one(
+    'slowness: a member on probation joins',
+    'R13',
+    'coordinator/detector/detector.ts',
+    'if (this.#isOnProbation(fed)) return undefined;',
+    '',
+  ),
+  one(
+    'slowness: probation outlasts a short chain',
+    'R13',
+    'coordinator/detector/detector.ts',
+    'this.#serving.length >= servingMin && this.#state.slow',
+    'this.#state.slow',
+  ),
+  one(
+    'slowness: several members are out',
+    'R13',
+    'coordinator/detector/detector.ts',
+    '[...members, ...others].some(isOut)',
+    'others.length < 0',
+  ),
+  one(
+    'slowness: pauses earn patience',
+    'R13',
+    'coordinator/detector/patience.ts',
+    'if (beat.vitals?.pauses && areOthersOnTime) return;',
+    '',
+  ),
+  one(
+    'space: a member leaves although the others are nearly as full',
+    'R31',
+    'coordinator/detector/stores.ts',
+    'shareOf(m.id) >= 1 / 3',
+    'shareOf(m.id) > 0',
+  ),
+  one(
+    'space: the head knows only its own disk',
+    'R31',
+    'chain/protocol/core.ts',
+    'noteRoom(state, from.id, message.message.value.diskRoomBytes);',
+    '',
+  ),
+  one(
+    'space: staged writes are not charged',
+    'R31',
+    'chain/protocol/space.ts',
+    'ledger.bytes - ledger.stagedBytes + room / 2',
+    'ledger.bytes + room / 2',
+  ),
+  one(
+    'space: no room is kept for compactions',
+    'R31',
+    'chain/protocol/space.ts',
+    'Math.min(dataBytes, compactionBytesMax)',
+    '0',
+  ),
+  one(
+    'space: deletions are refused',
+    'R31',
+    'chain/protocol/space.ts',
+    'if (!grows) return undefined;',
+    '',
+  ),
+  one(
+    'space: the alarm never ends',
+    'R31',
+    'chain/protocol/space.ts',
+    'now - before.since < alarmMsMin',
+    'now >= before.since',
+  ),
+];
+
 export const mutants: readonly Mutant[] = [
   ...raft,
   ...coordinator,
@@ -1491,6 +1612,7 @@ export const mutants: readonly Mutant[] = [
   ...wire,
   ...log,
   ...users,
+  ...sickMembers,
 ];
 
 /** Not a defect to find: turns all assertions off. */

@@ -1,6 +1,9 @@
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 
+/** Linux sends a lost packet again after at least so many milliseconds. */
+const retransmissionMs = 200;
+
 /** One TCP connection that passes a relay. */
 export class RelayedConnection {
   /** Port of the process that dialed. */
@@ -9,6 +12,8 @@ export class RelayedConnection {
   #isFrozen = false;
   #isHeld = false;
   isEnded = false;
+  /** The chance that a packet is lost: it and all after it wait for the retransmission. */
+  lossChance = 0;
 
   constructor(dialer: Socket, server: Socket) {
     this.fromPort = dialer.remotePort ?? 0;
@@ -18,12 +23,17 @@ export class RelayedConnection {
       [server, dialer],
     ] as const) {
       from.on('data', (data: Buffer) => {
+        if (Math.random() < this.lossChance) {
+          to.cork();
+          setTimeout(() => to.uncork(), retransmissionMs);
+        }
         if (this.#isFrozen || to.destroyed || to.write(data)) return;
         from.pause();
         to.once('drain', () => {
           if (!this.#isHeld) from.resume();
         });
       });
+      from.setNoDelay();
       from.on('error', () => undefined);
       from.on('close', () => {
         this.isEnded = true;

@@ -128,9 +128,15 @@ export class SimClient {
           later({ type: 'lost' });
           return;
         }
-        const call = (): void => this.#call(place, proxy, asked, remainingMs, later);
+        // A refusal for lack of space leaves no outcome, so it speaks for one copy only: the other one may still run.
+        const answer = (result: AttemptResult<Answer>): void => {
+          const isFull = result.type === 'refused' && result.error.reason === 'DISK_FULL';
+          later(isFull && isDoubled ? { type: 'lost' } : result);
+        };
+        const isDoubled = random.chance(0.03);
+        const call = (): void => this.#call(place, proxy, asked, remainingMs, answer);
         process.run(call);
-        if (random.chance(0.03)) schedule.after(random.between(0, 300), () => process.run(call));
+        if (isDoubled) schedule.after(random.between(0, 300), () => process.run(call));
         schedule.after(remainingMs, () => resolve({ type: 'timedOut' }));
       });
     });

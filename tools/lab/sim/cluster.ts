@@ -501,7 +501,7 @@ export class SimCluster {
       ...this.#sessionSilence,
       fatal,
       notice: (text) => this.trace(identity.id, text),
-      telemetry: this.spans.telemetry(),
+      telemetry: this.spans.telemetry(process),
     });
   }
 

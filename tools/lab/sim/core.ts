@@ -58,6 +58,8 @@ export class Core {
     this.#grow();
     cluster.network.healAll();
     for (const place of cluster.places) {
+      place.disk?.slowSyncs(0);
+      place.disk?.setSpace(undefined);
       if (place.lost === true) continue;
       if (!this.#places.has(place)) {
         cluster.crash(place, false);
@@ -81,7 +83,7 @@ export class Core {
     return this.#cluster
       .of('node')
       .filter((place) => this.#places.has(place))
-      .every(({ node }) => node?.state.active?.epoch === view.epoch);
+      .every(({ node }) => node?.state.active?.epoch === view.epoch && !node.state.space.alarm);
   }
 
   /** Adds a serving member of the newest view, if the core has none. */

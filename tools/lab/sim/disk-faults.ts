@@ -67,6 +67,34 @@ export const slowDisk: Fault = (weather, random) => {
   place.stalledUntil = weather.cluster.schedule.now + stall;
 };
 
+/** One node is slow for a while, or until the faults are over: its disk, or its network link. */
+export const slowMember: Fault = (weather, random) => {
+  const { cluster } = weather;
+  const place = random.pick(cluster.of('node'));
+  const syncMs = random.pick([0, 100, 500, 2_000]);
+  weather.did('slow', place.id, syncMs > 0 ? `each sync takes ${syncMs} ms` : 'loses packets');
+  if (syncMs > 0) place.disk?.slowSyncs(syncMs);
+  else cluster.network.lossy.add(place.id);
+  weather.undo(random.between(1_000, 8_000), () => {
+    place.disk?.slowSyncs(0);
+    cluster.network.lossy.delete(place.id);
+  });
+};
+
+/** Another program fills the disks of some nodes for a while. */
+export const filling: Fault = (weather, random) => {
+  const nodes = weather.cluster.of('node');
+  const totalBytes = 2 ** 30;
+  const full = nodes.filter(() => random.chance(0.4));
+  weather.did('filling', 'nodes', `the disks of [${full.map(({ id }) => id)}] fill up`);
+  for (const place of nodes) {
+    place.disk?.setSpace({ totalBytes, takenBytes: full.includes(place) ? totalBytes : 0 });
+  }
+  weather.undo(random.between(200, 3_000), () => {
+    for (const { disk } of nodes) disk?.setSpace(undefined);
+  });
+};
+
 export const failingDisk: Fault = (weather, random) => {
   const place = pickUp(weather, random, [
     ...weather.cluster.of('node'),

@@ -1,9 +1,9 @@
-import { type Timing, timingDefault } from '../../../src/base/timing.js';
+import { timingDefault } from '../../../src/base/timing.js';
 import { hasReadLease } from '../../../src/chain/protocol/read-lease.js';
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { check } from '../base/check.js';
 import { SeededRandom } from '../base/seeded-random.js';
-import { SimCluster } from './cluster.js';
+import { type ClusterOptions, SimCluster } from './cluster.js';
 import type { Place, PlaceKind } from './place.js';
 import { Workload } from './workload.js';
 
@@ -26,25 +26,46 @@ const warmUpMs = 3_000;
 const watchedMs = 2_500;
 
 /** Three coordinators, nodes and a proxy, under load, on slow and quick disks alike. */
-class Scenario {
+export class Scenario {
   readonly cluster: SimCluster;
   readonly #workload: Workload;
 
-  constructor(seed: number, nodes: number, timing: Timing = timingDefault) {
+  constructor(seed: number, nodes: number, more: Partial<ClusterOptions> = {}) {
     const random = new SeededRandom(seed);
-    this.cluster = new SimCluster({ coordinators: 3, nodes, proxies: 1, random, timing });
+    this.cluster = new SimCluster({
+      coordinators: 3,
+      nodes,
+      proxies: 1,
+      random,
+      timing: timingDefault,
+      ...more,
+    });
     this.#workload = new Workload(this.cluster, random.fork(), 2 * clients);
   }
 
-  async begin(): Promise<readonly Place[]> {
+  /** Starts the cluster with the present release everywhere: some seeds begin with the former one. */
+  async upgrade(): Promise<void> {
     const { cluster } = this;
     cluster.startAll();
-    await this.until(warmUpMs);
+    for (let tries = 0; (cluster.ghost.decided?.records ?? 0) === 0; tries += 1) {
+      check(tries < 200, 'liveness', 'programs are new');
+      await this.until(cluster.schedule.now + 1_000);
+      const old = cluster.places.find((place) => cluster.isOld(place));
+      if (old === undefined || this.serving().length < cluster.of('node').length) continue;
+      cluster.crash(old, false);
+      cluster.start(old);
+    }
+  }
+
+  async begin(load = { clients, pauseMs: 5 }): Promise<readonly Place[]> {
+    const { cluster } = this;
+    if (cluster.schedule.now === 0) cluster.startAll();
+    await this.until(cluster.schedule.now + warmUpMs);
     for (let tries = 0; this.serving().length < cluster.of('node').length; tries += 1) {
       check(tries < 200, 'liveness', 'every node serves');
       await this.until(cluster.schedule.now + 100);
     }
-    this.#workload.start(clients, 5);
+    this.#workload.start(load.clients, load.pauseMs);
     await this.until(cluster.schedule.now + 1_000);
     return this.serving();
   }
@@ -69,6 +90,18 @@ class Scenario {
 
   writtenSince(from: number): number {
     return this.#endsOfWrites(from).length;
+  }
+
+  /** The writes without a known outcome, and the longest time between two answers. */
+  writesSince(from: number): { readonly unknown: number; readonly gapMs: number } {
+    const { operations } = this.#workload.recorder;
+    const unknown = operations.filter((o) => o.verb === 'write' && o.end === undefined).length;
+    const times = [
+      from,
+      ...this.#endsOfWrites(from).sort((a, b) => a - b),
+      this.cluster.schedule.now,
+    ];
+    return { unknown, gapMs: Math.max(...times.map((at, i) => at - (times[i - 1] ?? at))) };
   }
 
   /** Times at which writes were answered. */
@@ -99,25 +132,26 @@ class Scenario {
         else withoutReadLeaseMs = Math.max(withoutReadLeaseMs, schedule.now - last);
       }
     });
-    const ends = this.#endsOfWrites(from);
-    const times = [from, ...ends.sort((a, b) => a - b), schedule.now];
-    const gaps = times.map((at, i) => at - (times[i - 1] ?? at));
     return {
       outMs: outAt - from,
-      writeGapMs: Math.max(...gaps),
+      writeGapMs: this.writesSince(from).gapMs,
       withoutReadLeaseMs,
       changes: (ghost.decided?.epoch ?? 0) - epoch,
     };
   }
 }
 
+export function placeAt(chain: readonly Place[], position: Position): Place {
+  const at = { head: 0, middle: Math.floor(chain.length / 2), tail: chain.length - 1 }[position];
+  const place = chain[at];
+  check(place !== undefined, 'liveness', 'a chain serves');
+  return place;
+}
+
 /** Kills the process at this position of the chain. */
 export async function killAt(seed: number, nodes: number, position: Position): Promise<Failover> {
   const scenario = new Scenario(seed, nodes);
-  const chain = await scenario.begin();
-  const at = { head: 0, middle: Math.floor(chain.length / 2), tail: chain.length - 1 }[position];
-  const victim = chain[at];
-  check(victim !== undefined, 'liveness', 'a chain serves');
+  const victim = placeAt(await scenario.begin(), position);
   return scenario.watch(victim, () => scenario.cluster.crash(victim, false));
 }
 
@@ -129,10 +163,7 @@ export async function stallAt(
   stallMs: number,
 ): Promise<Failover> {
   const scenario = new Scenario(seed, nodes);
-  const chain = await scenario.begin();
-  const at = { head: 0, middle: Math.floor(chain.length / 2), tail: chain.length - 1 }[position];
-  const victim = chain[at];
-  check(victim !== undefined, 'liveness', 'a chain serves');
+  const victim = placeAt(await scenario.begin(), position);
   return scenario.watch(victim, () => {
     victim.process?.pause();
     scenario.cluster.schedule.after(stallMs, () => victim.process?.resume());
@@ -141,7 +172,7 @@ export async function stallAt(
 
 /** Cuts the tail off from all coordinators for a second; silence would be evidence after two. No kernel refuses a probe. */
 export async function cutOff(seed: number): Promise<Failover> {
-  const scenario = new Scenario(seed, 3, { ...timingDefault, detectionMs: 2_000 });
+  const scenario = new Scenario(seed, 3, { timing: { ...timingDefault, detectionMs: 2_000 } });
   const victim = (await scenario.begin()).at(-1);
   check(victim !== undefined, 'liveness', 'a chain serves');
   const { network, schedule } = scenario.cluster;

@@ -6,10 +6,12 @@ import {
   coordinatorGoesBack,
   damage,
   failingDisk,
+  filling,
   loseFolder,
   lyingDisk,
   rot,
   slowDisk,
+  slowMember,
   usurp,
 } from './disk-faults.js';
 import {
@@ -79,6 +81,8 @@ const faults = {
   'operator recovers': recover,
   'wall clock jumps': wallJump,
   'disk stalls': slowDisk,
+  slow: slowMember,
+  filling,
   'disk fails': failingDisk,
   'folder lost': loseFolder,
   'name taken over': usurp,

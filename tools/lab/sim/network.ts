@@ -22,6 +22,9 @@ const transportMs = 0.05;
 /** Milliseconds after which a kernel gives up a stream that carries nothing, and tells both ends. */
 const silentMs = 15_000;
 
+/** Linux sends a lost packet again after at least so many milliseconds. */
+const retransmissionMs = 200;
+
 /** Services that tolerate reordered and repeated messages: a stream that is dialed anew may bring them too. */
 const unordered = new Set(['peer', 'raft', 'heartbeat']);
 
@@ -50,6 +53,8 @@ export class Network {
   readonly #dark = new Set<string>();
   /** Places that refused a probe. */
   readonly refused = new Set<string>();
+  /** Places that lose a tenth of their packets: TCP sends them again, and later messages wait. */
+  readonly lossy = new Set<string>();
   /** The chance that a stream breaks at a message. */
   breakChance = 0;
   /** The most milliseconds that are added to a message. */
@@ -138,6 +143,12 @@ export class Network {
     return base + slow + (this.#random.chance(0.01) ? this.#random.between(0, 20) : 0);
   }
 
+  /** Milliseconds that a message between two places waits for retransmissions. */
+  retransmissionMs(from: string, to: string): number {
+    const isLossy = this.lossy.has(from) || this.lossy.has(to);
+    return isLossy && this.#random.chance(0.1) ? retransmissionMs : 0;
+  }
+
   breaks(): boolean {
     return this.breakChance > 0 && this.#random.chance(this.breakChance);
   }
@@ -181,6 +192,7 @@ export class Network {
 
   healAll(): void {
     this.#cut.clear();
+    this.lossy.clear();
     for (const link of [...this.#clogged.keys()]) {
       const [from = '', to = ''] = link.split('>');
       this.unclog(from, to);
@@ -323,11 +335,12 @@ class Stream {
       this.break(this.#network.breakDelay());
       return;
     }
-    const deliver = (): void => this.#deliver(to, message);
+    const deliver = (): void =>
+      this.#deliver(to, message, this.#network.retransmissionMs(sender, receiver));
     if (!this.#network.holds(sender, receiver, deliver)) deliver();
   }
 
-  #deliver(to: End, message: unknown): void {
+  #deliver(to: End, message: unknown, lateMs: number): void {
     if (this.#isBroken) return;
     const arrive = (at: number): void => {
       this.#schedule.at(at, () => {
@@ -338,7 +351,7 @@ class Stream {
       ? { copies: 1, overtakes: false }
       : this.#network.fate();
     for (let copy = 0; copy < copies; copy += 1) {
-      const soonest = this.#schedule.now + this.#network.delay();
+      const soonest = this.#schedule.now + this.#network.delay() + lateMs;
       if (overtakes || copy > 0) {
         arrive(soonest + this.#network.breakDelay() / 4);
         continue;

@@ -15,6 +15,7 @@ export class Spans implements SpanSink {
   failure: CheckFailure | undefined;
   readonly #isOn: boolean;
   readonly #coverage: Coverage;
+  readonly #meters = new WeakMap<object, NodeMeter>();
   #made = 0;
 
   constructor(isOn: boolean, coverage: Coverage) {
@@ -22,9 +23,10 @@ export class Spans implements SpanSink {
     this.#coverage = coverage;
   }
 
-  /** For a node. Its clock has an arbitrary start. */
-  telemetry(): NodeTelemetry {
-    const meter = new NodeMeter();
+  /** For a node; all incarnations of a process share a meter. Its clock has an arbitrary start. */
+  telemetry(process: object): NodeTelemetry {
+    const meter = this.#meters.get(process) ?? new NodeMeter();
+    this.#meters.set(process, meter);
     return this.#isOn ? { meter, sink: this, originMs: () => 1e12 } : { meter };
   }
 

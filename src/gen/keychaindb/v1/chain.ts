@@ -147,6 +147,8 @@ export interface PromiseRequest {
 
 export interface PromiseGrant {
   readonly nonce: number;
+  /** As in NodeVitals: the head refuses writes that this disk could not take (R31). Absent: not known. */
+  readonly diskRoomBytes?: number | undefined;
 }
 
 export interface WatermarkQuery {
@@ -1090,13 +1092,16 @@ export const PromiseRequest: MessageFns<PromiseRequest> = {
 };
 
 function createBasePromiseGrant(): PromiseGrant {
-  return { nonce: 0 };
+  return { nonce: 0, diskRoomBytes: undefined };
 }
 
 export const PromiseGrant: MessageFns<PromiseGrant> = {
   encode(message: PromiseGrant, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.nonce !== 0) {
       writer.uint32(8).uint64(message.nonce);
+    }
+    if (message.diskRoomBytes !== undefined) {
+      writer.uint32(16).uint64(message.diskRoomBytes);
     }
     return writer;
   },
@@ -1120,6 +1125,14 @@ export const PromiseGrant: MessageFns<PromiseGrant> = {
             }
 
             message.nonce = reader.uint64Number();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.diskRoomBytes = reader.uint64Number();
             continue;
           }
         }

@@ -245,7 +245,22 @@ export interface NodeStatus {
   /** Milliseconds for which there has been a newer view than the one that it takes part in; 0: there is none. */
   readonly idleMs: number;
   /** As NodeHeartbeat's. */
-  readonly vitals?: NodeVitals | undefined;
+  readonly vitals?:
+    | NodeVitals
+    | undefined;
+  /** Absent: it is as fast as its peers. */
+  readonly slow?: Slowness | undefined;
+}
+
+/** How a member is slower than the other serving members (R13). */
+export interface Slowness {
+  /** disk, process, network or pauses. */
+  readonly cause: string;
+  /** In its last slow second: its delay, and that of the slowest other member. */
+  readonly delayMs: number;
+  readonly othersMs: number;
+  /** Good seconds in a row that it needs before it may join; 0: it is only named. */
+  readonly probationSeconds: number;
 }
 
 /** What a node measures about its disk, its process and its peers. Releases before 0.3.0 send none. */
@@ -267,6 +282,21 @@ export interface NodeVitals {
   readonly busy: boolean;
   /** How often the process stood still for half of the detection time in the last 30 s. */
   readonly pauses: number;
+  /** The length of the last of these pauses. */
+  readonly pauseMs: number;
+  /** The longest sync of the last two seconds, running or ended. */
+  readonly syncPeakMs: number;
+  /** The storage engine holds writes back until its compactions have caught up: sync_ms says nothing about the disk. */
+  readonly throttled: boolean;
+  /** Free bytes beyond those that the store needs to compact itself; 0: the disk is short of space (R31). */
+  readonly diskRoomBytes?:
+    | number
+    | undefined;
+  /** Why this node, as the head, refuses writes that grow the data; empty: it does not. */
+  readonly noSpace: string;
+  /** The bytes of all kept versions, and their bound; 0: there is no quota. */
+  readonly dataBytes: number;
+  readonly quotaBytes: number;
 }
 
 export interface RoundTrip {
@@ -1960,6 +1990,7 @@ function createBaseNodeStatus(): NodeStatus {
     stuckMs: 0,
     idleMs: 0,
     vitals: undefined,
+    slow: undefined,
   };
 }
 
@@ -2021,6 +2052,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     if (message.vitals !== undefined) {
       NodeVitals.encode(message.vitals, writer.uint32(186).fork()).join();
+    }
+    if (message.slow !== undefined) {
+      Slowness.encode(message.slow, writer.uint32(194).fork()).join();
     }
     return writer;
   },
@@ -2190,6 +2224,93 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             message.vitals = NodeVitals.decode(reader, reader.uint32());
             continue;
           }
+          case 24: {
+            if (tag !== 194) {
+              break;
+            }
+
+            message.slow = Slowness.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSlowness(): Slowness {
+  return { cause: "", delayMs: 0, othersMs: 0, probationSeconds: 0 };
+}
+
+export const Slowness: MessageFns<Slowness> = {
+  encode(message: Slowness, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.cause !== "") {
+      writer.uint32(10).string(message.cause);
+    }
+    if (message.delayMs !== 0) {
+      writer.uint32(21).float(message.delayMs);
+    }
+    if (message.othersMs !== 0) {
+      writer.uint32(29).float(message.othersMs);
+    }
+    if (message.probationSeconds !== 0) {
+      writer.uint32(32).uint32(message.probationSeconds);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Slowness {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSlowness() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.cause = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 21) {
+              break;
+            }
+
+            message.delayMs = reader.float();
+            continue;
+          }
+          case 3: {
+            if (tag !== 29) {
+              break;
+            }
+
+            message.othersMs = reader.float();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.probationSeconds = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2215,6 +2336,13 @@ function createBaseNodeVitals(): NodeVitals {
     tickGapMs: 0,
     busy: false,
     pauses: 0,
+    pauseMs: 0,
+    syncPeakMs: 0,
+    throttled: false,
+    diskRoomBytes: undefined,
+    noSpace: "",
+    dataBytes: 0,
+    quotaBytes: 0,
   };
 }
 
@@ -2249,6 +2377,27 @@ export const NodeVitals: MessageFns<NodeVitals> = {
     }
     if (message.pauses !== 0) {
       writer.uint32(80).uint32(message.pauses);
+    }
+    if (message.pauseMs !== 0) {
+      writer.uint32(93).float(message.pauseMs);
+    }
+    if (message.syncPeakMs !== 0) {
+      writer.uint32(101).float(message.syncPeakMs);
+    }
+    if (message.throttled !== false) {
+      writer.uint32(104).bool(message.throttled);
+    }
+    if (message.diskRoomBytes !== undefined) {
+      writer.uint32(112).uint64(message.diskRoomBytes);
+    }
+    if (message.noSpace !== "") {
+      writer.uint32(122).string(message.noSpace);
+    }
+    if (message.dataBytes !== 0) {
+      writer.uint32(128).uint64(message.dataBytes);
+    }
+    if (message.quotaBytes !== 0) {
+      writer.uint32(136).uint64(message.quotaBytes);
     }
     return writer;
   },
@@ -2344,6 +2493,62 @@ export const NodeVitals: MessageFns<NodeVitals> = {
             }
 
             message.pauses = reader.uint32();
+            continue;
+          }
+          case 11: {
+            if (tag !== 93) {
+              break;
+            }
+
+            message.pauseMs = reader.float();
+            continue;
+          }
+          case 12: {
+            if (tag !== 101) {
+              break;
+            }
+
+            message.syncPeakMs = reader.float();
+            continue;
+          }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.throttled = reader.bool();
+            continue;
+          }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.diskRoomBytes = reader.uint64Number();
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.noSpace = reader.string();
+            continue;
+          }
+          case 16: {
+            if (tag !== 128) {
+              break;
+            }
+
+            message.dataBytes = reader.uint64Number();
+            continue;
+          }
+          case 17: {
+            if (tag !== 136) {
+              break;
+            }
+
+            message.quotaBytes = reader.uint64Number();
             continue;
           }
         }

@@ -1,0 +1,128 @@
+import { type LogRecord, writesOf } from '../../data/records.js';
+import type { NodeVitals } from '../../gen/keychaindb/v1/coordinator.js';
+import { stagedBytesMax } from './limits.js';
+import type { Refusal } from './messages.js';
+import type { NodeState, Space, SpaceReading } from './state.js';
+import type { Turn } from './turn.js';
+import { countsIn, isHead } from './views.js';
+
+/*
+ * R31: the head refuses writes that grow the data before any disk is full. A full disk is fatal for RocksDB, and all members fill in
+ * the same second.
+ *
+ * Each member names the room on its disk in its promise grants, so the head needs no coordinator for this. A report is up to one
+ * renewal interval old. The head therefore turns it into a limit for `ledger.bytes`, against which it charges every later write.
+ */
+
+/** A flush writes a table of up to 16 MiB while the next write-ahead log begins. */
+const flushBytes = 32 << 20;
+/** A compaction writes its output before it deletes its input. RocksDB takes at most about so much at a time. */
+const compactionBytesMax = 2 * 2 ** 30;
+/** Free space comes and goes with each flush. So an alarm lasts for some time, and until some more bytes of writes would fit. */
+const alarmMsMin = 3_000;
+const resumeBytes = 4 << 20;
+
+export function unknownSpace(): Space {
+  return {
+    reading: { disk: undefined, dataBytes: 0 },
+    diskRoomBytes: undefined,
+    diskLimits: new Map(),
+    quotaLimit: Infinity,
+    alarm: undefined,
+  };
+}
+
+/** The free bytes beyond those that the store needs to flush and compact. */
+function roomOf({ disk, dataBytes }: SpaceReading): number | undefined {
+  if (disk === undefined) return undefined;
+  const needed =
+    Math.min(flushBytes, disk.totalBytes / 5) + Math.min(dataBytes, compactionBytesMax);
+  return Math.max(0, Math.floor(disk.freeBytes - needed));
+}
+
+/** Staged writes may not be on the member's disk yet. Each byte costs two: one to store it, and one to compact it. */
+export function noteRoom({ space, ledger }: NodeState, id: string, room: number | undefined): void {
+  if (room === undefined) space.diskLimits.delete(id);
+  else space.diskLimits.set(id, ledger.bytes - ledger.stagedBytes + room / 2);
+}
+
+/** Takes a reading, and raises or clears the alarm. */
+export function tickSpace(turn: Turn, reading: SpaceReading, now: number): void {
+  const { state } = turn;
+  const { space, ledger, active, self, bounds } = state;
+  space.reading = reading;
+  space.diskRoomBytes = roomOf(reading);
+  noteRoom(state, self.id, space.diskRoomBytes);
+  space.quotaLimit = ledger.bytes + (bounds.quotaBytes ?? Infinity) - reading.dataBytes;
+  const before = space.alarm;
+  const spareBytes = Math.min(resumeBytes, (reading.disk?.totalBytes ?? Infinity) / 32);
+  // After a compaction or an eviction the figures alone decide.
+  const lasts = before?.historyFrom === ledger.historyFrom && before.epoch === active?.epoch;
+  if (lasts && (now - before.since < alarmMsMin || whatIsShort(state, 0, spareBytes) !== ''))
+    return;
+  space.alarm = undefined;
+  raiseAlarm(state, 0, now);
+  if (before !== space.alarm) turn.effect({ type: 'beat' });
+}
+
+/** Refuses a record that adds a value or a lease while space is short. @param draftBytes of writes that are not in the log yet */
+export function whyNoSpace(
+  state: NodeState,
+  record: LogRecord,
+  draftBytes: number,
+): Refusal | undefined {
+  if (state.space.alarm === undefined) raiseAlarm(state, draftBytes, state.lastTick?.now ?? 0);
+  const { alarm } = state.space;
+  if (alarm === undefined) return undefined;
+  const grows =
+    record.$case === 'leaseGranted' || writesOf(record).some(({ value }) => value !== undefined);
+  if (!grows) return undefined;
+  const message = `${alarm.why}: nothing was applied. Delete keys and compact the history, or make room; writes then resume by themselves`;
+  return { reason: 'DISK_FULL', message };
+}
+
+/** Is space so short at this node that it should free what it can after each compaction, however little? */
+export function isTight({ space, ledger }: NodeState): boolean {
+  const left = Math.min(space.quotaLimit - ledger.bytes, (space.diskRoomBytes ?? Infinity) / 2);
+  return left < stagedBytesMax;
+}
+
+export type SpaceReport = Pick<
+  NodeVitals,
+  'diskRoomBytes' | 'noSpace' | 'dataBytes' | 'quotaBytes'
+>;
+
+export function spaceReport({ space, bounds }: NodeState): SpaceReport {
+  return {
+    diskRoomBytes: space.diskRoomBytes,
+    noSpace: space.alarm?.why ?? '',
+    dataBytes: space.reading.dataBytes,
+    quotaBytes: bounds.quotaBytes ?? 0,
+  };
+}
+
+/** Has the disk room for the output of a compaction? One that fails ends the process. */
+export function canRewrite({ space }: NodeState, bytes: number): boolean {
+  return (space.reading.disk?.freeBytes ?? Infinity) > Math.min(bytes, compactionBytesMax);
+}
+
+function raiseAlarm(state: NodeState, draftBytes: number, since: number): void {
+  const { active, self, ledger } = state;
+  if (active === undefined) return;
+  const why = whatIsShort(state, draftBytes, 0);
+  if (why === '' || !isHead(active, self)) return;
+  state.space.alarm = { why, since, historyFrom: ledger.historyFrom, epoch: active.epoch };
+}
+
+/** '' if there is room. @param spareBytes of further writes that the disks must be able to take */
+function whatIsShort(state: NodeState, draftBytes: number, spareBytes: number): string {
+  const { space, ledger, active, bounds } = state;
+  const bytes = ledger.bytes + draftBytes;
+  if (bytes >= space.quotaLimit) {
+    return `the data and its history have reached the quota of ${bounds.quotaBytes} bytes (--quota-bytes)`;
+  }
+  const short = active?.members.find(
+    (m) => bytes + spareBytes >= (space.diskLimits.get(m.id) ?? Infinity) && countsIn(active, m),
+  );
+  return short === undefined ? '' : `the disk of ${short.id} is nearly full`;
+}

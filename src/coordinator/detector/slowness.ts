@@ -1,0 +1,216 @@
+import { slowMemberMsDefault, type Timing } from '../../base/timing.js';
+import {
+  type Member,
+  MemberState,
+  type NodeHeartbeat,
+  type NodeVitals,
+  type Slowness,
+  type View,
+} from '../../gen/keychaindb/v1/coordinator.js';
+
+/*
+ * R13: finds a member that is much slower than its peers. A write waits for every serving member, so one sick server slows all.
+ *
+ * No fixed limit fits all machines and loads. A member is therefore compared with the other serving members, and every doubt counts
+ * for it: its median against their peaks, the best of its witnesses, and no blame for time that it spent on its own work. If all
+ * members are slow, none is. If one of them runs a release that measures nothing, none is either.
+ *
+ * Every coordinator judges on its own, from the heartbeats that all of them get, so a new leader knows the verdicts. A restarted
+ * coordinator may admit a slow member too early; the member is then evicted again.
+ */
+
+/** A member is slow in a second in which its delay is this many times that of the slowest other member. */
+const slowFactor = 5;
+/** A slow second adds 2 to the score, and a good one takes 1 away. At these scores the member is named, and evicted. */
+const scoreNamed = 6;
+const scoreMax = 20;
+/** A sync hangs after this many detection times, and never sooner than after so many milliseconds. */
+const hungDetections = 1.7;
+const hungMsMin = 1_200;
+/** Pauses in half a minute that make a member slow, if no other member had one. */
+const pausesMax = 3;
+/** Good seconds in a row before a slow member joins again. They double with each relapse within `relapseMs`. */
+const probationSeconds = 30;
+const probationDoublingsMax = 5;
+const relapseMs = 3_600_000;
+/** Milliseconds after a stall for which a member on probation is not fed: it would only be evicted again. */
+const stallMemoryMs = 10_000;
+
+/** What a coordinator holds against one member; by its id, so that a restart clears nothing. */
+interface Standing {
+  score: number;
+  /** Of the newest slow second. */
+  finding: Slowness;
+  /** Good seconds that the member still needs; 0: it is not on probation. */
+  secondsLeft: number;
+  relapses: number;
+  convictedAt: number;
+  stalledAt: number;
+}
+
+/** The part of `Heard` (state.ts) that matters here. */
+interface Heard {
+  readonly beat: NodeHeartbeat;
+  readonly at: number;
+  readonly gap: { readonly ms: number };
+}
+
+type HeardNodes = ReadonlyMap<string, Heard>;
+
+/** A member that is heard, and reports its vitals. */
+interface Measured {
+  readonly member: Member;
+  readonly heard: Heard;
+  readonly vitals: NodeVitals;
+}
+
+export class SlowMembers {
+  readonly #standings = new Map<string, Standing>();
+  #scoredAt = Number.NEGATIVE_INFINITY;
+
+  /** Call this at every tick. `timing` has the detection time that counts now. */
+  judge(view: View, heard: HeardNodes, timing: Timing, now: number): void {
+    const isSecond = now - this.#scoredAt >= 1_000;
+    if (isSecond) this.#scoredAt = now;
+    const hungMs = Math.max(hungMsMin, hungDetections * timing.detectionMs);
+    const all = [...view.members, ...view.others];
+    for (const id of this.#standings.keys()) if (!all.some((m) => m.id === id)) this.pardon(id);
+    const measured = all.flatMap((member) => measure(member, heard, timing, now) ?? []);
+    const serving = measured.filter(({ member }) => member.state === MemberState.SERVING);
+    if (serving.length < view.members.filter((m) => m.state === MemberState.SERVING).length) return;
+    for (const own of measured) {
+      const isHung = Math.min(own.heard.beat.stuckMs, own.vitals.syncMs) >= hungMs;
+      if (!isSecond && !isHung) continue;
+      const peers = serving.filter(({ member }) => member.id !== own.member.id);
+      if (peers.length === 0) continue;
+      const finding = compare(own, peers, serving, timing);
+      if (finding === undefined) {
+        if (isSecond) this.#goodSecond(own);
+        continue;
+      }
+      const hangsAlone = isHung && finding.cause === 'disk' && haveSynced(peers);
+      const isCertain = hangsAlone || finding.cause === 'pauses';
+      // A new member that catches up works harder than the others.
+      const isFair = own.member.state === MemberState.SERVING || this.findingOf(own.member.id);
+      if (isCertain || (isSecond && isFair)) this.#slowSecond(own, finding, isCertain, timing, now);
+    }
+  }
+
+  #goodSecond({ member, vitals }: Measured): void {
+    const standing = this.#standings.get(member.id);
+    // An idle disk proves nothing.
+    if (standing === undefined || (standing.finding.cause === 'disk' && !vitals.syncIsRecent))
+      return;
+    standing.score = Math.max(0, standing.score - 1);
+    standing.secondsLeft = Math.max(0, standing.secondsLeft - 1);
+  }
+
+  #slowSecond(
+    { member }: Measured,
+    finding: Slowness,
+    isCertain: boolean,
+    timing: Timing,
+    now: number,
+  ) {
+    const never = Number.NEGATIVE_INFINITY;
+    const blank = { score: 0, secondsLeft: 0, relapses: 0, convictedAt: never, stalledAt: never };
+    const standing = this.#standings.get(member.id) ?? { ...blank, finding };
+    this.#standings.set(member.id, standing);
+    standing.finding = finding;
+    standing.score = isCertain ? scoreMax : Math.min(scoreMax, standing.score + 2);
+    if (isCertain || finding.delayMs >= timing.detectionMs) standing.stalledAt = now;
+    if (standing.secondsLeft === 0) {
+      if (standing.score < scoreMax || timing.slowMemberMs === 0) return;
+      standing.relapses = now - standing.convictedAt < relapseMs ? standing.relapses + 1 : 0;
+      standing.convictedAt = now;
+    }
+    standing.secondsLeft =
+      probationSeconds * 2 ** Math.min(standing.relapses, probationDoublingsMax);
+  }
+
+  /** Has the member been slow for so long that it should leave the chain? */
+  isConvicted(id: string): boolean {
+    return this.isOnProbation(id) && this.#standings.get(id)?.score === scoreMax;
+  }
+
+  /** A member on probation may be fed, but does not join. */
+  isOnProbation(id: string): boolean {
+    return (this.#standings.get(id)?.secondsLeft ?? 0) > 0;
+  }
+
+  /** Would the member fail to take part in a view in time? */
+  isStalling(id: string, now: number): boolean {
+    const stalledAt = this.#standings.get(id)?.stalledAt ?? Number.NEGATIVE_INFINITY;
+    return this.isOnProbation(id) && now - stalledAt < stallMemoryMs;
+  }
+
+  pardon(id: string): void {
+    this.#standings.delete(id);
+  }
+
+  /** For people; undefined if the member is well. */
+  findingOf(id: string): Slowness | undefined {
+    const standing = this.#standings.get(id);
+    if (standing === undefined) return undefined;
+    const { score, finding, secondsLeft } = standing;
+    if (score < scoreNamed && secondsLeft === 0) return undefined;
+    return { ...finding, probationSeconds: secondsLeft };
+  }
+}
+
+function measure(member: Member, all: HeardNodes, timing: Timing, now: number) {
+  const heard = all.get(member.id);
+  if (heard?.beat.incarnation !== member.incarnation || heard.beat.vitals === undefined) return;
+  if (now - heard.at >= timing.detectionMs) return;
+  return { member, heard, vitals: heard.beat.vitals };
+}
+
+/** Why the member is slow in this second; undefined if it is not. @param peers the other serving members */
+function compare(
+  own: Measured,
+  peers: readonly Measured[],
+  serving: readonly Measured[],
+  { heartbeatMs, slowMemberMs }: Timing,
+): Slowness | undefined {
+  const { syncMs, tickGapMs, busy, pauses, throttled } = own.vitals;
+  const found = (cause: string, delayMs: number, othersMs: number): Slowness => ({
+    cause,
+    delayMs: Math.round(delayMs),
+    othersMs: Math.ceil(othersMs),
+    probationSeconds: 0,
+  });
+  // Nobody asks a member outside the chain for promises, so its heartbeats show how well it answers.
+  const isServing = own.member.state === MemberState.SERVING;
+  const answerMsOf = (each: Measured): number =>
+    isServing ? roundTripMs(each, serving) : Math.max(0, each.heard.gap.ms - heartbeatMs);
+  const othersMs = Math.max(...peers.flatMap((each) => [each.vitals.syncPeakMs, answerMsOf(each)]));
+  if (pauses >= pausesMax && peers.every(({ vitals }) => vitals.pauses === 0)) {
+    return found('pauses', own.vitals.pauseMs, othersMs);
+  }
+  // A process that works through long turns sees a sync end one turn late, and needs up to three turns for an answer.
+  const turnMs = busy ? tickGapMs : 0;
+  const isComparable = !isServing || haveSynced(peers);
+  const diskMs = own.vitals.syncIsRecent && isComparable && !throttled ? syncMs - turnMs : 0;
+  const answerMs = answerMsOf(own) - 3 * turnMs;
+  const delayMs = Math.max(diskMs, answerMs);
+  if (delayMs < Math.max(slowMemberMs || slowMemberMsDefault, slowFactor * othersMs)) return;
+  // Ticks are at most half a heartbeat interval apart.
+  const isStarved = !busy && tickGapMs > 0.75 * heartbeatMs && 3 * tickGapMs > delayMs;
+  if (isStarved) return found('process', delayMs, othersMs);
+  return diskMs > answerMs ? found('disk', syncMs, othersMs) : found('network', delayMs, othersMs);
+}
+
+/** Peers that have not synced lately may share the same sick disk. */
+function haveSynced(peers: readonly Measured[]): boolean {
+  return peers.every(({ vitals }) => vitals.syncIsRecent);
+}
+
+/** The shortest round trip that any witness reports: a bad link between two members blames neither. */
+function roundTripMs({ member }: Measured, witnesses: readonly Measured[]): number {
+  const reported = witnesses.flatMap((each) =>
+    each.member.id === member.id
+      ? []
+      : [each.vitals.roundTrips.find(({ peer }) => peer === member.id)?.ms ?? 0],
+  );
+  return reported.length === 0 ? 0 : Math.min(...reported);
+}

@@ -1,0 +1,91 @@
+import t from 'tap';
+import { canRewrite, isTight, spaceReport } from '../../src/chain/protocol/space.js';
+import { PureCluster, timing } from '../support/pure-cluster.js';
+import { view } from '../support/views.js';
+
+const mebibyte = 1 << 20;
+const totalBytes = 1_000 * mebibyte;
+/** An empty store needs so much for its flushes. */
+const needed = 32 * mebibyte;
+const key = Buffer.from('key');
+
+function chain(): PureCluster {
+  const c = new PureCluster();
+  c.serve({ ...view(1, 'a b c'), records: 2 });
+  return c;
+}
+
+/** Each named node reads its free space, and the head hears of it. */
+function measure(c: PureCluster, free: Readonly<Record<string, number>>, dataBytes = 0): void {
+  const tick = (id: string): void => {
+    const disk = { freeBytes: free[id] ?? totalBytes, totalBytes };
+    c.give(id, { type: 'Ticked', now: c.now, wall: c.wall, space: { disk, dataBytes } });
+  };
+  for (const id of ['a', 'b', 'c']) tick(id);
+  c.pass(2 * timing.heartbeatMs);
+  tick('a');
+}
+
+const put = (c: PureCluster, bytes = 1): string => c.writeOf(c.put('a', 'key', 'v'.repeat(bytes)));
+
+t.test('while any member is short of space, only writes that add data are refused', async (t) => {
+  for (const id of ['a', 'b', 'c']) {
+    const c = chain();
+    t.equal(put(c), 'committed 2');
+    measure(c, { [id]: needed });
+    t.equal(spaceReport(c.node('a').state).noSpace, `the disk of ${id} is nearly full`);
+    t.equal(spaceReport(c.node('b').state).noSpace, '', 'only the head has the alarm');
+    t.equal(put(c), 'DISK_FULL');
+    const grant = { id: '7', ttlSeconds: 5, request: undefined };
+    t.equal(c.writeOf(c.write('a', { $case: 'grantLease', value: grant })), 'DISK_FULL');
+    t.equal(c.readOf(c.get('c', 'key')), 'v');
+    const deletion = { key, request: undefined };
+    t.equal(c.writeOf(c.write('a', { $case: 'delete', value: deletion })), 'committed 3');
+  }
+});
+
+t.test('a node keeps as much free as its data takes', async (t) => {
+  const c = chain();
+  measure(c, { b: needed + 101 * mebibyte }, 100 * mebibyte);
+  t.equal(put(c), 'committed 2');
+  t.same([isTight(c.node('b').state), isTight(c.node('c').state)], [true, false]);
+  t.same(
+    [100, 200].map((size) => canRewrite(c.node('b').state, size * mebibyte)),
+    [true, false],
+  );
+  measure(c, { b: needed + 101 * mebibyte }, 101 * mebibyte);
+  t.equal(put(c), 'DISK_FULL');
+});
+
+t.test('writes since the last report count, and so do those that are staged', async (t) => {
+  const c = chain();
+  measure(c, { c: needed + 5_000 });
+  c.slowDisks.add('c');
+  t.same([put(c, 1_000), put(c, 1_000)], ['waits', 'waits']);
+  measure(c, { c: needed + 5_000 });
+  t.same([put(c, 1_000), put(c, 1_000)], ['waits', 'DISK_FULL']);
+});
+
+t.test('the alarm ends by itself, but not with the first free byte', async (t) => {
+  const c = chain();
+  measure(c, { b: needed });
+  measure(c, {});
+  t.equal(put(c), 'DISK_FULL', 'it lasts for some seconds');
+  measure(c, { b: needed + mebibyte });
+  c.pass(3_000);
+  measure(c, { b: needed + mebibyte });
+  t.equal(put(c), 'DISK_FULL', 'and until there is some room');
+  measure(c, {});
+  t.equal(put(c), 'committed 2');
+});
+
+t.test('the quota refuses writes until a compaction has made the data smaller', async (t) => {
+  const c = chain();
+  Object.assign(c.node('a').state, { bounds: { ...c.node('a').state.bounds, quotaBytes: 5_000 } });
+  measure(c, {}, 4_500);
+  t.same([put(c, 1_000), put(c)], ['committed 2', 'DISK_FULL']);
+  t.match(spaceReport(c.node('a').state).noSpace, 'quota of 5000 bytes');
+  c.write('a', { $case: 'compact', value: { revision: 2, leap: false, request: undefined } });
+  measure(c, {}, 1_000);
+  t.equal(put(c), 'committed 3');
+});

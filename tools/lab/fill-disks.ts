@@ -1,0 +1,133 @@
+/*
+ * Fills and empties three servers on file systems of 150 MB, again and again. Then another program fills the disks, while the servers
+ * run and while they are down. No process may exit, and no acknowledged write may be lost:
+ * unshare -Urm node dist/tools/lab/fill-disks.js [--rounds 10] [--writers 8]
+ */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { createHash, randomBytes } from 'node:crypto';
+import { appendFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { call, type Server, statusAt, ThreeServers } from '../bench/systems/three-servers.js';
+import { pause } from './processes/faults.js';
+
+const { values } = parseArgs({
+  options: { rounds: { type: 'string', default: '10' }, writers: { type: 'string', default: '8' } },
+});
+const valueBytes = 256 << 10;
+const all = { key: btoa('data/'), range_end: btoa('data0') };
+const print = (line: string): boolean => process.stdout.write(`${line}\n`);
+const hashOf = (value: string): string => createHash('sha256').update(value).digest('hex');
+
+/** By key, in base64: the hash of its value. */
+const acknowledged = new Map<string, string>();
+let keys = 0;
+
+/** False: the write was refused for lack of space. */
+async function put(server: Server): Promise<boolean> {
+  keys += 1;
+  const pair = { key: btoa(`data/${keys}`), value: randomBytes(valueBytes).toString('base64') };
+  try {
+    await call(server, 'kv/put', pair);
+  } catch (error) {
+    if (String(error).includes('database space exceeded')) return false;
+    throw error;
+  }
+  acknowledged.set(pair.key, hashOf(pair.value));
+  return true;
+}
+
+async function until(what: string, isSo: () => Promise<boolean>): Promise<void> {
+  for (const deadline = performance.now() + 60_000; !(await isSo()); await pause(100)) {
+    assert(performance.now() < deadline, `not within a minute: ${what}`);
+  }
+}
+
+async function hasAlarm(server: Server): Promise<boolean> {
+  return (await statusAt(server)).noSpace !== '';
+}
+
+async function readAll(server: Server): Promise<void> {
+  type Range = { kvs?: { key: string; value: string }[] };
+  const { kvs = [] } = await call<Range>(server, 'kv/range', { ...all, keys_only: true });
+  assert.deepEqual(kvs.map(({ key }) => key).sort(), [...acknowledged.keys()].sort());
+  for (const [key, hash] of acknowledged) {
+    const { kvs: [found] = [] } = await call<Range>(server, 'kv/range', { key });
+    assert.equal(hashOf(found?.value ?? ''), hash);
+  }
+}
+
+async function empty(server: Server): Promise<void> {
+  const { header } = await call<{ header: { revision: string } }>(server, 'kv/deleterange', all);
+  acknowledged.clear();
+  await call(server, 'kv/compaction', { revision: header.revision });
+}
+
+/** Takes every free byte of each disk, as a runaway log does. */
+function fillAsOther({ servers }: ThreeServers): void {
+  for (const { dataDir } of servers) {
+    assert.throws(() => {
+      for (const zeros = Buffer.alloc(16 << 20); ; ) appendFileSync(join(dataDir, 'other'), zeros);
+    }, /ENOSPC/);
+  }
+}
+
+async function run(cluster: ThreeServers, server: Server): Promise<void> {
+  for (let round = 1; round <= Number(values.rounds); round += 1) {
+    const writers = Array.from({ length: Number(values.writers) }, async () => {
+      while (await put(server));
+    });
+    await Promise.all(writers);
+    await until('the alarm is on', () => hasAlarm(server));
+    await readAll(server);
+    const mebibytes = (acknowledged.size * valueBytes) >> 20;
+    await empty(server);
+    const emptiedAt = performance.now();
+    await until('the disks have room', async () => (await statusAt(server)).healthy);
+    const afterMs = Math.round(performance.now() - emptiedAt);
+    print(
+      `round ${round}: refused after ${mebibytes} MiB; healthy ${afterMs} ms after the compaction`,
+    );
+    assert.deepEqual(cluster.exited, []);
+  }
+  for (const isDown of [false, true]) {
+    for (let i = 0; i < 20; i += 1) await until('writes resume', () => put(server));
+    // The reserves grow once a second.
+    await pause(3_000);
+    if (isDown) await cluster.killAll();
+    fillAsOther(cluster);
+    if (isDown) await cluster.startAll();
+    await until('the alarm is on', () => hasAlarm(server));
+    assert.equal(await put(server), false);
+    await readAll(server);
+    await empty(server);
+    await pause(2_000);
+    assert.deepEqual(cluster.exited, []);
+    for (const { dataDir } of cluster.servers) rmSync(join(dataDir, 'other'));
+    print(
+      `another program filled the disks while the servers ${isDown ? 'were down' : 'ran'}: reads and deletions went on`,
+    );
+  }
+  await until('writes resume', () => put(server));
+}
+
+const dir = mkdtempSync(join(tmpdir(), 'keychaindb-fill-'));
+const mounts = ['s1', 's2', 's3'].map((id) => join(dir, id));
+for (const mount of mounts) {
+  mkdirSync(mount);
+  execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=150m,mode=700', 'tmpfs', mount]);
+}
+const cluster = await ThreeServers.start('keychaindb', dir);
+try {
+  assert(cluster.servers[0] !== undefined);
+  await run(cluster, cluster.servers[0]);
+} catch (error) {
+  for (const mount of mounts) print(readFileSync(`${mount}.log`, 'utf8').slice(-1_500));
+  throw error;
+} finally {
+  await cluster.stop();
+  execFileSync('umount', mounts);
+  rmSync(dir, { recursive: true, force: true });
+}
