@@ -48,6 +48,71 @@ t.test('no imports go round in a circle, neither of files nor of folders', async
   ]);
 });
 
+/** The folders of `src` that each one may import, besides `base` and `gen`. A name with a slash permits only that subfolder. */
+const mayImport: Readonly<Record<string, readonly string[]>> = {
+  base: [],
+  gen: [],
+  flow: [],
+  auth: [],
+  log: [],
+  wire: [],
+  data: ['auth'],
+  locks: ['data'],
+  rpc: ['data', 'wire'],
+  raft: ['flow', 'wire', 'log'],
+  retry: ['wire', 'rpc'],
+  telemetry: ['data', 'wire', 'rpc', 'log'],
+  coordinator: ['flow', 'wire', 'rpc', 'log', 'raft', 'telemetry'],
+  chain: ['flow', 'auth', 'data', 'wire', 'rpc', 'log', 'telemetry'],
+  proxy: ['flow', 'auth', 'data', 'wire', 'rpc', 'retry', 'telemetry'],
+  net: ['data', 'wire', 'rpc'],
+  api: ['auth', 'data', 'wire', 'rpc', 'retry', 'telemetry', 'proxy', 'net/http'],
+  etcd: ['data', 'wire', 'rpc', 'retry', 'locks', 'net/http'],
+  console: ['proxy', 'api', 'net/http'],
+  client: ['auth', 'data', 'wire', 'rpc', 'retry', 'locks', 'net'],
+  import: ['auth', 'data', 'etcd', 'client'],
+  backup: ['auth', 'data', 'log', 'raft', 'coordinator', 'chain', 'client', 'import'],
+  server: [
+    'data',
+    'wire',
+    'rpc',
+    'retry',
+    'log',
+    'raft',
+    'telemetry',
+    'coordinator',
+    'chain',
+    'proxy',
+    'api',
+    'etcd',
+    'console',
+    'backup',
+    'client',
+    'net/http',
+  ],
+};
+
+t.test('a folder imports only the folders in its row', async (t) => {
+  const outside = [...importsOfFiles(root, ['src'])].flatMap(([file, imported]) => {
+    const [, own = ''] = file.split('/');
+    // The command line composes everything.
+    if (own === 'cmd') return [];
+    const permitted = [own, 'base', 'gen', ...(mayImport[own] ?? [])];
+    return [...imported]
+      .filter((other) => !permitted.some((folder) => other.startsWith(`src/${folder}/`)))
+      .map((other) => `${file} imports ${other}`);
+  });
+  t.same(outside, []);
+});
+
+t.test('only net serves sockets', async (t) => {
+  const serving = sources.filter(({ text }) => /\bcreate(Secure)?Server\(/.test(text));
+  t.same(
+    serving.map(({ file }) => file).filter((file) => !/^(net|cmd\/demo)\//.test(file)),
+    [],
+  );
+});
+
 t.test('every function fits on a screen, and comments name their subject', async (t) => {
   const { longFunctions, vagueComments } = readabilityOf(root, ['src', 'tools', 'test']);
   t.same(longFunctions, []);

@@ -70,7 +70,7 @@ export abstract class Call {
   }
 }
 
-/** A call without a deadline of its own, whose headers are a plain object: a stream of frames, or a call within the process. */
+/** A call with its headers in a plain object: a stream of frames, or a call within the process. */
 export class PlainCall extends Call {
   readonly authority: string = '';
   readonly leftMs: number | undefined;

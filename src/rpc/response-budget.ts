@@ -251,7 +251,7 @@ export class ResponseBudget {
   }
 
   /**
-   * Runs a read whose size is known only afterwards. A response that does not fit is dropped, and read again in its turn. It counts
+   * Runs a read. Its size is known only afterwards. A response that does not fit is dropped, and read again in its turn. It counts
    * until the call is gone. Rejects with DEADLINE if the turn does not come.
    */
   load<Response extends Sized>(call: Waiter, read: () => Promise<Response>): Promise<Response> {

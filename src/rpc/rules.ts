@@ -150,7 +150,7 @@ const changesCluster = /^\/etcdserverpb\.(Maintenance\/MoveLeader|Cluster\/Membe
 
 /** Health checks: the programs that make them seldom have a certificate. */
 export const forAnybody: Rule = { callers: [], isPublic: true, answerers: [] };
-/** Whatever needs no role: metrics, reflection, and the routes that stand for no method of an operator. */
+/** Calls that need no role: metrics, reflection, and the routes that stand for no method of an operator. */
 export const forClients: Rule = { callers: [], isForClients: true, answerers: [] };
 
 export function isOfEtcd(path: string): boolean {

@@ -22,7 +22,7 @@ import { RequestMemory } from '../../src/rpc/request-memory.js';
 import { ResponseMemory } from '../../src/rpc/response-budget.js';
 import { SpanKind, spanOf } from '../../src/telemetry/span.js';
 import { errorResult } from '../../src/wire/operation-error.js';
-import { guardParts } from '../../tools/lab/listener.js';
+import { guardParts } from '../../tools/lab/base/listener.js';
 import { memberOf, viewOf } from '../support/views.js';
 
 const noOperation = (): void => undefined;

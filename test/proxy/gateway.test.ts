@@ -3,7 +3,7 @@ import { routes } from '../../src/api/rest/routes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { type Comparison, txnRequestOf } from '../../src/data/transaction.js';
 import { originForm } from '../../src/net/http/router.js';
-import { listenWith } from '../../tools/lab/listener.js';
+import { listenWith } from '../../tools/lab/base/listener.js';
 import { keyOf } from '../support/operations.js';
 import { refusal } from '../support/refusal.js';
 import { viewOf } from '../support/views.js';

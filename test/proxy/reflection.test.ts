@@ -9,7 +9,7 @@ import {
 import { KVService } from '../../src/gen/keychaindb/v1/kv.js';
 import type { Call } from '../../src/rpc/call.js';
 import { type StreamMethod, unary } from '../../src/rpc/method.js';
-import { listenWith } from '../../tools/lab/listener.js';
+import { listenWith } from '../../tools/lab/base/listener.js';
 import { FakeChannel } from '../support/fake-channel.js';
 
 type Asked = NonNullable<ServerReflectionRequest['messageRequest']>;

@@ -12,7 +12,7 @@ import {
 import { certifiedUser } from '../../src/rpc/certified-user.js';
 import { Guard } from '../../src/rpc/guard.js';
 import { forClients } from '../../src/rpc/rules.js';
-import { guardParts } from '../../tools/lab/listener.js';
+import { guardParts } from '../../tools/lab/base/listener.js';
 import { ask, startFake } from './fake-gateway.js';
 
 /** The reason for which a request, by default of a browser, is refused; '' if it is served. */

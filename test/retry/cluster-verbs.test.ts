@@ -6,7 +6,7 @@ import { SocketNetwork } from '../../src/net/dial/network.js';
 import { type ClusterVerbs, retriedVerbs } from '../../src/retry/cluster-verbs.js';
 import { Handshake } from '../../src/rpc/handshake.js';
 import { type Definition, unary as unaryMethod } from '../../src/rpc/method.js';
-import { listenWith } from '../../tools/lab/listener.js';
+import { listenWith } from '../../tools/lab/base/listener.js';
 import { Relay } from '../../tools/lab/processes/relay.js';
 import { refusal } from '../support/refusal.js';
 

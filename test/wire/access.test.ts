@@ -17,7 +17,7 @@ import { Certificates } from '../../src/net/tls/certificates.js';
 import { Access, type AccessOptions } from '../../src/rpc/access.js';
 import { type Method as Offered, stream, unary } from '../../src/rpc/method.js';
 import { ruleFor } from '../../src/rpc/rules.js';
-import { listenWith } from '../../tools/lab/listener.js';
+import { listenWith } from '../../tools/lab/base/listener.js';
 import { Certified, connectorOf, type Files } from '../support/certified.js';
 
 /* Every call of every service, made over TLS with different certificates. */

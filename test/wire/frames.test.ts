@@ -17,7 +17,7 @@ import { stream } from '../../src/rpc/method.js';
 import { RequestMemory } from '../../src/rpc/request-memory.js';
 import { ResponseMemory } from '../../src/rpc/response-budget.js';
 import type { Channel } from '../../src/wire/channel.js';
-import { guardParts, listenWith } from '../../tools/lab/listener.js';
+import { guardParts, listenWith } from '../../tools/lab/base/listener.js';
 
 const framed = (kind: number, body: Uint8Array, length = body.byteLength): Buffer => {
   const head = Buffer.alloc(frameHeadBytes);

@@ -38,7 +38,7 @@ import { RequestMemory } from '../../src/rpc/request-memory.js';
 import { ResponseMemory } from '../../src/rpc/response-budget.js';
 import { errorResult } from '../../src/wire/operation-error.js';
 import { formatTraceparent } from '../../src/wire/trace-context.js';
-import { listenWith } from '../../tools/lab/listener.js';
+import { listenWith } from '../../tools/lab/base/listener.js';
 import { serveBidi } from '../support/grpc-js.js';
 import { kvCalls } from '../support/kv-calls.js';
 import { keyOf } from '../support/operations.js';

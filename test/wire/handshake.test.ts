@@ -12,7 +12,7 @@ import { Handshake, type RefusedPeer } from '../../src/rpc/handshake.js';
 import { stream, unary } from '../../src/rpc/method.js';
 import { TelemetryPeers } from '../../src/telemetry/peers.js';
 import type { Acceptor } from '../../src/wire/channel.js';
-import { listenWith } from '../../tools/lab/listener.js';
+import { listenWith } from '../../tools/lab/base/listener.js';
 import { serveBidi } from '../support/grpc-js.js';
 import { ManualClock } from '../support/manual-clock.js';
 

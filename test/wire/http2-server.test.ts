@@ -9,6 +9,7 @@ import { flag, frameType } from '../../src/net/http2/codes.js';
 import { Http2Server, type OpenStream } from '../../src/net/http2/server.js';
 import type { Http2Stream } from '../../src/net/http2/stream.js';
 import { unary } from '../../src/rpc/method.js';
+import { listenWith } from '../../tools/lab/base/listener.js';
 import {
   callHeaders,
   frame,
@@ -17,7 +18,6 @@ import {
   windowUpdate,
 } from '../../tools/lab/http2/client-frames.js';
 import { ServerOutput } from '../../tools/lab/http2/server-output.js';
-import { listenWith } from '../../tools/lab/listener.js';
 
 type Tap = Pick<typeof t, 'teardown'>;
 

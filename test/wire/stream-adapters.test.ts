@@ -13,7 +13,7 @@ import {
 } from '../../src/wire/channel.js';
 import { emptyMessages } from '../../src/wire/empty-messages.js';
 import { LinkWatch } from '../../src/wire/link-watch.js';
-import { listenWith } from '../../tools/lab/listener.js';
+import { listenWith } from '../../tools/lab/base/listener.js';
 import { Relay } from '../../tools/lab/processes/relay.js';
 
 /* The promises of `channel.ts`, kept by each adapter between two ends on this machine. */

@@ -23,7 +23,7 @@ import { SecureConnector } from '../../src/net/tls/secure-connector.js';
 import { Access } from '../../src/rpc/access.js';
 import type { Call } from '../../src/rpc/call.js';
 import { stream as streamMethod, unary } from '../../src/rpc/method.js';
-import { listenWith } from '../../tools/lab/listener.js';
+import { listenWith } from '../../tools/lab/base/listener.js';
 import { Certified, connectorOf, type Files } from '../support/certified.js';
 
 /* An address with TLS, on this machine. Its handlers answer everything. */

@@ -12,7 +12,7 @@ import { RaftMessage, RaftService } from '../../src/gen/keychaindb/v1/raft.js';
 import { Connections, dialBidi } from '../../src/net/dial/connections.js';
 import { dialStream } from '../../src/net/dial/framed-dialer.js';
 import { stream } from '../../src/rpc/method.js';
-import { listenWith } from '../lab/listener.js';
+import { listenWith } from '../lab/base/listener.js';
 import { median } from './trials/median.js';
 
 const { values } = parseArgs({

@@ -65,6 +65,8 @@ const methods: Readonly<Record<string, Method>> = {
   'auth/role/revoke': AuthService.roleRevokePermission,
 };
 
+export const httpPaths: readonly string[] = Object.keys(methods);
+
 /** The gRPC path of the method that is served below /v3/; undefined: there is none. */
 export function methodPath(rest: string): string | undefined {
   return Object.hasOwn(methods, rest) ? methods[rest]?.path : undefined;

@@ -3,7 +3,7 @@ import { serveGrpc } from '../../../src/net/grpc/server.js';
 import type { OpenStream } from '../../../src/net/http2/server.js';
 import { Guard } from '../../../src/rpc/guard.js';
 import { stream, unary } from '../../../src/rpc/method.js';
-import { guardParts } from '../listener.js';
+import { guardParts } from '../base/listener.js';
 
 function raw(bytes: unknown): Buffer {
   return bytes as Buffer;

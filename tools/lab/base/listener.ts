@@ -1,12 +1,12 @@
-import { systemClock } from '../../src/base/clock.js';
-import { systemRandom } from '../../src/base/random.js';
-import type { Listener } from '../../src/net/http/endpoint.js';
-import { type ListenOptions, listen } from '../../src/net/listener.js';
-import type { GuardOptions } from '../../src/rpc/guard.js';
-import { Handshake } from '../../src/rpc/handshake.js';
-import type { Method } from '../../src/rpc/method.js';
-import { RequestMemory } from '../../src/rpc/request-memory.js';
-import { ResponseMemory } from '../../src/rpc/response-budget.js';
+import { systemClock } from '../../../src/base/clock.js';
+import { systemRandom } from '../../../src/base/random.js';
+import type { Listener } from '../../../src/net/http/endpoint.js';
+import { type ListenOptions, listen } from '../../../src/net/listener.js';
+import type { GuardOptions } from '../../../src/rpc/guard.js';
+import { Handshake } from '../../../src/rpc/handshake.js';
+import type { Method } from '../../../src/rpc/method.js';
+import { RequestMemory } from '../../../src/rpc/request-memory.js';
+import { ResponseMemory } from '../../../src/rpc/response-budget.js';
 
 /** The parts of a guard for a process that is no server: a test, or a benchmark. */
 export function guardParts(
