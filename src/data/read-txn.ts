@@ -20,7 +20,7 @@ export const readTxn: ReadOperation<'readTxn'> = {
       ? undefined
       : new KeychainError('BAD_REQUEST', 'the transaction may write: send it as a txn')),
   member: () => '',
-  isLocal: () => false,
+  isLocal: ({ local }) => local === true,
   ofState: (request) => ({
     revision: 0,
     answer: async (state, served) => {

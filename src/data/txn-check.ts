@@ -12,7 +12,7 @@ import { leaseIdFault, noLease } from './lease.js';
 import { type OperationLimits, validateKeys } from './limits.js';
 import type { Named } from './named.js';
 
-/** Operations in a branch, and comparisons. */
+/** Operations in a branch, and comparisons, without --max-txn-ops. */
 export const txnOperationsMax = 128;
 /** Comparisons and operations of a transaction with all transactions in it, and how deep they nest. */
 export const txnPartsMax = 4_096;
@@ -62,11 +62,15 @@ class Check {
     if (depth > txnDepthMax) {
       return refusal('txn', `transactions are nested at most ${txnDepthMax} deep`);
     }
+    const { txnOperationsMax: lengthMax = txnOperationsMax } = this.#limits;
     for (const field of ['compare', 'success', 'failure'] as const) {
       const { length } = txn[field];
       this.#parts += length;
-      if (length > txnOperationsMax) {
-        return refusal(field, `it has ${length} parts and the limit is ${txnOperationsMax}`);
+      if (length > lengthMax) {
+        return refusal(
+          field,
+          `it has ${length} parts and the limit is ${lengthMax} (--max-txn-ops)`,
+        );
       }
     }
     if (this.#parts > txnPartsMax) {

@@ -1,4 +1,5 @@
 import type { Cancel } from '../base/clock.js';
+import type { OperationLimits } from '../data/limits.js';
 import type { RequestOf, ResponseOf, Verb } from '../data/operation.js';
 import type { ResponseHeader } from '../gen/etcdserverpb/header.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
@@ -13,6 +14,9 @@ export interface Call {
   /** The header of an answer. @param revision of the data */
   header(revision: number): ResponseHeader;
   readonly server: AskedServer;
+  /** The chain is unlikely to answer, so a call that can do without it waits only briefly. */
+  readonly isStalled: boolean;
+  readonly limits: OperationLimits;
   /** Calls the listener if the client goes away before it has an answer. Returns a function that forgets the listener. */
   whenGone(listener: () => void): Cancel;
   /** Another call of the same client, which may outlast this one. @param leftMs as in CallPlace */

@@ -1,21 +1,19 @@
 import type { GetAuthResponse } from '../gen/keychaindb/v1/kv.js';
 import type { Call } from './call.js';
 import { type EtcdError, etcdError } from './errors.js';
-import { isAboutUser } from './watch-permission.js';
+import { isUnanswered, serializable, type Way } from './find-key.js';
 
 /** Milliseconds that the chain may take to identify the caller, and then any node. */
 const identifyMs = 500;
 
 /** Without the chain, any node answers from its own copy of the users. Undefined: no node answers. */
-async function callerOf(call: Call): Promise<GetAuthResponse | undefined> {
-  for (const local of [false, true]) {
-    try {
-      return await call.run('getAuth', { local, summary: true }, identifyMs);
-    } catch (thrown) {
-      if (isAboutUser(thrown)) throw thrown;
-    }
-  }
-  return undefined;
+function callerOf(call: Call): Promise<GetAuthResponse | undefined> {
+  const ask = ({ local = false, withinMs = identifyMs }: Way) =>
+    call.run('getAuth', { local, summary: true }, withinMs);
+  return serializable(call, ask, identifyMs).catch((thrown: unknown) => {
+    if (!isUnanswered(thrown)) throw thrown;
+    return undefined;
+  });
 }
 
 /** Throws if the cluster needs users, and the caller is none. */

@@ -1,4 +1,5 @@
 import type { Cancel, Clock } from '../base/clock.js';
+import { type OperationLimits, operationLimitsDefault } from '../data/limits.js';
 import { askedOf, responseTo } from '../data/lookup.js';
 import type { RequestOf, ResponseOf, Verb } from '../data/operation.js';
 import type { ResponseHeader } from '../gen/etcdserverpb/header.js';
@@ -10,7 +11,8 @@ import { Headers } from './header.js';
 
 /** What the calls of all clients share. */
 export interface CallsOptions {
-  readonly handler: Executor;
+  readonly handler: Executor & { readonly isStalled?: boolean };
+  readonly limits?: OperationLimits;
   /** The name of this process. */
   readonly name: string;
   readonly clock: Clock;
@@ -64,6 +66,14 @@ class ClientCall implements Call {
 
   get token(): string | undefined {
     return this.#place.token;
+  }
+
+  get isStalled(): boolean {
+    return this.#options.handler.isStalled === true;
+  }
+
+  get limits(): OperationLimits {
+    return this.#options.limits ?? operationLimitsDefault;
   }
 
   get server(): AskedServer {

@@ -1,6 +1,5 @@
 import { status as grpcStatus, type MethodDefinition } from '@grpc/grpc-js';
 import { type Clock, pause } from '../base/clock.js';
-import { KeychainError } from '../base/errors.js';
 import {
   ClusterService,
   type Member,
@@ -8,6 +7,7 @@ import {
   type MemberRemoveResponse,
 } from '../gen/etcdserverpb/cluster.js';
 import {
+  type DefragmentResponse,
   type HashKVResponse,
   MaintenanceService,
   type MoveLeaderResponse,
@@ -20,10 +20,10 @@ import { removeServer } from '../retry/remove-server.js';
 import type { Call } from './call.js';
 import { needConfirmedRoot, needRoot, needUser } from './callers.js';
 import { EtcdError, etcdError } from './errors.js';
-import { findKey } from './find-key.js';
+import { serializable, stalledWaitMs } from './find-key.js';
 import { memberIdOf } from './header.js';
 import { hashKeys } from './maintenance.js';
-import { newestRevision, newestState } from './revision.js';
+import { chainAnswers, newestRevision, newestState } from './revision.js';
 import { type Describe, membersOf, type ServerDirectory } from './servers.js';
 import { type UnaryCall, unary } from './unary-calls.js';
 import { etcdVersion, storageVersion } from './version.js';
@@ -36,8 +36,8 @@ export interface ClusterOptions {
   readonly node: { readonly id: string; readonly address: string } | undefined;
   readonly describe: Describe;
   readonly directory: ServerDirectory;
-  /** Frees the disk space that history does not need; undefined if the node runs in another process. */
-  readonly reclaim?: (() => Promise<void>) | undefined;
+  /** Resolves when the node at this address has freed the disk space that its history does not need. */
+  reclaim(address: string): Promise<unknown>;
   readonly coordinators: ClusterVerbs;
 }
 
@@ -55,11 +55,7 @@ export function clusterCalls(options: ClusterOptions): readonly UnaryCall[] {
       const { header, hash } = await hashOwnKeys(call, 0, options);
       return { header, hash };
     }),
-    unary(MaintenanceService.defragment, async (call) => {
-      await needRoot(call);
-      await options.reclaim?.();
-      return { header: undefined };
-    }),
+    unary(MaintenanceService.defragment, (call) => defragment(call, options)),
     unary(MaintenanceService.moveLeader, (call, { targetID }) =>
       moveLeader(call, targetID, options),
     ),
@@ -116,7 +112,10 @@ async function listMembers(call: Call, options: ClusterOptions): Promise<MemberL
     const alone = member(name, node?.address ?? address, [used]);
     return { header: call.header(0), members: [alone] };
   }
-  await Promise.race([directory.refresh(view), pause(clock, waitMs)]);
+  await Promise.race([
+    directory.refresh(view),
+    pause(clock, call.isStalled ? stalledWaitMs : waitMs),
+  ]);
   const listed = servers.flatMap(({ id }) => directory.urlsOf(id));
   const isListed = listed.includes(used) || listed.includes(used.replace('localhost', '127.0.0.1'));
   const extra = isListed ? [] : [used];
@@ -134,34 +133,36 @@ function servingOf(view: View | undefined): View['members'] {
 
 type OwnState = Omit<DescribeResponse, 'clientUrls'>;
 
-/** A separate proxy has no store, and answers for the head. */
+/** A separate proxy has no store. It answers for the head, or for the next node that answers. */
 async function ownState(call: Call, { node, describe }: ClusterOptions): Promise<OwnState> {
   if (node !== undefined) return describe(node);
-  const [head] = servingOf(call.server.view);
-  const described = head && (await describe(head).catch(() => undefined));
-  if (described !== undefined) return described;
-  // A separate node does not describe itself. Its sizes are in its metrics.
-  const { revision, watermark } = await newestState(call.renewed(waitMs))
-    .catch(() => findKey(call, Uint8Array.of(0), 0, { local: true, withinMs: waitMs }))
-    .catch(() => ({ revision: 0, watermark: 0 }));
+  const asked = servingOf(call.server.view).map((each) => describe(each).catch(() => undefined));
+  for (const answer of asked) {
+    const described = await answer;
+    if (described !== undefined) return described;
+  }
+  // Nodes of 0.2.0 do not describe themselves.
+  const { revision, watermark } = await serializable(call, (way) => newestState(call, way), waitMs);
   const unknown = { historyFrom: 0, hasReadLease: false, storeBytes: 0, liveBytes: 0 };
   return { ...unknown, revision, watermark, index: watermark };
 }
 
-/** The revision of a strong read; undefined if the chain does not answer in time. */
-function chainRevision(call: Call): Promise<number | undefined> {
-  return newestRevision(call.renewed(waitMs)).catch((thrown: unknown) => {
-    const { status } = KeychainError.from(thrown);
-    if (status === 'UNAVAILABLE' || status === 'DEADLINE_EXCEEDED') return undefined;
-    throw thrown;
-  });
+/** A separate proxy asks each serving node. A node that does not describe itself is gone, or runs 0.2.0, which lacks the call. */
+async function defragment(call: Call, options: ClusterOptions): Promise<DefragmentResponse> {
+  await needRoot(call);
+  const { node, describe, reclaim } = options;
+  if (node !== undefined) await reclaim(node.address);
+  for (const each of node === undefined ? servingOf(call.server.view) : []) {
+    if (await describe(each).catch(() => undefined)) await reclaim(each.address);
+  }
+  return { header: undefined };
 }
 
 /** etcd's leader takes the writes, and so does the head. */
 async function status(call: Call, options: ClusterOptions): Promise<StatusResponse> {
   await needUser(call);
   // The strong read comes first: it lets a serving node commit what was acknowledged before this call.
-  const isAnswered = (await chainRevision(call)) !== undefined;
+  const isAnswered = await chainAnswers(call, waitMs);
   const own = await ownState(call, options);
   const [head] = isAnswered || own.hasReadLease ? servingOf(call.server.view) : [];
   const header = call.header(own.revision);
@@ -189,7 +190,7 @@ async function hashOwnKeys(
   asked: number,
   options: ClusterOptions,
 ): Promise<HashKVResponse> {
-  await chainRevision(call);
+  await chainAnswers(call, waitMs);
   const own = await ownState(call, options);
   if (asked > own.revision) throw etcdError('future');
   const revision = asked > 0 ? asked : own.revision;

@@ -20,6 +20,32 @@ export interface Way {
   readonly isHeld?: boolean;
 }
 
+/** Milliseconds that a stalled chain gets to show that it answers after all. */
+export const stalledWaitMs = 100;
+
+export function isUnanswered(thrown: unknown): boolean {
+  const { status } = KeychainError.from(thrown);
+  return status === 'UNAVAILABLE' || status === 'DEADLINE_EXCEEDED';
+}
+
+/**
+ * A serializable read may be old. Ours are still new if the chain answers: the states of two nodes may differ, and a client of etcd
+ * never sees an older state after a newer one at the same address.
+ * @param strongMs after this time the read takes any state that a node has
+ */
+export async function serializable<Result>(
+  { isStalled }: Call,
+  read: (way: Way) => Promise<Result>,
+  strongMs = 1_000,
+): Promise<Result> {
+  try {
+    return await read({ withinMs: isStalled ? stalledWaitMs : strongMs });
+  } catch (thrown) {
+    if (!isUnanswered(thrown)) throw thrown;
+    return read({ local: true });
+  }
+}
+
 /** @param revision of the state to read; 0: the newest one */
 export async function findKey(
   call: Call,

@@ -1,14 +1,13 @@
 import { type Cancel, type Clock, every } from '../base/clock.js';
-import { KeychainError } from '../base/errors.js';
 import type { Acceptor } from '../wire/channel.js';
 import type { Call } from './call.js';
 import { etcdError, toStreamError } from './errors.js';
-import { newestRevision } from './revision.js';
+import { chainAnswers, lacksLeader } from './revision.js';
 
 /** Milliseconds between two questions, and the time for each answer. */
 const askMs = 1_000;
-/** Questions without an answer after which there is no leader: more than a failover takes. */
-const unansweredMax = 10;
+/** Questions without an answer after which there is no leader: if the chain is stalled, and if it may only be overloaded. */
+const unansweredMax = { stalled: 3, busy: 10 };
 
 /**
  * Ends the streams of clients that want to know when there is no leader. A watch is silent if nothing changes, and also if its server is
@@ -36,9 +35,11 @@ export class LeaderCheck {
         channel.close(error.message, error);
       };
       this.#add(end);
+      void lacksLeader(this.#begin()).then((lacks) => lacks && end());
       return {
         message: (message) => handler.message(message),
         finished: () => handler.finished?.(),
+        ...(handler.drain && { drain: (error) => handler.drain?.(error) }),
         closed: (reason) => {
           this.#forget(end);
           handler.closed(reason);
@@ -63,19 +64,10 @@ export class LeaderCheck {
   async #ask(): Promise<void> {
     if (this.#isAsking) return;
     this.#isAsking = true;
-    this.#unanswered = (await this.#isAnswered()) ? 0 : this.#unanswered + 1;
+    const call = this.#begin();
+    this.#unanswered = (await chainAnswers(call, 0.8 * askMs)) ? 0 : this.#unanswered + 1;
     this.#isAsking = false;
-    if (this.#unanswered < unansweredMax) return;
+    if (this.#unanswered < unansweredMax[call.isStalled ? 'stalled' : 'busy']) return;
     for (const end of this.#streams) end();
-  }
-
-  async #isAnswered(): Promise<boolean> {
-    try {
-      await newestRevision(this.#begin().renewed(askMs));
-      return true;
-    } catch (thrown) {
-      const { status } = KeychainError.from(thrown);
-      return status !== 'UNAVAILABLE' && status !== 'DEADLINE_EXCEEDED';
-    }
   }
 }

@@ -2,7 +2,7 @@ import { status } from '@grpc/grpc-js';
 import { noBytes } from '../base/bytes.js';
 import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
-import { pageBytesMax } from '../data/limits.js';
+import { type OperationLimits, pageBytesMax } from '../data/limits.js';
 import { KVService, type RangeRequest, type RangeStreamResponse } from '../gen/etcdserverpb/kv.js';
 import { LeaseService } from '../gen/etcdserverpb/lease.js';
 import { MaintenanceService } from '../gen/etcdserverpb/maintenance.js';
@@ -17,18 +17,20 @@ import type { Calls } from './client-call.js';
 import { type ClusterOptions, clusterCalls } from './cluster.js';
 import { acceptObservers } from './election.js';
 import { lengthOf, type Piece, partsOf } from './encoded.js';
-import { EtcdError, toEtcdError, toStreamError } from './errors.js';
+import { EtcdError, etcdError, toEtcdError, toStreamError } from './errors.js';
 import { acceptKeepAlives } from './keep-alive-stream.js';
 import { LeaderCheck } from './leader-check.js';
 import { lockCalls } from './lock-calls.js';
 import { rangeStream } from './range-stream.js';
 import { sizeFault } from './request-size.js';
+import { lacksLeader } from './revision.js';
 import { acceptSnapshots, type SaveBackup } from './snapshot.js';
 import { type UnaryCall, unaryCalls } from './unary-calls.js';
 import { acceptWatches } from './watch-stream.js';
 
 export interface EtcdOptions {
   readonly clock: Clock;
+  readonly limits: OperationLimits;
   readonly cluster: ClusterOptions;
   readonly watches: Watching;
   readonly save: SaveBackup;
@@ -52,7 +54,7 @@ export function etcdMethods(calls: Calls, options: EtcdOptions): readonly Method
     );
   const translations = [...unaryCalls, ...clusterCalls(options.cluster), ...lockCalls(watches)];
   return [
-    ...translations.map((translation) => unaryMethod(calls, translation)),
+    ...translations.map((translation) => unaryMethod(calls, translation, options.limits)),
     stream(KVService.rangeStream, (call, channel) => acceptRange(beginCall(calls, call), channel)),
     led(WatchService.watch, acceptWatches({ watches, clock, begin, progressNotifyMs })),
     led(LeaseService.leaseKeepAlive, acceptKeepAlives(begin)),
@@ -73,9 +75,9 @@ function beginCall(calls: Calls, call: Call): EtcdCall {
 }
 
 /** A request that is too large is not decoded. A response is encoded here, so that the budget of the connection can count it. */
-function unaryMethod(calls: Calls, { method, run }: UnaryCall): Method {
+function unaryMethod(calls: Calls, { method, run }: UnaryCall, limits: OperationLimits): Method {
   const requestDeserialize = (bytes: Buffer): unknown => {
-    const fault = sizeFault(bytes.byteLength);
+    const fault = sizeFault(bytes.byteLength, limits);
     if (fault !== undefined) throw fault;
     return method.requestDeserialize(bytes);
   };
@@ -86,6 +88,9 @@ function unaryMethod(calls: Calls, { method, run }: UnaryCall): Method {
     const answer = async (): Promise<EncodedMessage> =>
       messageOf(method, await run(beginCall(calls, call), request));
     try {
+      if (call.header('hasleader') === 'true' && (await lacksLeader(beginCall(calls, call)))) {
+        throw etcdError('noLeader');
+      }
       if (isRange) return await budget.load(call, answer);
       const response = await answer();
       if (budget.charge(call, response)) return response;

@@ -1,5 +1,9 @@
+import { operationNamed } from '../data/lookup.js';
+import type { Verb } from '../data/operation.js';
 import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
 import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
+import type { Metrics } from '../telemetry/metrics.js';
+import type { RequestMeter } from '../telemetry/request-meter.js';
 
 export interface ServerFacts {
   /** The id of the server's node. */
@@ -54,4 +58,33 @@ export const etcdGauges: readonly Gauge[] = [
     'The oldest revision that can be read.',
     ({ own }) => own.historyFrom,
   ],
+  [
+    'etcd_server_proposals_pending',
+    'Entries of the log that are not committed.',
+    ({ own }) => own.index - own.watermark,
+  ],
+  // These are gauges in etcd, too.
+  [
+    'etcd_server_proposals_committed_total',
+    'The index of the newest committed entry.',
+    ({ own }) => own.watermark,
+  ],
+  [
+    'etcd_server_proposals_applied_total',
+    'The index of the newest applied entry: a node applies each at its commit.',
+    ({ own }) => own.watermark,
+  ],
 ];
+
+/** @param meter of the operations of a proxy */
+export function failedProposals(metrics: Metrics, meter: RequestMeter): void {
+  metrics.counter(
+    'etcd_server_proposals_failed_total',
+    'Writes that the chain did not answer.',
+    () =>
+      meter.counts
+        .filter(({ code }) => code === 'UNAVAILABLE' || code === 'DEADLINE_EXCEEDED')
+        .filter(({ verb }) => !operationNamed(verb as Verb).isRead)
+        .reduce((sum, { count }) => sum + count, 0),
+  );
+}

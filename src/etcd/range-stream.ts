@@ -7,6 +7,7 @@ import {
 } from '../gen/etcdserverpb/kv.js';
 import type { Call } from './call.js';
 import { EtcdError } from './errors.js';
+import { serializable, type Way } from './find-key.js';
 import { isOneKey } from './keys.js';
 import { smallRange } from './range.js';
 import { Pages } from './range-pages.js';
@@ -25,12 +26,15 @@ export async function* rangeStream(
   request: RangeRequest,
 ): AsyncGenerator<RangeStreamResponse, void> {
   checkStream(request);
+  // The parts that have left cannot be taken back, so the way is chosen before the first one.
+  const choose = (way: Way) => newestRevision(call, way).then(() => way.local === true);
+  const way = { local: request.serializable && (await serializable(call, choose)) };
   if (request.countOnly || isOneKey(request)) {
-    yield { rangeResponse: await smallRange(call, request) };
+    yield { rangeResponse: await smallRange(call, request, way) };
     return;
   }
-  const newest = request.revision > 0 ? await newestRevision(call) : 0;
-  const pages = new Pages(call, request, {});
+  const newest = request.revision > 0 ? await newestRevision(call, way) : 0;
+  const pages = new Pages(call, request, way);
   const plan = planOf(request);
   let page = await pages.next(plan, firstMax);
   const { count } = page;

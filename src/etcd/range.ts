@@ -1,5 +1,4 @@
 import { noBytes } from '../base/bytes.js';
-import { KeychainError } from '../base/errors.js';
 import { encoded } from '../base/message-writer.js';
 import { pageBytesMax } from '../data/limits.js';
 import {
@@ -11,7 +10,7 @@ import type { RangeResponse as Page, RangeEntry } from '../gen/keychaindb/v1/kv.
 import type { Call } from './call.js';
 import { fieldBytes, numberBytes, type Piece } from './encoded.js';
 import { etcdError } from './errors.js';
-import { findKey, type Way } from './find-key.js';
+import { findKey, serializable, type Way } from './find-key.js';
 import { keyValueOf } from './key-value.js';
 import { isOneKey } from './keys.js';
 import { Pages } from './range-pages.js';
@@ -27,8 +26,6 @@ import { newestRevision } from './revision.js';
 /** Bytes of values that a selection keeps from its first pass; and at most, if it needs all of them at once. */
 const keptBytes = 16 << 20;
 const keptBytesMax = 64 << 20;
-/** Milliseconds after which a read that may be old takes any state that a node has. */
-const strongMs = 1_000;
 /** Keys in one part of a selection, and the values that it reads at a time. */
 const partKeysMax = 4_096;
 const getsAtOnce = 128;
@@ -45,16 +42,8 @@ export async function range(
   request: RangeRequest,
 ): Promise<RangeResponse | readonly Piece[]> {
   checkRange(request);
-  if (!request.serializable || request.revision > 0) return answer(call, request, {});
-  // A serializable read may be old. Ours are still new if the chain answers: the states of two nodes may differ, and a client of etcd
-  // never sees an older state after a newer one at the same address.
-  try {
-    return await answer(call, request, { withinMs: strongMs });
-  } catch (thrown) {
-    const { status } = KeychainError.from(thrown);
-    if (status !== 'UNAVAILABLE' && status !== 'DEADLINE_EXCEEDED') throw thrown;
-    return answer(call, request, { local: true });
-  }
+  if (!request.serializable) return answer(call, request, {});
+  return serializable(call, (way) => answer(call, request, way));
 }
 
 function answer(
@@ -63,7 +52,7 @@ function answer(
   way: Way,
 ): Promise<RangeResponse | readonly Piece[]> {
   if (isOneKey(request) || request.countOnly) return smallRange(call, request, way);
-  return withNewest(call, request, listOf(call, request, way)).then((list) => {
+  return withNewest(call, request, way, listOf(call, request, way)).then((list) => {
     const { revision, more, count, kvs } = list;
     return [encoded(RangeResponse, { header: call.header(revision), kvs: [], more, count }), kvs];
   });
@@ -77,11 +66,14 @@ export async function smallRange(
 ): Promise<RangeResponse> {
   if (!isOneKey(request)) {
     const page = new Pages(call, request, way).next(planOf(request));
-    const { revision, count } = await withNewest(call, request, page);
+    const { revision, count } = await withNewest(call, request, way, page);
     return { header: call.header(revision), kvs: [], more: false, count };
   }
   const { key } = request;
-  const { object, revision } = await findKey(call, key, request.revision, way);
+  const finding = findKey(call, key, request.revision, way);
+  const { object, revision } = await (way.local
+    ? withNewest(call, request, way, finding)
+    : finding);
   const entries = object === undefined ? [] : [entryOf(key, object)];
   const { kvs, more, count } = shown(request, entries, entries.length);
   return { header: call.header(revision), kvs, more, count };
@@ -96,10 +88,11 @@ function entryOf(key: Uint8Array, object: Omit<RangeEntry, 'key'>): RangeEntry {
 async function withNewest<Found extends { readonly revision: number }>(
   call: Call,
   { revision }: RangeRequest,
+  way: Way,
   finding: Promise<Found>,
 ): Promise<Found> {
   if (revision <= 0) return finding;
-  const [newest, found] = await Promise.all([newestRevision(call), finding]);
+  const [newest, found] = await Promise.all([newestRevision(call, way), finding]);
   return { ...found, revision: Math.max(newest, found.revision) };
 }
 

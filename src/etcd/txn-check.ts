@@ -7,8 +7,8 @@ import { checkPut } from './put.js';
 import { checkRange } from './range-plan.js';
 
 /** Throws the error in a transaction, with all that it nests. */
-export function checkTxn(request: TxnRequest): void {
-  checkParts(request, txnOperationsMax);
+export function checkTxn(request: TxnRequest, operationsMax = txnOperationsMax): void {
+  checkParts(request, operationsMax);
   if (partsIn(request) > txnPartsMax) throw etcdError('tooManyOperations');
   collectWrites(request.success);
   collectWrites(request.failure);

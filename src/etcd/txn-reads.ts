@@ -4,6 +4,7 @@ import { uint32Max } from '../base/limits.js';
 import { RangeRequest } from '../gen/etcdserverpb/kv.js';
 import type { RangeEntry, TxnOperation, TxnResult } from '../gen/keychaindb/v1/kv.js';
 import type { Call } from './call.js';
+import type { Way } from './find-key.js';
 import { type AskedKeys, isOneKey, rangeOf } from './keys.js';
 import { type List, listOf } from './range.js';
 import type { RangePlan } from './range-plan.js';
@@ -44,9 +45,10 @@ export async function deferredRead(
   call: Call,
   asked: AskedKeys | RangeRequest,
   { revision, isApplied }: { readonly revision: number; readonly isApplied: boolean },
+  way: Way = {},
 ): Promise<List> {
   try {
-    return await listOf(call, { ...plainRange, ...asked, revision }, { isHeld: true });
+    return await listOf(call, { ...plainRange, ...asked, revision }, { ...way, isHeld: true });
   } catch (thrown) {
     if (!isApplied) throw thrown;
     const { message } = KeychainError.from(thrown);

@@ -21,6 +21,7 @@ import type { Call } from './call.js';
 import { conditionOf } from './conditions.js';
 import { deletedBy, deletionAnswer, deletionOperations, prevKvsField } from './delete-range.js';
 import { asField, type Piece, renumbered } from './encoded.js';
+import { serializable, type Way } from './find-key.js';
 import type { AskedKeys } from './keys.js';
 import { putAnswer, putOperations } from './put.js';
 import type { List } from './range.js';
@@ -37,8 +38,23 @@ export async function txn(
   call: Call,
   request: TxnRequest,
 ): Promise<TxnResponse | readonly Piece[]> {
-  checkTxn(request);
-  const { succeeded, revision, results } = await run(call, transactionOf(request));
+  checkTxn(request, call.limits.txnOperationsMax);
+  if (!request.success.every(isSerializable) || !request.failure.every(isSerializable)) {
+    return answer(call, request, {});
+  }
+  return serializable(call, (way) => answer(call, request, way));
+}
+
+function isSerializable({ request }: RequestOp): boolean {
+  return request?.$case === 'requestRange' && request.value.serializable;
+}
+
+async function answer(
+  call: Call,
+  request: TxnRequest,
+  way: Way,
+): Promise<TxnResponse | readonly Piece[]> {
+  const { succeeded, revision, results } = await run(call, transactionOf(request), way);
   const branch = succeeded ? request.success : request.failure;
   const isApplied = isChange(branch, results);
   const answers = new Answers(revision - (isApplied ? 1 : 0));
@@ -47,17 +63,17 @@ export async function txn(
   if (answers.deferred.size === 0) return response;
   const lists = new Map<ResponseOp, List>();
   for (const [op, { asked, revision: at }] of answers.deferred) {
-    lists.set(op, await deferredRead(call, asked, { revision: at, isApplied }));
+    lists.set(op, await deferredRead(call, asked, { revision: at, isApplied }, way));
   }
   return piecesOf(response, lists);
 }
 
-function run(call: Call, transaction: TxnNested): Promise<Answer> {
+function run(call: Call, transaction: TxnNested, { local, withinMs }: Way): Promise<Answer> {
   const { compare, success, failure } = transaction;
   const atHead = (): Promise<Answer> =>
     call.run('txn', { compare, success, failure, deferLargeReads: true, request: undefined });
   if (!isReadOnly(transaction)) return atHead();
-  return call.run('readTxn', transaction).catch((thrown: unknown) => {
+  return call.run('readTxn', { ...transaction, local }, withinMs).catch((thrown: unknown) => {
     // A node of 0.2.0 does not know this operation. And no compaction can overtake the head, as it may a node that loads values.
     const { reason } = KeychainError.from(thrown);
     if (reason === 'BAD_REQUEST' || reason === 'COMPACTED') return atHead();

@@ -13,7 +13,7 @@ import type { Call } from './call.js';
 import { etcdError, toStreamError } from './errors.js';
 import { inBatches } from './in-batches.js';
 import { type AskedKeys, isEmptyRange, isOneKey, rangeOf } from './keys.js';
-import { newestRevision } from './revision.js';
+import { lacksLeader, newestRevision } from './revision.js';
 import { StreamProgress } from './stream-progress.js';
 import { plainAnswer } from './watch-events.js';
 import { WatchIds } from './watch-ids.js';
@@ -86,7 +86,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
     try {
       const call = this.#begin();
       if (requests.some((request) => this.#needsNewest(request))) {
-        this.#newest = Math.max(this.#newest, await this.#newestRevision(call));
+        this.#newest = Math.max(this.#newest, await this.#newestFor(requests, call));
       }
       const refusals = await Promise.all(
         requests.map(({ requestUnion }) => {
@@ -105,6 +105,14 @@ class WatchStream implements ChannelHandler<WatchRequest> {
     } catch (thrown) {
       this.#end(thrown);
     }
+  }
+
+  /** A watch that names its first revision needs the newest one only for its headers, so it can begin without the chain. */
+  async #newestFor(requests: readonly WatchRequest[], call: Call): Promise<number> {
+    const namesRevision = ({ requestUnion }: WatchRequest): boolean =>
+      requestUnion?.$case === 'createRequest' && requestUnion.value.startRevision > 0;
+    const isLocal = call.isStalled && requests.every(namesRevision) && (await lacksLeader(call));
+    return isLocal ? newestRevision(call, { local: true }) : this.#newestRevision(call);
   }
 
   /** A token that is refused costs the new watches, not those that are open. Everybody may know the revision. */

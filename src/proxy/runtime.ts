@@ -66,6 +66,9 @@ export interface ProxyOptions {
   notice?(text: string): void;
 }
 
+/** Milliseconds that a failover takes at most, with the default timeouts. */
+const stalledMs = 2_000;
+
 export interface ProxyHandle {
   /**
    * Runs one operation. `timeoutMs` is the caller's whole deadline: 0 is the default of 5 s, more than 60 s
@@ -82,6 +85,8 @@ export interface ProxyHandle {
   readonly needsUsers: boolean;
   /** Why clients should go to another proxy, judged by the last answers; '' if there is no reason. */
   readonly trouble: string;
+  /** No member serves, or one has been out of reach for longer than a failover takes. The chain is then unlikely to answer. */
+  readonly isStalled: boolean;
   /** Starts with the present view, if there is one; epochs only grow. */
   readonly view$: Observable<View>;
   /** Refuses new operations, and waits a while for the running ones. */
@@ -103,6 +108,9 @@ class RunningProxy implements ProxyHandle {
   readonly #closed = new ReplaySubject<void>(1);
   readonly #watch: Subscription;
   readonly #links = new Map<string, NodeLink>();
+  /** Since when a node has not been heard, in monotonic milliseconds; only nodes without a working link. */
+  readonly #lostAt = new Map<string, number>();
+  readonly #startedAt: number;
   readonly #linkWatch: LinkWatch;
   /** Opens operation streams that close when they are dead. */
   readonly #dialer: ProxyOptions['nodes'];
@@ -122,6 +130,7 @@ class RunningProxy implements ProxyHandle {
   constructor(options: ProxyOptions) {
     this.#options = options;
     this.#clock = options.clock;
+    this.#startedAt = options.clock.monotonic();
     const { clock, timing, nodes } = options;
     const { heartbeatMs: everyMs, detectionMs: silenceMs } = timing;
     const ask = (operation: Operation): Promise<OperationResult> =>
@@ -288,6 +297,7 @@ class RunningProxy implements ProxyHandle {
       hangUp: ({ node }) => {
         this.#links.get(node)?.close('the node left the chain');
         this.#links.delete(node);
+        this.#lostAt.delete(node);
       },
     };
   }
@@ -330,8 +340,16 @@ class RunningProxy implements ProxyHandle {
     return this.#recent.trouble(this.#clock.monotonic());
   }
 
+  get isStalled(): boolean {
+    const before = this.#clock.monotonic() - stalledMs;
+    const { serving } = this.state;
+    if (serving.length === 0) return this.#startedAt < before;
+    return serving.some(({ id }) => (this.#lostAt.get(id) ?? before) < before);
+  }
+
   #dial(node: string, address: string): void {
     const { clock, random } = this.#options;
+    this.#lostAt.set(node, clock.monotonic());
     const link = new NodeLink({
       address,
       dialer: this.#dialer,
@@ -339,9 +357,14 @@ class RunningProxy implements ProxyHandle {
       random,
       isOurs: (view) => this.#isOurs(view, `${node} at ${address}`),
       connected: () => this.#loop.give({ type: 'NodeConnected', node, now: clock.monotonic() }),
-      message: ({ results, view }) =>
-        this.#loop.give({ type: 'ResultsReceived', node, results, view, now: clock.monotonic() }),
-      lost: (unsent) => this.#loop.give({ type: 'NodeLost', node, unsent, now: clock.monotonic() }),
+      message: ({ results, view }) => {
+        this.#lostAt.delete(node);
+        this.#loop.give({ type: 'ResultsReceived', node, results, view, now: clock.monotonic() });
+      },
+      lost: (unsent) => {
+        if (!this.#lostAt.has(node)) this.#lostAt.set(node, clock.monotonic());
+        this.#loop.give({ type: 'NodeLost', node, unsent, now: clock.monotonic() });
+      },
     });
     this.#links.set(node, link);
   }

@@ -185,7 +185,12 @@ class Server {
         ...(coordinator?.methods ?? (proxy === undefined ? [] : relayedMethods(proxy))),
         ...(node?.methods ?? []),
         ...telemetryMethods(own),
-        ...(proxy === undefined ? [] : [unary(ServerService.describe, this.#describe)]),
+        ...(node === undefined
+          ? []
+          : [
+              unary(ServerService.describe, this.#describe),
+              unary(ServerService.reclaim, async () => (await node.current?.reclaim()) ?? {}),
+            ]),
       ],
       cluster: coordinator === undefined ? proxy?.clusterId : () => coordinator.clusterId,
       ...(proxy === undefined && { http: { address: peers.http, routes } }),
@@ -215,7 +220,8 @@ class Server {
     const listen = this.#clientAddress;
     const url = defaultClientUrl({ listen, peer: this.#address, hasTls: this.#host.hasClientTls });
     const clientUrls =
-      this.#config.proxy?.clientUrls ?? (addressOf(listen).port === 0 ? [] : [url]);
+      this.#config.proxy?.clientUrls ??
+      (this.#proxy === undefined || addressOf(listen).port === 0 ? [] : [url]);
     return { clientUrls, ...node.describe() };
   };
 }

@@ -347,9 +347,35 @@ t.test(
     await node.clock.pass(1);
     node.watches.look();
     t.ok(client.channel.isClosed);
-    t.ok(streamAt(node).channel.isClosed, 'nor does it take new ones');
+    const late = streamAt(node);
+    await late.start({});
+    node.watches.look();
+    t.ok(late.channel.isClosed, 'nor does it take new ones');
+    t.equal(late.through(), undefined, 'it does not know when "now" is');
   },
 );
+
+t.test('a node that has lost its read lease still tells the committed past', async (t) => {
+  const node = await openNode();
+  node.watches.look();
+  node.write('a', '1');
+  await node.commit();
+  node.write('a', '2');
+  await node.sync();
+  node.state.readLeaseUntil = 0;
+  await node.clock.pass(timing.readLeaseMs + 1);
+  const client = streamAt(node);
+  await client.start({ revision: 2 }, { id: 2 });
+  t.same(client.told(), ['2 a=1']);
+  node.state.readLeaseUntil = Number.POSITIVE_INFINITY;
+  node.watches.look();
+  t.ok(client.channel.isClosed, 'the stream ends, so that the other watch begins, too');
+
+  node.state.readLeaseUntil = 0;
+  await node.clock.pass(timing.readLeaseMs + 1);
+  node.state.ledger.users = usersAfter(addUser('root'), grantRole('root', 'root'), enable);
+  t.ok(streamAt(node).channel.isClosed, 'not with users: it may have missed a change of rights');
+});
 
 t.test('R28: a watch ends when a change of the users takes its right away', async (t) => {
   const node = await openNode();

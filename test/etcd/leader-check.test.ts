@@ -5,7 +5,7 @@ import { LeaderCheck } from '../../src/etcd/leader-check.js';
 import type { Channel, ChannelHandler } from '../../src/wire/channel.js';
 import { ManualClock } from '../support/manual-clock.js';
 
-function start() {
+function start(isStalled = false) {
   const clock = new ManualClock();
   const chain = { isThere: true, asked: 0 };
   const run = async (): Promise<unknown> => {
@@ -13,7 +13,7 @@ function start() {
     if (!chain.isThere) throw new KeychainError('NOT_SERVING', 'the chain is away');
     return { served: { revision: 1, watermark: 1 } };
   };
-  const call = { run, renewed: () => call } as unknown as Call;
+  const call = { run, isStalled, renewed: () => call } as unknown as Call;
   const check = new LeaderCheck(clock, () => call);
   const open = () => {
     const ends: (string | undefined)[] = [];
@@ -49,3 +49,19 @@ t.test('nothing is asked while there is no such stream', async (t) => {
   t.equal(chain.asked, 3);
   t.equal(clock.timers, 0);
 });
+
+t.test(
+  'with a node out of reach, streams end after three seconds, and new ones at once',
+  async (t) => {
+    const { clock, chain, open } = start(true);
+    const { ends } = open();
+    await clock.pass(10_000);
+    t.same(ends, [], 'not while the chain answers');
+    chain.isThere = false;
+    const late = open();
+    await clock.pass(1);
+    t.same([ends, late.ends], [[], ['etcdserver: no leader']]);
+    await clock.pass(3_000);
+    t.same(ends, ['etcdserver: no leader']);
+  },
+);

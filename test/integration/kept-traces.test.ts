@@ -164,8 +164,8 @@ t.test('every process shows its metrics, valid and with its own id', async (t) =
     if (promtool !== undefined) execFileSync(promtool, ['check', 'metrics'], { input: text });
   }
   if (promtool === undefined) t.pass('promtool accepts the metrics', needs('promtool'));
-  // Only servers have the metrics with etcd's names.
-  const listed = [...metricNames()].filter((name) => !name.startsWith('etcd_'));
+  // The metrics with etcd's names have their own test.
+  const listed = [...metricNames()].filter((name) => name.startsWith('keychaindb_'));
   // Only processes with TLS show it (test/integration/tls.test.ts).
   shown.add('keychaindb_certificate_expires_timestamp_seconds');
   t.strictSame([...shown].sort(), listed.sort(), 'those that the reference lists, and no others');

@@ -1,10 +1,12 @@
+import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import t from 'tap';
 import { KeychainError } from '../../src/client/client.js';
+import { EtcdClient } from '../../tools/lab/etcd-api/client.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { refusal } from '../support/refusal.js';
 
-/* The answers of a proxy when the other processes of its cluster are gone. The second test goes on where the first one ends. */
+/* The answers of a proxy when the other processes of its cluster are gone. Each test goes on where the one before ends. */
 
 const lab = await Lab.start({ nodes: 1, coordinators: 1 });
 t.teardown(() => lab.stop());
@@ -17,6 +19,18 @@ function refusedPut(timeoutMs: number): Promise<KeychainError> {
     (error: unknown) => KeychainError.from(error),
   );
 }
+
+t.test('a separate proxy gives etcd’s clients the sizes of its node', async (t) => {
+  const etcd = new EtcdClient(lab.of('proxy')[0]?.grpc ?? '');
+  t.teardown(() => etcd.close());
+  const size = async (): Promise<number> => Number((await etcd.call('Status', {}))['dbSize']);
+  await client.put('large', randomBytes(1 << 20));
+  t.ok((await size()) > 1 << 20);
+  await client.delete('large');
+  await client.compact((await client.put('key', 'first')).revision);
+  await etcd.call('Defragment', {});
+  t.ok((await size()) < 1 << 20, 'Defragment has freed the space');
+});
 
 t.test('with all nodes dead a write is certain not to be applied', async (t) => {
   await client.put('key', 'value');

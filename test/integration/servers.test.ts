@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { rm } from 'node:fs/promises';
+import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
@@ -47,6 +47,15 @@ t.test('servers join a running cluster; the sixth one runs no coordinator', asyn
   }
   const { members } = await lab.client().status();
   t.same(Object.keys(members).sort(), ['server-1', 'server-2', 'server-3', 'server-4', 'server-5']);
+  const log = await readFile(join(lab.dir, 'server-1.log'), 'utf8');
+  t.same(
+    log.match(/(?<="audit":"join".*"change":")\w+ server-[4-6]/g)?.sort(),
+    [
+      ...['coordinator server-4', 'coordinator server-5'],
+      ...['node server-4', 'node server-5', 'node server-6'],
+    ],
+    'each join has one line in the audit log',
+  );
   for (const { id, grpc } of lab.processes) {
     const client = lab.client({ endpoints: [grpc] });
     await client.put(`written-at/${id}`, id);

@@ -181,6 +181,7 @@ function proxyOf(fake: Backend): ProxyHandle {
     },
     view$: NEVER,
     needsUsers: false,
+    isStalled: false,
     get trouble() {
       return fake.trouble;
     },

@@ -1,6 +1,7 @@
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
-import { get } from 'node:https';
+import { get, request } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { Lab } from '../lab/processes/cluster.js';
@@ -20,9 +21,15 @@ export async function metricsPage(): Promise<string> {
     // Metrics of requests show their labels after the first one.
     await lab.client({ timeoutMs: 60_000 }).put('key', 'value');
     const [caPem, certPem, keyPem] = [ca, cert, key].map((file = '') => readFileSync(file));
+    const tls = { ca: caPem, cert: certPem, key: keyPem };
+    const asked = request(`https://${lab.processes[0]?.grpc}/v3/maintenance/status`, {
+      ...tls,
+      method: 'POST',
+    });
+    await text((await once(asked.end('{}'), 'response'))[0]);
     const url = `https://${lab.processes[0]?.grpc}/metrics`;
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      get(url, { ca: caPem, cert: certPem, key: keyPem }, resolve).on('error', reject);
+      get(url, tls, resolve).on('error', reject);
     });
     return pageOf(await text(response));
   } finally {

@@ -34,6 +34,10 @@ export class CatchUp {
     return this.#late.size + (this.#feed?.watches.all.size ?? 0);
   }
 
+  has(watch: ClientWatch): boolean {
+    return this.#late.has(watch) || this.#feed?.watches.all.has(watch) === true;
+  }
+
   add(watch: ClientWatch): void {
     this.#late.add(watch);
     void this.#run();

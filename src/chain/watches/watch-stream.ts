@@ -32,6 +32,7 @@ export class WatchStream implements ChannelHandler<WatchRequest>, Reader {
   readonly #postponed = new Set<ClientWatch>();
   /** A user has lost the right to watch. */
   #hasRefused = false;
+  #hasStarted = false;
 
   constructor(channel: Channel<WatchResponse>, options: WatchStreamOptions) {
     this.#options = options;
@@ -46,6 +47,12 @@ export class WatchStream implements ChannelHandler<WatchRequest>, Reader {
   /** Watches that go on when the client has caught up. */
   get postponed(): number {
     return this.#postponed.size;
+  }
+
+  /** Has the client asked for watches, and been sent all that they lack? */
+  isDone(isBehind: (watch: ClientWatch) => boolean): boolean {
+    if (!this.#hasStarted || this.#channel.queued > 0 || this.#postponed.size > 0) return false;
+    return ![...this.#watches.values()].some(isBehind);
   }
 
   mark(id: number, revision: number): void {
@@ -101,6 +108,7 @@ export class WatchStream implements ChannelHandler<WatchRequest>, Reader {
 
   #start(start: WatchStart): void {
     const { id, revision: next, previous, noPuts, noDeletions, token } = start;
+    this.#hasStarted = true;
     const isUsed = this.#watches.has(id);
     const error = isUsed
       ? new KeychainError('BAD_REQUEST', `watch ${id} is open already`, { field: 'id' })

@@ -46,6 +46,8 @@ export class Watches {
   readonly #options: WatchesOptions;
   readonly #clients: LinkWatch;
   readonly #streams = new Set<WatchStream>();
+  /** Streams that came while this node had lost its read lease. They get the committed past, and then end, even if the lease returns. */
+  readonly #replaying = new Set<Reader>();
   readonly #memory = { waiting: 0 };
   #count = 0;
   /** Undefined while no watch is up to date. */
@@ -110,9 +112,13 @@ export class Watches {
         this.#progress.ask(watch);
         this.#wake();
       },
-      closed: () => this.#streams.delete(stream),
+      closed: () => {
+        this.#streams.delete(stream);
+        this.#replaying.delete(stream);
+      },
     });
     this.#streams.add(stream);
+    if (this.#isCutOff() && this.#knowsPast) this.#replaying.add(stream);
     this.look();
     return stream;
   }
@@ -176,12 +182,32 @@ export class Watches {
     const { state, clock } = this.#options;
     const now = clock.monotonic();
     if (now >= this.#keepTokensAt) this.#keepTokens(now);
+    const isCutOff = this.#isCutOff();
+    const isBehind = (watch: ClientWatch): boolean => this.#near.has(watch) || this.#far.has(watch);
+    for (const stream of isCutOff || this.#replaying.size > 0 ? this.#streams : []) {
+      const isOver = this.#replaying.has(stream)
+        ? !this.#knowsPast || stream.isDone(isBehind)
+        : isCutOff;
+      if (!isOver) continue;
+      const message = `${state.self.id} does not serve in the chain: watch at another node`;
+      stream.close(new KeychainError('NOT_SERVING', message));
+    }
+    if (!isCutOff && (this.#isMarkDue(now) || !this.#progress.isEmpty)) this.#wake();
+  }
+
+  #isCutOff(): boolean {
+    const { state, clock } = this.#options;
+    const now = clock.monotonic();
     // A watch that began now would take the next revisions for those that follow its own (R27).
     if (hasReadLease(state, now) && !awaitsLossEntry(state)) this.#leasedAt = now;
-    if (now - this.#leasedAt > state.timing.readLeaseMs) {
-      const message = `${state.self.id} does not serve in the chain: watch at another node`;
-      this.#endAll(new KeychainError('NOT_SERVING', message));
-    } else if (this.#isMarkDue(now) || !this.#progress.isEmpty) this.#wake();
+    return now - this.#leasedAt > state.timing.readLeaseMs;
+  }
+
+  /** This incarnation has served, so its committed entries are the chain's. Without a read lease it may not know the users, though. */
+  get #knowsPast(): boolean {
+    const { state } = this.#options;
+    const hasServed = this.#leasedAt > Number.NEGATIVE_INFINITY;
+    return hasServed && !state.removed && !awaitsLossEntry(state) && !state.ledger.users.enabled;
   }
 
   /** An open watch counts as use of its token (R29). */
@@ -204,6 +230,8 @@ export class Watches {
 
   #begin(watch: ClientWatch): void {
     const { ledger } = this.#options.state;
+    const isPast = watch.next > 0 && watch.next <= ledger.committedRevision;
+    if (!isPast && this.#replaying.has(watch.reader)) return;
     const error = this.#refusal(watch);
     if (error !== undefined) {
       watch.reader.refuse(watch.id, error);

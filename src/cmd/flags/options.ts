@@ -12,6 +12,7 @@ import { compactionShareDefault } from '../../chain/store/limits.js';
 import { wrongId } from '../../coordinator/registry/member-name.js';
 import { integerOf } from '../../data/branch.js';
 import type { OperationLimits } from '../../data/limits.js';
+import { txnOperationsMax, txnPartsMax } from '../../data/txn-check.js';
 
 /** An option with its environment variable: KEYCHAINDB_<FLAG>. */
 export function flag(flags: string, description: string): Option {
@@ -342,6 +343,7 @@ export function addPageFlags(command: Command): Command {
 export interface LimitFlags {
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
+  readonly maxTxnOps?: number;
 }
 
 export interface CacheFlags {
@@ -402,6 +404,12 @@ export function addLimitFlags(command: Command): Command {
       flag('--value-bytes-max <bytes>', 'largest value')
         .argParser(size(1, 4 << 20))
         .default(valueBytesMaxDefault),
+    )
+    .addOption(
+      flag(
+        '--max-txn-ops <count>',
+        `comparisons of a transaction, and operations in each branch (default: ${txnOperationsMax})`,
+      ).argParser(wholeNumber(1, txnPartsMax)),
     );
 }
 
@@ -468,6 +476,6 @@ export function compactionOf(flags: CompactionFlags): Pick<CompactionOptions, 'b
   };
 }
 
-export function limitsOf({ keyBytesMax, valueBytesMax }: LimitFlags): OperationLimits {
-  return { keyBytesMax, valueBytesMax };
+export function limitsOf({ keyBytesMax, valueBytesMax, maxTxnOps }: LimitFlags): OperationLimits {
+  return { keyBytesMax, valueBytesMax, txnOperationsMax: maxTxnOps };
 }

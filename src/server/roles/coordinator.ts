@@ -4,6 +4,7 @@ import { KeychainError } from '../../base/errors.js';
 import { recordLevelKnown } from '../../base/record-level.js';
 import { commandLine } from '../../base/shell-command.js';
 import { version } from '../../base/version.js';
+import { auditMembers } from '../../coordinator/audit-members.js';
 import { CoordinatorGroup } from '../../coordinator/group.js';
 import { coordinatorMetrics } from '../../coordinator/metrics.js';
 import {
@@ -113,6 +114,7 @@ export class CoordinatorRole {
     const micros = (): number => wall.micros(clock.monotonic());
     this.#cancels = [
       traceCoordinator({ raft, coordinator, own: telemetry.own, traces, log, micros }),
+      auditMembers(raft, registry, telemetry.audit),
       host.directories.watch(dataDir, () => {
         const message = `the files of ${id} in ${dataDir} are deleted, or their disk is gone: it votes on until it ends, and can't start again. Replace it while it runs: start another one under a new --id with --join, then ${commandLine(['cluster', 'remove'], [id])}`;
         log.error({ reason: 'CORRUPT' }, message);

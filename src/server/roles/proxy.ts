@@ -13,16 +13,18 @@ import { proxyChecks, restRoutes } from '../../api/rest/routes.js';
 import { kvMethods, relayedMethods } from '../../api/service.js';
 import { noBytes } from '../../base/bytes.js';
 import { every } from '../../base/clock.js';
+import { deadlineMsMax } from '../../base/limits.js';
 import type { Timing } from '../../base/timing.js';
 import { consoleRoutes } from '../../console/routes.js';
+import { CallMeter } from '../../etcd/call-meter.js';
 import { Calls } from '../../etcd/client-call.js';
 import { httpRoutes } from '../../etcd/http/routes.js';
 import { etcdMethods } from '../../etcd/methods.js';
-import { headOf } from '../../etcd/metrics.js';
+import { failedProposals, headOf } from '../../etcd/metrics.js';
 import { type Describe, membersOf, ServerDirectory } from '../../etcd/servers.js';
 import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../../gen/keychaindb/v1/kv.js';
-import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
+import { type DescribeResponse, ServerService } from '../../gen/keychaindb/v1/server.js';
 import type { Listener } from '../../net/http/endpoint.js';
 import type { Route } from '../../net/http/route.js';
 import { Audit } from '../../proxy/audit.js';
@@ -187,18 +189,31 @@ export class ProxyRole {
   #etcd(): { readonly methods: readonly Method[]; readonly routes: readonly Route[] } {
     const { proxy, watches } = this;
     const { here, limits, progressNotifyMs } = this.#plan;
-    const { clock } = this.#host;
+    const { clock, network, telemetry } = this.#host;
     const node = this.#near;
     const describe: Describe = async ({ id, address }) =>
       id === here?.node.id ? here.describe() : this.#peers.describe(address);
     const directory = new ServerDirectory(describe);
     if (node !== undefined) proxy.view$.subscribe((view) => void directory.refresh(view));
-    const reclaim = here && (async (): Promise<void> => here.node.current?.reclaim());
+    const reclaim = async (address: string): Promise<unknown> =>
+      address === here?.address
+        ? here.node.current?.reclaim()
+        : network.call(address, ServerService.reclaim, {}, { timeoutMs: deadlineMsMax });
     const cluster = { clock, node, describe, directory, reclaim, coordinators: this.cluster };
-    const calls = new Calls({ name: this.#id, handler: proxy, clock, view: () => proxy.view });
+    const calls = new Calls({
+      name: this.#id,
+      handler: proxy,
+      clock,
+      limits,
+      view: () => proxy.view,
+    });
+    const meter = new CallMeter(clock, telemetry.metrics);
+    failedProposals(telemetry.metrics, this.#meter);
     const save = etcdBackup(watches, clock);
     return {
-      methods: etcdMethods(calls, { clock, cluster, watches, save, progressNotifyMs }),
+      methods: etcdMethods(calls, { clock, limits, cluster, watches, save, progressNotifyMs }).map(
+        (method) => meter.metered(method),
+      ),
       routes: httpRoutes(calls, clock, limits),
     };
   }

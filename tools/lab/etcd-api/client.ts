@@ -73,6 +73,8 @@ export class EtcdClient {
   readonly #client: Client;
   /** Sent with each call and stream from now on; '': none. */
   token = '';
+  /** As with WithRequireLeader of the Go client. */
+  requiresLeader = false;
 
   constructor(address: string) {
     const options = { 'grpc.max_receive_message_length': -1 };
@@ -109,6 +111,7 @@ export class EtcdClient {
   get #metadata(): Metadata {
     const metadata = new Metadata();
     if (this.token !== '') metadata.set('token', this.token);
+    if (this.requiresLeader) metadata.set('hasleader', 'true');
     return metadata;
   }
 

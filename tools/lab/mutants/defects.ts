@@ -1133,8 +1133,15 @@ const chain: readonly Mutant[] = [
     'a node that was cut off keeps its watches',
     'R24',
     'chain/watches/watches.ts',
-    'if (now - this.#leasedAt > state.timing.readLeaseMs) {',
-    'if (now - this.#leasedAt > Number.MAX_VALUE) {',
+    'return now - this.#leasedAt > state.timing.readLeaseMs;',
+    'return now - this.#leasedAt > Number.MAX_VALUE;',
+  ),
+  one(
+    'a node that was cut off begins a watch from now on',
+    'R24',
+    'chain/watches/watches.ts',
+    'if (!isPast && this.#replaying.has(watch.reader)) return;',
+    'void isPast;',
   ),
   one(
     'a head that was removed renews leases',

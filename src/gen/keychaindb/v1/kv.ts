@@ -324,6 +324,8 @@ export interface TxnNested {
   readonly compare: readonly Compare[];
   readonly success: readonly TxnOperation[];
   readonly failure: readonly TxnOperation[];
+  /** Only in Operation.read_txn: any node answers from the state that it has, as for a local get. */
+  readonly local?: boolean | undefined;
 }
 
 export interface TxnResponse {
@@ -2957,7 +2959,7 @@ export const TxnDeleteRange: MessageFns<TxnDeleteRange> = {
 };
 
 function createBaseTxnNested(): TxnNested {
-  return { compare: [], success: [], failure: [] };
+  return { compare: [], success: [], failure: [], local: undefined };
 }
 
 export const TxnNested: MessageFns<TxnNested> = {
@@ -2970,6 +2972,9 @@ export const TxnNested: MessageFns<TxnNested> = {
     }
     for (const v of message.failure) {
       TxnOperation.encode(v!, writer.uint32(26).fork()).join();
+    }
+    if (message.local !== undefined) {
+      writer.uint32(32).bool(message.local);
     }
     return writer;
   },
@@ -3009,6 +3014,14 @@ export const TxnNested: MessageFns<TxnNested> = {
             }
 
             message.failure.push(TxnOperation.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.local = reader.bool();
             continue;
           }
         }

@@ -19,6 +19,12 @@ import {
 
 /** What a server reports about itself to the proxies of the cluster. */
 
+export interface ReclaimRequest {
+}
+
+export interface ReclaimResponse {
+}
+
 export interface DescribeRequest {
 }
 
@@ -38,6 +44,76 @@ export interface DescribeResponse {
   readonly storeBytes: number;
   readonly liveBytes: number;
 }
+
+function createBaseReclaimRequest(): ReclaimRequest {
+  return {};
+}
+
+export const ReclaimRequest: MessageFns<ReclaimRequest> = {
+  encode(_: ReclaimRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReclaimRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReclaimRequest() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReclaimResponse(): ReclaimResponse {
+  return {};
+}
+
+export const ReclaimResponse: MessageFns<ReclaimResponse> = {
+  encode(_: ReclaimResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReclaimResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReclaimResponse() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
 
 function createBaseDescribeRequest(): DescribeRequest {
   return {};
@@ -206,7 +282,7 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
   },
 };
 
-/** Served at the peer address of `keychaindb server`. It needs neither the chain nor a coordinator. */
+/** Served at the peer address of a server, and by a separate node. It needs neither the chain nor a coordinator. */
 export type ServerService = typeof ServerService;
 export const ServerService = {
   describe: {
@@ -218,10 +294,22 @@ export const ServerService = {
     responseSerialize: (value: DescribeResponse): Buffer => encoded(DescribeResponse, value),
     responseDeserialize: (value: Buffer): DescribeResponse => DescribeResponse.decode(value),
   },
+  /** Answers when the node has freed the disk space that its history does not need. */
+  reclaim: {
+    path: "/keychaindb.v1.Server/Reclaim" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ReclaimRequest): Buffer => encoded(ReclaimRequest, value),
+    requestDeserialize: (value: Buffer): ReclaimRequest => ReclaimRequest.decode(value),
+    responseSerialize: (value: ReclaimResponse): Buffer => encoded(ReclaimResponse, value),
+    responseDeserialize: (value: Buffer): ReclaimResponse => ReclaimResponse.decode(value),
+  },
 } as const;
 
 export interface ServerServer extends UntypedServiceImplementation {
   describe: handleUnaryCall<DescribeRequest, DescribeResponse>;
+  /** Answers when the node has freed the disk space that its history does not need. */
+  reclaim: handleUnaryCall<ReclaimRequest, ReclaimResponse>;
 }
 
 export interface ServerClient extends Client {
@@ -239,6 +327,22 @@ export interface ServerClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: DescribeResponse) => void,
+  ): ClientUnaryCall;
+  /** Answers when the node has freed the disk space that its history does not need. */
+  reclaim(
+    request: ReclaimRequest,
+    callback: (error: ServiceError | null, response: ReclaimResponse) => void,
+  ): ClientUnaryCall;
+  reclaim(
+    request: ReclaimRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ReclaimResponse) => void,
+  ): ClientUnaryCall;
+  reclaim(
+    request: ReclaimRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ReclaimResponse) => void,
   ): ClientUnaryCall;
 }
 
