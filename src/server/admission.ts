@@ -6,7 +6,10 @@ import {
   type ClusterStatusResponse,
   CoordinatorService,
 } from '../gen/keychaindb/v1/coordinator.js';
+import type { StorageEngine } from '../log/engine.js';
+import { openLog } from '../log/open-log.js';
 import { admittedIn, isOfOtherGroup, type Witness } from '../raft/admission.js';
+import { isBlank, readDurable } from '../raft/durable-record.js';
 import type { Network } from '../rpc/network.js';
 
 export interface FreshCoordinator {
@@ -153,4 +156,10 @@ function isRemoved({ coordinators }: ClusterStatusResponse, own: FreshCoordinato
 export function askStatus(network: Network): AskStatus {
   return (address, timeoutMs) =>
     network.call(address, CoordinatorService.clusterStatus, { local: true }, { timeoutMs });
+}
+
+/** Is it the store of a coordinator that has never taken part? */
+export async function isBlankStore(engine: StorageEngine): Promise<boolean> {
+  const { log, damage } = await openLog({ engine, fatal: () => undefined });
+  return damage === undefined && isBlank(await readDurable(log));
 }

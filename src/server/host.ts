@@ -1,10 +1,14 @@
 import type { Cancel, Clock } from '../base/clock.js';
 import type { ProcessUsage } from '../base/process-usage.js';
 import type { Random } from '../base/random.js';
+import type { NodeHandle } from '../chain/node.js';
+import type { CoordinatorHandle } from '../coordinator/runtime.js';
 import type { DataFolder, FolderKind, Identity } from '../log/data-folder.js';
 import type { WriteOp } from '../log/engine.js';
+import type { EventLog } from '../log/event-log.js';
 import type { Endpoint, Listener } from '../net/http/endpoint.js';
 import type { NodePlace } from '../proxy/routing/state.js';
+import type { RaftHandle } from '../raft/runtime.js';
 import type { CallMemory } from '../rpc/guard.js';
 import type { Handshake } from '../rpc/handshake.js';
 import type { Network } from '../rpc/network.js';
@@ -37,6 +41,14 @@ export interface Host {
   readonly workers?: (plan: WorkersPlan) => ClientWorkers;
   /** Set in such a process: it answers with the traces and metrics of all of them. */
   readonly siblings?: TelemetrySiblings & Pick<Metrics, 'text'>;
+  /** The simulator checks the roles from inside. */
+  readonly observer?: RoleObserver;
+}
+
+export interface RoleObserver {
+  coordinatorStarted(raft: RaftHandle, coordinator: CoordinatorHandle): void;
+  /** Called before each incarnation, with the log that it starts on. Returns what is to be called with the incarnation. */
+  nodeStarts(log: EventLog): Promise<(node: NodeHandle) => void>;
 }
 
 /** The data directories of the machine. */

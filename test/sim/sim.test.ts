@@ -1,6 +1,6 @@
 import tap from 'tap';
 import { fewest } from '../../tools/lab/sim/coverage.js';
-import { planOf } from '../../tools/lab/sim/plan.js';
+import { mixedPlanOf } from '../../tools/lab/sim/plan.js';
 import { runSeed, type SimOptions } from '../../tools/lab/sim/run.js';
 import { shrink } from '../../tools/lab/sim/shrink.js';
 import { allHold } from './all-hold.js';
@@ -43,7 +43,7 @@ tap.test(
     let failing = 1;
     while (failing < 200 && (await runSeed(failing, options)).failure === undefined) failing += 1;
     const needed = await shrink(failing, options);
-    const planned = planOf(failing, 8_000).faults.length;
+    const planned = mixedPlanOf(failing, 8_000).faults.length;
     t.ok(needed.length <= planned, `needs faults ${needed.join()}`);
     const again = await runSeed(failing, { ...options, faults: needed });
     t.ok(again.failure, `seed ${failing} fails with these faults alone, too`);

@@ -4,11 +4,10 @@ import { systemClock } from '../../base/clock.js';
 import { systemRandom } from '../../base/random.js';
 import { DataFolder, type Identity, makeFolder, readIdentity } from '../../log/data-folder.js';
 import { watchFolder } from '../../log/folder-watch.js';
-import { openLog } from '../../log/open-log.js';
 import { RocksEngine } from '../../log/rocks-engine.js';
 import { copiesIn, setAside } from '../../log/set-aside.js';
 import { storeBytes } from '../../log/store-size.js';
-import { isBlank, readDurable } from '../../raft/durable-record.js';
+import { isBlankStore } from '../../server/admission.js';
 import type { Directories } from '../../server/host.js';
 import type { Logger } from '../../telemetry/log.js';
 
@@ -50,14 +49,7 @@ async function ownerOf(dir: string): Promise<Identity | undefined> {
 
 async function dropBlank(dir: string): Promise<void> {
   const engine = await RocksEngine.open(dir);
-  let isEmpty = false;
-  try {
-    const { log, damage } = await openLog({ engine, fatal: () => undefined });
-    isEmpty = damage === undefined && isBlank(await readDurable(log));
-  } finally {
-    await engine.close();
-  }
-  if (!isEmpty) return;
+  if (!(await isBlankStore(engine).finally(() => engine.close()))) return;
   for (const name of ['store', 'high-water']) {
     await rm(join(dir, name), { recursive: true, force: true });
   }

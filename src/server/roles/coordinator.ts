@@ -109,6 +109,7 @@ export class CoordinatorRole {
       ...(recordLevel > 0 && { prepareRecords }),
     });
     this.coordinator = coordinator;
+    host.observer?.coordinatorStarted(raft, coordinator);
 
     const { log, traces, metrics, wall } = telemetry;
     const micros = (): number => wall.micros(clock.monotonic());

@@ -200,12 +200,14 @@ export class NodeRole {
     this.#firstIncarnation ??= incarnation;
     const { id, storeId } = folder;
     const identity = { id, storeId, address, incarnation, process: this.#firstIncarnation };
+    const started = await this.#host.observer?.nodeStarts(log);
     const handle = await startNode(this.#optionsOf(identity, log)).catch((error: unknown) => {
       if (!isDamage(error)) throw error;
       return KeychainError.from(error);
     });
     if (handle instanceof KeychainError) return handle;
     this.#current = handle;
+    started?.(handle);
     const following = handle.events$.subscribe((event) => this.#follow(event, handle.state.self));
     const removal = await Promise.race([handle.removed, this.#left]);
     this.serving$.next(false);

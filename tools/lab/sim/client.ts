@@ -1,15 +1,18 @@
+import { tokenOf } from '../../../src/auth/token.js';
 import type { Clock } from '../../../src/base/clock.js';
-import { isReason, KeychainError } from '../../../src/base/errors.js';
+import { KeychainError } from '../../../src/base/errors.js';
+import { recordLevelKnown } from '../../../src/base/record-level.js';
 import { type AttemptResult, runOperation } from '../../../src/client/attempts.js';
 import { isFailed } from '../../../src/client/kv-plan.js';
-import { isRead } from '../../../src/data/lookup.js';
+import { isRead, unaryCalls } from '../../../src/data/lookup.js';
 import type { Operation, OperationResult } from '../../../src/gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../../../src/gen/keychaindb/v1/log.js';
-import type { ProxyHandle } from '../../../src/proxy/runtime.js';
 import { confirm, isFull, nextId, requestIds, take } from '../../../src/retry/request-ids.js';
+import { formatTraceparent } from '../../../src/wire/trace-context.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { requestName } from '../revisions/log-entry.js';
 import type { SimCluster } from './cluster.js';
+import type { Calls } from './host.js';
 import type { Place } from './place.js';
 import { wallStart } from './process.js';
 
@@ -36,6 +39,7 @@ export class SimClient {
     this.name = name;
     this.random = random;
     this.#cluster = cluster;
+    this.token = cluster.token;
     const { schedule } = cluster;
     this.#clock = {
       monotonic: () => schedule.now,
@@ -119,8 +123,8 @@ export class SimClient {
         schedule.after(network.delay(), () => resolve(result));
       };
       schedule.after(network.delay(), () => {
-        const { process, proxy } = place ?? {};
-        if (process === undefined || proxy === undefined || process.isDead) {
+        const { process, clients } = place ?? {};
+        if (process === undefined || clients === undefined || process.isDead) {
           later({ type: 'unsent' });
           return;
         }
@@ -134,7 +138,7 @@ export class SimClient {
           later(isFull && isDoubled ? { type: 'lost' } : result);
         };
         const isDoubled = random.chance(0.03);
-        const call = (): void => this.#call(place, proxy, asked, remainingMs, answer);
+        const call = (): void => this.#call(place, clients, asked, remainingMs, answer);
         process.run(call);
         if (isDoubled) schedule.after(random.between(0, 300), () => process.run(call));
         schedule.after(remainingMs, () => resolve({ type: 'timedOut' }));
@@ -144,7 +148,7 @@ export class SimClient {
 
   #call(
     place: Place | undefined,
-    proxy: ProxyHandle,
+    clients: Calls,
     asked: Asked,
     remainingMs: number,
     later: (result: AttemptResult<Answer>) => void,
@@ -152,20 +156,25 @@ export class SimClient {
     const { process } = place ?? {};
     const isLost = this.random.chance(0.02);
     const isRepeated = this.#isCommitted(asked);
-    void proxy
-      .execute({
-        id: 0,
-        timeoutMs: remainingMs,
-        trace: this.#cluster.spans.context(),
-        token: this.token,
-        operation: asked,
-      })
-      .then(({ result }) => {
-        if (isRepeated && result?.$case !== 'error')
-          this.#cluster.coverage.count('deduplicated retry');
-        if (process?.isDead === true || isLost) later({ type: 'lost' });
-        else later(resultOf(result));
-      });
+    const { path = '' } = unaryCalls.find(({ verb }) => verb === asked.$case) ?? {};
+    const trace = this.#cluster.spans.context();
+    const headers = {
+      ...(trace.byteLength > 0 && { traceparent: formatTraceparent(trace) }),
+      ...(this.token !== undefined && { authorization: `Bearer ${this.token}` }),
+    };
+    void clients
+      .run(path, asked.value, { timeoutMs: remainingMs, headers })
+      .then(
+        (value): AttemptResult<Answer> => {
+          if (isRepeated) this.#cluster.coverage.count('deduplicated retry');
+          return { type: 'answered', response: { $case: asked.$case, value } as Answer };
+        },
+        (error: unknown): AttemptResult<Answer> => ({
+          type: 'refused',
+          error: KeychainError.from(error),
+        }),
+      )
+      .then((result) => later(process?.isDead === true || isLost ? { type: 'lost' } : result));
   }
 
   #isCommitted(asked: Asked): boolean {
@@ -174,10 +183,24 @@ export class SimClient {
   }
 }
 
-function resultOf(result: OperationResult['result']): AttemptResult<Answer> {
-  if (result === undefined) return { type: 'lost' };
-  if (result.$case !== 'error') return { type: 'answered', response: result };
-  const { reason, message, metadata } = result.value;
-  const known = isReason(reason) ? reason : 'INTERNAL';
-  return { type: 'refused', error: new KeychainError(known, message, metadata) };
+/** Makes the cluster need users, and gives all later clients the token of root. */
+export async function enableUsers(cluster: SimCluster, random: SeededRandom): Promise<void> {
+  const tokenKey = new Uint8Array(32).fill(7);
+  const client = new SimClient('operator', cluster, random);
+  while ((cluster.ghost.decided?.records ?? 0) < recordLevelKnown) {
+    await new Promise<void>((resolve) => cluster.schedule.after(50, resolve));
+  }
+  // The first user that is added has the number 2.
+  client.token = tokenOf({ tokenKey }, { name: 'root', since: 2 }, wallStart + 100_000_000);
+  for (const change of [
+    { $case: 'addUser', value: { name: 'root', password: undefined } },
+    { $case: 'grantRole', value: { user: 'root', role: 'root' } },
+    { $case: 'enable', value: { tokenKey } },
+  ] as const) {
+    await client.write(
+      (request) => ({ $case: 'changeAuth', value: { change: { change }, request } }),
+      () => undefined,
+    );
+  }
+  cluster.token = client.token;
 }

@@ -1,32 +1,34 @@
-import { of } from 'rxjs';
+import { basename } from 'node:path';
 import { KeychainError } from '../../../src/base/errors.js';
 import { type Timing, timingDefault } from '../../../src/base/timing.js';
-import type { NodeHandle, NodeOptions } from '../../../src/chain/node.js';
+import type { NodeHandle } from '../../../src/chain/node.js';
 import { type ComparePace, comparePaceDefault } from '../../../src/chain/protocol/comparison.js';
 import type { ChainEvent } from '../../../src/chain/protocol/events.js';
 import { logBoundsDefault } from '../../../src/chain/protocol/limits.js';
-import { startNode } from '../../../src/chain/runtime.js';
 import type { CompactionOptions } from '../../../src/chain/store/compaction.js';
-import { emptyStore, openStore } from '../../../src/chain/store/open-store.js';
-import { RegistryMachine } from '../../../src/coordinator/registry-machine.js';
-import { startCoordinator } from '../../../src/coordinator/runtime.js';
+import type { CoordinatorHandle } from '../../../src/coordinator/runtime.js';
+import { WatchService } from '../../../src/gen/etcdserverpb/watch.js';
 import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
-import type { WatchRequest, WatchResponse } from '../../../src/gen/keychaindb/v1/kv.js';
-import { DataFolder, type FolderKind } from '../../../src/log/data-folder.js';
-import type { EventLog, LogBlock } from '../../../src/log/event-log.js';
+import { KVService } from '../../../src/gen/keychaindb/v1/kv.js';
+import { DataFolder, readIdentity } from '../../../src/log/data-folder.js';
+import type { LogBlock } from '../../../src/log/event-log.js';
 import { MemoryEngine, type MemoryEngineOptions } from '../../../src/log/memory-engine.js';
-import { openLog } from '../../../src/log/open-log.js';
-import { startProxy } from '../../../src/proxy/runtime.js';
-import { ProxyWatches } from '../../../src/proxy/watches.js';
-import { type RaftHandle, startRaft } from '../../../src/raft/runtime.js';
+import { noPages } from '../../../src/net/http/web-pages.js';
+import type { RaftHandle } from '../../../src/raft/runtime.js';
+import { isBlankStore } from '../../../src/server/admission.js';
+import type { ServerConfig } from '../../../src/server/config.js';
+import type { Directories, Host } from '../../../src/server/host.js';
+import { startServer } from '../../../src/server/server.js';
 import type { Acceptor } from '../../../src/wire/channel.js';
-import { check } from '../base/check.js';
+import { CheckFailure, check } from '../base/check.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { Answers } from './answers.js';
+import { CommittedChanges } from './committed-changes.js';
 import { Coverage } from './coverage.js';
 import { Ghost } from './ghost.js';
+import { simHost } from './host.js';
 import { Network } from './network.js';
-import { addressOf, type Place, type PlaceKind } from './place.js';
+import { addressOf, clientAddressOf, type Place, type PlaceKind } from './place.js';
 import { SimProcess } from './process.js';
 import { Programs } from './programs.js';
 import { RaftWatch } from './raft-watch.js';
@@ -38,6 +40,10 @@ export interface ClusterOptions {
   readonly coordinators: number;
   readonly nodes: number;
   readonly proxies: number;
+  /** If set, the cluster consists of this many servers, of which `founders` found it. The numbers of roles don't count then. */
+  readonly servers?: { readonly count: number; readonly founders: number } | undefined;
+  /** Milliseconds between two notices of progress to a watch of etcd; absent: the default of the product. */
+  readonly progressNotifyMs?: number | undefined;
   readonly random: SeededRandom;
   /** Drawn by chance if absent. */
   readonly timing?: Timing;
@@ -69,7 +75,7 @@ const timings: readonly Timing[] = [
 
 const limits = { keyBytesMax: 64, valueBytesMax: 1_024, namedDeletionsMax: 1 };
 
-/** A whole cluster with its real cores and shells; only network, disks, clocks and chance are simulated. */
+/** A whole cluster, each process started by `startServer`; only network, disks, clocks and chance are simulated. */
 export class SimCluster {
   readonly schedule = new Schedule();
   readonly network: Network;
@@ -77,6 +83,7 @@ export class SimCluster {
   readonly remains: { readonly id: string; readonly disk: MemoryEngine }[] = [];
   readonly coverage = new Coverage();
   readonly ghost = new Ghost(this.coverage);
+  readonly committed = new CommittedChanges(() => this.ghost.log());
   readonly raftWatch = new RaftWatch();
   /** Small in most runs, so that logs lose their beginnings. */
   readonly #raftLimits: { readonly snapshotEntries: number; readonly keptEntries: number };
@@ -96,9 +103,14 @@ export class SimCluster {
   readonly #usurped: SimProcess[] = [];
   /** The error that ended a process; the first one ends the run. */
   failure: unknown;
+  /** Of root, for all clients, if the cluster needs users. */
+  token: string | undefined;
+  readonly #options: ClusterOptions;
 
   constructor(options: ClusterOptions) {
+    this.#options = options;
     this.random = options.random;
+    const { servers } = options;
     this.timing = options.timing ?? this.random.pick(timings);
     this.#trace = options.trace ?? (() => undefined);
     this.spans = new Spans(options.isTraced ?? false, this.coverage);
@@ -109,7 +121,7 @@ export class SimCluster {
     const records = compareMs < comparePaceDefault.intervalMs ? 2 : comparePaceDefault.records;
     this.#compare = { ...comparePaceDefault, intervalMs: compareMs, records, share: 0.2 };
     this.drift = options.drift ?? this.timing.drift * 0.99;
-    this.#programs = new Programs(this.random.fork(), this.coverage);
+    this.#programs = new Programs(this.random.fork(), this.coverage, servers === undefined);
     this.network = new Network(this.schedule, this.random.fork());
     this.#raftLimits = {
       snapshotEntries: this.random.pick([5, 20, 4_096]),
@@ -121,9 +133,9 @@ export class SimCluster {
       chunkBytes: this.random.pick([1, 200, 100_000]),
     };
     const count = (kind: PlaceKind, n: number): Place[] =>
-      Array.from({ length: n }, (_, i) => ({
+      Array.from({ length: servers?.count ?? n }, (_, i) => ({
         kind,
-        id: `${kind}-${i + 1}`,
+        id: `${servers === undefined ? kind : 'server'}-${i + 1}`,
         disk: undefined,
         process: undefined,
         endedAt: 0,
@@ -145,25 +157,168 @@ export class SimCluster {
     this.#trace(`${this.schedule.now.toFixed(3).padStart(11)} ${where.padEnd(14)} ${what}`);
   }
 
+  /** The places that share a process. */
+  rolesOf({ id }: Place): readonly Place[] {
+    return this.places.filter((place) => place.id === id);
+  }
+
   startAll(): void {
-    for (const place of this.places) this.start(place);
+    for (const place of this.places) if (this.isDown(place)) this.start(place);
   }
 
   start(place: Place): void {
     if (place.lost === true) return;
     const process = new SimProcess(place.id, this.schedule, this.random.fork(), this.drift);
-    place.process = process;
+    const roles = this.rolesOf(place);
+    for (const role of roles) {
+      role.process = process;
+      role.disk ??= this.#newDisk(role);
+    }
     this.network.lit(place.id);
     this.trace(place.id, 'starts');
     this.#programs.starts(place, this.ghost.decided);
-    place.disk ??= this.#newDisk(place);
-    const started =
-      place.kind === 'coordinator'
-        ? this.#startCoordinator(place, process)
-        : place.kind === 'node'
-          ? this.#runNode(place, process)
-          : this.#startProxy(place, process);
-    started.catch((error: unknown) => this.#failed(place, process, error));
+    const failed = (error: unknown): void => this.#failed(place, process, error);
+    const host = this.#hostOf(place, process, failed);
+    startServer(this.#configOf(place, process), host)
+      .then((running) => {
+        if (!process.isDead && place.process === process)
+          for (const role of roles) role.running = running;
+        return running.exited;
+      })
+      .catch(failed);
+  }
+
+  /** As SIGTERM does. @param exited called when the process has ended by itself */
+  stop(place: Place, exited: () => void): void {
+    const { running, process } = place;
+    for (const role of this.rolesOf(place))
+      Object.assign(role, { running: undefined, isStopping: true });
+    running?.stop({ leaves: true });
+    const end = (): void => {
+      if (process?.isDead !== false) return;
+      this.coverage.count('server stopped in order');
+      this.crash(place, false);
+      exited();
+    };
+    // `start` reports the error.
+    running?.exited.then(end, () => undefined);
+  }
+
+  #configOf(place: Place, { random }: SimProcess): ServerConfig {
+    const { id, kind } = place;
+    const { servers, progressNotifyMs } = this.#options;
+    const founders = this.of('coordinator').slice(0, servers?.founders);
+    const initialCluster = new Map(founders.map((each) => [each.id, addressOf(each.id)]));
+    const addresses = [...initialCluster.values()];
+    const origin = initialCluster.has(id) ? { initialCluster } : { join: addresses };
+    const replace = place.replaces === true ? id : undefined;
+    const roles = {
+      coordinator: { ...this.#raftLimits, ...origin, dataDir: id, replace },
+      node: {
+        ...this.#sessionSilence,
+        dataDir: id,
+        join: true,
+        limits,
+        // Some nodes keep nothing in memory, some the newest two or three objects, some all.
+        objectCacheBytes: random.pick([0, 1_200, 1 << 20]),
+        indexLeafKeys: random.pick([2, 5, 256]),
+        compaction: this.#compaction,
+        compare: this.#compare,
+      },
+      proxy: { listen: clientAddressOf(id), limits, pages: noPages, progressNotifyMs },
+    };
+    const own = { id, timing: this.timing, recordLevel: this.#programs.levelOf(id) };
+    const peers = { listen: addressOf(id), advertise: addressOf(id) };
+    if (servers !== undefined) return { ...own, peers, ...roles };
+    return {
+      ...own,
+      coordinators: addresses,
+      [kind]: roles[kind],
+      ...(kind !== 'proxy' && { peers }),
+    };
+  }
+
+  #hostOf(place: Place, process: SimProcess, fatal: (error: unknown) => void): Host {
+    const role = (kind: PlaceKind): Place =>
+      this.rolesOf(place).find((each) => each.kind === kind) ?? place;
+    const node = role('node');
+    let wasEmptied = false;
+    return simHost({
+      process,
+      network: this.network,
+      directories: this.#directoriesOf(role, process),
+      spans: this.spans,
+      observer: {
+        coordinatorStarted: (raft, coordinator) =>
+          this.#watchCoordinator(role('coordinator'), process, raft, coordinator),
+        nodeStarts: async (log) => {
+          if (wasEmptied) {
+            if (node.rotten === true) this.coverage.count('damaged record read, synced anew');
+            node.rotten = false;
+          }
+          const held: LogBlock[] = [];
+          for await (const block of log.read(log.start)) held.push(block);
+          return (handle) => {
+            if (process.isDead) return;
+            node.log = log;
+            this.#watchNode(node, process, handle, held);
+            void handle.removed.then(({ wipe }) => {
+              wasEmptied = wipe;
+            });
+          };
+        },
+      },
+      wrap: (path, accept) => this.#wrapped(place.id, path, accept),
+      serves: (clients) => {
+        if (!process.isDead) role('proxy').clients = clients;
+      },
+      logged: (text) => this.#logged(node, process, text),
+      fatal,
+    });
+  }
+
+  /** A server has the directories `ID/coordinator` and `ID/node`. */
+  #directoriesOf(role: (kind: PlaceKind) => Place, { random }: SimProcess): Directories {
+    // A copy answers at once, and no fault hits it.
+    const copyOf = (dir: string): MemoryEngine =>
+      role(basename(dir) as PlaceKind).disk?.copy() ?? new MemoryEngine();
+    return {
+      open: (kind, dir, id, keepsId) => {
+        const engine = role(kind).disk ?? this.#newDisk(role(kind));
+        return DataFolder.open({ dir, kind, id, keepsId, random, openEngine: async () => engine });
+      },
+      hasStore: async (dir) => (await readIdentity(copyOf(dir))) !== undefined,
+      ownerOf: async () => undefined,
+      dropBlank: async (dir) => {
+        const coordinator = role('coordinator');
+        if (await isBlankStore(copyOf(dir))) coordinator.disk = this.#newDisk(coordinator);
+      },
+      watch: () => () => undefined,
+      setAside: async (dir) => `${dir}/set-aside`,
+      copiesIn: async () => [],
+      storeBytes: () => 0,
+      emptyAtNextOpen: () => Promise.reject(new Error('a store in memory can be emptied')),
+      checkRoomForCopy: async () => undefined,
+    };
+  }
+
+  /** Checks the answers of nodes, and lets watches be read slowly. */
+  #wrapped(id: string, path: string, accept: Acceptor<never, never>): Acceptor<never, never> {
+    if (path === KVService.session.path) return this.answers.watch(id, accept);
+    if (path !== KVService.watch.path && path !== WatchService.watch.path) return accept;
+    const slowed = (): void => this.coverage.count('watches read slowly');
+    return slowReaders(accept, this.schedule, this.random.fork(), slowed);
+  }
+
+  #logged(place: Place, process: SimProcess, text: string): void {
+    if (process.isDead) return;
+    this.trace(place.id, text.replace(/:.*/, ''));
+    if (text.includes('part of a snapshot only')) this.coverage.count('snapshot broken off');
+    else if (/^the store in .* is damaged/.test(text)) {
+      this.coverage.count('damaged record');
+      if (place.hurt !== undefined || place.rotten === true) return;
+      this.#failed(place, process, new CheckFailure('store', `a whole store is given up: ${text}`));
+    }
   }
 
   #newDisk(place: Place): MemoryEngine {
@@ -198,14 +353,18 @@ export class SimCluster {
   /** Handles an error that ended a process: expected if its disk fails, otherwise the run has found a defect. */
   #failed(place: Place, process: SimProcess, error: unknown): void {
     if (process.isDead || place.process !== process) return;
-    if (place.disk?.isFailing === true) {
-      this.coverage.count('disk error');
+    const { reason } = KeychainError.from(error);
+    const isDiskFailing = this.rolesOf(place).some(({ disk }) => disk?.isFailing === true);
+    // Too few of the others run for a replacement. An operator tries again.
+    if (isDiskFailing || (place.replaces === true && reason === 'LAST_MAJORITY')) {
+      if (isDiskFailing) this.coverage.count('disk error');
       this.crash(place, false);
       this.schedule.after(300, () => this.isDown(place) && this.start(place));
       return;
     }
-    if (place.older === true && KeychainError.from(error).reason === 'CORRUPT') {
-      this.coverage.count('older folder refused');
+    const isOlder = place.older === true && (reason === 'CORRUPT' || reason === 'MEMBER_EXISTS');
+    if (isOlder || (place.lost === true && reason === 'CORRUPT')) {
+      this.coverage.count(isOlder ? 'older folder refused' : 'damaged record');
       this.crash(place, false);
       place.lost = true;
       return;
@@ -215,9 +374,11 @@ export class SimCluster {
 
   /** Ends a process at once. `power`: unsynced data may be lost too, but nothing that a lying disk reported as synced. */
   crash(place: Place, power: boolean): void {
-    if (place.disk?.isLying === true && !this.#ignoreSync) place.disk.ignoreSyncs(false);
+    const roles = this.rolesOf(place);
+    for (const { disk } of roles)
+      if (disk?.isLying === true && !this.#ignoreSync) disk.ignoreSyncs(false);
     this.crashAsIs(place, power);
-    this.#keepRemains(place);
+    for (const role of roles) this.#keepRemains(role);
   }
 
   #keepRemains({ kind, id, disk, hurt, rotten, lost }: Place): void {
@@ -232,14 +393,18 @@ export class SimCluster {
     if (process === undefined || process.isDead) return;
     this.trace(place.id, power ? 'crashes without power' : 'crashes');
     process.isDead = true;
-    place.endedAt = this.schedule.now;
     this.network.dropProcess(process, !power);
-    place.disk = place.disk?.crash({ power });
-    place.coordinator = undefined;
-    place.raft = undefined;
-    place.node = undefined;
-    place.log = undefined;
-    place.proxy = undefined;
+    for (const role of this.rolesOf(place)) {
+      role.endedAt = this.schedule.now;
+      role.disk = role.disk?.crash({ power });
+      role.coordinator = undefined;
+      role.raft = undefined;
+      role.node = undefined;
+      role.log = undefined;
+      role.clients = undefined;
+      role.running = undefined;
+      role.isStopping = false;
+    }
   }
 
   /**
@@ -281,7 +446,12 @@ export class SimCluster {
 
   /** Does it run, unpaused, with a disk that is not damaged? */
   isWell(place: Place): boolean {
-    return !this.isDown(place) && place.process?.isPaused === false && place.lost !== true;
+    return (
+      !this.isDown(place) &&
+      place.process?.isPaused === false &&
+      place.lost !== true &&
+      place.isStopping !== true
+    );
   }
 
   /** Coordinators with disks that still have everything they synced. */
@@ -295,67 +465,17 @@ export class SimCluster {
     return view?.members.find(({ id }) => id === place.id)?.incarnation ?? -1;
   }
 
-  async #open(
+  #watchCoordinator(
     place: Place,
     process: SimProcess,
-    kind: FolderKind,
-  ): Promise<{ readonly folder: DataFolder; readonly engine: MemoryEngine }> {
-    const engine = place.disk ?? this.#newDisk(place);
-    const folder = await DataFolder.open({
-      dir: place.id,
-      kind,
-      id: place.id,
-      random: process.random,
-      openEngine: () => Promise.resolve(engine),
-    });
-    return { folder, engine };
-  }
-
-  async #startCoordinator(place: Place, process: SimProcess): Promise<void> {
-    const { engine } = await this.#open(place, process, 'coordinator');
-    const fatal = (error: unknown): void => this.#failed(place, process, error);
-    const { log, damage } = await openLog({ engine, fatal });
-    if (damage !== undefined) {
-      if (place.lost !== true) throw new Error(`${place.id}: ${damage.message}`);
-      this.coverage.count('damaged record');
-      this.trace(place.id, `refuses to start: ${damage.kind}`);
-      this.crash(place, false);
-      return;
-    }
-    const registry = new RegistryMachine();
-    const { clock, random } = process;
-    const raft = await startRaft({
-      id: place.id,
-      address: addressOf(place.id),
-      founders: new Map(this.of('coordinator').map(({ id }) => [id, addressOf(id)])),
-      clusterId: () => registry.state.clusterId,
-      ...this.#raftLimits,
-      clock,
-      random,
-      timing: this.timing,
-      log,
-      dialer: this.network.dialer(process, 'raft'),
-      prober: this.network.prober(process),
-      machine: registry,
-      fatal,
-    });
+    raft: RaftHandle,
+    coordinator: CoordinatorHandle,
+  ): void {
     if (process.isDead) return;
-    const coordinator = startCoordinator({
-      raft,
-      registry,
-      clock,
-      random,
-      timing: this.timing,
-      prober: this.network.prober(process),
-      // The former release never raises the level.
-      ...(this.#programs.levelOf(place.id) > 0 && {
-        prepareRecords: (address: string, records: number) => this.#prepare(address, records),
-      }),
-      fatal,
-    });
+    if (raft.id !== place.id) this.coverage.count('server replaced');
     place.raft = raft;
     place.coordinator = coordinator;
-    this.raftWatch.watch(place.id, process, raft.state);
+    this.raftWatch.watch(raft.id, process, raft.state);
     let wasLeader = false;
     let snapshot = raft.status.snapshot;
     raft.status$.subscribe(({ role, term, first, ...status }) => {
@@ -376,21 +496,6 @@ export class SimCluster {
       this.ghost.decide(view);
       const members = view.members.map((m) => `${m.id}:${m.state}`).join(' ');
       this.trace(place.id, `view ${view.epoch} {${members}}`);
-    });
-    this.network.listen(process, addressOf(place.id), 'raft', raft.accept);
-    this.network.listen(process, addressOf(place.id), 'heartbeat', coordinator.acceptHeartbeat);
-    this.network.listen(process, addressOf(place.id), 'views', coordinator.acceptWatch);
-  }
-
-  /** Another coordinator marks its folder for records of this level, if it runs and reads them. */
-  #prepare(address: string, records: number): Promise<void> {
-    const place = this.of('coordinator').find(({ id }) => addressOf(id) === address);
-    return new Promise((resolve, reject) => {
-      this.schedule.after(1, () => {
-        const isReady = place !== undefined && this.isWell(place) && place.raft !== undefined;
-        if (isReady && this.#programs.levelOf(place.id) >= records) resolve();
-        else reject(new Error(`${address} does not prepare`));
-      });
     });
   }
 
@@ -416,103 +521,20 @@ export class SimCluster {
     if (inFlight) this.coverage.count('leader change with a view in flight');
   }
 
-  /** Runs one incarnation of a node after the other. */
-  async #runNode(place: Place, process: SimProcess): Promise<void> {
-    const { folder } = await this.#open(place, process, 'node');
-    const fatal = (error: unknown): void => this.#failed(place, process, error);
+  /** Follows one incarnation of a node. @param held the blocks of the log that it has started on */
+  #watchNode(place: Place, process: SimProcess, node: NodeHandle, held: readonly LogBlock[]): void {
     const { id } = place;
-    let log = await this.#openStore(id, folder, fatal);
-    let above = 0;
-    let first: number | undefined;
-    while (!process.isDead) {
-      const incarnation = await folder.nextIncarnation(process.clock.wall(), above);
-      first ??= incarnation;
-      const held: LogBlock[] = [];
-      for await (const block of log.read(log.start)) held.push(block);
-      const { storeId } = folder;
-      const identity = { id, incarnation, storeId, address: addressOf(id), process: first };
-      const handle = await this.#startNode(process, { identity, log, folder, fatal });
+    place.node = node;
+    this.ghost.watch(id, process, node, held);
+    void node.removed.then(() => {
       if (process.isDead) return;
-      place.node = handle;
-      place.log = log;
-      this.ghost.watch(id, process, handle, held);
-      this.#connect(place, process, handle);
-      const removal = await handle.removed;
-      if (process.isDead) return;
-      if (place.process !== process) {
+      if (place.process === process) this.ghost.forget(node);
+      else {
         // The usurped process has learned of its removal.
         process.isDead = true;
         this.network.dropProcess(process);
-        return;
       }
-      this.trace(id, `is out: ${removal.why}`);
-      this.ghost.forget(handle);
-      await handle.close();
-      above = removal.above;
-      if (removal.wipe) {
-        if (place.rotten === true) this.coverage.count('damaged record read, synced anew');
-        log = await emptyStore(log, folder, fatal);
-        place.rotten = false;
-      }
-    }
-  }
-
-  #openStore(id: string, folder: DataFolder, fatal: (error: unknown) => void): Promise<EventLog> {
-    return openStore({
-      folder,
-      id,
-      fatal,
-      notice: (text) => {
-        const isPart = text.includes('part of a snapshot');
-        this.coverage.count(isPart ? 'snapshot broken off' : 'damaged record');
-        this.trace(id, text.replace(/:.*/, ''));
-      },
-      emptyAtNextOpen: () => Promise.reject(new Error('a store in memory can be emptied')),
     });
-  }
-
-  #startNode(
-    process: SimProcess,
-    own: Pick<NodeOptions, 'identity' | 'log' | 'fatal'> & { readonly folder: DataFolder },
-  ): Promise<NodeHandle> {
-    const { identity, log, fatal } = own;
-    const { clock, random } = process;
-    return startNode({
-      identity,
-      chainId: 1,
-      clock,
-      random,
-      timing: this.timing,
-      // Some nodes keep nothing in memory, some the newest two or three objects, some all.
-      objectCacheBytes: random.pick([0, 1_200, 1 << 20]),
-      log,
-      join: true,
-      records: this.#programs.levelOf(identity.id),
-      peers: this.network.dialer(process, 'peer'),
-      links: this.network.dialer(process, 'follow'),
-      coordinators: {
-        addresses: this.of('coordinator').map((c) => addressOf(c.id)),
-        dialer: this.network.dialer(process, 'heartbeat'),
-      },
-      limits,
-      indexLeafKeys: random.pick([2, 5, 256]),
-      compaction: this.#compaction,
-      compare: this.#compare,
-      ...this.#sessionSilence,
-      fatal,
-      notice: (text) => this.trace(identity.id, text),
-      telemetry: this.spans.telemetry(process),
-    });
-  }
-
-  /** Lets others reach a node, and follows its events. */
-  #connect(place: Place, process: SimProcess, node: NodeHandle): void {
-    const { id } = place;
-    this.network.listen(process, addressOf(id), 'peer', node.acceptPeer);
-    this.network.listen(process, addressOf(id), 'follow', node.acceptFollow);
-    const sessions = this.answers.watch(id, node.acceptOperations);
-    this.network.listen(process, addressOf(id), 'session', sessions);
-    this.network.listen(process, addressOf(id), 'watches', this.#readSlowly(node.acceptWatch));
     node.events$.subscribe((event) => {
       const text = textOf(event);
       if (text !== undefined) this.trace(id, text);
@@ -544,35 +566,6 @@ export class SimCluster {
     } catch (error) {
       this.#failed(place, process, error);
     }
-  }
-
-  #readSlowly(
-    accept: Acceptor<WatchResponse, WatchRequest>,
-  ): Acceptor<WatchResponse, WatchRequest> {
-    const slowed = (): void => this.coverage.count('watches read slowly');
-    return slowReaders(accept, this.schedule, this.random.fork(), slowed);
-  }
-
-  async #startProxy(place: Place, process: SimProcess): Promise<void> {
-    const { clock, random } = process;
-    const proxy = startProxy({
-      id: place.id,
-      ...{ clock, random },
-      timing: this.timing,
-      views: {
-        addresses$: of(this.of('coordinator').map(({ id }) => addressOf(id))),
-        dialer: this.network.dialer(process, 'views'),
-      },
-      nodes: this.network.dialer(process, 'session'),
-      limits,
-      fatal: (error) => this.#failed(place, process, error),
-    });
-    place.proxy = proxy;
-    const { view$, users } = proxy;
-    const nodes = this.network.dialer<WatchRequest, WatchResponse>(process, 'watches');
-    const watches = new ProxyWatches({ view$, nodes, users, clock, random, timing: this.timing });
-    const accept = this.#readSlowly(watches.accept);
-    this.network.listen(process, addressOf(place.id), 'watches', accept);
   }
 }
 

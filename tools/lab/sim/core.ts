@@ -66,7 +66,7 @@ export class Core {
         continue;
       }
       // A node that can't read all records gets a newer program, as `status` tells an operator.
-      if (cluster.isOutdated(place)) cluster.crash(place, false);
+      if (cluster.isOutdated(place) || place.isStopping === true) cluster.crash(place, false);
       if (cluster.isDown(place)) cluster.start(place);
       if (place.process?.isPaused === true) place.process.resume();
       place.process?.feed();

@@ -57,6 +57,11 @@ export const mustMeet = [
   'lease kept alive',
   'lease expired',
   'lease revoked',
+  'read through etcd',
+  'written through etcd',
+  'lock held',
+  'server stopped in order',
+  'server replaced',
 ] as const;
 
 export type Met = (typeof mustMeet)[number];

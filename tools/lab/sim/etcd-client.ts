@@ -1,11 +1,15 @@
 import { noBytes } from '../../../src/base/bytes.js';
-import type { WatchRequest, WatchResponse } from '../../../src/gen/etcdserverpb/watch.js';
+import {
+  type WatchRequest,
+  type WatchResponse,
+  WatchService,
+} from '../../../src/gen/etcdserverpb/watch.js';
 import type { Channel } from '../../../src/wire/channel.js';
 import { CheckFailure, check } from '../base/check.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import type { SimCluster } from './cluster.js';
 import type { CommittedChanges } from './committed-changes.js';
-import { addressOf } from './place.js';
+import { clientAddressOf } from './place.js';
 import { SimProcess } from './process.js';
 
 const progressMs = 20;
@@ -37,6 +41,7 @@ export interface EtcdClientOptions extends Habits {
   readonly committed: CommittedChanges;
   readonly random: SeededRandom;
   readonly keys: readonly string[];
+  readonly token: string;
   /** Counts what happened. */
   readonly seen: { events: number; progress: number; compacted: number };
   failed(error: unknown): void;
@@ -85,8 +90,12 @@ export class EtcdClient {
 
   #connect(): void {
     const { cluster, random, failed, reconnects } = this.#options;
-    const dialer = cluster.network.dialer<WatchRequest, WatchResponse>(this.#process, 'etcd');
-    const channel = dialer.dial(addressOf(random.pick(cluster.of('proxy')).id), {
+    const dialer = cluster.network.dialer<WatchRequest, WatchResponse>(
+      this.#process,
+      WatchService.watch.path,
+      { token: this.#options.token },
+    );
+    const channel = dialer.dial(clientAddressOf(random.pick(cluster.of('proxy')).id), {
       message: (answer) => {
         try {
           if (this.#channel === channel) this.#heard(answer);

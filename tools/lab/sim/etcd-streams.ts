@@ -1,24 +1,15 @@
 import { tokenOf, tokenTtlMsDefault } from '../../../src/auth/token.js';
-import { noBytes } from '../../../src/base/bytes.js';
 import { KeychainError } from '../../../src/base/errors.js';
 import { logBoundsDefault } from '../../../src/chain/protocol/limits.js';
-import { Calls } from '../../../src/etcd/client-call.js';
-import { acceptWatches } from '../../../src/etcd/watch-stream.js';
-import type { WatchRequest, WatchResponse } from '../../../src/gen/etcdserverpb/watch.js';
-import type { ProxyHandle } from '../../../src/proxy/runtime.js';
-import { ProxyWatches } from '../../../src/proxy/watches.js';
 import { check } from '../base/check.js';
 import { SeededRandom } from '../base/seeded-random.js';
 import { SimClient } from './client.js';
 import { type ClusterOptions, SimCluster } from './cluster.js';
-import { CommittedChanges } from './committed-changes.js';
 import { Core } from './core.js';
 import { EtcdClient, type EtcdClientOptions, type Habits } from './etcd-client.js';
 import { inject } from './fault-plan.js';
-import { addressOf } from './place.js';
 import { planOf } from './plan.js';
-import { type SimProcess, wallStart } from './process.js';
-import { slowReaders } from './slow-reader.js';
+import { wallStart } from './process.js';
 import { Weather } from './weather.js';
 
 const tokenKey = new Uint8Array(32).fill(7);
@@ -126,8 +117,6 @@ class Run {
   readonly #options: RunOptions;
   readonly #random: SeededRandom;
   readonly #writer: SimClient;
-  readonly #served = new WeakSet<ProxyHandle>();
-  #token: string | undefined;
   #failure: unknown;
 
   /** Resolves when the clients watch. */
@@ -138,7 +127,11 @@ class Run {
   ): Promise<Run> {
     const random = new SeededRandom(seed);
     for (;;) {
-      const cluster = new SimCluster({ ...shape, random: random.fork() });
+      const cluster = new SimCluster({
+        ...shape,
+        progressNotifyMs: options.progressNotifyMs,
+        random: random.fork(),
+      });
       cluster.startAll();
       // Older programs prolong no tokens.
       if (cluster.places.some((place) => cluster.isOld(place))) continue;
@@ -167,40 +160,12 @@ class Run {
   async pass(ms: number): Promise<void> {
     const { schedule, ghost } = this.cluster;
     for (const until = schedule.now + ms; schedule.now < until; ) {
-      for (const { id, proxy, process } of this.cluster.of('proxy')) {
-        if (proxy !== undefined && process?.isDead === false) this.#serve(id, proxy, process);
-      }
       await schedule.runUntil(schedule.now + stepMs, () => {
         ghost.check();
         const failure = this.cluster.failure ?? this.#failure;
         if (failure !== undefined) throw failure;
       });
     }
-  }
-
-  /** Gives a new process of a proxy etcd's watch service. */
-  #serve(id: string, proxy: ProxyHandle, process: SimProcess): void {
-    if (this.#served.has(proxy)) return;
-    this.#served.add(proxy);
-    const { network, schedule, timing } = this.cluster;
-    const { clock, random } = process;
-    const { view$, users } = proxy;
-    const watches = new ProxyWatches({
-      view$,
-      users,
-      clock,
-      random,
-      timing,
-      nodes: network.dialer(process, 'watches'),
-    });
-    const calls = new Calls({ name: id, clock, handler: proxy, view: () => proxy.view });
-    // Simulated channels have no metadata, so all of them get the one token.
-    const begin = () =>
-      calls.begin({ leftMs: undefined, trace: noBytes, token: this.#token, address: '' });
-    const { progressNotifyMs } = this.#options;
-    const accept = acceptWatches({ watches, clock, begin, progressNotifyMs });
-    const slow = slowReaders<WatchResponse, WatchRequest>(accept, schedule, random.fork());
-    network.listen(process, addressOf(id), 'etcd', slow);
   }
 
   async #work(): Promise<void> {
@@ -218,12 +183,12 @@ class Run {
         value: { change: { change }, request },
       }));
     }
-    this.#token = tokenOf({ tokenKey }, root, wallStart + Math.floor(schedule.now) + tokenMs);
-    const committed = new CommittedChanges(() => ghost.log());
+    const token = tokenOf({ tokenKey }, root, wallStart + Math.floor(schedule.now) + tokenMs);
     for (const name of ['go-1', 'go-2']) {
       const options = {
         cluster,
-        committed,
+        committed: cluster.committed,
+        token,
         keys: [...keys, 'never'],
         seen: this.seen,
         failed: this.#failed,

@@ -38,6 +38,7 @@ import {
   twoDie,
   wallJump,
 } from './process-faults.js';
+import { serverReplaced, serverStops } from './server-faults.js';
 import { snapshotBreaks } from './snapshot-faults.js';
 import type { Fault, Weather } from './weather.js';
 
@@ -94,12 +95,15 @@ const faults = {
   'snapshot breaks': snapshotBreaks,
 } as const satisfies Readonly<Record<string, Fault>>;
 
-export type FaultKind = keyof typeof faults;
+const ofServers = { 'server stops': serverStops, 'server replaced': serverReplaced };
+const allFaults = { ...faults, ...ofServers };
+
+export type FaultKind = keyof typeof allFaults;
 export const faultKinds = Object.keys(faults) as readonly FaultKind[];
 
 /** Begins a planned fault, unless the cluster is to be spared. */
 export function inject(weather: Weather, { kind, seed }: PlannedFault): void {
-  if (weather.mayWorsen) faults[kind](weather, new SeededRandom(seed));
+  if (weather.mayWorsen) allFaults[kind](weather, new SeededRandom(seed));
 }
 
 /** Drawn more often than others. */
@@ -133,6 +137,46 @@ export function planFaults(random: SeededRandom, milliseconds: number): readonly
   const mix = kinds.filter(() => random.chance(isAboutCoordinators ? 0.7 : 0.4));
   if (mix.length === 0) return [];
   const everyMs = isAboutCoordinators ? random.between(20, 300) : random.between(200, 2_500);
+  return planned(random, mix, everyMs, milliseconds);
+}
+
+/** The other faults let a role fail alone, or rely on coordinators that outlive the nodes. */
+const forServers: readonly FaultKind[] = [
+  'server stops',
+  'server stops',
+  'server replaced',
+  'server replaced',
+  'crash node',
+  'power cut',
+  'two die',
+  'pause',
+  'processor busy',
+  'cut pair',
+  'isolate',
+  'split',
+  'clog',
+  'bad weather',
+  'stream dies silently',
+  'operator drains',
+  'operator reorders',
+  'disk stalls',
+  'disk fails',
+];
+
+export function planServerFaults(
+  random: SeededRandom,
+  milliseconds: number,
+): readonly PlannedFault[] {
+  const mix = forServers.filter(() => random.chance(0.4));
+  return mix.length === 0 ? [] : planned(random, mix, random.between(200, 2_000), milliseconds);
+}
+
+function planned(
+  random: SeededRandom,
+  mix: readonly FaultKind[],
+  everyMs: number,
+  milliseconds: number,
+): readonly PlannedFault[] {
   const planned: PlannedFault[] = [];
   for (let at = random.between(0, 2 * everyMs); at < milliseconds; ) {
     planned.push({ index: planned.length, at, kind: random.pick(mix), seed: random.uint32() });

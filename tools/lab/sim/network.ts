@@ -1,5 +1,8 @@
+import { KeychainError } from '../../../src/base/errors.js';
+import { ChainService } from '../../../src/gen/keychaindb/v1/chain.js';
+import { CoordinatorService } from '../../../src/gen/keychaindb/v1/coordinator.js';
+import { RaftService } from '../../../src/gen/keychaindb/v1/raft.js';
 import {
-  type Acceptor,
   type Channel,
   type ChannelHandler,
   channelQueueMax,
@@ -10,10 +13,23 @@ import type { SeededRandom } from '../base/seeded-random.js';
 import type { SimProcess } from './process.js';
 import type { Schedule } from './schedule.js';
 
+type Headers = Readonly<Record<string, string>>;
+
+/** Refuses the stream if it throws KeychainError. */
+type SimAcceptor<Out, In> = (channel: Channel<Out>, headers: Headers) => ChannelHandler<In>;
+
+export interface SimDialer<Out, In> extends Dialer<Out, In> {
+  /** `wasConnected`: messages may have left. */
+  dial(
+    address: string,
+    handler: ChannelHandler<In>,
+  ): Channel<Out> & { readonly wasConnected: boolean };
+}
+
 interface Listener {
   readonly process: SimProcess;
   // The network carries any message; the types meet again at the acceptor.
-  readonly accept: Acceptor<never, never>;
+  readonly accept: SimAcceptor<never, never>;
 }
 
 /** Milliseconds that one message occupies the sender's transport. */
@@ -26,7 +42,11 @@ const silentMs = 15_000;
 const retransmissionMs = 200;
 
 /** Services that tolerate reordered and repeated messages: a stream that is dialed anew may bring them too. */
-const unordered = new Set(['peer', 'raft', 'heartbeat']);
+const unordered = new Set<string>([
+  ChainService.peer.path,
+  RaftService.messages.path,
+  CoordinatorService.heartbeat.path,
+]);
 
 /** Number of messages that each kind of weather hit. */
 export interface NetworkCounters {
@@ -82,20 +102,26 @@ export class Network {
     process: SimProcess,
     address: string,
     service: string,
-    accept: Acceptor<Out, In>,
+    accept: SimAcceptor<Out, In>,
   ): void {
     this.#listeners.set(`${address}/${service}`, {
       process,
-      accept: accept as unknown as Acceptor<never, never>,
+      accept: accept as unknown as SimAcceptor<never, never>,
     });
   }
 
-  dialer<Out, In>(process: SimProcess, service: string): Dialer<Out, In> {
+  /** The address refuses from now on. Its open streams go on. */
+  unlisten(address: string): void {
+    for (const at of this.#listeners.keys())
+      if (at.startsWith(`${address}/`)) this.#listeners.delete(at);
+  }
+
+  dialer<Out, In>(process: SimProcess, service: string, headers: Headers = {}): SimDialer<Out, In> {
     return {
       dial: (address, handler) => {
         const stream = new Stream(this, this.#schedule, process, address, service);
         this.#streams.add(stream);
-        return stream.open(handler as unknown as ChannelHandler<never>) as Channel<Out>;
+        return stream.open(handler as unknown as ChannelHandler<never>, headers);
       },
     };
   }
@@ -286,13 +312,13 @@ class Stream {
     this.#server = new End(this, schedule, undefined);
   }
 
-  open(handler: ChannelHandler<never>): End {
+  open(handler: ChannelHandler<never>, headers: Headers): End {
     this.#dialer.handler = handler;
-    this.#schedule.after(this.#network.delay(), () => this.#connect());
+    this.#schedule.after(this.#network.delay(), () => this.#connect(headers));
     return this.#dialer;
   }
 
-  #connect(): void {
+  #connect(headers: Headers): void {
     const listener = this.#network.listenerAt(this.#at);
     const from = this.#dialer.process?.name ?? '';
     const isReachable =
@@ -308,7 +334,13 @@ class Stream {
     this.#server.process = listener.process;
     listener.process.run(() => {
       if (this.#isBroken) return;
-      this.#server.handler = listener.accept(this.#server as never);
+      try {
+        this.#server.handler = listener.accept(this.#server as never, headers);
+      } catch (error) {
+        if (!(error instanceof KeychainError)) throw error;
+        this.break(this.#network.delay());
+        return;
+      }
       this.#server.connected();
       this.#dialer.connected();
     });
@@ -425,6 +457,10 @@ class End implements Channel<unknown> {
 
   get isClosed(): boolean {
     return this.#isClosed;
+  }
+
+  get wasConnected(): boolean {
+    return this.#isConnected;
   }
 
   connected(): void {

@@ -2,13 +2,14 @@ import type { NodeHandle } from '../../../src/chain/node.js';
 import type { CoordinatorHandle } from '../../../src/coordinator/runtime.js';
 import type { EventLog } from '../../../src/log/event-log.js';
 import type { MemoryEngine } from '../../../src/log/memory-engine.js';
-import type { ProxyHandle } from '../../../src/proxy/runtime.js';
 import type { RaftHandle } from '../../../src/raft/runtime.js';
+import type { RunningServer } from '../../../src/server/server.js';
+import type { Calls } from './host.js';
 import type { SimProcess } from './process.js';
 
 export type PlaceKind = 'coordinator' | 'node' | 'proxy';
 
-/** A place where processes run, one after the other: its name, address and disk. */
+/** A place where one role runs, in one process after the other: its name and disk. The roles of a server share name and process. */
 export interface Place {
   readonly kind: PlaceKind;
   readonly id: string;
@@ -19,7 +20,13 @@ export interface Place {
   node?: NodeHandle | undefined;
   /** The write log of the present incarnation. */
   log?: EventLog | undefined;
-  proxy?: ProxyHandle | undefined;
+  /** The address for clients, while it is open. */
+  clients?: Calls | undefined;
+  /** Set when the process listens, until it is told to stop. */
+  running?: RunningServer | undefined;
+  isStopping?: boolean;
+  /** A server that has lost its disk starts with --replace. */
+  replaces?: boolean;
   /** The incarnation under which its disk lost or changed synced data. */
   hurt?: number | undefined;
   /** An object record was changed under a running node: the node may refuse to read it, and nothing else. */
@@ -36,7 +43,12 @@ export interface Place {
   stalledUntil: number;
 }
 
-/** The address of the process at a place. */
+/** The address of a proxy or a server for clients. */
+export function clientAddressOf(id: string): string {
+  return `${id}:2`;
+}
+
+/** The address of the process at a place, for the other processes. */
 export function addressOf(id: string): string {
   return `${id}:1`;
 }

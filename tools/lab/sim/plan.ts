@@ -1,5 +1,5 @@
 import { SeededRandom } from '../base/seeded-random.js';
-import { type PlannedFault, planFaults } from './fault-plan.js';
+import { type PlannedFault, planFaults, planServerFaults } from './fault-plan.js';
 
 export type Ending = 'all heal' | 'a core heals' | 'blackout';
 
@@ -33,8 +33,28 @@ export interface Plan {
   readonly leaseSeed: number;
   /** Milliseconds between two comparisons of the nodes' states. */
   readonly compareMs: number;
+  /** Set if the cluster consists of servers. Those that are no founders join. */
+  readonly servers?: { readonly count: number; readonly founders: number };
+  /** The cluster needs users, and all clients are root. */
+  readonly hasUsers?: boolean;
 }
 
+/** The plan of `npm run sim`: every third seed runs servers, and half of these need users. */
+export function mixedPlanOf(seed: number, faultsMs: number): Plan {
+  const plan = planOf(seed, faultsMs);
+  if (seed % 3 !== 0) return plan;
+  const random = new SeededRandom(plan.coreSeed);
+  const count = random.pick([1, 2, 3, 3, 3, 4, 5, 6]);
+  return {
+    ...plan,
+    servers: { count, founders: random.chance(0.5) ? count : 1 + random.int(count) },
+    hasUsers: seed % 2 === 0,
+    faults: planServerFaults(random.fork(), faultsMs),
+    ending: 'all heal',
+  };
+}
+
+/** Each role has a process of its own. */
 export function planOf(seed: number, faultsMs: number): Plan {
   const random = new SeededRandom(seed);
   return {

@@ -12,8 +12,9 @@ export class Programs {
   readonly #random: SeededRandom;
   readonly #coverage: Coverage;
 
-  constructor(random: SeededRandom, coverage: Coverage) {
-    this.#isUpgrade = random.chance(0.3);
+  /** @param mayUpgrade false: every process has the present program */
+  constructor(random: SeededRandom, coverage: Coverage, mayUpgrade: boolean) {
+    this.#isUpgrade = random.chance(0.3) && mayUpgrade;
     this.#random = random;
     this.#coverage = coverage;
   }

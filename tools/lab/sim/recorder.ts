@@ -77,15 +77,27 @@ export class Recorder {
     }
   }
 
-  #isCommitted(name: string, { revision, succeeded }: WriteAnswer, written: Transaction): void {
-    const { ghost, answers } = this.#cluster;
-    const committed = ghost.requests.get(name);
+  #isCommitted(name: string, answer: WriteAnswer, written: Transaction): void {
+    const { revision } = answer;
+    const committed = this.#cluster.ghost.requests.get(name);
     check(
       committed?.revision === revision,
       'durability',
       'an acknowledged write is committed, once',
       { name, revision, committed },
     );
+    this.learn(answer, written);
+  }
+
+  /** Records an operation of a client that has made the call itself. */
+  add(operation: RevisionOperation): void {
+    this.operations.push(operation);
+    if (operation.end !== undefined) this.answered += 1;
+  }
+
+  /** From now on no read may be older than this acknowledged write. */
+  learn({ revision, succeeded }: WriteAnswer, written: Transaction): void {
+    const { answers } = this.#cluster;
     answers.newest = Math.max(answers.newest, revision);
     for (const step of (succeeded === false ? written.failure : written.success) ?? []) {
       const key = writtenKey(step);

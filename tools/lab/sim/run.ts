@@ -5,12 +5,13 @@ import { heldMsMax } from '../../../src/coordinator/detector/limits.js';
 import { CheckFailure, check } from '../base/check.js';
 import { SeededRandom } from '../base/seeded-random.js';
 import type { RevisionOperation } from '../revisions/operation.js';
+import { enableUsers } from './client.js';
 import { SimCluster } from './cluster.js';
 import { Core } from './core.js';
 import { alterObject } from './disk-faults.js';
 import { inject } from './fault-plan.js';
 import { LeaseHolders } from './lease-holders.js';
-import { type Plan, planOf } from './plan.js';
+import { mixedPlanOf, type Plan } from './plan.js';
 import { compareWithReplay } from './replicas.js';
 import { Watchers } from './watchers.js';
 import { Weather } from './weather.js';
@@ -53,7 +54,7 @@ const wholeMs = 2_500;
 
 /** One seed: a cluster, clients, faults; then a core heals, and must serve and converge. */
 export async function runSeed(seed: number, options: SimOptions = {}): Promise<SimResult> {
-  const plan = planOf(seed, options.faultsMs ?? 8_000);
+  const plan = mixedPlanOf(seed, options.faultsMs ?? 8_000);
   const trace: string[] = [];
   let hash = 0;
   const cluster = new SimCluster({
@@ -122,7 +123,12 @@ class Run {
     const workload = this.#workload;
     this.#cluster.startAll();
     await this.#until(plan.warmUpMs);
-    workload.start(plan.clients, plan.pauseMs);
+    if (plan.hasUsers === true)
+      await this.#done(
+        enableUsers(this.#cluster, new SeededRandom(plan.coreSeed)),
+        'users are enabled',
+      );
+    workload.start(plan.clients, plan.pauseMs, true);
     this.#watchers.start(plan.watchers, workload.keys);
     this.#holders.start(plan.leaseHolders);
     await this.#faults();

@@ -1,4 +1,4 @@
-import { planOf } from './plan.js';
+import { mixedPlanOf } from './plan.js';
 import { runSeed, type SimOptions } from './run.js';
 
 /** Runs that a shrink may take. */
@@ -19,7 +19,7 @@ export async function shrink(
     const { failure } = await runSeed(seed, { ...options, faults });
     return failure !== undefined;
   };
-  const planned = planOf(seed, options.faultsMs ?? 8_000).faults.map(({ index }) => index);
+  const planned = mixedPlanOf(seed, options.faultsMs ?? 8_000).faults.map(({ index }) => index);
   let needed: readonly number[] = options.faults ?? planned;
   let parts = 2;
   while (needed.length > 0 && runs < runsMax) {

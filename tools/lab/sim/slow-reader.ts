@@ -18,6 +18,7 @@ export function slowReaders<Out extends object, In>(
     const slow: Channel<Out> = {
       // Only proxies ask nodes for watches.
       isOfProxy: true,
+      token: channel.token,
       send: (message) => {
         // Signs of life never fill a queue.
         const isBeat = 'ids' in message && Array.isArray(message.ids) && message.ids.length === 0;

@@ -1,5 +1,3 @@
-import { NodeMeter } from '../../../src/chain/telemetry/meter.js';
-import type { NodeTelemetry } from '../../../src/chain/telemetry/tracing.js';
 import type { Span, SpanSink } from '../../../src/telemetry/span.js';
 import { traceIdNamed } from '../../../src/telemetry/span-ids.js';
 import { contextOf } from '../../../src/wire/trace-context.js';
@@ -15,19 +13,11 @@ export class Spans implements SpanSink {
   failure: CheckFailure | undefined;
   readonly #isOn: boolean;
   readonly #coverage: Coverage;
-  readonly #meters = new WeakMap<object, NodeMeter>();
   #made = 0;
 
   constructor(isOn: boolean, coverage: Coverage) {
     this.#isOn = isOn;
     this.#coverage = coverage;
-  }
-
-  /** For a node; all incarnations of a process share a meter. Its clock has an arbitrary start. */
-  telemetry(process: object): NodeTelemetry {
-    const meter = this.#meters.get(process) ?? new NodeMeter();
-    this.#meters.set(process, meter);
-    return this.#isOn ? { meter, sink: this, originMs: () => 1e12 } : { meter };
   }
 
   /** The context of a client's next operation. */

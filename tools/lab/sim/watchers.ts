@@ -1,7 +1,12 @@
 import type { KeychainError } from '../../../src/base/errors.js';
 import { watchLook } from '../../../src/client/limits.js';
 import { watchStartOf } from '../../../src/client/read-requests.js';
-import type { KeyChange, WatchRequest, WatchResponse } from '../../../src/gen/keychaindb/v1/kv.js';
+import {
+  type KeyChange,
+  KVService,
+  type WatchRequest,
+  type WatchResponse,
+} from '../../../src/gen/keychaindb/v1/kv.js';
 import { LastingWatches, type OpenWatch, type WatchReader } from '../../../src/retry/watches.js';
 import { emptyMessages } from '../../../src/wire/empty-messages.js';
 import { LinkWatch } from '../../../src/wire/link-watch.js';
@@ -10,7 +15,7 @@ import type { SeededRandom } from '../base/seeded-random.js';
 import { keyRangeOf } from '../revisions/key-range.js';
 import type { SimCluster } from './cluster.js';
 import { type CommittedChange, CommittedChanges } from './committed-changes.js';
-import { addressOf } from './place.js';
+import { clientAddressOf } from './place.js';
 import { SimProcess } from './process.js';
 import { changesFor, checkTold, type Watched } from './watched-changes.js';
 
@@ -121,12 +126,16 @@ export function lastingWatches(
   const proxies = cluster.of('proxy');
   let index = random.int(proxies.length);
   const dialer = new LinkWatch({ clock, ...watchLook }).dialer(
-    cluster.network.dialer<WatchRequest, WatchResponse>(process, 'watches'),
+    cluster.network.dialer<WatchRequest, WatchResponse>(
+      process,
+      KVService.watch.path,
+      cluster.token === undefined ? {} : { token: cluster.token },
+    ),
     emptyMessages.watch,
   );
   return new LastingWatches({
     ...{ clock, random },
-    dial: (handler) => dialer.dial(addressOf(proxies[index]?.id ?? ''), handler),
+    dial: (handler) => dialer.dial(clientAddressOf(proxies[index]?.id ?? ''), handler),
     lost: () => {
       index = (index + 1) % proxies.length;
       cluster.coverage.count('watches went on at another proxy');

@@ -3,6 +3,7 @@ import { check } from '../base/check.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { SimClient } from './client.js';
 import type { SimCluster } from './cluster.js';
+import { EtcdCaller } from './etcd-calls.js';
 import { Recorder } from './recorder.js';
 
 /** Of the keys that all clients share. */
@@ -28,8 +29,24 @@ export class Workload {
     this.keys = Array.from({ length: keys }, (_, i) => `${prefix}${i}`);
   }
 
-  start(clients: number, pauseMs: number): void {
-    for (let i = 0; i < clients; i += 1) void this.#run(`client-${i + 1}`, pauseMs);
+  /** @param speaksEtcd every second client uses etcd's API */
+  start(clients: number, pauseMs: number, speaksEtcd = false): void {
+    for (let i = 0; i < clients; i += 1) {
+      const name = `client-${i + 1}`;
+      const random = this.#random.fork();
+      const client = new SimClient(name, this.#cluster, random);
+      const etcd =
+        speaksEtcd && i % 2 === 1
+          ? new EtcdCaller(name, this.#cluster, this.recorder, random)
+          : undefined;
+      void this.#run(random, pauseMs, () => {
+        // While a member has program 0.1.0, the chain runs no transactions.
+        if (etcd === undefined || (this.#cluster.ghost.decided?.records ?? 0) === 0)
+          return this.#next(client);
+        const key = random.pick(this.keys);
+        return etcd.next(key, prefix, this.#valueOf(key));
+      });
+    }
   }
 
   stop(): void {
@@ -47,14 +64,12 @@ export class Workload {
     });
   }
 
-  async #run(name: string, pauseMs: number): Promise<void> {
-    const random = this.#random.fork();
-    const client = new SimClient(name, this.#cluster, random);
+  async #run(random: SeededRandom, pauseMs: number, next: () => Promise<unknown>): Promise<void> {
     this.#running += 1;
     try {
       while (!this.#isStopped) {
         await this.#pause(random.between(0, 2 * pauseMs));
-        await this.#next(client);
+        await next();
       }
     } catch (error) {
       this.failure ??= error;

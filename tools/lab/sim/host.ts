@@ -1,0 +1,237 @@
+import pino from 'pino';
+import { pause } from '../../../src/base/clock.js';
+import type { Endpoint, Listener } from '../../../src/net/http/endpoint.js';
+import { type Call, PlainCall } from '../../../src/rpc/call.js';
+import { Guard } from '../../../src/rpc/guard.js';
+import { Handshake } from '../../../src/rpc/handshake.js';
+import { bytesOf, type Definition, type Method, StatusError } from '../../../src/rpc/method.js';
+import { type CallOptions, type Network, TransportError } from '../../../src/rpc/network.js';
+import { RequestMemory } from '../../../src/rpc/request-memory.js';
+import { ResponseMemory } from '../../../src/rpc/response-budget.js';
+import type {
+  Directories,
+  Host,
+  ProcessTelemetry,
+  RoleObserver,
+} from '../../../src/server/host.js';
+import { Metrics } from '../../../src/telemetry/metrics.js';
+import type { SpanSink } from '../../../src/telemetry/span.js';
+import { Traces } from '../../../src/telemetry/traces.js';
+import { WallTime } from '../../../src/telemetry/wall-time.js';
+import type { Acceptor, Channel } from '../../../src/wire/channel.js';
+import type { Network as SimNetwork } from './network.js';
+import type { SimProcess } from './process.js';
+
+/* The surroundings that the simulator gives to `startServer`. */
+
+/** Milliseconds that running calls may take when a listener closes, as in `src/net/listener.ts`. */
+const drainMs = 6_000;
+/** The service on which all unary calls of an address travel. */
+const callService = 'calls';
+
+interface SentCall extends CallOptions {
+  readonly path: string;
+  readonly request: Buffer;
+}
+
+type SentAnswer = { readonly response: Buffer } | { readonly error: unknown };
+
+export interface SimHostOptions {
+  readonly process: SimProcess;
+  readonly network: SimNetwork;
+  readonly directories: Directories;
+  readonly spans: SpanSink;
+  readonly observer: RoleObserver;
+  /** May put a checker or a fault before the acceptor of a stream. */
+  wrap(path: string, accept: Acceptor<never, never>): Acceptor<never, never>;
+  /** Called when the address for clients opens, and with undefined when it closes. */
+  serves(clients: Calls | undefined): void;
+  /** Gets the warnings and errors of the log. */
+  logged(text: string): void;
+  fatal(error: unknown): void;
+}
+
+export function simHost(options: SimHostOptions): Host {
+  const { process, network, directories, observer, fatal } = options;
+  const { clock, random, name } = process;
+  const handshake = new Handshake({ process: name, clock, refused: () => undefined });
+  const memory = { requests: new RequestMemory(), responses: new ResponseMemory(clock) };
+  return {
+    clock,
+    random,
+    network: networkOf(process, network, handshake.headers),
+    handshake,
+    memory,
+    directories,
+    telemetry: telemetryOf(options),
+    hasClientTls: false,
+    listen: async (endpoint) =>
+      listen(endpoint, new Guard({ ...endpoint, memory, random, handshake }), options),
+    fatal,
+    observer,
+  };
+}
+
+/** The calls of one address, through its guard. */
+export class Calls {
+  readonly #guard: Guard;
+  readonly #running = new Set<Promise<unknown>>();
+
+  constructor(guard: Guard) {
+    this.#guard = guard;
+  }
+
+  /** Runs a unary method. Request and response are not encoded. */
+  run(path: string, request: unknown, options: CallOptions): Promise<unknown> {
+    const running = this.#run(path, request, options).finally(() => this.#running.delete(running));
+    this.#running.add(running);
+    return running;
+  }
+
+  /** Resolves when the calls that run now have their answers. */
+  async finished(): Promise<void> {
+    await Promise.allSettled([...this.#running]);
+  }
+
+  /** Throws the refusal of the guard. */
+  admit(method: Method, headers: CallOptions['headers'], leftMs?: number): Call {
+    const connection = this.#guard.connect({ address: '', hasTls: false }, () => undefined);
+    const call = new PlainCall('grpc', connection, headers, leftMs);
+    const refusal = this.#guard.admit(call, method.definition.path, method.rule);
+    if (refusal !== undefined) throw refusal;
+    return call;
+  }
+
+  async #run(
+    path: string,
+    request: unknown,
+    { headers, timeoutMs }: CallOptions,
+  ): Promise<unknown> {
+    const method = this.#guard.find(path);
+    if (method?.kind !== 'unary') throw new StatusError(12, `nobody serves ${path} here`);
+    const call = this.admit(method, headers, timeoutMs);
+    try {
+      return await this.#guard.run(method, call, request);
+    } finally {
+      call.gone();
+    }
+  }
+}
+
+function listen(endpoint: Endpoint, guard: Guard, options: SimHostOptions): Listener {
+  const { process, network, wrap, serves } = options;
+  const { address, methods, operators } = endpoint;
+  const calls = new Calls(guard);
+  for (const method of methods) {
+    if (method.kind !== 'stream') continue;
+    const { path } = method.definition;
+    network.listen(process, address, path, (channel: Channel<never>, headers) => {
+      const call = calls.admit(method, headers);
+      const accept = wrap(path, (wrapped) => guard.open(method, call, wrapped));
+      const handler = accept(Object.assign(channel, { token: call.token }));
+      return {
+        message: (message: never) => handler.message(message),
+        closed: (reason) => {
+          call.gone();
+          handler.closed(reason);
+        },
+      };
+    });
+  }
+  network.listen<SentAnswer, SentCall>(process, address, callService, (channel) => ({
+    message: (sent) => {
+      void answerTo(sent, guard, calls).then((answer) => channel.send(answer));
+    },
+    closed: () => undefined,
+  }));
+  if (operators !== undefined) serves(calls);
+  return {
+    address,
+    http: address,
+    serving: () => undefined,
+    close: async () => {
+      if (operators !== undefined) serves(undefined);
+      network.unlisten(address);
+      guard.drain();
+      await Promise.race([calls.finished(), pause(process.clock, drainMs)]);
+    },
+  };
+}
+
+async function answerTo(sent: SentCall, guard: Guard, calls: Calls): Promise<SentAnswer> {
+  const definition = guard.find(sent.path)?.definition;
+  try {
+    const response = await calls.run(sent.path, definition?.requestDeserialize(sent.request), sent);
+    return { response: await bytesOf(definition as Definition, response) };
+  } catch (error) {
+    return { error };
+  }
+}
+
+/** The calling side of a simulated process. Each unary call has a stream of its own. @param own headers of all its calls */
+export function networkOf(
+  process: SimProcess,
+  network: SimNetwork,
+  own: CallOptions['headers'] = {},
+): Network {
+  const calls = network.dialer<SentCall, SentAnswer>(process, callService);
+  return {
+    ...network.prober(process),
+    dialer: ({ path }) => network.dialer(process, path, own),
+    call: (address, method, request, { timeoutMs, headers }) =>
+      new Promise((resolve, reject) => {
+        const lost = (why: string): void => {
+          cancel();
+          reject(new TransportError(address, why, channel.wasConnected));
+        };
+        const channel = calls.dial(address, {
+          message: (answer) => {
+            if ('response' in answer) resolve(method.responseDeserialize(answer.response));
+            else reject(answer.error);
+            channel.close('answered');
+          },
+          closed: lost,
+        });
+        const cancel = process.clock.after(timeoutMs, () => channel.close('no answer in time'));
+        const bytes = method.requestSerialize(request);
+        channel.send({
+          path: method.path,
+          request: bytes,
+          timeoutMs,
+          headers: { ...headers, ...own },
+        });
+      }),
+    // The streams of a process end with it.
+    close: () => undefined,
+  };
+}
+
+function telemetryOf({ process, spans, logged }: SimHostOptions): ProcessTelemetry {
+  const own = { service: 'keychaindb-server', instance: process.name };
+  const meter = { exported: 0, dropped: 0, queued: 0, limit: 0 };
+  const traces = new Traces(own, {
+    meter,
+    record: (span) => spans.record(span),
+    close: async () => undefined,
+  });
+  // Spans are checked on a wall clock that no fault sets.
+  const originMs = 1e12;
+  const wall = new WallTime(
+    { ...process.clock, wall: () => originMs + process.clock.monotonic() },
+    originMs,
+  );
+  const write = (line: string): void => logged((JSON.parse(line) as { msg: string }).msg);
+  return {
+    own,
+    log: pino({ level: 'warn', base: null, timestamp: false }, { write }),
+    audit: () => undefined,
+    traces,
+    metrics: Metrics.ofProcess(own, '', traces),
+    wall,
+    ratio: 0,
+    slowMs: 500,
+    contentBytes: 0,
+    begin: () => undefined,
+    close: async () => undefined,
+  };
+}
