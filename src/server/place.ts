@@ -6,8 +6,8 @@ import type { DataFolder, FolderKind } from '../log/data-folder.js';
 import { type ClusterVerbs, retriedVerbs } from '../retry/cluster-verbs.js';
 import { askStatus } from './admission.js';
 import type { CoordinatorConfig } from './config.js';
+import type { CoordinatorPlan } from './coordinator.js';
 import type { Directories, Host } from './host.js';
-import type { CoordinatorPlan } from './roles/coordinator.js';
 
 /** Servers that run a coordinator; more coordinators would make every decision slower, and bear little more. */
 export const coordinatorsMax = 5;

@@ -2,6 +2,7 @@ import { distinctUntilChanged, filter, map } from 'rxjs';
 import { relayedMethods } from '../api/service.js';
 import { addressOf } from '../base/address.js';
 import { assert } from '../base/assert.js';
+import { KeychainError } from '../base/errors.js';
 import { etcdGauges, headOf } from '../etcd/metrics.js';
 import { defaultClientUrl } from '../etcd/servers.js';
 import { type DescribeResponse, ServerService } from '../gen/keychaindb/v1/server.js';
@@ -15,11 +16,11 @@ import { ResponseBudget } from '../rpc/response-budget.js';
 import type { Metrics } from '../telemetry/metrics.js';
 import { type TelemetryServiceOptions, telemetryMethods } from '../telemetry/service.js';
 import type { ServerConfig } from './config.js';
+import { CoordinatorRole } from './coordinator.js';
 import { type Addresses, type Host, hostOfRole } from './host.js';
+import { NodeRole } from './node.js';
 import { placeOfCoordinator, placeOfServer, roleDirectories } from './place.js';
-import { CoordinatorRole } from './roles/coordinator.js';
-import { NodeRole } from './roles/node.js';
-import { ProxyRole, type RolesHere } from './roles/proxy.js';
+import { ProxyRole, type RolesHere } from './proxy.js';
 
 /** A process that listens. It handles no signals. */
 export interface RunningServer {
@@ -41,6 +42,9 @@ export async function startServer(config: ServerConfig, given: Host): Promise<Ru
   await server.openRoles(network);
   return server.listen();
 }
+
+/** Milliseconds that one step of a stop may take. */
+const stopStepMsMax = 60_000;
 
 class Server {
   readonly #config: ServerConfig;
@@ -146,18 +150,26 @@ class Server {
     let stop: RunningServer['stop'] = () => undefined;
     const stopped = new Promise<{ readonly leaves: boolean }>((resolve) => {
       stop = resolve;
-    }).then(async ({ leaves }) => {
-      // Clients go first, while the node and the coordinator still serve their last calls.
-      this.#proxy?.watches.close();
-      await (workers?.stop() ?? clients?.close());
-      node?.stop(leaves);
-      await running;
-      await this.#proxy?.close();
-      await this.#coordinator?.stop();
-      this.#host.network.close();
-      await peers?.close();
-      await telemetry.close();
-    });
+    }).then(({ leaves }) =>
+      this.#stopInOrder({
+        // Clients go first, while the node and the coordinator still serve their last calls.
+        clients: () => {
+          this.#proxy?.watches.close();
+          return workers?.stop() ?? clients?.close();
+        },
+        node: () => {
+          node?.stop(leaves);
+          return running;
+        },
+        proxy: () => this.#proxy?.close(),
+        coordinator: () => this.#coordinator?.stop(),
+        connections: () => {
+          this.#host.network.close();
+          return peers?.close();
+        },
+        telemetry: () => telemetry.close(),
+      }),
+    );
     return {
       ready: new Promise(
         (resolve) =>
@@ -168,6 +180,20 @@ class Server {
       exited: Promise.all([running, stopped]).then(() => undefined),
       stop: (how) => stop(how),
     };
+  }
+
+  /** A step that hangs ends the process: a crash loses nothing that was acknowledged. */
+  async #stopInOrder(
+    steps: Readonly<Record<string, () => Promise<void> | undefined>>,
+  ): Promise<void> {
+    const { clock, fatal } = this.#host;
+    for (const [name, step] of Object.entries(steps)) {
+      const message = `${this.#config.id} could not stop its ${name} within ${stopStepMsMax / 1_000} s, and exits as in a crash`;
+      const cancel = clock.after(stopStepMsMax, () =>
+        fatal(new KeychainError('INTERNAL', message)),
+      );
+      await Promise.resolve(step()).finally(cancel);
+    }
   }
 
   /** Listens for the other processes: Raft, heartbeats, the chain, and the operations that proxies pass on. */

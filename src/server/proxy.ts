@@ -7,48 +7,48 @@ import {
   type Subscription,
   switchMap,
 } from 'rxjs';
-import { Operators } from '../../api/operators.js';
-import { reflectionMethods } from '../../api/reflection.js';
-import { proxyChecks, restRoutes } from '../../api/rest/routes.js';
-import { kvMethods, relayedMethods } from '../../api/service.js';
-import { noBytes } from '../../base/bytes.js';
-import { every } from '../../base/clock.js';
-import { deadlineMsMax } from '../../base/limits.js';
-import type { Timing } from '../../base/timing.js';
-import { consoleRoutes } from '../../console/routes.js';
-import { CallMeter } from '../../etcd/call-meter.js';
-import { Calls } from '../../etcd/client-call.js';
-import { httpRoutes } from '../../etcd/http/routes.js';
-import { etcdMethods } from '../../etcd/methods.js';
-import { failedProposals, headOf } from '../../etcd/metrics.js';
-import { type Describe, membersOf, ServerDirectory } from '../../etcd/servers.js';
-import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
-import { KVService } from '../../gen/keychaindb/v1/kv.js';
-import { type DescribeResponse, ServerService } from '../../gen/keychaindb/v1/server.js';
-import type { Listener } from '../../net/http/endpoint.js';
-import type { Route } from '../../net/http/route.js';
-import { Audit } from '../../proxy/audit.js';
-import { proxyMetrics } from '../../proxy/metrics.js';
-import type { NodePlace } from '../../proxy/routing/state.js';
-import { type ProxyHandle, startProxy } from '../../proxy/runtime.js';
-import type { ProxyTelemetry } from '../../proxy/tracing.js';
-import { ProxyWatches } from '../../proxy/watches.js';
-import { type ClusterVerbs, retriedVerbs } from '../../retry/cluster-verbs.js';
-import type { Method } from '../../rpc/method.js';
-import { TelemetryPeers } from '../../telemetry/peers.js';
-import { RequestMeter } from '../../telemetry/request-meter.js';
+import { Operators } from '../api/operators.js';
+import { reflectionMethods } from '../api/reflection.js';
+import { proxyChecks, restRoutes } from '../api/rest/routes.js';
+import { kvMethods, relayedMethods } from '../api/service.js';
+import { noBytes } from '../base/bytes.js';
+import { every } from '../base/clock.js';
+import { deadlineMsMax } from '../base/limits.js';
+import type { Timing } from '../base/timing.js';
+import { consoleRoutes } from '../console/routes.js';
+import { CallMeter } from '../etcd/call-meter.js';
+import { Calls } from '../etcd/client-call.js';
+import { httpRoutes } from '../etcd/http/routes.js';
+import { etcdMethods } from '../etcd/methods.js';
+import { failedProposals, headOf } from '../etcd/metrics.js';
+import { type Describe, membersOf, ServerDirectory } from '../etcd/servers.js';
+import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
+import { KVService } from '../gen/keychaindb/v1/kv.js';
+import { type DescribeResponse, ServerService } from '../gen/keychaindb/v1/server.js';
+import type { Listener } from '../net/http/endpoint.js';
+import type { Route } from '../net/http/route.js';
+import { Audit } from '../proxy/audit.js';
+import { proxyMetrics } from '../proxy/metrics.js';
+import type { NodePlace } from '../proxy/routing/state.js';
+import { type ProxyHandle, startProxy } from '../proxy/runtime.js';
+import type { ProxyTelemetry } from '../proxy/tracing.js';
+import { ProxyWatches } from '../proxy/watches.js';
+import { type ClusterVerbs, retriedVerbs } from '../retry/cluster-verbs.js';
+import type { Method } from '../rpc/method.js';
+import { TelemetryPeers } from '../telemetry/peers.js';
+import { RequestMeter } from '../telemetry/request-meter.js';
 import {
   getTrace,
   notedRequests,
   type TelemetryServiceOptions,
   telemetryMethods,
-} from '../../telemetry/service.js';
-import { traceIdOf } from '../../wire/trace-context.js';
-import { watchedViews } from '../../wire/view-streams.js';
-import type { ProxyConfig, ServerConfig } from '../config.js';
-import { etcdBackup } from '../etcd-backup.js';
-import type { Host, ProcessTelemetry } from '../host.js';
+} from '../telemetry/service.js';
+import { traceIdOf } from '../wire/trace-context.js';
+import { watchedViews } from '../wire/view-streams.js';
+import type { ProxyConfig, ServerConfig } from './config.js';
 import type { CoordinatorRole } from './coordinator.js';
+import { etcdBackup } from './etcd-backup.js';
+import type { Host, ProcessTelemetry } from './host.js';
 import type { NodeRole } from './node.js';
 
 export interface ProxyPlan extends ProxyConfig {

@@ -1,36 +1,36 @@
 import { BehaviorSubject } from 'rxjs';
-import { equalBytes, noBytes, toHex } from '../../base/bytes.js';
-import { pause } from '../../base/clock.js';
-import { KeychainError } from '../../base/errors.js';
-import { recordLevelKnown } from '../../base/record-level.js';
-import { version } from '../../base/version.js';
-import { describeNode } from '../../chain/describe.js';
-import { nodeMetrics } from '../../chain/metrics.js';
-import type { NodeHandle, NodeOptions, Removal } from '../../chain/node.js';
-import type { ChainEvent } from '../../chain/protocol/events.js';
-import type { NodeState } from '../../chain/protocol/state.js';
-import { sameName, servesIn } from '../../chain/protocol/views.js';
-import { startNode } from '../../chain/runtime.js';
-import { nodeMethods } from '../../chain/service.js';
+import { equalBytes, noBytes, toHex } from '../base/bytes.js';
+import { pause } from '../base/clock.js';
+import { KeychainError } from '../base/errors.js';
+import { recordLevelKnown } from '../base/record-level.js';
+import { version } from '../base/version.js';
+import { describeNode } from '../chain/describe.js';
+import { nodeMetrics } from '../chain/metrics.js';
+import type { NodeHandle, NodeOptions, Removal } from '../chain/node.js';
+import type { ChainEvent } from '../chain/protocol/events.js';
+import type { NodeState } from '../chain/protocol/state.js';
+import { sameName, servesIn } from '../chain/protocol/views.js';
+import { startNode } from '../chain/runtime.js';
+import { nodeMethods } from '../chain/service.js';
 import {
   emptyDamaged,
   giveUpStore,
   type OpenStoreOptions,
   openStore,
-} from '../../chain/store/open-store.js';
-import { NodeMeter } from '../../chain/telemetry/meter.js';
-import { placeIn } from '../../chain/telemetry/tracing.js';
-import { ChainService } from '../../gen/keychaindb/v1/chain.js';
-import { CoordinatorService, type View } from '../../gen/keychaindb/v1/coordinator.js';
-import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
-import type { GetTraceRequest } from '../../gen/keychaindb/v1/telemetry.js';
-import { type DataFolder, formatOfRecords } from '../../log/data-folder.js';
-import { type EventLog, isDamage } from '../../log/event-log.js';
-import { retriedVerbs } from '../../retry/cluster-verbs.js';
-import type { Method } from '../../rpc/method.js';
-import type { Span } from '../../telemetry/span.js';
-import type { NodeConfig, ServerConfig } from '../config.js';
-import type { Host } from '../host.js';
+} from '../chain/store/open-store.js';
+import { NodeMeter } from '../chain/telemetry/meter.js';
+import { placeIn } from '../chain/telemetry/tracing.js';
+import { ChainService } from '../gen/keychaindb/v1/chain.js';
+import { CoordinatorService, type View } from '../gen/keychaindb/v1/coordinator.js';
+import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
+import type { GetTraceRequest } from '../gen/keychaindb/v1/telemetry.js';
+import { type DataFolder, formatOfRecords } from '../log/data-folder.js';
+import { type EventLog, isDamage } from '../log/event-log.js';
+import { retriedVerbs } from '../retry/cluster-verbs.js';
+import type { Method } from '../rpc/method.js';
+import type { Span } from '../telemetry/span.js';
+import type { NodeConfig, ServerConfig } from './config.js';
+import type { Host } from './host.js';
 
 /** Milliseconds that a stopping node may take to leave the chain; then it ends anyway. */
 const leaveMs = 2_000;

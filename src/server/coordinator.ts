@@ -1,43 +1,43 @@
 import { distinctUntilChanged, map, type Observable } from 'rxjs';
-import { type Cancel, pause } from '../../base/clock.js';
-import { KeychainError } from '../../base/errors.js';
-import { recordLevelKnown } from '../../base/record-level.js';
-import { commandLine } from '../../base/shell-command.js';
-import { version } from '../../base/version.js';
-import { auditMembers } from '../../coordinator/audit-members.js';
-import { CoordinatorGroup } from '../../coordinator/group.js';
-import { coordinatorMetrics } from '../../coordinator/metrics.js';
+import { type Cancel, pause } from '../base/clock.js';
+import { KeychainError } from '../base/errors.js';
+import { recordLevelKnown } from '../base/record-level.js';
+import { commandLine } from '../base/shell-command.js';
+import { version } from '../base/version.js';
+import { auditMembers } from '../coordinator/audit-members.js';
+import { CoordinatorGroup } from '../coordinator/group.js';
+import { coordinatorMetrics } from '../coordinator/metrics.js';
 import {
   askToPrepare,
   type PrepareRecords,
   prepareMethod,
-} from '../../coordinator/prepare-records.js';
-import { RegistryMachine } from '../../coordinator/registry-machine.js';
-import { type CoordinatorHandle, startCoordinator } from '../../coordinator/runtime.js';
-import { coordinatorMethods } from '../../coordinator/service.js';
-import { traceCoordinator } from '../../coordinator/tracing.js';
-import type { RaftGroup } from '../../gen/keychaindb/v1/log.js';
-import { RaftService } from '../../gen/keychaindb/v1/raft.js';
-import { type DataFolder, formatOfRecords } from '../../log/data-folder.js';
-import type { EventLog } from '../../log/event-log.js';
-import { openLog } from '../../log/open-log.js';
-import { isBlank, readDurable } from '../../raft/durable-record.js';
-import { isVoter } from '../../raft/group.js';
-import { type RaftHandle, startRaft } from '../../raft/runtime.js';
-import { currentGroup } from '../../raft/state.js';
-import { retriedVerbs } from '../../retry/cluster-verbs.js';
-import { type Method, stream } from '../../rpc/method.js';
-import { RequestMeter } from '../../telemetry/request-meter.js';
-import { storageMetrics } from '../../telemetry/storage-metrics.js';
+} from '../coordinator/prepare-records.js';
+import { RegistryMachine } from '../coordinator/registry-machine.js';
+import { type CoordinatorHandle, startCoordinator } from '../coordinator/runtime.js';
+import { coordinatorMethods } from '../coordinator/service.js';
+import { traceCoordinator } from '../coordinator/tracing.js';
+import type { RaftGroup } from '../gen/keychaindb/v1/log.js';
+import { RaftService } from '../gen/keychaindb/v1/raft.js';
+import { type DataFolder, formatOfRecords } from '../log/data-folder.js';
+import type { EventLog } from '../log/event-log.js';
+import { openLog } from '../log/open-log.js';
+import { isBlank, readDurable } from '../raft/durable-record.js';
+import { isVoter } from '../raft/group.js';
+import { type RaftHandle, startRaft } from '../raft/runtime.js';
+import { currentGroup } from '../raft/state.js';
+import { retriedVerbs } from '../retry/cluster-verbs.js';
+import { type Method, stream } from '../rpc/method.js';
+import { RequestMeter } from '../telemetry/request-meter.js';
+import { storageMetrics } from '../telemetry/storage-metrics.js';
 import {
   admission,
   askStatus,
   type FreshCoordinator,
   refuseLostFolder,
   refuseTwin,
-} from '../admission.js';
-import type { ServerConfig } from '../config.js';
-import type { Host } from '../host.js';
+} from './admission.js';
+import type { ServerConfig } from './config.js';
+import type { Host } from './host.js';
 
 /** The place of a coordinator in its group. */
 export interface CoordinatorPlan
