@@ -7,7 +7,11 @@ import { incompleteKey } from '../../src/chain/store/base.js';
 import type { CompactionOptions } from '../../src/chain/store/compaction.js';
 import { txnRequestOf } from '../../src/data/transaction.js';
 import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
-import type { Operation, OperationResult } from '../../src/gen/keychaindb/v1/kv.js';
+import {
+  type Operation,
+  type OperationResult,
+  RangeRequest,
+} from '../../src/gen/keychaindb/v1/kv.js';
 import { readIdentity } from '../../src/log/data-folder.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { SimCluster } from '../../tools/lab/sim/cluster.js';
@@ -27,10 +31,10 @@ class Chain {
   readonly cluster: SimCluster;
   #seq = 0;
 
-  constructor(seed: number) {
+  constructor(seed: number, bounds = compaction.bounds) {
     const random = new SeededRandom(seed);
     const sizes = { coordinators: 1, nodes: 2, proxies: 1 };
-    this.cluster = new SimCluster({ ...sizes, random, compaction });
+    this.cluster = new SimCluster({ ...sizes, random, compaction: { ...compaction, bounds } });
     this.cluster.startAll();
   }
 
@@ -111,6 +115,15 @@ class Chain {
 
   get(key: string): Promise<OperationResult> {
     return this.#run({ $case: 'get', value: { key: Buffer.from(key), node: '' } });
+  }
+
+  range(asked: Partial<RangeRequest>): Promise<OperationResult> {
+    return this.#run({ $case: 'range', value: { ...RangeRequest.decode(noBytes), ...asked } });
+  }
+
+  compact(revision: number): Promise<OperationResult> {
+    const request = { clientId, seq: this.#nextSeq(), answeredBelow: 1 };
+    return this.#run({ $case: 'compact', value: { revision, request } });
   }
 
   #nextSeq(): number {
@@ -345,4 +358,25 @@ t.test('a base that was being made when the process ended is no base', async (t)
   await chain.serve(2);
   await chain.write(20);
   await t.resolves(chain.compare());
+});
+
+t.test('R20: a running list keeps its state through a compaction, for a minute', async (t) => {
+  const chain = new Chain(5, { ...logBoundsDefault, entriesMax: 80 });
+  const pass = (ms: number): Promise<void> => {
+    const end = chain.cluster.schedule.now + ms;
+    return chain.until(() => chain.cluster.schedule.now >= end);
+  };
+  await chain.serve(2);
+  await chain.write(7);
+  const { result } = await chain.range({ limit: 1, hold: true });
+  const page = result?.$case === 'range' ? result.value.page : noBytes;
+  await chain.write(50);
+  await chain.compact(55);
+  await pass(5_000);
+  const gone = { result: { value: { reason: 'COMPACTED' } } };
+  t.match(await chain.range({ page }), gone, 'for other reads the state is compacted');
+  const rest = { entries: { length: 6, 0: { value: Buffer.from('value 1') } } };
+  t.match(await chain.range({ page, held: true }), { result: { value: rest } });
+  await pass(60_000);
+  t.match(await chain.range({ page, held: true }), gone);
 });

@@ -2,6 +2,7 @@ import { equalBytes, toMapKey } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { exitCodes } from '../../src/base/exit-codes.js';
 import { objectDigest } from '../../src/chain/store/state-hash.js';
+import { isIn, type NameRange } from '../../src/data/key-range.js';
 import type { KeyValue } from '../../src/data/key-value.js';
 import type { Envelope } from '../../src/gen/keychaindb/v1/log.js';
 import type { FolderKind } from '../../src/log/data-folder.js';
@@ -152,11 +153,12 @@ async function compareStates(
   b: LogFolder,
   committed: number,
 ): Promise<StatesCompared> {
-  const newer = await writtenAfter([a, b], committed);
+  const { keys: newer, deleted } = await writtenAfter([a, b], committed);
   const differences: StateDifference[] = [];
   let keys = 0;
   for await (const [key, one, other] of merged(a, b)) {
     if (isNewer(a, one, committed) || isNewer(b, other, committed)) newer.add(toMapKey(key));
+    if (deleted.some((range) => isIn(range, toMapKey(key)))) newer.add(toMapKey(key));
     if (newer.has(toMapKey(key))) continue;
     keys += 1;
     if (
@@ -182,20 +184,23 @@ function isNewer({ start }: LogFolder, object: KeyValue | undefined, committed: 
 async function writtenAfter(
   folders: readonly LogFolder[],
   committed: number,
-): Promise<Set<string>> {
+): Promise<{ readonly keys: Set<string>; readonly deleted: readonly NameRange[] }> {
   const keys = new Set<string>();
+  const deleted: NameRange[] = [];
   for (const folder of folders) {
     const until = (await watermarkOf(folder))?.index ?? 0;
     for await (const { entries } of folder.blocks(committed + 1)) {
       for (const entry of entries) {
         if (entry.index <= committed || entry.index > until) continue;
-        for (const { name } of partsOf(viewOf('node', entry))) {
+        const view = viewOf('node', entry);
+        deleted.push(...(view.deleted ?? []));
+        for (const { name } of partsOf(view)) {
           if (name !== undefined) keys.add(toMapKey(name));
         }
       }
     }
   }
-  return keys;
+  return { keys, deleted };
 }
 
 /** Both stores' objects by key, in order. */

@@ -1,7 +1,9 @@
 import { noBytes, toHex } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { revisionOf } from '../../src/chain/ledger/fold.js';
+import { type NameRange, namesOf } from '../../src/data/key-range.js';
 import {
+  deletedRangesOf,
   detailsOf,
   recordTypes,
   typeOf,
@@ -31,6 +33,8 @@ export interface EntryView {
   readonly rest: Readonly<Record<string, unknown>>;
   /** The writes of an entry that may have several, each as if it were an entry of its own. */
   readonly writes?: readonly EntryView[];
+  /** Large deletions, which name no keys. */
+  readonly deleted?: readonly NameRange[];
 }
 
 /** The view of an entry that names nothing and was never written: to ask a filter about a name alone. */
@@ -85,7 +89,8 @@ function nodeView(entry: Envelope): EntryView {
   // A put and a delete are the one write that they make.
   const [write] = writes;
   if (write?.type === type) return write;
-  const view = plainView(entry, type, detailsOf(record));
+  const deleted = deletedRangesOf(record).map(namesOf);
+  const view = { ...plainView(entry, type, detailsOf(record)), deleted };
   return write === undefined ? view : { ...view, writes };
 }
 
@@ -257,8 +262,8 @@ function row(cells: readonly (string | undefined)[], last: string): string {
 }
 
 /** The values if there are some, else the other fields of the entry. */
-export function whatOf({ value, rest, writes }: EntryView): string {
-  if (writes !== undefined) {
+export function whatOf({ value, rest, writes, deleted = [] }: EntryView): string {
+  if (writes !== undefined && deleted.length === 0) {
     return writes
       .map((write) => (write.value === undefined ? write.type : whatOf(write)))
       .join(', ');

@@ -1,5 +1,6 @@
-import { equalBytes, toHex } from '../../src/base/bytes.js';
+import { equalBytes, noBytes, toHex, toMapKey } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
+import { endOf, isIn, type NameRange, namesOf, overlaps } from '../../src/data/key-range.js';
 import type { Envelope } from '../../src/gen/keychaindb/v1/log.js';
 import type { FolderKind } from '../../src/log/data-folder.js';
 import { traceIdOf } from '../../src/wire/trace-context.js';
@@ -46,12 +47,22 @@ export function filterOf(kind: FolderKind, flags: FilterFlags): EntryFilter {
       (trace === undefined || traceIdOf(entry.trace) === trace),
     view: (view) =>
       (types === undefined || types.has(view.type)) &&
-      partsOf(view).some(
-        ({ name }) =>
-          (key === undefined || (name !== undefined && equalBytes(name, key))) &&
-          (prefix === undefined || (name !== undefined && startsWith(name, prefix))),
-      ),
+      (view.deleted?.some((range) => covers(range, key, prefix)) === true ||
+        partsOf(view).some(
+          ({ name }) =>
+            (key === undefined || (name !== undefined && equalBytes(name, key))) &&
+            (prefix === undefined || (name !== undefined && startsWith(name, prefix))),
+        )),
   };
+}
+
+function covers(
+  range: NameRange,
+  key: Uint8Array | undefined,
+  prefix: Uint8Array = noBytes,
+): boolean {
+  if (key !== undefined) return startsWith(key, prefix) && isIn(range, toMapKey(key));
+  return overlaps(range, namesOf({ from: prefix, to: endOf(prefix) }));
 }
 
 export function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {

@@ -6,7 +6,12 @@ import { readBase } from '../../src/chain/store/base.js';
 import { rememberSeen } from '../../src/chain/store/node-store.js';
 import { oldBaseRecords, readOldBase } from '../../src/chain/store/old-layout.js';
 import type { Replay } from '../../src/chain/store/replay.js';
-import { decodeVersion, objectIn } from '../../src/chain/store/version-record.js';
+import {
+  decodeRangeDeletion,
+  decodeVersion,
+  objectIn,
+} from '../../src/chain/store/version-record.js';
+import { isIn } from '../../src/data/key-range.js';
 import type { KeyValue } from '../../src/data/key-value.js';
 import type { EntryId, SnapshotBase } from '../../src/gen/keychaindb/v1/log.js';
 import { type Identity, readIdentity, refuseNewer } from '../../src/log/data-folder.js';
@@ -184,10 +189,8 @@ export class LogFolder {
       return;
     }
     const entries = new Map<string, number>();
-    for await (const [key] of this.engine.scan(versionsBetween(0, watermark))) {
-      const { name, entry, isDeletion } = parseVersionKey(key);
-      if (isDeletion) entries.delete(name);
-      else entries.set(name, entry);
+    for await (const [key, sealed] of this.engine.scan(versionsBetween(0, watermark))) {
+      foldVersion(entries, key, sealed);
     }
     for (const [name, entry] of [...entries].sort(([a], [b]) => (a < b ? -1 : 1))) {
       const key = fromMapKey(name);
@@ -384,4 +387,18 @@ async function baseOf(folder: LogFolder): Promise<SnapshotBase | undefined> {
 /** `origin` also if the record can't be read: the gap before the first block then shows the damage. */
 async function startOf({ engine }: LogFolder): Promise<EntryId> {
   return readLogStart((key) => engine.get(key)).catch(() => origin);
+}
+
+/** Applies a version record to the entries that wrote the live keys. Throws CORRUPT if the deletion of a range is damaged. */
+export function foldVersion(
+  entries: Map<string, number>,
+  key: Uint8Array,
+  sealed: Uint8Array,
+): void {
+  const { name, entry, isDeletion, isRange } = parseVersionKey(key);
+  if (isRange) {
+    const range = decodeRangeDeletion(unseal(key, sealed), entry);
+    for (const each of entries.keys()) if (isIn(range, each)) entries.delete(each);
+  } else if (isDeletion) entries.delete(name);
+  else entries.set(name, entry);
 }

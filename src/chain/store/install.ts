@@ -32,38 +32,31 @@ interface Install {
   readonly records: SnapshotRecord[];
 }
 
+interface InstallerParts {
+  readonly log: EventLog;
+  readonly versions: VersionStore;
+  /** Forgets the commits of the old content that are in memory. */
+  forget(): void;
+  give(input: ChainInput): void;
+  now(): number;
+  /** The snapshot is wrong or can't be stored: this store can't be made whole. */
+  failed(why: string): void;
+}
+
 /**
  * Replaces the content of this store by a snapshot (R17). First a synced record marks the store as incomplete. Then the store is
  * emptied, and the chunks are stored. The batch that makes the store whole deletes the mark.
  */
 export class Installer {
+  readonly #parts: InstallerParts;
   readonly #log: EventLog;
-  readonly #forget: () => void;
-  readonly #give: (input: ChainInput) => void;
-  readonly #now: () => number;
-  readonly #versions: VersionStore;
-  readonly #failed: (why: string) => void;
   #present: Install | undefined;
   /** The steps run one after the other. */
   #work: Promise<void> = Promise.resolve();
 
-  constructor(options: {
-    readonly log: EventLog;
-    /** Forgets the commits of the old content that are in memory. */
-    readonly forget: () => void;
-    readonly give: (input: ChainInput) => void;
-    readonly now: () => number;
-    readonly versions: VersionStore;
-    /** The snapshot is wrong or can't be stored: this store can't be made whole. */
-    readonly failed: (why: string) => void;
-  }) {
-    const { log, forget, give, now, versions, failed } = options;
-    this.#log = log;
-    this.#forget = forget;
-    this.#give = give;
-    this.#now = now;
-    this.#versions = versions;
-    this.#failed = failed;
+  constructor(parts: InstallerParts) {
+    this.#parts = parts;
+    this.#log = parts.log;
   }
 
   /** From now on nothing in this store counts. An earlier install stops. */
@@ -79,8 +72,8 @@ export class Installer {
       { sync: true },
     );
     this.#log.reset(origin);
-    this.#forget();
-    this.#versions.clear();
+    this.#parts.forget();
+    this.#parts.versions.clear();
     this.#then(dial, () => this.#empty(dial));
   }
 
@@ -103,7 +96,7 @@ export class Installer {
       await this.#log.settled();
       const chunks = chunk.sequence + 1;
       if (this.#isNow(dial)) {
-        this.#give({ type: 'ChunksStored', dial, chunks, now: this.#now() });
+        this.#parts.give({ type: 'ChunksStored', dial, chunks, now: this.#parts.now() });
       }
     });
   }
@@ -136,10 +129,10 @@ export class Installer {
       // The ledger that a start would load.
       const ledger = await rememberLedger(this.#log);
       if (!this.#isNow(dial)) return;
-      const damage = await this.#versions.open(at.index);
+      const damage = await this.#parts.versions.open(at.index);
       if (damage !== undefined) throw new KeychainError('CORRUPT', damage);
       if (!this.#isNow(dial)) return;
-      this.#give({ type: 'SnapshotInstalled', dial, ledger, now: this.#now() });
+      this.#parts.give({ type: 'SnapshotInstalled', dial, ledger, now: this.#parts.now() });
     });
   }
 
@@ -163,7 +156,7 @@ export class Installer {
       .catch((error: unknown) => {
         if (!this.#isNow(dial)) return;
         this.#present = undefined;
-        this.#failed(KeychainError.from(error).message);
+        this.#parts.failed(KeychainError.from(error).message);
       });
   }
 

@@ -78,7 +78,7 @@ export class StateChunk {
         to: to[0] === objectPrefix[0] ? to.subarray(1) : undefined,
       };
       const options = { limit: limits.records, bytesMax: limits.bytes };
-      const { found, next } = await committed.state().pageFromDisk(keys, options);
+      const { found, next } = await committed.state().page(keys, options, true);
       for (const [key, object] of found) {
         objects.set(toMapKey(key), objectDigest(key, object));
         bytes += key.length + object.value.length;

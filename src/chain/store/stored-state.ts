@@ -6,11 +6,11 @@ import type { Entry, StoredKeys } from '../../data/key-state.js';
 import type { KeyValue } from '../../data/key-value.js';
 import type { KeyVersion, Page, PageOptions, StateKeys } from '../../data/state-read.js';
 import { noRow, type Row } from './key-index.js';
-import { decodeVersion } from './version-record.js';
 import { damaged, type VersionStore } from './version-store.js';
 
 /** A key and its version. */
 type Located = readonly [name: string, row: Row];
+type Objects = readonly (readonly [key: Uint8Array, object: KeyValue])[];
 
 /** Field 2 of a message, with a length: the `kvs` of etcd's RangeResponse. */
 const kvsTag = 0x12;
@@ -38,37 +38,20 @@ export class StoredState implements StateKeys {
     return this.#store.index.count(namesOf(range), this.revision);
   }
 
-  async page(
-    range: KeyRange,
-    options: PageOptions,
-  ): Promise<Page<(readonly [Uint8Array, KeyValue])[]>> {
+  /** @param isFromDisk a comparison of replicas must see what the disk holds (R18) */
+  async page(range: KeyRange, options: PageOptions, isFromDisk = false): Promise<Page<Objects>> {
     const store = this.#store;
+    const { rows } = store.index;
     const { located, next } = this.#locate(range, options);
     const objects = located.map(([name, row]) => {
+      if (isFromDisk) return store.objectFromDisk(name, rows.entry(row));
+      if (!options.keysOnly) return store.cachedObject(row) ?? store.object(name, row, true);
       store.refuseDamaged(name, row);
-      if (options.keysOnly === true) return store.index.rows.describe(row);
-      return store.cachedObject(row) ?? store.object(name, row, true);
+      return rows.describe(row);
     });
     const loaded = await Promise.all(objects);
-    return {
-      found: located.map(([name], at) => [keyOf(name), loaded[at] as KeyValue]),
-      keys: located.length,
-      next,
-    };
-  }
-
-  /** As `page`, with values from the disk: a comparison of replicas must see what the disk holds (R18). */
-  async pageFromDisk(
-    range: KeyRange,
-    options: PageOptions,
-  ): Promise<Page<(readonly [Uint8Array, KeyValue])[]>> {
-    const store = this.#store;
-    const { located, next } = this.#locate(range, options);
-    const found = located.map(async ([name, row]) => {
-      const entry = store.index.rows.entry(row);
-      return [keyOf(name), decodeVersion(await store.readRecord(name, entry), entry)] as const;
-    });
-    return { found: await Promise.all(found), keys: located.length, next };
+    const found = located.map(([name], at) => [keyOf(name), loaded[at] as KeyValue] as const);
+    return { found, keys: located.length, next };
   }
 
   /** A page as the `kvs` of etcd's RangeResponse. */
@@ -270,14 +253,12 @@ export async function* pagesOfState(
   state: StoredState,
   { bytesMax = walkPage.bytesMax, isFromDisk = false },
   check: () => void = () => undefined,
-): AsyncIterable<readonly (readonly [key: Uint8Array, object: KeyValue])[]> {
+): AsyncIterable<Objects> {
   const options = { ...walkPage, bytesMax };
   for (let from: Uint8Array | undefined = noBytes; from !== undefined; ) {
     check();
     const range: KeyRange = { from, to: undefined };
-    const { found, next } = await (isFromDisk
-      ? state.pageFromDisk(range, options)
-      : state.page(range, options));
+    const { found, next } = await state.page(range, options, isFromDisk);
     yield found;
     from = next;
   }

@@ -177,14 +177,18 @@ export class VersionStore {
     const cache = this.#cache;
     const entry = rows.entry(row);
     this.misses += 1;
-    const record = await this.readRecord(name, entry);
+    const record = await this.#readRecord(name, entry);
     const isSame = rows.entry(row) === entry && rows.bytes(row) === record.length;
     if (isSame && (cache.holdsAll || !isOneOfMany)) cache.put(row, record);
     return record;
   }
 
+  async objectFromDisk(name: string, entry: number): Promise<KeyValue> {
+    return decodeVersion(await this.#readRecord(name, entry), entry);
+  }
+
   /** Reads the record of a put that the index has now. A sweep waits for the read. Throws CORRUPT. */
-  readRecord(name: string, entry: number): Promise<Uint8Array> {
+  #readRecord(name: string, entry: number): Promise<Uint8Array> {
     const load = this.#read(name, entry).finally(() => this.#loads.delete(load));
     this.#loads.add(load);
     return load;

@@ -1,14 +1,16 @@
+import { fromMapKey, noBytes } from '../../../src/base/bytes.js';
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { KeyValue } from '../../../src/gen/mvccpb/kv.js';
 import {
   blockKey,
   blockPrefix,
   endOfPrefix,
-  parseVersionKey,
+  versionKey,
   versionPrefix,
 } from '../../../src/log/keys.js';
 import type { MemoryEngine } from '../../../src/log/memory-engine.js';
 import { seal, unseal } from '../../../src/log/record.js';
+import { foldVersion } from '../../log/folder.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { canForget, canSpare } from './bearable-losses.js';
 import type { SimCluster } from './cluster.js';
@@ -173,13 +175,11 @@ export const damage: Fault = (weather, random) => {
 
 /** The records of the newest versions of the keys that exist. */
 function objectKeys(disk: MemoryEngine): readonly Uint8Array[] {
-  const newest = new Map<string, Uint8Array>();
+  const entries = new Map<string, number>();
   for (const key of disk.durableKeys.filter(([first]) => first === versionPrefix[0])) {
-    const { name, isDeletion } = parseVersionKey(key);
-    if (isDeletion) newest.delete(name);
-    else newest.set(name, key);
+    foldVersion(entries, key, disk.peek(key) ?? noBytes);
   }
-  return [...newest.values()];
+  return [...entries].map(([name, entry]) => versionKey(entry, fromMapKey(name), false));
 }
 
 /** Changes an object's value under a running node, with a right checksum. */
