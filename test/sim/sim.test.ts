@@ -1,23 +1,32 @@
 import tap from 'tap';
 import { fewest } from '../../tools/lab/sim/coverage.js';
 import { mixedPlanOf } from '../../tools/lab/sim/plan.js';
+import { promisingSeeds } from '../../tools/lab/sim/rare-situations.js';
 import { runSeed, type SimOptions } from '../../tools/lab/sim/run.js';
 import { shrink } from '../../tools/lab/sim/shrink.js';
 import { allHold } from './all-hold.js';
 
 /*
- * These seeds meet every situation of coverage.ts. When a change of the simulator gives seeds another meaning,
- * `npm run sim -- --seed 1 --seeds 200 --cover` prints a new set. new-seeds.test.ts tries others.
+ * These seeds meet every situation of coverage.ts. When a change gives them another meaning, the test looks for seeds that meet what is
+ * missing, and names them: put these here, so that it need not look again. new-seeds.test.ts tries others.
  */
-const covering = [6, 9, 21, 27, 41, 56, 72, 108, 115, 167, 183, 227, 263];
+const covering = [54, 125, 236, 325, 336];
+const triesMax = 40;
 
-tap.test(
-  'clusters keep their promises in every situation that a fixed set of seeds meets',
-  async (t) => {
-    const coverage = await allHold(t, covering);
-    t.same(coverage.missing, [], 'npm run sim -- --seed 1 --seeds 200 --cover prints a new set');
-  },
-);
+tap.test('clusters keep their promises in every situation', async (t) => {
+  const coverage = await allHold(t, covering);
+  for (const situation of coverage.missing) {
+    const seeds = promisingSeeds(situation)[Symbol.iterator]();
+    for (let tries = 0; tries < triesMax && !coverage.met.has(situation); tries += 1) {
+      const { seed, met, failure } = await runSeed(seeds.next().value);
+      if (failure !== undefined)
+        t.fail(`npm run sim -- --seed ${seed}`, { found: String(failure.error) });
+      if (met.has(situation)) t.comment(`seed ${seed} meets: ${situation}`);
+      coverage.add(met);
+    }
+  }
+  t.same(coverage.missing, []);
+});
 
 tap.test('the same seed gives the same run', async (t) => {
   const [a, b] = [await runSeed(1), await runSeed(1)];

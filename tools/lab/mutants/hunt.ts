@@ -12,6 +12,7 @@ import { scenarios } from '../search/scenarios.js';
 import { search } from '../search/search.js';
 import { watchScenarios } from '../sim/etcd-streams.js';
 import { keepsPlaces } from '../sim/failover.js';
+import { promisingSeeds } from '../sim/rare-situations.js';
 import { runSeed } from '../sim/run.js';
 
 /** The findings of one hunt. */
@@ -110,6 +111,22 @@ async function byStreams(): Promise<Catch> {
   return {};
 }
 
+/** Small clusters in which clients of etcd write, and servers stop and are replaced. */
+async function bySituations(): Promise<Catch> {
+  const situations = [
+    'server stopped in order',
+    'server replaced',
+    'dirty read',
+    'two removed at once',
+  ] as const;
+  const lists = situations.map((situation) => promisingSeeds(situation)[Symbol.iterator]());
+  for (let seeds = 1; seeds <= 24; seeds += 1) {
+    const { failure } = await runSeed(lists[seeds % lists.length]?.next().value);
+    if (failure !== undefined) return { seeds, checker: checkerOf(failure.error) };
+  }
+  return {};
+}
+
 let found: Catch = {};
 // A defect may hang this process until it is killed: so each finding is printed at once.
 const say = (more: Catch): void => {
@@ -118,6 +135,7 @@ const say = (more: Catch): void => {
 };
 say({});
 if (room === 'streams') say(await byStreams());
+if (room === 'etcd' || room === 'server') say(await bySituations());
 if (room === 'raft') {
   say(byScripts());
   say(byWalks());

@@ -31,6 +31,7 @@ const timeoutMs = 4_000;
 const lockName = 'lock';
 /** Errors after which a write may have been applied. */
 const unknownOutcome = /request timed out|corrupt cluster|has been compacted/;
+const aboutUser = /user name is empty|permission denied|invalid auth token/;
 
 /**
  * A client of etcd's API, on the simulated network. Its requests have no ids, so it never repeats a write: the recorder finds in the log
@@ -230,7 +231,13 @@ export class EtcdCaller {
     const { token } = this.#cluster;
     const { id } = this.#random.pick(this.#cluster.of('proxy'));
     const headers = token === undefined ? {} : { token };
-    return this.#network.call(clientAddressOf(id), method, request, { timeoutMs, headers });
+    return this.#network
+      .call(clientAddressOf(id), method, request, { timeoutMs, headers })
+      .catch((error: Error) => {
+        const { message } = error;
+        check(!aboutUser.test(message), 'users', 'root may do everything', { message });
+        throw error;
+      });
   }
 }
 

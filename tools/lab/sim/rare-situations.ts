@@ -1,0 +1,53 @@
+import type { Met } from './coverage.js';
+import type { FaultKind } from './fault-plan.js';
+import { mixedPlanOf } from './plan.js';
+
+/** The faults that lead to a rare situation. Any small cluster may meet the others. */
+const provokedBy: Partial<Record<Met, readonly FaultKind[]>> = {
+  'two removed at once': ['two die'],
+  'removed because it refused': ['crash node'],
+  'damaged record': ['record damaged'],
+  'lost folder': ['folder lost'],
+  'older folder': ['chain dies, one folder older'],
+  'older folder refused': ['coordinator goes back'],
+  'program upgraded': ['crash node'],
+  'spare taken in': ['operator keeps spares'],
+  reordered: ['operator reorders'],
+  'reordered while one joins': ['operator reorders', 'operator removes and adds'],
+  'recover refused': ['operator recovers'],
+  'snapshot broken off': ['snapshot breaks', 'crash node'],
+  'damaged record read, synced anew': ['object rots'],
+  'tail query refused': ['operator reorders'],
+  'server stopped in order': ['server stops'],
+  'server replaced': ['server replaced'],
+};
+
+/** Situations that need many clients at few keys. */
+const ofContention: ReadonlySet<Met> = new Set([
+  'dirty read',
+  'tail query refused',
+  'transaction refused for an old member',
+]);
+
+/** Seeds of small clusters that are likely to meet a situation. Only their plans are looked at, which costs next to nothing. */
+export function* promisingSeeds(situation: Met): Iterable<number> {
+  const kinds = provokedBy[situation] ?? [];
+  const mayBeServers = situation.startsWith('server');
+  for (let seed = 1; ; seed += 1) {
+    const plan = mixedPlanOf(seed, 8_000);
+    const { servers, nodes, coordinators, clients, keys, pauseMs, faults } = plan;
+    const hasThree =
+      servers === undefined
+        ? nodes === 3 && coordinators === 3
+        : mayBeServers && servers.count === 3;
+    const isCheap =
+      plan.leaseHolders + plan.watchers <= 1 && plan.compareMs > 100 && plan.ending === 'all heal';
+    const hasLoad = ofContention.has(situation)
+      ? clients >= 4 && keys <= 2 && pauseMs < 30
+      : clients >= 2 && clients <= 3 && pauseMs > 40;
+    const isProvoked = kinds.every(
+      (kind) => faults.filter((fault) => fault.kind === kind).length >= 2,
+    );
+    if (hasThree && isCheap && hasLoad && isProvoked && plan.warmUpMs > 1_500) yield seed;
+  }
+}
