@@ -106,6 +106,8 @@ function unaryMethod(calls: Calls, { method, run }: UnaryCall, limits: Operation
 
 /** gRPC's limit for one message. */
 const messageBytesMax = 2 ** 31 - 1;
+/** Above this size a copy of the pieces costs more than sending them one by one. */
+const joinedBytesMax = 64 << 10;
 
 /** The length of a list leaves first, then each page when the client has taken the one before. */
 function messageOf({ responseSerialize }: Definition, response: object): EncodedMessage {
@@ -118,7 +120,7 @@ function messageOf({ responseSerialize }: Definition, response: object): Encoded
     throw new EtcdError(status.RESOURCE_EXHAUSTED, message);
   }
   const loaded = pieces.filter((piece) => piece instanceof Uint8Array);
-  if (loaded.length < pieces.length) {
+  if (loaded.length < pieces.length || (pieces.length > 1 && bytes > joinedBytesMax)) {
     const heldBytes = Math.min(bytes, lengthOf(loaded) + 2 * pageBytesMax);
     return new EncodedMessage(bytes, partsOf(pieces), heldBytes);
   }

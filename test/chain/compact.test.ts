@@ -96,3 +96,17 @@ t.test('R27: revisions leap above a number that clients know, once', async (t) =
   c.put('a', 'x', '2');
   t.equal(c.stateOf(c.ask('c', above + 1)), above + 1);
 });
+
+t.test('the head gives up history when its versions take too much memory', async (t) => {
+  const c = new PureCluster();
+  c.bounds = { ...logBoundsDefault, versionsMax: 1_000 };
+  c.serve({ ...view(1, 'a b'), records: 1 });
+  for (let count = 0; count < 8; count += 1) c.put('a', 'x', 'v');
+  const oldestAt = (pastVersions: number): unknown => {
+    const space = { disk: undefined, dataBytes: 0, pastVersions };
+    // The head acts on a reading at its next tick.
+    for (const _ of [1, 2]) c.give('a', { type: 'Ticked', now: c.now, wall: c.wall, space });
+    return c.stateOf(c.ask('b', 2));
+  };
+  t.same([oldestAt(1_000), oldestAt(1_001)], [2, 'COMPACTED']);
+});

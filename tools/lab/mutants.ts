@@ -65,7 +65,6 @@ const roomTests: Readonly<Record<string, readonly string[]>> = {
     'chain/compare.test.js',
     'chain/state-chunk.test.js',
     'chain/commit-changes.test.js',
-    'chain/objects.test.js',
     'chain/runtime.test.js',
   ],
   auth: ['auth/rights.test.js', 'auth/change.test.js', 'auth/login.test.js', 'chain/users.test.js'],

@@ -7,6 +7,8 @@ export interface LogBounds {
   /** Bytes of blocks. */
   readonly bytesMax: number;
   readonly entriesMax: number;
+  /** Versions in the index that the newest state does not show; absent: any number. */
+  readonly versionsMax?: number;
   /** Milliseconds after which the head compacts a state; absent: when the log is full. */
   readonly historyAgeMs?: number;
   /** Bytes of all kept versions at which the head refuses more (R31); absent: no quota. */

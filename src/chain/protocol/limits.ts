@@ -43,5 +43,5 @@ export const tokensInEntryMax = 1_024;
 export const joinLagEntriesMax = 1_024;
 /** Milliseconds that wall and monotonic clock may part between two ticks before all read leases are dropped. */
 export const clockMarginMs = 100;
-/** About how much of its log a node keeps; the number of entries has no bound. */
-export const logBoundsDefault = { bytesMax: 256 << 20, entriesMax: Number.MAX_SAFE_INTEGER };
+/** The last resort for history that nobody compacts. A start reads all of it. */
+export const logBoundsDefault = { bytesMax: 4 * 2 ** 30, entriesMax: 10_000_000 };

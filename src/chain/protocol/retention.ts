@@ -18,11 +18,12 @@ const followerFactor = 2;
 /** Bytes that are worth a new base, unless the bound of the log is small. */
 const baseStepBytes = 32 << 20;
 
-/** The part of its bound that the log after the base takes; above 1 the log is full. */
-export function fillOf({ kept, ledger, bounds }: NodeState): number {
+/** The part of its bounds that history takes, in the log or in the index; above 1 the log is full. */
+export function fillOf({ kept, ledger, bounds, space }: NodeState): number {
   const bytes = ledger.bytes - kept.base.bytes;
   const entries = ledger.last.index - kept.base.id.index;
-  return Math.max(bytes / bounds.bytesMax, entries / bounds.entriesMax);
+  const ofIndex = (space.reading.pastVersions ?? 0) / (bounds.versionsMax ?? Infinity);
+  return Math.max(bytes / bounds.bytesMax, entries / bounds.entriesMax, ofIndex);
 }
 
 /** Are so many bytes or entries worth a new base? */

@@ -156,6 +156,8 @@ export interface TailQuery {
 
 /** What the shell measures at each tick. */
 export interface SpaceReading {
+  /** Versions in the index that the newest state does not show. */
+  readonly pastVersions?: number;
   readonly disk: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
   /** Of all kept versions. */
   readonly dataBytes: number;

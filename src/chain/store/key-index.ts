@@ -62,6 +62,8 @@ const chunkMask = (1 << chunkBits) - 1;
 
 /** The table of versions. Row 0 holds zeros, so it reads as a deletion before the first revision. */
 export class Rows {
+  /** Versions that the table holds. */
+  size = 0;
   readonly #wide: Float64Array[] = [];
   readonly #narrow: Uint32Array[] = [];
   #count = 0;
@@ -131,6 +133,7 @@ export class Rows {
 
   add(version: IndexedVersion, previous: Row): Row {
     const row = this.#allocate();
+    this.size += 1;
     this.#setWide(row, wide.revision, version.revision);
     this.#setWide(row, wide.entry, version.entry);
     this.#setWide(row, wide.createRevision, version.createRevision);
@@ -153,6 +156,7 @@ export class Rows {
   }
 
   free(row: Row): void {
+    this.size -= 1;
     this.#setWide(row, wide.entry, 0);
     this.setCached(row, 0);
     this.#setNarrow(row, narrow.previous, this.#free);
@@ -235,6 +239,10 @@ export class KeyIndex {
 
   constructor(leafKeysMax = 256) {
     this.#leafKeysMax = leafKeysMax;
+  }
+
+  get pastVersions(): number {
+    return this.rows.size - this.live.keys;
   }
 
   /** The newest write of a key, which may be a deletion. */

@@ -6,3 +6,5 @@ export const chunkBytesMax = 256 << 10;
 export const storeDelayMs = 100;
 /** Entries that are committed and not stored: all their outcomes are encoded in one turn. */
 export const unstoredEntriesMax = 1_024;
+/** Bytes of memory for one version of history, at most: its row, and the name of its key if that was deleted. */
+export const indexBytesOfVersion = 150;

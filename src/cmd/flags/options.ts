@@ -8,7 +8,7 @@ import { slowMemberMsDefault, type Timing, timingDefault } from '../../base/timi
 import { type ComparePace, comparePaceDefault } from '../../chain/protocol/comparison.js';
 import { logBoundsDefault } from '../../chain/protocol/limits.js';
 import type { CompactionOptions } from '../../chain/store/compaction.js';
-import { compactionShareDefault } from '../../chain/store/limits.js';
+import { compactionShareDefault, indexBytesOfVersion } from '../../chain/store/limits.js';
 import { wrongId } from '../../coordinator/registry/member-name.js';
 import { integerOf } from '../../data/branch.js';
 import type { OperationLimits } from '../../data/limits.js';
@@ -350,10 +350,11 @@ export interface CacheFlags {
   readonly objectCacheBytes: number;
 }
 
-function cacheBytesOfMachine(): number {
+/** The value cache may take this many bytes, and so may the history in the index. */
+function quarterOfMemory(): number {
   // Without a limit of its container, the process reports 0 or a huge number.
   const memory = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
-  return Math.min(Math.floor(memory / 4), 2 * 2 ** 30);
+  return Math.floor(memory / 4);
 }
 
 export function addCacheFlags(command: Command): Command {
@@ -363,7 +364,7 @@ export function addCacheFlags(command: Command): Command {
       'limit of the value cache, which grows with the live data; 0: no cache',
     )
       .argParser(size(0, 16 * 2 ** 30))
-      .default(cacheBytesOfMachine(), 'a quarter of the memory, at most 2GiB'),
+      .default(Math.min(quarterOfMemory(), 2 * 2 ** 30), 'a quarter of the memory, at most 2GiB'),
   );
 }
 
@@ -426,14 +427,17 @@ export interface CompactionFlags {
 export function addCompactionFlags(command: Command): Command {
   return command
     .addOption(
-      flag('--log-bytes-max <bytes>', 'of its log that a node keeps, about')
+      flag(
+        '--log-bytes-max <bytes>',
+        'of the log, above which the older half of history is compacted',
+      )
         .argParser(size(1 << 20, Number.MAX_SAFE_INTEGER))
-        .default(logBoundsDefault.bytesMax),
+        .default(logBoundsDefault.bytesMax, '4GiB'),
     )
     .addOption(
-      flag('--log-entries-max <count>', 'entries of it that a node keeps, about').argParser(
-        wholeNumber(2, Number.MAX_SAFE_INTEGER),
-      ),
+      flag('--log-entries-max <count>', 'the same for its entries')
+        .argParser(wholeNumber(2, Number.MAX_SAFE_INTEGER))
+        .default(logBoundsDefault.entriesMax),
     )
     .addOption(
       flag(
@@ -469,6 +473,7 @@ export function compactionOf(flags: CompactionFlags): Pick<CompactionOptions, 'b
     bounds: {
       bytesMax: logBytesMax,
       entriesMax: logEntriesMax,
+      versionsMax: Math.floor(quarterOfMemory() / indexBytesOfVersion),
       ...(historyAgeMs !== undefined && { historyAgeMs }),
       ...(quotaBytes > 0 && { quotaBytes }),
     },

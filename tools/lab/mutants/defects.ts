@@ -1408,6 +1408,123 @@ const log: readonly Mutant[] = [
   ),
 ];
 
+const store: readonly Mutant[] = [
+  one(
+    'store: a value is handed out as a slice of the cache',
+    'R14',
+    'chain/store/version-store.ts',
+    'Buffer.from(record.subarray(end - rows.valueBytes(row), end))',
+    'record.subarray(end - rows.valueBytes(row), end)',
+  ),
+  one(
+    'store: a late load is cached for the next user of its row',
+    'R14',
+    'chain/store/version-store.ts',
+    'rows.entry(row) === entry && rows.bytes(row) === record.length',
+    'rows.bytes(row) === record.length',
+  ),
+  one(
+    'store: a running list does not hold its state',
+    'R20',
+    'chain/store/compaction.ts',
+    'return Math.min(state.ledger.historyFrom, held);',
+    'return state.ledger.historyFrom;',
+  ),
+  {
+    name: 'store: the versions of a key are deleted newest first',
+    rule: 'R17',
+    edits: [
+      {
+        file: 'chain/store/key-index.ts',
+        find: 'while (rows.previous(row) !== noRow) row = rows.previous(row);',
+        put: '',
+      },
+      {
+        file: 'chain/store/key-index.ts',
+        find: 'const next = rows.next(row);',
+        put: 'const next = rows.previous(row);',
+      },
+    ],
+  },
+  one(
+    'store: the deletion of a range is swept before its keys',
+    'R17',
+    'chain/store/version-store.ts',
+    'isDone &&\n',
+    '',
+  ),
+  one(
+    'store: a version without its record reads as empty',
+    'R18',
+    'chain/store/version-store.ts',
+    "if (record === undefined) throw damaged(name, entry, 'is missing');",
+    'if (record === undefined) return Uint8Array.of();',
+  ),
+  one(
+    'store: a sweep goes on after the bound of the next leaf',
+    'R17',
+    'chain/store/key-index.ts',
+    'const bound: string | undefined = this.#bounds[place];',
+    'const bound: string | undefined = this.#bounds[place + 1];',
+  ),
+  one(
+    'store: a count trusts a leaf that has changed since',
+    'R20',
+    'chain/store/key-index.ts',
+    'place < last && countedAt <= revision',
+    'place < last',
+  ),
+  one(
+    'store: versions of one entry share their record',
+    'R12',
+    'chain/store/version-record.ts',
+    'versionKey(index, key, value === undefined)',
+    'versionKey(index, key.subarray(0, 1), value === undefined)',
+  ),
+  one(
+    'store: the id of a lease has 32 bits',
+    'R25',
+    'chain/store/key-index.ts',
+    'Number(lease >> 32n)',
+    '0',
+  ),
+  one(
+    'store: a leaf forgets that its keys were deleted',
+    'R22',
+    'chain/store/key-index.ts',
+    'leaf.deletion = deletion;',
+    '',
+  ),
+  one(
+    'store: a key in a staged deletion of a range is clean',
+    'R14, R22',
+    'chain/ledger/ledger.ts',
+    'if (deletions.length === 0) return written;',
+    'if (deletions.length === 0 || written === undefined) return written;',
+  ),
+  one(
+    'store: the head decides without the staged deletions of ranges',
+    'R22',
+    'chain/protocol/draft.ts',
+    'this.#staged, ledger.deletions)',
+    'this.#staged, [])',
+  ),
+  one(
+    'store: a cut leaves the deletion of a range staged',
+    'R6',
+    'chain/ledger/fold.ts',
+    '({ index }) => index <= after.index',
+    '({ index }) => index > 0',
+  ),
+  one(
+    'store: a key of a deleted range stays with its lease',
+    'R25',
+    'chain/ledger/fold.ts',
+    'detachRange(ledger.leases, deletion, changes);',
+    '',
+  ),
+];
+
 const users: readonly Mutant[] = [
   one(
     'a range is permitted where its beginning is',
@@ -1618,6 +1735,7 @@ export const mutants: readonly Mutant[] = [
   ...streams,
   ...wire,
   ...log,
+  ...store,
   ...users,
   ...sickMembers,
 ];
