@@ -450,7 +450,9 @@ class NodeRuntime implements NodeHandle {
     const { join, version = '', records = recordLevelKnown } = this.#options;
     const stuckMs = Math.max(this.#vitals.stuckMs, this.#links.faultMs(now));
     const beat = heartbeatOf(this.state, join, clusterId, now, stuckMs, lateMs);
-    const vitals = { ...this.#vitals.report(now), ...spaceReport(this.state) };
+    const install = this.state.up?.install;
+    const transferShare = install && install.stored / install.chunks;
+    const vitals = { ...this.#vitals.report(now), ...spaceReport(this.state), transferShare };
     return { ...beat, version, records, vitals };
   }
 

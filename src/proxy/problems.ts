@@ -16,7 +16,7 @@ import { isServing, noSpaceOf, type Participant } from './participants.js';
  * - The steps of a problem are alternatives. The harmless one comes first, and one that cannot be undone is marked.
  * - A step is offered only if it can succeed now: without a majority of the coordinators, no member can be replaced or removed.
  *
- * test/long/advice.test.ts follows the steps for a dead server on a real cluster.
+ * test/long/advice.test.ts follows the steps on real clusters.
  */
 
 export const problemKinds = [
@@ -112,6 +112,10 @@ function step(text: string, command = ''): Step {
   return { text, command, irreversible: false };
 }
 
+function restart(id: string): Step {
+  return step(`start ${id} again, with its usual command and its data directory`);
+}
+
 function irreversible(text: string, command: string): Step {
   return { text, command, irreversible: true };
 }
@@ -174,11 +178,12 @@ function nodeProblem(participant: Participant, situation: Situation): Problem | 
     return passing('node-waiting', id, message);
   }
   if (state === MemberState.SYNCING || state === MemberState.JOINING) {
-    return passing(
-      'node-joining',
-      id,
-      `${id} catches up: ${heard?.lag ?? 'some'} entries are missing`,
-    );
+    const share = heard?.vitals?.transferShare;
+    const how =
+      share === undefined
+        ? `${heard?.lag ?? 'some'} entries are missing`
+        : `it has copied ${Math.floor(100 * share)} % of the data`;
+    return passing('node-joining', id, `${id} catches up: ${how}`);
   }
   if (heard !== undefined) return servingProblem(heard, situation);
   return passing(
@@ -250,25 +255,22 @@ function mebibytes(bytes: number): string {
 }
 
 function downProblem(participant: Participant, situation: Situation): Problem {
-  const { member, coordinator, isServer } = participant;
+  const { member, isServer } = participant;
   const { id } = member;
-  const removals = [
-    ...(coordinator ? [clientCommand(situation, ['cluster', 'remove'], [coordinator.id])] : []),
-    clientCommand(situation, ['chain', 'remove'], [id]),
-  ].join(' && ');
-  const steps = [step(`start ${id} again, with its usual command and its data directory`)];
+  const removal = clientCommand(situation, [isServer ? 'member' : 'chain', 'remove'], [id]);
+  const steps = [restart(id)];
   if (hasMajority(situation) && isServer) {
     steps.push(
       irreversible(
         `if its disk is lost, start ${id} with an empty --data-dir and its usual flags`,
         processCommand('server', ...option('--replace', id)),
       ),
-      irreversible(`if you no longer need ${id}, remove it; it can never start again`, removals),
+      irreversible(`if you no longer need ${id}, remove it; it can never start again`, removal),
     );
   } else if (hasMajority(situation)) {
     steps.push(
       step(`if its disk is lost, start ${id} with an empty --data-dir`),
-      step(`if you no longer need ${id}, remove it`, removals),
+      step(`if you no longer need ${id}, remove it`, removal),
     );
   }
   return lasting('node-silent', id, `${isServer ? 'server' : 'node'} ${id} is down`, steps);
@@ -311,7 +313,11 @@ function damageProblem(
     return passing('store-damaged', id, `${id} has a damaged store: ${damage}`, text);
   }
   const message = `${id} has a damaged store, and is the last that serves: ${damage}`;
-  return lasting('store-damaged', id, message, [addition('node', situation)]);
+  // An empty member is no help: it would need the damaged record from this one.
+  const down = situation.participants.filter((each) => each.isDown && !each.member.drained);
+  const restarts = down.map((each) => restart(each.member.id));
+  const backup = step(`${down.length > 0 ? 'if no other copy is left, ' : ''}restore a backup`);
+  return lasting('store-damaged', id, message, [...restarts, backup]);
 }
 
 /** The chain waits for the store of one of the members that served last. */
@@ -320,8 +326,7 @@ function lastServingProblem({ member, substitute }: Participant, situation: Situ
   const recovery = hasMajority(situation) ? recoveryStep(situation) : [];
   if (substitute === undefined) {
     const message = `${id} is down, and no other copy of the newest data serves`;
-    const start = step(`start ${id} again, with its usual command and its data directory`);
-    return lasting('last-serving', id, message, [start, ...recovery]);
+    return lasting('last-serving', id, message, [restart(id), ...recovery]);
   }
   const directory = substitute.index === 0 ? 'an empty --data-dir' : 'another --data-dir';
   const message = `${id} runs with ${directory}, and the chain waits for the store that ${id} had (is its disk mounted?)`;
@@ -361,7 +366,7 @@ function coordinatorProblem(
     return lasting('coordinator-silent', id, message, [step(text)]);
   }
   if (!answered) {
-    const start = step(`start ${id} again, with its usual command and its data directory`);
+    const start = restart(id);
     const remove = irreversible(
       `if its disk is lost, remove ${id}, and add a coordinator with another id`,
       clientCommand(situation, ['cluster', 'remove'], [id]),

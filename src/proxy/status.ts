@@ -72,6 +72,8 @@ export interface NodeRow {
   readonly syncMs: number | null;
   readonly uptimeMs: number | null;
   readonly residentBytes: number | null;
+  /** From 0 to 1: how much of a state transfer the node has stored; `null`: it receives none. */
+  readonly transferShare: number | null;
   /** How the node is slower than its peers; `null` if it is not. */
   readonly slow: Slowness | null;
   readonly version: string;
@@ -194,6 +196,7 @@ function vitalsRow(vitals: NodeVitals | undefined) {
     syncMs: vitals?.syncMs ? Math.round(100 * vitals.syncMs) / 100 : null,
     uptimeMs: vitals?.uptimeMs ?? null,
     residentBytes: vitals?.residentBytes || null,
+    transferShare: vitals?.transferShare ?? null,
   };
 }
 

@@ -182,7 +182,7 @@ t.test('what is wrong in a store is found, shown, and mended', async (t) => {
     await t.rejects(client.get('key-9', { timeoutMs: 2_000 }));
     const found = problems.find(({ kind }) => kind === 'store-damaged');
     t.match(found, { id: 'node-2', passing: false, message: /key-9/ });
-    t.match(found?.command, /start another node/);
+    t.match(found?.command, /start node-1 again/);
     t.equal(await at2('key-8'), 'value-8', 'the rest is served on');
     // Once another node serves, node-2 is synced anew.
     const before = (await lab.serving(['node-2'])).members[0]?.incarnation ?? 0;

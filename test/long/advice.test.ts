@@ -1,107 +1,283 @@
-import { execSync } from 'node:child_process';
+import { execSync, spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { rename, rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
-import t from 'tap';
-import type { Problem } from '../../src/proxy/problems.js';
+import t, { type Test } from 'tap';
+import { freePorts } from '../../src/cmd/demo/plan.js';
+import { RocksEngine } from '../../src/log/rocks-engine.js';
+import type { Problem, Step } from '../../src/proxy/problems.js';
 import type { StatusReport } from '../../src/proxy/status.js';
-import { Lab, main } from '../../tools/lab/processes/cluster.js';
+import { Lab, type LabOptions, main } from '../../tools/lab/processes/cluster.js';
 import { startLogged } from '../../tools/lab/processes/faults.js';
+import { newestRecordOf } from '../log-tools/support.js';
+import { needs } from '../support/programs.js';
 
-/* The steps that `status` offers for dead servers, followed as they are printed. */
+/* Each step that `status` offers, followed as it is printed, in the situation in which it is offered. */
 
-t.setTimeout(600_000);
-const lab = await Lab.start({ servers: 4 });
-t.teardown(() => lab.stop());
+const timeout = 600_000;
+t.setTimeout(timeout);
 
-function shell(command: string): string {
-  const program = `keychaindb() { '${process.execPath}' '${main}' "$@"; }`;
-  return execSync(`${program}; ${command}`, { encoding: 'utf8' });
-}
+/** Types at a shell, and starts and stops processes. */
+class Operator {
+  readonly lab: Lab;
+  readonly address: string;
+  readonly #test: Test;
 
-const endpoints = `--endpoints ${lab.named('server-1').grpc}`;
-const untilHealthy = (): StatusReport =>
-  JSON.parse(shell(`keychaindb wait --for healthy --timeout 60s -o json ${endpoints}`));
+  constructor(lab: Lab, test: Test) {
+    this.#test = test;
+    this.lab = lab;
+    this.address = lab.of('proxy')[0]?.grpc ?? '';
+  }
 
-async function problemAfterDeathOf(id: string): Promise<Problem> {
-  await lab.kill(id);
-  await lab.serving(lab.processes.map((each) => each.id).filter((other) => other !== id));
-  for (;;) {
-    const { problems }: StatusReport = JSON.parse(
-      shell(`keychaindb status -o json ${endpoints} || true`),
-    );
-    const [problem] = problems;
-    if (problems.length === 1 && problem?.id === id) return problem;
-    await setImmediate();
+  static async of(t: Test, options: LabOptions): Promise<Operator> {
+    const lab = await Lab.start(options);
+    t.teardown(() => lab.stop());
+    return new Operator(lab, t);
+  }
+
+  shell(command = 'false'): string {
+    const program = `keychaindb() { '${process.execPath}' '${main}' "$@"; }`;
+    return execSync(`${program}; ${command}`, { encoding: 'utf8', stdio: 'pipe' });
+  }
+
+  type(words: string): string {
+    return this.shell(`keychaindb ${words} --endpoints ${this.address}`);
+  }
+
+  /** Waits until `status` sees no problem, and exactly these nodes. */
+  sees(wanted: string, title: string): void {
+    for (const until = performance.now() + 60_000; ; ) {
+      const { nodes }: StatusReport = JSON.parse(
+        this.type('wait --for healthy --timeout 60s -o json'),
+      );
+      const ids = nodes
+        .map(({ id }) => id)
+        .sort()
+        .join(' ');
+      if (ids !== wanted && performance.now() < until) continue;
+      this.#test.equal(ids, wanted, title);
+      return;
+    }
+  }
+
+  /** Waits for a problem of this kind that offers a step with such a text. */
+  async step(kind: Problem['kind'], text: RegExp): Promise<Step> {
+    const endpoints = `--endpoints ${this.address}`;
+    for (const until = performance.now() + 60_000; ; await setImmediate()) {
+      const output = this.shell(`keychaindb status -o json ${endpoints} || true`);
+      const { problems = [] }: Partial<StatusReport> = JSON.parse(output || '{}');
+      const steps = problems.flatMap((each) => (each.kind === kind ? each.steps : []));
+      const found = steps.find((each) => text.test(each.text));
+      if (found !== undefined) return found;
+      if (performance.now() > until) throw new Error(`no step ${text}: ${output}`);
+    }
+  }
+
+  /** Starts a process with an empty directory, its usual flags, and those of the step. */
+  async startEmpty(id: string, step?: Step): Promise<void> {
+    const process = this.lab.named(id);
+    await rm(process.dataDir, { recursive: true });
+    process.argv = [...process.argv, ...(step?.command.split(' ').slice(2, -1) ?? [])];
+    startLogged(this.lab, id);
+  }
+
+  /** Starts the command of a step, with a new id, new ports and an empty directory. */
+  async startAnother(id: string, { command }: Step): Promise<void> {
+    const [role, ...flags] = command.split(' ').slice(1, -1) as ['server', ...string[]];
+    const [grpc = '', peer = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+    const dataDir = join(this.lab.dir, id);
+    const own = ['--id', id, '--data-dir', dataDir, '--listen', grpc];
+    if (role === 'server') own.push('--peer-listen', peer);
+    const argv = [process.execPath, main, role, ...flags, ...own];
+    this.lab.add({ role, id, grpc, http: grpc, peer, dataDir, argv, pid: 0 });
+    startLogged(this.lab, id);
   }
 }
 
-t.test('a server that is started again serves', async (t) => {
-  const { steps } = await problemAfterDeathOf('server-2');
-  t.match(steps[0], { text: /^start server-2 again/, irreversible: false });
+t.test('servers that die', { timeout }, async (t) => {
+  const operator = await Operator.of(t, { servers: 3 });
+  const { lab } = operator;
+  operator.type('put greeting hello');
+
+  await lab.kill('server-2');
+  const again = await operator.step('node-silent', /^start server-2 again/);
+  t.notOk(again.irreversible);
   startLogged(lab, 'server-2');
-  t.equal(untilHealthy().servers.length, 4);
-});
+  operator.sees('server-1 server-2 server-3', 'one is started again');
 
-t.test('a server without its disk is replaced', async (t) => {
-  const { steps } = await problemAfterDeathOf('server-2');
-  const server = lab.named('server-2');
-  await rm(server.dataDir, { recursive: true });
-  server.argv = [...server.argv, ...(steps[1]?.command.split(' ').slice(2, -1) ?? [])];
-  startLogged(lab, 'server-2');
-  t.equal(untilHealthy().servers.length, 4);
-});
+  await lab.kill('server-2');
+  await operator.startEmpty('server-2', await operator.step('node-silent', /disk is lost/));
+  operator.sees('server-1 server-2 server-3', 'one without its disk is replaced');
 
-t.test('a server is removed, though its coordinator has another id', async (t) => {
-  const { steps } = await problemAfterDeathOf('server-2');
-  shell(steps[2]?.command ?? 'false');
-  t.same(
-    untilHealthy()
-      .servers.map(({ id }) => id)
-      .sort(),
-    ['server-1', 'server-3', 'server-4'],
-  );
-});
+  await lab.kill('server-2');
+  operator.shell((await operator.step('node-silent', /no longer need/)).command);
+  await operator.startAnother('server-4', await operator.step('coordinators-few', /another/));
+  operator.sees('server-1 server-3 server-4', 'one is removed, and another joins');
 
-async function problemOf(kind: Problem['kind'], pattern = /./): Promise<Problem> {
-  for (;;) {
-    const { problems = [] }: Partial<StatusReport> = JSON.parse(
-      shell(`keychaindb status -o json ${endpoints} || true`) || '{}',
-    );
-    const found = problems.find((each) => each.kind === kind && pattern.test(each.command));
-    if (found !== undefined) return found;
-    await setImmediate();
-  }
-}
+  operator.type('chain length 4');
+  operator.shell((await operator.step('chain-short', /accept/)).command);
+  operator.sees('server-1 server-3 server-4', 'a short chain is accepted');
 
-t.test('a chain that is shorter than its length is accepted', async (t) => {
-  shell(`keychaindb chain length 4 ${endpoints}`);
-  shell((await problemOf('chain-short')).steps[1]?.command ?? 'false');
-  t.equal(untilHealthy().servers.length, 3);
-});
+  const others = ['server-3', 'server-4'];
+  await Promise.all(others.map((id) => lab.kill(id)));
+  await operator.step('no-leader', /start the servers that are down/);
+  for (const id of others) startLogged(lab, id);
+  operator.sees('server-1 server-3 server-4', 'a lost quorum returns');
 
-t.test('the survivor of a lost quorum founds a new group, and keeps the data', async (t) => {
-  shell(`keychaindb put greeting hello ${endpoints}`);
-  const lost = ['server-3', 'server-4'];
-  await Promise.all(lost.map((id) => lab.kill(id)));
-  const { steps } = await problemOf('no-leader', /cluster restore/);
-  const { text = '', command = '' } = steps[1] ?? {};
+  await Promise.all(others.map((id) => lab.kill(id)));
+  const { text, command } = await operator.step('no-leader', /stop all servers/);
   await lab.kill('server-1');
   const survivor = lab.named('server-1');
   const old = `${survivor.dataDir}-old`;
   await rename(`${survivor.dataDir}/coordinator`, old);
-  shell(command.replace('OLD', old).replace('DIR', survivor.dataDir));
+  operator.shell(command.replace('OLD', old).replace('DIR', survivor.dataDir));
   const founders = /--initial-cluster (\S+),/.exec(text)?.[1] ?? '';
-  survivor.argv = survivor.argv.map((word, at, all) =>
-    all[at - 1] === '--initial-cluster' ? founders : word,
-  );
+  survivor.argv = survivor.argv.with(survivor.argv.indexOf('--initial-cluster') + 1, founders);
   startLogged(lab, 'server-1');
-  for (const id of lost) {
-    const replace = (await problemOf('node-silent', new RegExp(`--replace ${id}`))).steps[1];
-    const server = lab.named(id);
-    await rm(server.dataDir, { recursive: true });
-    server.argv = [...server.argv, ...(replace?.command.split(' ').slice(2, -1) ?? [])];
-    startLogged(lab, id);
+  for (const id of others) {
+    await operator.startEmpty(
+      id,
+      await operator.step('node-silent', RegExp(`${id} with an empty`)),
+    );
   }
-  t.equal(untilHealthy().servers.length, 3);
-  t.match(shell(`keychaindb get greeting ${endpoints}`), 'hello');
+  operator.sees('server-1 server-3 server-4', 'a survivor founds a new group');
+
+  operator.type('chain length 4');
+  await operator.startAnother('server-5', await operator.step('chain-short', /another/));
+  operator.sees('server-1 server-3 server-4 server-5', 'a short chain is filled');
+  t.match(operator.type('get greeting'), 'hello');
 });
+
+t.test('separate processes that die', { timeout }, async (t) => {
+  const operator = await Operator.of(t, { nodes: 2, coordinators: 3 });
+  const { lab } = operator;
+  const both = 'node-1 node-2';
+  operator.type('put greeting hello');
+  /** node-1 served last, and is down. */
+  const loseBoth = async (): Promise<void> => {
+    await lab.kill('node-2');
+    await operator.step('node-silent', /start node-2 again/);
+    await lab.kill('node-1');
+  };
+
+  await lab.kill('coordinator-3');
+  await operator.step('coordinator-silent', /start coordinator-3 again/);
+  startLogged(lab, 'coordinator-3');
+  operator.sees(both, 'a coordinator is started again');
+
+  await lab.kill('coordinator-3');
+  operator.shell((await operator.step('coordinator-silent', /disk is lost/)).command);
+  await operator.startAnother('coordinator-4', await operator.step('coordinators-few', /another/));
+  operator.sees(both, 'a coordinator is removed, and another joins');
+
+  await lab.kill('node-2');
+  await operator.startEmpty('node-2', await operator.step('node-silent', /disk is lost/));
+  operator.sees(both, 'a node starts with an empty directory');
+
+  await loseBoth();
+  await operator.step('last-serving', /start node-1 again/);
+  for (const id of ['node-1', 'node-2']) startLogged(lab, id);
+  operator.sees(both, 'the node that served last is started again');
+
+  await loseBoth();
+  const { dataDir } = lab.named('node-1');
+  await rename(dataDir, `${dataDir}-disk`);
+  startLogged(lab, 'node-1');
+  await operator.step('last-serving', /mount its disk/);
+  await lab.kill('node-1');
+  await rm(dataDir, { recursive: true });
+  await rename(`${dataDir}-disk`, dataDir);
+  for (const id of ['node-1', 'node-2']) startLogged(lab, id);
+  operator.sees(both, 'its disk is mounted');
+
+  await loseBoth();
+  await damage(lab, 'node-1', 'greeting');
+  startLogged(lab, 'node-1');
+  operator.shell(`keychaindb get greeting --endpoints ${operator.address} || true`);
+  await operator.step('store-damaged', /start node-2 again/);
+  startLogged(lab, 'node-2');
+  operator.sees(both, 'a damaged last copy is replaced');
+
+  await loseBoth();
+  await operator.step('last-serving', /start any other member/);
+  startLogged(lab, 'node-2');
+  operator.shell((await operator.step('last-serving', /with the copy of node-2/)).command);
+  operator.shell((await operator.step('node-silent', /no longer need node-1/)).command);
+  operator.sees('node-2', 'the chain goes on with an older copy');
+
+  operator.type('chain length 2');
+  await operator.startAnother('node-3', await operator.step('chain-short', /another/));
+  operator.sees('node-2 node-3', 'a short chain is filled');
+  t.match(operator.type('get greeting'), 'hello');
+});
+
+t.test('a slow disk', { ...needs('strace'), timeout }, async (t) => {
+  const operator = await Operator.of(t, { servers: 3 });
+  const cure = slowDisk(t, operator, 'server-3', '500ms');
+  const { command } = await operator.step('node-slow', /admit it at once/);
+  await cure();
+  operator.shell(command);
+  operator.sees('server-1 server-2 server-3', 'a cured server is admitted');
+});
+
+t.test('a single server', { ...needs('strace'), timeout }, async (t) => {
+  const operator = await Operator.of(t, { servers: 1 });
+  const { lab } = operator;
+  const restart = async (quota: string): Promise<void> => {
+    await lab.kill('server-1');
+    lab.named('server-1').argv = [...lab.named('server-1').argv, '--quota-bytes', quota];
+    startLogged(lab, 'server-1');
+  };
+  const fill = async (): Promise<void> => {
+    const client = lab.client();
+    const put = (at: number) => client.put(`fill/${at}`, randomBytes(256 << 10));
+    for (let at = 0; await put(at).catch(() => false); ) at += 1;
+  };
+
+  const cure = slowDisk(t, operator, 'server-1', '20s');
+  await operator.step('disk-stuck', /restart it/);
+  await cure();
+  await restart('8MiB');
+  operator.sees('server-1', 'it is restarted after its disk was stuck');
+
+  await fill();
+  const { command } = await operator.step('no-space', /delete keys/);
+  const { revision } = JSON.parse(operator.type('del --prefix fill/ -o json'));
+  operator.shell(command.replace('REVISION', revision));
+  operator.sees('server-1', 'keys are deleted, and history is compacted');
+
+  await fill();
+  await operator.step('no-space', /raise --quota-bytes/);
+  await restart('64MiB');
+  operator.sees('server-1', 'the quota is raised');
+});
+
+/** Delays each sync of a server while a client writes. Returns the cure. */
+function slowDisk(t: Test, { lab, address }: Operator, id: string, delay: string) {
+  const inject = `inject=fsync,fdatasync:delay_enter=${delay}`;
+  const traced = ['-qqf', '-o/dev/null', '-etrace=fsync,fdatasync', '-e', inject];
+  const writes = [main, 'check', 'perf', '--endpoints', address];
+  const children = [
+    spawn('strace', [...traced, '-p', `${lab.named(id).pid}`], { stdio: 'ignore' }),
+    spawn(process.execPath, writes, { stdio: 'ignore' }),
+  ];
+  const exits = children.map((child) => once(child, 'exit'));
+  const cure = async (): Promise<void> => {
+    for (const child of children) child.kill('SIGKILL');
+    await Promise.all(exits);
+  };
+  t.teardown(cure);
+  return cure;
+}
+
+/** Flips a byte in the stored value of a key. */
+async function damage(lab: Lab, id: string, name: string): Promise<void> {
+  const { dataDir } = lab.named(id);
+  const key = await newestRecordOf(dataDir, name);
+  const engine = await RocksEngine.open(dataDir);
+  const value = ((await engine.get(key)) ?? Buffer.of()).map((byte, at) => byte ^ Number(at === 3));
+  await engine.write([{ type: 'put', key, value }], { sync: true });
+  await engine.close();
+}

@@ -220,7 +220,7 @@ async function bearsRealData(t: Test, { page, client, see }: Scene): Promise<voi
     locks: 'A semaphore for 2 holders. 0 clients wait',
     leases: /1,00\d leases/,
     usage: '(other keys)',
-    servers: /free of \d/,
+    servers: /^\d+ MiB$/,
     watches: '/registry/kind-0/…',
   };
   for (const width of [400, 1_280]) {

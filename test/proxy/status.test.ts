@@ -6,6 +6,7 @@ import {
   type Member,
   MemberState,
   type NodeStatus,
+  NodeVitals,
   type RefusedProcess,
 } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { problemKinds } from '../../src/proxy/problems.js';
@@ -174,6 +175,14 @@ t.test('the copies that wait are named, with how much they have', async (t) => {
   );
 });
 
+t.test('a joining node shows how much of the data it has copied', async (t) => {
+  const vitals = { ...NodeVitals.decode(new Uint8Array(0)), transferShare: 0.25 };
+  const nodes = [node('a'), node('b', { watermark: 0, lag: 12, vitals })];
+  const screen = statusScreen(reportOf([serving('a'), memberOf('b', MemberState.SYNCING)], nodes));
+  t.match(screen, 'copied 25 % of the data');
+  t.match(screen, '[######------------------] 25%');
+});
+
 t.test('of a process that is not heard nothing is claimed', async (t) => {
   const gone = memberOf('a', MemberState.OFFLINE);
   const { nodes } = reportOf([serving('b'), gone], [node('a'), node('b')]);
@@ -202,7 +211,7 @@ t.test('a damaged store is shown, with what becomes of it', async (t) => {
   t.match(one.problems, [{ kind: 'store-damaged', id: 'a', passing: true, command: /^wait/ }]);
   const last = reportOf(serving.slice(0, 1), [node('a', { damage })]);
   t.match(last.problems, [{ kind: 'store-damaged', id: 'a', passing: false }]);
-  t.match(last.problems[0]?.command, /keychaindb node --join/);
+  t.match(last.problems[0]?.command, /^restore a backup/);
 });
 
 t.test(
@@ -237,7 +246,7 @@ t.test('a dead server is one problem, with the harmless remedy first', async (t)
     [
       ['', false],
       ['keychaindb server --replace=-h …', true],
-      ["keychaindb cluster remove 'h 2' && keychaindb chain remove -- -h", true],
+      ['keychaindb member remove -- -h', true],
     ],
   );
   const screen = statusScreen(report);

@@ -78,12 +78,13 @@ function problemText(
   return lines.join('\n');
 }
 
-function progress({ watermark, lag }: NodeRow): string {
+function progress({ watermark, lag, transferShare }: NodeRow): string {
   const done = Number(watermark ?? 0);
   const total = done + (lag ?? 0);
-  const share = total === 0 ? 0 : done / total;
+  const share = transferShare ?? (total === 0 ? 0 : done / total);
+  const entries = transferShare === null ? `, ${done} of ${total} entries` : '';
   const bar = '#'.repeat(Math.floor(share * 24)).padEnd(24, '-');
-  return `  [${bar}] ${Math.floor(share * 100)}%, ${done} of ${total} entries`;
+  return `  [${bar}] ${Math.floor(share * 100)}%${entries}`;
 }
 
 /** Breaks lines between words, never within quotes. @param continuation ends each line but the last */

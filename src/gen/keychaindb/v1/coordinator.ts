@@ -297,6 +297,8 @@ export interface NodeVitals {
   /** The bytes of all kept versions, and their bound; 0: there is no quota. */
   readonly dataBytes: number;
   readonly quotaBytes: number;
+  /** The share of a state transfer that is stored; absent: the node receives none. */
+  readonly transferShare?: number | undefined;
 }
 
 export interface RoundTrip {
@@ -2343,6 +2345,7 @@ function createBaseNodeVitals(): NodeVitals {
     noSpace: "",
     dataBytes: 0,
     quotaBytes: 0,
+    transferShare: undefined,
   };
 }
 
@@ -2398,6 +2401,9 @@ export const NodeVitals: MessageFns<NodeVitals> = {
     }
     if (message.quotaBytes !== 0) {
       writer.uint32(136).uint64(message.quotaBytes);
+    }
+    if (message.transferShare !== undefined) {
+      writer.uint32(149).float(message.transferShare);
     }
     return writer;
   },
@@ -2549,6 +2555,14 @@ export const NodeVitals: MessageFns<NodeVitals> = {
             }
 
             message.quotaBytes = reader.uint64Number();
+            continue;
+          }
+          case 18: {
+            if (tag !== 149) {
+              break;
+            }
+
+            message.transferShare = reader.float();
             continue;
           }
         }
