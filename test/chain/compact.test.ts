@@ -106,6 +106,7 @@ t.test('the head gives up history when its versions take too much memory', async
     const space = { disk: undefined, dataBytes: 0, pastVersions };
     // The head acts on a reading at its next tick.
     for (const _ of [1, 2]) c.give('a', { type: 'Ticked', now: c.now, wall: c.wall, space });
+    c.run();
     return c.stateOf(c.ask('b', 2));
   };
   t.same([oldestAt(1_000), oldestAt(1_001)], [2, 'COMPACTED']);

@@ -355,3 +355,70 @@ t.test('nested transactions compare the state before the whole transaction', asy
   t.equal(run(c, { success: [{ put: 'x', value: '4' }, failing] }), 'CONDITION_FAILED at 4');
   t.equal(c.readOf(c.get('a', 'x', 'z')), '2 absent', 'nothing of it was applied');
 });
+
+/** A chain with 1,001 keys below `k`: so many that their deletion names only its range. */
+function largeChainOf(members: string, records = 2): PureCluster {
+  const c = new PureCluster();
+  c.serve({ ...view(1, members), records });
+  const success = Array.from({ length: 1_001 }, (_, i) => ({ put: `k${i}`, value: 'v' }));
+  c.write('a', txn({ success }));
+  return c;
+}
+
+const deleteAll = txn({ success: [{ deleteRange: { prefix: 'k' } }] });
+
+t.test(
+  'the keys of a staged deletion of a range are dirty, and gone for later writes',
+  async (t) => {
+    const c = largeChainOf('a b c');
+    c.hold = (p) => p.text === 'ack';
+    const count = txn({ success: [{ get: 'k7' }, { range: { prefix: 'k' } }] });
+    const put = txn({ success: [{ put: 'k5', value: 'new' }] });
+    const tokens = [
+      ...c.writeTogether('a', put, deleteAll, count),
+      c.write('a', put),
+      c.write('a', count),
+    ];
+    t.equal(c.node('b').state.ledger.deletions.length, 1);
+    t.equal(c.readOf(c.get('b', 'k7')), 'absent', 'the tail has committed the deletion');
+    c.release();
+    t.same(
+      tokens.map((token) => answerOf(c, token)),
+      [
+        'success 3 -',
+        'success 4 deleted 1001',
+        'success 4 - []0',
+        'success 5 -',
+        'success 5 - [k5=new]1',
+      ],
+    );
+  },
+);
+
+t.test('R6: the deletion of a range is cut like any write', async (t) => {
+  const c = largeChainOf('a b c');
+  c.hold = (p) => p.from === 'a' && p.text === 'blocks';
+  c.write('a', deleteAll);
+  c.held.length = 0;
+  c.hold = () => false;
+  c.show({ ...view(2, 'b c a'), records: 2 }, 'a', 'b', 'c');
+  c.pass(2_000);
+  t.same(c.node('a').state.ledger.deletions, []);
+  t.equal(c.readOf(c.get('a', 'k7')), 'v');
+});
+
+t.test('R25: the deletion of a range takes its keys out of their leases', async (t) => {
+  const c = largeChainOf('a b');
+  c.write('a', { $case: 'grantLease', value: { id: '7', ttlSeconds: 60, request: undefined } });
+  c.write('a', txn({ success: ['k1', 'x'].map((put) => ({ put, value: '', lease: '7' })) }));
+  c.write('a', deleteAll);
+  t.same([...c.node('b').state.ledger.leases.attached.keys()], ['x']);
+});
+
+t.test('a deletion names its keys while a member runs 0.2.0', async (t) => {
+  const c = largeChainOf('a b', 1);
+  c.hold = (p) => p.text === 'ack';
+  c.write('a', deleteAll);
+  const { deletions, dirty } = c.node('a').state.ledger;
+  t.same([deletions.length, dirty.size], [0, 1_001]);
+});
