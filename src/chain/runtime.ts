@@ -334,7 +334,9 @@ class NodeRuntime implements NodeHandle {
         this.#requests.read([read]);
       },
       showLeases: ({ token, read, leases, keys, epoch, watermark }) => {
-        const served = this.#pending.served({ epoch, watermark }, false);
+        // A head that renews leases has committed every acknowledged write (R26).
+        const revision = read.renews ? this.state.ledger.committedRevision : undefined;
+        const served = this.#pending.served({ epoch, watermark, revision }, false);
         this.#pending.answerState(token, read.answer(leases, keys, served));
       },
       showState: (shown) => void this.#states.show(shown),
@@ -405,7 +407,8 @@ class NodeRuntime implements NodeHandle {
     this.#vitals.ticked(now);
     if (needsProbes(this.state)) this.#vitals.probe();
     this.#changes.look(now);
-    const space = { disk: this.#log.space(), dataBytes: this.#versions.index.bytes };
+    const { bytes: dataBytes, pastVersions } = this.#versions.index;
+    const space = { disk: this.#log.space(), dataBytes, pastVersions };
     this.#loop.give({ type: 'Ticked', now, wall: this.#clock.wall(), space });
     const uses = this.#tickets.report(now);
     if (uses.length > 0) this.#loop.give({ type: 'TokensUsed', uses, now });

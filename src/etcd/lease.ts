@@ -46,11 +46,10 @@ export async function keepLeaseAlive(
   { ID }: LeaseKeepAliveRequest,
 ): Promise<LeaseKeepAliveResponse> {
   const id = ownLease(ID);
-  const [revision, lease] = await Promise.all([
-    newestRevision(call),
-    id && found(call.run('keepLeaseAlive', { id })),
-  ]);
-  return { header: call.header(revision), ID, TTL: lease ? lease.ttlSeconds : 0 };
+  const lease = id === undefined ? undefined : await found(call.run('keepLeaseAlive', { id }));
+  // A head of 0.2.0 names no revision.
+  const revision = lease?.served?.revision ?? (await newestRevision(call));
+  return { header: call.header(revision), ID, TTL: lease?.ttlSeconds ?? 0 };
 }
 
 /** A lease that has ended is no error: its time is -1. */

@@ -45,7 +45,7 @@ export interface Served {
   readonly watermark: number;
   readonly askedTail: boolean;
   readonly chainId: number;
-  /** Only of a local read, and of a get that asks for it: the revision of the state that it was answered from. */
+  /** Only of a local read, a keepalive, and a get that asks for it: the revision of the state that it was answered from. */
   readonly revision?: number | undefined;
 }
 
