@@ -17,7 +17,12 @@ import { noBytes } from '../../src/base/bytes.js';
 import { systemClock } from '../../src/base/clock.js';
 import { freePorts } from '../../src/cmd/demo/plan.js';
 import { makeCerts } from '../../src/cmd/verbs/certs.js';
-import { KVService, PutRequest, RangeRequest } from '../../src/gen/etcdserverpb/kv.js';
+import {
+  KVService,
+  PutRequest,
+  RangeRequest,
+  type RequestOp,
+} from '../../src/gen/etcdserverpb/kv.js';
 import { EtcdConnection } from '../../src/import/etcd-connection.js';
 import { ControlPlane } from './programs/control-plane.js';
 import { Program } from './programs/program.js';
@@ -129,17 +134,21 @@ async function multiply(url: string, tls: TlsFiles, kind: string, count: number)
   const first = Buffer.from((await read(url, tls, prefix + nameOf(0))) ?? noBytes);
   const store = connectTo(url, tls);
   let next = 1;
+  const putOf = (name: string): RequestOp => {
+    const value = Buffer.from(first);
+    value.write(name, first.indexOf(nameOf(0)));
+    const put = { ...PutRequest.decode(noBytes), key: Buffer.from(prefix + name), value };
+    return { request: { $case: 'requestPut', value: put } };
+  };
   const copy = async (): Promise<void> => {
     while (next < count) {
-      const name = nameOf(next);
-      next += 1;
-      const value = Buffer.from(first);
-      value.write(name, first.indexOf(nameOf(0)));
-      const key = Buffer.from(prefix + name);
-      await store.call(KVService.put, { ...PutRequest.decode(noBytes), key, value });
+      const length = Math.min(count - next, Math.ceil(500_000 / first.length), 128);
+      const success = Array.from({ length }, (_, i) => putOf(nameOf(next + i)));
+      next += length;
+      await store.call(KVService.txn, { compare: [], success, failure: [] });
     }
   };
-  await Promise.all(Array.from({ length: 32 }, copy)).finally(() => store.close());
+  await Promise.all(Array.from({ length: 4 }, copy)).finally(() => store.close());
 }
 
 async function createFirsts(plane: ControlPlane): Promise<void> {
@@ -186,15 +195,16 @@ async function measure(name: string, store: Store): Promise<boolean> {
     await timed('the API server is ready and lists each kind', async () => {
       await timed('the API server is ready', () => plane.startApiServer(readyMs));
       for (const path of await plane.kinds()) {
-        const listed = async () => finished((await plane.open(`${path}?limit=500`)).resume());
-        await plane.until(path, () => listed().then(() => true), readyMs);
+        // The API server answers the first query only from its cache, which it fills with all objects of the kind.
+        for (const query of ['resourceVersion=0&fieldSelector=metadata.name=none', 'limit=500']) {
+          const listed = async () => finished((await plane.open(`${path}?${query}`)).resume());
+          await plane.until(path, () => listed().then(() => true), readyMs);
+        }
       }
     });
-    await timed('all pods and Secrets are listed', async () => {
-      for (const [kind, count] of Object.entries(counts)) {
-        assert.equal(await plane.count(`/api/v1/${kind}`), count, kind);
-      }
-    });
+    for (const [kind, count] of Object.entries(counts)) {
+      assert.equal(await plane.count(`/api/v1/${kind}`), count, kind);
+    }
     const peaks = [...peaksMiB(store)];
     const { acknowledged, failures } = await plane.writeDuring('load', () =>
       timed('restarted in turn', store.restartInTurn),

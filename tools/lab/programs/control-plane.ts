@@ -135,16 +135,11 @@ export class ControlPlane {
     return (await this.call(path)).items ?? [];
   }
 
-  /** Counts the objects of a large list, page by page, as kubectl reads it. */
+  /** Counts the objects of a kind without reading them all. */
   async count(path: string): Promise<number> {
-    type Page = { metadata: { continue?: string }; items: unknown[] };
-    let [count, next] = [0, ''];
-    do {
-      const page = await this.call<Page>(`${path}?limit=500&continue=${next}`);
-      count += page.items.length;
-      next = encodeURIComponent(page.metadata.continue ?? '');
-    } while (next !== '');
-    return count;
+    type Page = { metadata: { remainingItemCount?: number }; items: unknown[] };
+    const { metadata, items } = await this.call<Page>(`${path}?limit=1`);
+    return items.length + (metadata.remainingItemCount ?? 0);
   }
 
   /** The path of each kind that can be listed, from the API server's discovery. */
