@@ -67,7 +67,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   proxy: ['flow', 'auth', 'data', 'wire', 'rpc', 'retry', 'telemetry'],
   net: ['data', 'wire', 'rpc'],
   api: ['auth', 'data', 'wire', 'rpc', 'retry', 'telemetry', 'proxy', 'net/http'],
-  etcd: ['data', 'wire', 'rpc', 'retry', 'locks', 'net/http'],
+  etcd: ['data', 'wire', 'rpc', 'retry', 'telemetry', 'locks', 'net/http'],
   console: ['proxy', 'api', 'net/http'],
   client: ['auth', 'data', 'wire', 'rpc', 'retry', 'locks', 'net'],
   import: ['auth', 'data', 'etcd', 'client'],
