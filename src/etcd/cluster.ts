@@ -22,7 +22,7 @@ import { needConfirmedRoot, needRoot, needUser } from './callers.js';
 import { EtcdError, etcdError } from './errors.js';
 import { serializable, stalledWaitMs } from './find-key.js';
 import { memberIdOf } from './header.js';
-import { hashKeys } from './maintenance.js';
+import { alarm, hashKeys, spaceOfHead } from './maintenance.js';
 import { chainAnswers, newestRevision, newestState } from './revision.js';
 import { type Describe, membersOf, type ServerDirectory } from './servers.js';
 import { type UnaryCall, unary } from './unary-calls.js';
@@ -50,6 +50,7 @@ export function clusterCalls(options: ClusterOptions): readonly UnaryCall[] {
   return [
     unary(ClusterService.memberList, (call) => listMembers(call, options)),
     unary(MaintenanceService.status, (call) => status(call, options)),
+    unary(MaintenanceService.alarm, (call, request) => alarm(call, request, options)),
     unary(MaintenanceService.hashKv, (call, { revision }) => hashOwnKeys(call, revision, options)),
     unary(MaintenanceService.hash, async (call) => {
       const { header, hash } = await hashOwnKeys(call, 0, options);
@@ -162,7 +163,7 @@ async function defragment(call: Call, options: ClusterOptions): Promise<Defragme
 async function status(call: Call, options: ClusterOptions): Promise<StatusResponse> {
   await needUser(call);
   // The strong read comes first: it lets a serving node commit what was acknowledged before this call.
-  const isAnswered = await chainAnswers(call, waitMs);
+  const [isAnswered, space] = await Promise.all([chainAnswers(call, waitMs), spaceOfHead(options)]);
   const own = await ownState(call, options);
   const [head] = isAnswered || own.hasReadLease ? servingOf(call.server.view) : [];
   const header = call.header(own.revision);
@@ -171,14 +172,17 @@ async function status(call: Call, options: ClusterOptions): Promise<StatusRespon
     version: etcdVersion,
     storageVersion,
     leader: head === undefined ? '0' : memberIdOf(head.id),
-    errors: head === undefined ? [etcdError('noLeader').message] : [],
+    errors: [
+      ...(head === undefined ? [etcdError('noLeader').message] : []),
+      ...space.alarms.map(({ memberID }) => `memberID:${memberID} alarm:NOSPACE `),
+    ],
     raftIndex: own.index,
     raftAppliedIndex: own.watermark,
     raftTerm: header.raftTerm,
     // `etcdctl endpoint status` divides by the size.
     dbSize: Math.max(1, own.storeBytes),
     dbSizeInUse: Math.max(1, own.liveBytes),
-    dbSizeQuota: 0,
+    dbSizeQuota: space.quotaBytes,
     isLearner: false,
     downgradeInfo: { enabled: false, targetVersion: '' },
   };

@@ -1,7 +1,6 @@
 import { AuthService } from '../gen/etcdserverpb/auth.js';
 import { KVService } from '../gen/etcdserverpb/kv.js';
 import { LeaseService } from '../gen/etcdserverpb/lease.js';
-import { MaintenanceService } from '../gen/etcdserverpb/maintenance.js';
 import type { Definition } from '../rpc/method.js';
 import { authenticate, authStatus, disableAuth, enableAuth } from './auth.js';
 import type { Call } from './call.js';
@@ -9,7 +8,6 @@ import { compact } from './compact.js';
 import { deleteRange } from './delete-range.js';
 import type { Piece } from './encoded.js';
 import { grantLease, leaseTimeToLive, listLeases, revokeLease } from './lease.js';
-import { alarm } from './maintenance.js';
 import { put } from './put.js';
 import { range } from './range.js';
 import {
@@ -57,7 +55,6 @@ export const unaryCalls: readonly UnaryCall[] = [
   unary(LeaseService.leaseRevoke, revokeLease),
   unary(LeaseService.leaseTimeToLive, leaseTimeToLive),
   unary(LeaseService.leaseLeases, listLeases),
-  unary(MaintenanceService.alarm, alarm),
   unary(AuthService.authStatus, authStatus),
   unary(AuthService.authenticate, authenticate),
   unary(AuthService.authEnable, enableAuth),

@@ -279,16 +279,19 @@ export class RocksEngine implements StorageEngine {
     const isSame = write !== undefined && write === this.#oldest.write;
     this.#oldest = { write, checks: isSame ? this.#oldest.checks + 1 : 0 };
     if (this.#oldest.checks >= hungChecks) {
-      this.#fail(`a write to the store in ${this.#dir} has not ended for a minute`);
+      this.#fail(`a write to the store in ${this.#dir} has not ended for a minute`, {
+        hung: 'true',
+      });
     } else if (this.property('rocksdb.background-errors') > 0) {
       this.#fail(`RocksDB could not write a table of the store in ${this.#dir} in the background`);
     }
   }
 
-  #fail(what: string): void {
+  #fail(what: string, metadata: Readonly<Record<string, string>> = {}): void {
     this.#failure ??= new KeychainError(
       'INTERNAL',
       `${what}: look at the disk and its free space, then start this process again`,
+      metadata,
     );
     for (const reject of this.#writes) reject(this.#failure);
   }

@@ -264,6 +264,13 @@ function etcdMetrics(
       return read({ id: node.id, view: proxy.view, own: describe(), lacksMajority });
     });
   }
+  metrics.gauge(
+    'etcd_server_quota_backend_bytes',
+    'The quota; without one there is no series.',
+    () => {
+      return node.current?.state.bounds.quotaBytes ?? [];
+    },
+  );
   let heads = 0;
   const heads$ = proxy.view$.pipe(
     map(headOf),

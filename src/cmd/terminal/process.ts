@@ -17,6 +17,11 @@ export function fatal(log: Logger): (error: unknown) => void {
     const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
     const reason = error instanceof KeychainError ? error.reason : 'INTERNAL';
     log.fatal({ reason }, error instanceof KeychainError ? error.message : text);
+    if (error instanceof KeychainError && 'hung' in error.metadata) {
+      // An exit would wait for the thread that hangs. The first process of a container ignores its own SIGKILL, and aborts.
+      process.kill(process.pid, 'SIGKILL');
+      process.abort();
+    }
     process.exit(exitCodes.failed);
   };
 }

@@ -1,0 +1,78 @@
+import { randomBytes } from 'node:crypto';
+import { statSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import type { StatusReport } from '../../src/proxy/status.js';
+import { Lab } from '../../tools/lab/processes/cluster.js';
+
+/* A cluster reaches its quota, and recovers as etcd's manual describes it. */
+
+const quotaBytes = 2 << 20;
+const lab = await Lab.start({ servers: 3, args: ['--quota-backend-bytes', `${quotaBytes}`] });
+t.teardown(() => lab.stop());
+const client = lab.client();
+const { http, dataDir } = lab.named('server-2');
+const value = (): Uint8Array => randomBytes(256 << 10);
+
+async function etcd<Answer = Record<string, unknown>>(
+  path: string,
+  body: object = {},
+): Promise<Answer> {
+  const request = { method: 'POST', body: JSON.stringify(body) };
+  return (await (await fetch(`http://${http}/v3/${path}`, request)).json()) as Answer;
+}
+
+async function status(): Promise<StatusReport> {
+  return (await (await fetch(`http://${http}/v1/status`)).json()) as StatusReport;
+}
+
+t.test('status has the vitals of each node, and each has a reserve', async (t) => {
+  await client.put('first', 'write');
+  await lab.until('syncs are reported', async () => (await status()).nodes.every((n) => n.syncMs));
+  for (const node of (await status()).nodes) {
+    t.ok(
+      0 < Number(node.diskFreeBytes) && Number(node.diskFreeBytes) <= Number(node.diskTotalBytes),
+    );
+    t.ok(Number(node.uptimeMs) > 0 && Number(node.residentBytes) > 10e6);
+  }
+  t.ok(statSync(join(dataDir, 'node', 'reserve')).size >= 1 << 20);
+});
+
+t.test('at the quota, puts and grants are refused, and all else goes on', async (t) => {
+  const { ID } = await etcd('lease/grant', { TTL: 600 });
+  for (let i = 0; i < 8; i += 1) await client.put(`data/${i}`, value());
+  await t.rejects(client.put('data/more', 'x'), {
+    reason: 'DISK_FULL',
+    message: /quota of 2097152/,
+  });
+  const exceeded = { message: 'etcdserver: mvcc: database space exceeded' };
+  t.match(await etcd('kv/put', { key: btoa('data/more'), value: btoa('x') }), exceeded);
+  t.match(await etcd('lease/grant', { TTL: 600 }), exceeded);
+  t.match(await etcd('lease/keepalive', { ID }), { result: { TTL: '600' } });
+  t.match(await etcd('kv/range', { key: btoa('data/0'), keys_only: true }), { count: '1' });
+  await lab.until('the alarm is reported', async () => (await status()).noSpace !== '');
+  t.match((await status()).problems, [{ kind: 'no-space', message: /--quota-bytes/ }]);
+  t.match(await etcd('maintenance/alarm'), { alarms: [{ alarm: 'NOSPACE' }] });
+  t.match(await etcd('maintenance/status'), {
+    errors: [/alarm:NOSPACE/],
+    dbSizeQuota: `${quotaBytes}`,
+  });
+  t.match(
+    await (await fetch(`http://${http}/metrics`)).text(),
+    /^etcd_server_quota_backend_bytes.* 2097152$/m,
+  );
+  t.match(await etcd('maintenance/alarm', { action: 'ACTIVATE' }), {
+    message: /cannot be activated/,
+  });
+});
+
+t.test('after a deletion and a compaction the alarm ends, and writes resume', async (t) => {
+  const range = { key: btoa('data/'), range_end: btoa('data0') };
+  const { header } = await etcd<{ header: { revision: string } }>('kv/deleterange', range);
+  await t.rejects(client.put('data/more', 'x'), /quota/, 'history still counts');
+  await etcd('kv/compaction', { revision: header.revision });
+  t.notOk((await etcd('maintenance/alarm', { action: 'DEACTIVATE', alarm: 'NOSPACE' }))['message']);
+  await lab.until('the cluster is healthy', async () => (await status()).healthy);
+  t.notOk((await etcd('maintenance/alarm'))['alarms']);
+  await t.resolves(client.put('data/more', value()));
+});
