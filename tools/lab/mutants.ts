@@ -72,6 +72,10 @@ const roomTests: Readonly<Record<string, readonly string[]>> = {
   log: ['log/damage.test.js', 'log/data-folder.test.js', 'log/engine.test.js'],
   retry: ['retry/retry.test.js', 'retry/request-ids.test.js', 'proxy/watches.test.js'],
   etcd: ['etcd/watch-stream.test.js'],
+  locks: ['locks/locks.test.js', 'locks/elections.test.js'],
+  proxy: ['proxy/runtime.test.js'],
+  server: ['cmd/lost-folder.test.js', 'integration/transports.test.js'],
+  rpc: ['integration/transports.test.js'],
   wire: ['wire/watch-parts.test.js'],
 };
 

@@ -1728,6 +1728,136 @@ const sickMembers: readonly Mutant[] = [
   ),
 ];
 
+/** The way from a client to the chain: guard, etcd's API, locks, proxy, and the assembly of a server. */
+const serving: readonly Mutant[] = [
+  one(
+    'a put of etcd names the revision before it',
+    'R21',
+    'etcd/put.ts',
+    'return { header: call.header(revision), prevKv: undefined };',
+    'return { header: call.header(revision - 1), prevKv: undefined };',
+  ),
+  one(
+    'a transaction of etcd always says that it has succeeded',
+    'R22',
+    'etcd/txn.ts',
+    '{ header: call.header(revision), succeeded, responses };',
+    '{ header: call.header(revision), succeeded: true, responses };',
+  ),
+  one(
+    'a transaction of etcd loses its comparisons',
+    'R22',
+    'etcd/txn.ts',
+    'compare: request.compare.map(conditionOf),',
+    'compare: [],',
+  ),
+  one(
+    'a linearizable range is read like a serializable one',
+    'R21',
+    'etcd/range.ts',
+    'if (!request.serializable) return answer(call, request, {});',
+    'if (!request.serializable) return answer(call, request, { local: true });',
+  ),
+  one(
+    'a list that ends at its limit promises more keys',
+    'etcd’s API',
+    'etcd/range.ts',
+    'const more = limit > 0 && count > limit;',
+    'const more = limit > 0 && count >= limit;',
+  ),
+  one(
+    'a call of etcd loses its token',
+    'R28',
+    'etcd/methods.ts',
+    '    token: call.token,',
+    '    token: undefined,',
+  ),
+  one(
+    'the second in the queue gets the lock, too',
+    'one holder',
+    'locks/place.ts',
+    'if (older.length < holders) return;',
+    'if (older.length <= holders) return;',
+  ),
+  one(
+    'a contender without a place gets the lock',
+    'one holder',
+    'locks/place.ts',
+    'if (own?.createRevision !== place.revision) throw noSuchLease();',
+    'void own;',
+  ),
+  one(
+    'a former leader still proclaims',
+    'one leader',
+    'locks/place.ts',
+    'store.txn({ compare: [isThere(place)], success })',
+    'store.txn({ compare: [], success })',
+  ),
+  one(
+    'a proxy takes the views of another cluster',
+    'one cluster',
+    'proxy/runtime.ts',
+    'if (own === undefined || isSameCluster(view, own)) return true;',
+    'if (own === undefined || view.epoch >= 0) return true;',
+  ),
+  one(
+    'a proxy passes invalid operations on',
+    'limits',
+    'proxy/runtime.ts',
+    'const invalid = validateOperation(asked, this.#options.limits);',
+    "const invalid = [new KeychainError('INTERNAL', '')].at(1);",
+  ),
+  one(
+    'a proxy forgets that the cluster needs users',
+    'R28',
+    'proxy/runtime.ts',
+    'this.needsUsers = needsUsersBy(result) ?? this.needsUsers;',
+    'void needsUsersBy;',
+  ),
+  one(
+    'a coordinator votes again with an empty directory',
+    'Raft figure 2',
+    'server/admission.ts',
+    'if (answers.some((answer) => hasVoted(answer, own))) {',
+    "if (answers.some((answer) => hasVoted(answer, own)) && id === '') {",
+  ),
+  one(
+    'a copy of a coordinator starts beside it',
+    'one vote',
+    'server/admission.ts',
+    "if (registered === '' || registered === address) return;",
+    "if (registered === '' || registered !== address) return;",
+  ),
+  one(
+    'a replacement keeps the coordinator that was lost',
+    '--replace',
+    'server/place.ts',
+    'if (options.replace !== undefined) await giveUp(options.replace, options, verbs);',
+    'void giveUp;',
+  ),
+  one(
+    'a server stops its node before the last calls of clients',
+    'SIGTERM',
+    'server/server.ts',
+    'this.#proxy?.watches.close();',
+    'this.#proxy?.watches.close();\nnode?.stop(false);',
+  ),
+  one(
+    'the guard asks nobody about the calls of operators',
+    'R28',
+    'rpc/guard.ts',
+    'if (rule?.isForOperators !== true) return method.run(call, request);',
+    'if (rule?.isPublic !== true || rule.isForOperators !== true) return method.run(call, request);',
+  ),
+  one(
+    'a range keeps its part of the budget for nobody',
+    'bounded memory',
+    'rpc/response-budget.ts',
+    'if (!this.isIdle || !this.#fits(bytes)) return this.#loadAgain(call, read, bytes);',
+    'void this.#loadAgain;',
+  ),
+];
+
 export const mutants: readonly Mutant[] = [
   ...raft,
   ...coordinator,
@@ -1738,6 +1868,7 @@ export const mutants: readonly Mutant[] = [
   ...store,
   ...users,
   ...sickMembers,
+  ...serving,
 ];
 
 /** Not a defect to find: turns all assertions off. */
