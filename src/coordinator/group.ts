@@ -8,6 +8,7 @@ import type {
 } from '../gen/keychaindb/v1/coordinator.js';
 import type { GroupChange } from '../gen/keychaindb/v1/raft.js';
 import type { ProposeOutcome, RaftMember } from '../raft/raft.js';
+import type { Copies } from './copies.js';
 import { noLeaderMs, noLeaderMsMax } from './limits.js';
 import { checkMember } from './registry/member-name.js';
 import { encodeRegistry } from './registry/snapshot.js';
@@ -22,6 +23,7 @@ export interface GroupOptions {
   readonly clock: Clock;
   readonly version: string;
   readonly askStatus: AskStatus;
+  readonly copies?: Pick<Copies, 'place'>;
 }
 
 /** Milliseconds that another coordinator may take to answer with its status. */
@@ -122,10 +124,20 @@ export class CoordinatorGroup {
   }
 
   #own(): CoordinatorStatus {
-    const { raft, version } = this.#options;
+    const { raft, version, copies } = this.#options;
     const { id, role, term, leader, commit, applied, last, first, snapshot } = raft.status;
     const log = { commit, applied, last: last.index, first, snapshot };
-    return { ...silent, id, answered: true, role, term, leader: leader ?? '', ...log, version };
+    return {
+      ...silent,
+      id,
+      answered: true,
+      role,
+      term,
+      leader: leader ?? '',
+      ...log,
+      version,
+      copy: copies?.place,
+    };
   }
 
   /** Tries a change again if it was refused only for the moment. */

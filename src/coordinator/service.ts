@@ -6,12 +6,14 @@ import type { Handshake } from '../rpc/handshake.js';
 import { type Definition, type Method, stream, unary } from '../rpc/method.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
 import { repeatingViews } from '../wire/view-streams.js';
+import type { Copies } from './copies.js';
 import type { CoordinatorGroup } from './group.js';
 import type { CoordinatorHandle } from './runtime.js';
 
 export interface CoordinatorParts {
   readonly coordinator: CoordinatorHandle;
   readonly group: CoordinatorGroup;
+  readonly copies: Copies;
   readonly clock: Clock;
   readonly meter: RequestMeter;
   readonly handshake: Pick<Handshake, 'refused'>;
@@ -22,7 +24,7 @@ const service = CoordinatorService;
 
 /** The Coordinator service. Any coordinator answers every method. */
 export function coordinatorMethods(parts: CoordinatorParts): readonly Method[] {
-  const { coordinator, group, clock, handshake, timing } = parts;
+  const { coordinator, group, copies, clock, handshake, timing } = parts;
   const { operator } = coordinator;
   const counted = countedMethods(parts);
   /** A method that changes something. Its response is empty. */
@@ -56,7 +58,10 @@ export function coordinatorMethods(parts: CoordinatorParts): readonly Method[] {
       ...coordinator.chainStatus(),
       refused: handshake.refused,
     })),
-    counted(service.clusterStatus, ({ local }) => group.status(local)),
+    counted(service.clusterStatus, async ({ local, caller }) => ({
+      isCopy: copies.heard(caller),
+      ...(await group.status(local)),
+    })),
     counted(service.snapshotCluster, (_request, ms) => group.snapshot(ms)),
     stream(service.watchViews, (_call, channel) => views(channel)),
     stream(service.heartbeat, (_call, channel) => coordinator.acceptHeartbeat(channel)),

@@ -24,6 +24,7 @@ export const problemKinds = [
   'coordinator-silent',
   'coordinator-learning',
   'coordinator-behind',
+  'coordinator-copied',
   'coordinators-few',
   'no-chain',
   'chain-short',
@@ -354,7 +355,7 @@ function recoveryStep(situation: Situation): Step[] {
 
 /** @param server the id of the server that the coordinator runs in; its node has no problem */
 function coordinatorProblem(
-  { id: ownId, address, answered, learner, lag }: CoordinatorStatus,
+  { id: ownId, address, answered, learner, lag, copy }: CoordinatorStatus,
   server: string | undefined,
   situation: Situation,
 ): Problem | undefined {
@@ -373,6 +374,16 @@ function coordinatorProblem(
     );
     const steps = hasMajority(situation) ? [start, remove] : [start];
     return lasting('coordinator-silent', id, `${name} does not answer`, steps);
+  }
+  if (copy !== undefined) {
+    const text =
+      'stop the copy: two votes of one id can elect two leaders. Start it under another --id, with an empty --data-dir and --join';
+    return lasting(
+      'coordinator-copied',
+      id,
+      `a second process runs as ${name}, on a copy of its data directory (${copy})`,
+      [step(text)],
+    );
   }
   if (learner)
     return passing('coordinator-learning', id, `${name} catches up, and has no vote yet`);

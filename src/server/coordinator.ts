@@ -5,6 +5,7 @@ import { recordLevelKnown } from '../base/record-level.js';
 import { commandLine } from '../base/shell-command.js';
 import { version } from '../base/version.js';
 import { auditMembers } from '../coordinator/audit-members.js';
+import { Copies } from '../coordinator/copies.js';
 import { CoordinatorGroup } from '../coordinator/group.js';
 import { coordinatorMetrics } from '../coordinator/metrics.js';
 import {
@@ -71,7 +72,8 @@ export class CoordinatorRole {
   readonly #voter: Voter;
   readonly #config: ServerConfig;
   readonly #host: Host;
-  readonly #cancels: readonly Cancel[];
+  readonly #copies: Copies;
+  readonly #cancels: Cancel[];
 
   /** Rejects if the log is damaged, or if this coordinator must not vote with it. */
   static async start(
@@ -124,7 +126,10 @@ export class CoordinatorRole {
     const meter = new RequestMeter();
     coordinatorMetrics(metrics, raft, coordinator, meter);
     storageMetrics(metrics, folder.engine);
+    this.#copies = copiesOf(voter, config, host);
+    const copies = this.#copies;
     const group = new CoordinatorGroup({
+      copies,
       raft,
       registry,
       clock,
@@ -132,7 +137,7 @@ export class CoordinatorRole {
       askStatus: own.ask,
     });
     this.methods = [
-      ...coordinatorMethods({ coordinator, group, clock, meter, handshake, timing }),
+      ...coordinatorMethods({ coordinator, group, copies, clock, meter, handshake, timing }),
       stream(RaftService.messages, (_call, channel) => raft.accept(channel)),
       prepareMethod(id, recordLevel, raise),
     ];
@@ -151,6 +156,7 @@ export class CoordinatorRole {
 
   /** Call this when the process listens: the leader of a running group dials a coordinator that joins. */
   begin(): void {
+    this.#cancels.push(this.#copies.begin());
     const { join } = this.#voter.own;
     if (join !== undefined) joinGroup(this.#voter, join, this.#host).catch(this.#host.fatal);
   }
@@ -167,6 +173,18 @@ export class CoordinatorRole {
     await raft.close();
     await this.#voter.log.close();
   }
+}
+
+function copiesOf({ own, raft }: Voter, { peers }: ServerConfig, host: Host): Copies {
+  const { clock, random, network, telemetry } = host;
+  const { id, dataDir } = own;
+  return new Copies({
+    own: { id, nonce: random.bytes(8), place: `${peers?.listen}, ${dataDir}` },
+    clock,
+    network,
+    address: () => raft.status.group.members.find((member) => member.id === id)?.address,
+    report: (message) => telemetry.log.error({ reason: 'MEMBER_EXISTS' }, message),
+  });
 }
 
 async function startVoter(plan: CoordinatorPlan, config: ServerConfig, host: Host): Promise<Voter> {

@@ -309,6 +309,17 @@ export interface RoundTrip {
 export interface ClusterStatusRequest {
   /** Only what this coordinator knows of itself; else it asks the others too. */
   readonly local: boolean;
+  /** Set by a coordinator that asks the address of its own id. If another process answers there, one of them runs on a copied directory. */
+  readonly caller?: CoordinatorProcess | undefined;
+}
+
+/** One start of a coordinator. */
+export interface CoordinatorProcess {
+  readonly id: string;
+  /** Drawn at the start. */
+  readonly nonce: Uint8Array;
+  /** Where it listens, and its data directory. */
+  readonly place: string;
 }
 
 export interface ClusterStatusResponse {
@@ -322,6 +333,8 @@ export interface ClusterStatusResponse {
    * log says.
    */
   readonly heard: readonly string[];
+  /** The caller has the id of the coordinator that answers, and is another process. */
+  readonly isCopy?: boolean | undefined;
 }
 
 export interface ClusterStatusResponse_MembersEntry {
@@ -350,6 +363,8 @@ export interface CoordinatorStatus {
   /** Committed entries, as far as anybody who answered knows, that it hasn't applied. */
   readonly lag: number;
   readonly version: string;
+  /** The place of a second process with this id, which has asked this one a moment ago. */
+  readonly copy?: string | undefined;
 }
 
 export interface SnapshotClusterRequest {
@@ -2636,13 +2651,16 @@ export const RoundTrip: MessageFns<RoundTrip> = {
 };
 
 function createBaseClusterStatusRequest(): ClusterStatusRequest {
-  return { local: false };
+  return { local: false, caller: undefined };
 }
 
 export const ClusterStatusRequest: MessageFns<ClusterStatusRequest> = {
   encode(message: ClusterStatusRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.local !== false) {
       writer.uint32(8).bool(message.local);
+    }
+    if (message.caller !== undefined) {
+      CoordinatorProcess.encode(message.caller, writer.uint32(18).fork()).join();
     }
     return writer;
   },
@@ -2668,6 +2686,82 @@ export const ClusterStatusRequest: MessageFns<ClusterStatusRequest> = {
             message.local = reader.bool();
             continue;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.caller = CoordinatorProcess.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCoordinatorProcess(): CoordinatorProcess {
+  return { id: "", nonce: noBytes, place: "" };
+}
+
+export const CoordinatorProcess: MessageFns<CoordinatorProcess> = {
+  encode(message: CoordinatorProcess, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.nonce.length !== 0) {
+      writer.uint32(18).bytes(message.nonce);
+    }
+    if (message.place !== "") {
+      writer.uint32(26).string(message.place);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CoordinatorProcess {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCoordinatorProcess() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.nonce = reader.bytes();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.place = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2682,7 +2776,7 @@ export const ClusterStatusRequest: MessageFns<ClusterStatusRequest> = {
 };
 
 function createBaseClusterStatusResponse(): ClusterStatusResponse {
-  return { members: {}, leader: "", term: 0, coordinators: [], heard: [] };
+  return { members: {}, leader: "", term: 0, coordinators: [], heard: [], isCopy: undefined };
 }
 
 export const ClusterStatusResponse: MessageFns<ClusterStatusResponse> = {
@@ -2701,6 +2795,9 @@ export const ClusterStatusResponse: MessageFns<ClusterStatusResponse> = {
     }
     for (const v of message.heard) {
       writer.uint32(122).string(v!);
+    }
+    if (message.isCopy !== undefined) {
+      writer.uint32(48).bool(message.isCopy);
     }
     return writer;
   },
@@ -2759,6 +2856,14 @@ export const ClusterStatusResponse: MessageFns<ClusterStatusResponse> = {
             }
 
             message.heard.push(reader.string());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.isCopy = reader.bool();
             continue;
           }
         }
@@ -2847,6 +2952,7 @@ function createBaseCoordinatorStatus(): CoordinatorStatus {
     snapshot: 0,
     lag: 0,
     version: "",
+    copy: undefined,
   };
 }
 
@@ -2893,6 +2999,9 @@ export const CoordinatorStatus: MessageFns<CoordinatorStatus> = {
     }
     if (message.version !== "") {
       writer.uint32(114).string(message.version);
+    }
+    if (message.copy !== undefined) {
+      writer.uint32(122).string(message.copy);
     }
     return writer;
   },
@@ -3020,6 +3129,14 @@ export const CoordinatorStatus: MessageFns<CoordinatorStatus> = {
             }
 
             message.version = reader.string();
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.copy = reader.string();
             continue;
           }
         }
