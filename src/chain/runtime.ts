@@ -7,7 +7,7 @@ import { recordLevelKnown } from '../base/record-level.js';
 import { whyNotCertified } from '../data/login.js';
 import { validateOperation } from '../data/validate.js';
 import { Loop } from '../flow/loop.js';
-import type { Subscribers, Watcher } from '../flow/subscribers.js';
+import type { Subscribers } from '../flow/subscribers.js';
 import type { InspectResponse, PeerMessage } from '../gen/keychaindb/v1/chain.js';
 import type { CoordinatorPush, NodeHeartbeat, View } from '../gen/keychaindb/v1/coordinator.js';
 import type { Operation, OperationResult } from '../gen/keychaindb/v1/kv.js';
@@ -18,6 +18,7 @@ import { LinkWatch } from '../wire/link-watch.js';
 import { AcceptedStreams } from './accepted-streams.js';
 import { inspect } from './inspect.js';
 import type { NodeHandle, NodeOptions, Removal } from './node.js';
+import { type Followers, nodePipelines } from './pipelines.js';
 import { comparePaceDefault } from './protocol/comparison.js';
 import { haveParted, step } from './protocol/core.js';
 import type { ChainEvent } from './protocol/events.js';
@@ -27,7 +28,7 @@ import { heartbeatOf } from './protocol/report.js';
 import { spaceReport } from './protocol/space.js';
 import type { Remembered } from './protocol/start.js';
 import type { NodeState } from './protocol/state.js';
-import { everyoneIn, mayPeerShow } from './protocol/views.js';
+import { mayPeerShow } from './protocol/views.js';
 import { type Queue, queuesOf } from './queues.js';
 import { acceptOperationStreams } from './requests/operation-streams.js';
 import { PendingOperations } from './requests/pending-operations.js';
@@ -49,7 +50,6 @@ import { Links } from './streams/chain-streams.js';
 import type { ForwardMeter } from './streams/forwarder.js';
 import { Heartbeats } from './streams/heartbeats.js';
 import { Peers } from './streams/peers.js';
-import { blockTimes } from './telemetry/block-times.js';
 import { Hops } from './telemetry/hops.js';
 import { NodeMeter } from './telemetry/meter.js';
 import { NodeTracing } from './telemetry/tracing.js';
@@ -151,6 +151,7 @@ class NodeRuntime implements NodeHandle {
     this.#installer = this.#newInstaller();
     this.#scan = this.#newScan();
     this.#loop = this.#newLoop();
+    this.#loop.follow(nodePipelines(this.#loop, this.#followers()));
     this.acceptPeer = this.#accepted.acceptor(
       watch.acceptor(() => this.#peer(), emptyMessages.peer),
     );
@@ -259,7 +260,6 @@ class NodeRuntime implements NodeHandle {
     return new Loop({
       step: (input) => step(state, this.#requests.current(input), this.#changes),
       log: new NodeLog(state, this.#log),
-      watchers: [this.#followers(), blockTimes(state, this.#hops, this.tracing, this.#clock)],
       effects: this.#effects(),
       turned: (input) => {
         this.#requests.turned(input);
@@ -273,29 +273,20 @@ class NodeRuntime implements NodeHandle {
     });
   }
 
-  /** The parts of the node that follow its events. */
-  #followers(): Watcher<ChainEvent, ChainInput> {
+  #followers(): Followers {
     return {
-      BlockAppended: () => {
-        this.#vitals.syncAsked();
-        this.watches.appended();
-      },
-      PromiseHeld: ({ name, until, now }) => {
-        const askedAt = until - this.state.timing.readLeaseMs;
-        this.#vitals.answered(name.id, now - askedAt, now);
-      },
-      SnapshotInstalled: () => this.watches.appended(),
-      Committed: () => {
-        this.#changes.committed(this.state.ledger, this.#clock.monotonic());
-        if (this.#changes.isFull) this.#storeSoon();
-        this.watches.committed();
-      },
-      Synced: () => this.watches.committed(),
-      DownAcked: ({ synced }) => this.#links.acked(synced.index),
-      LogDropped: () => this.#compaction.dropped(),
-      SnapshotBegun: ({ base }) => this.#installer.begin(this.state.up?.dial ?? 0, base),
-      Activated: ({ view }) =>
-        this.#peers.keepOnly(new Set(everyoneIn(view).map((m) => m.address))),
+      state: this.state,
+      clock: this.#clock,
+      changes: this.#changes,
+      watches: this.watches,
+      links: this.#links,
+      peers: this.#peers,
+      compaction: this.#compaction,
+      installer: this.#installer,
+      hops: this.#hops,
+      tracing: this.tracing,
+      vitals: this.#vitals,
+      storeSoon: () => this.#storeSoon(),
     };
   }
 

@@ -1,5 +1,6 @@
-import { type Observable, Subject } from 'rxjs';
-import { byKind, type Kind, type Subscribers, tell, type Watcher } from './subscribers.js';
+import { merge, type Observable, Subject } from 'rxjs';
+import { assert } from '../base/assert.js';
+import { type Kind, type OfKind, type Subscribers, tell } from './subscribers.js';
 
 /** What a core decides about one input: facts that have happened, and things to do once the facts are stored. */
 export interface Decision<Event, Effect> {
@@ -22,8 +23,6 @@ export interface LoopOptions<Input, Event extends Kind, Effect extends Kind> {
   readonly step: (input: Input) => Decision<Event, Effect>;
   /** Absent: the state is lost when the process ends. */
   readonly log?: EventStore<Event, Effect>;
-  /** Functions that follow the events, in this order, after an event was handed to the log. */
-  readonly watchers?: readonly Watcher<Event, Input>[];
   /** Performs the effects. */
   readonly effects: Subscribers<Effect>;
   /** Called at the end of each turn. */
@@ -33,12 +32,14 @@ export interface LoopOptions<Input, Event extends Kind, Effect extends Kind> {
 }
 
 /**
- * The loop of every process that decides something, one input at a time: step → store the events → tell the watchers → release the
+ * The loop of every process that decides something, one input at a time: step → store the events → run their pipelines → release the
  * effects. If an event has to be on the disk first, the effects of its step wait for the disk.
  */
 export class Loop<Input, Event extends Kind, Effect extends Kind> {
   readonly #options: LoopOptions<Input, Event, Effect>;
-  readonly #watchers: ReturnType<typeof byKind<Event, Input>>;
+  /** The events of each kind that has a follower. */
+  readonly #byKind = new Map<string, Subject<Event>>();
+  #input: Input | undefined;
   /** Inputs that came while another one was being decided. */
   readonly #waiting: Input[] = [];
   #isBusy = false;
@@ -46,15 +47,40 @@ export class Loop<Input, Event extends Kind, Effect extends Kind> {
   /** Pending while effects of earlier steps wait for the disk. */
   #withheld: Promise<void> | undefined;
   #isClosed = false;
+  #hasFailed = false;
 
   constructor(options: LoopOptions<Input, Event, Effect>) {
     this.#options = options;
-    this.#watchers = byKind(options.watchers ?? []);
   }
 
   /** Every event, after it was applied and handed to the log. */
   get events$(): Observable<Event> {
     return this.#events;
+  }
+
+  /** The events of some kinds, after each was applied and handed to the log. Events of other kinds cost the subscriber nothing. */
+  eventsOf<Type extends Event['type']>(...types: readonly Type[]): Observable<OfKind<Event, Type>> {
+    const subjects = types.map((type) => {
+      const subject = this.#byKind.get(type) ?? new Subject<Event>();
+      this.#byKind.set(type, subject);
+      return subject as Observable<Event> as Observable<OfKind<Event, Type>>;
+    });
+    return subjects.length === 1 && subjects[0] !== undefined ? subjects[0] : merge(...subjects);
+  }
+
+  /** The input that has caused the present event. */
+  get input(): Input {
+    assert(this.#input !== undefined, 'only a follower of an event asks for its input');
+    return this.#input;
+  }
+
+  /**
+   * Runs pipelines as a part of each turn, in this order. An error in one of them ends the loop before any effect of the turn leaves. So a
+   * pipeline does its work in `tap`: RxJS would report the error of a subscriber only later.
+   */
+  follow(pipelines: readonly Observable<unknown>[]): void {
+    for (const pipeline of pipelines)
+      pipeline.subscribe({ error: (error: unknown) => this.#fail(error) });
   }
 
   get isClosed(): boolean {
@@ -80,9 +106,15 @@ export class Loop<Input, Event extends Kind, Effect extends Kind> {
     try {
       work();
     } catch (error) {
-      this.#isClosed = true;
-      this.#options.fatal(error);
+      this.#fail(error);
     }
+  }
+
+  #fail(error: unknown): void {
+    if (this.#hasFailed) return;
+    this.#hasFailed = true;
+    this.#isClosed = true;
+    this.#options.fatal(error);
   }
 
   /** Performs effects now. */
@@ -103,11 +135,14 @@ export class Loop<Input, Event extends Kind, Effect extends Kind> {
     const { step, log, turned } = this.#options;
     const { events, effects } = step(input);
     let mustSync = false;
+    this.#input = input;
     for (const event of events) {
       if (log?.store(event) === true) mustSync = true;
-      for (const watch of this.#watchers.get(event.type) ?? []) watch(event, input);
+      this.#byKind.get(event.type)?.next(event);
+      if (this.#hasFailed) return;
       if (this.#events.observed) this.#events.next(event);
     }
+    this.#input = undefined;
     if (log !== undefined && mustSync) this.#withhold(log.settled(), effects);
     else if (log !== undefined && this.#withheld !== undefined) this.#followUp(log, effects);
     else this.release(effects);
@@ -129,3 +164,9 @@ export class Loop<Input, Event extends Kind, Effect extends Kind> {
     this.#withheld = withheld;
   }
 }
+
+/** The part of a loop that pipelines are made from. */
+export type Events<Input, Event extends Kind> = Pick<
+  Loop<Input, Event, never>,
+  'eventsOf' | 'input'
+>;

@@ -5,6 +5,7 @@ import {
   ReplaySubject,
   type Subscription,
   takeUntil,
+  tap,
 } from 'rxjs';
 import { noBytes, toHex } from '../base/bytes.js';
 import type { Cancel, Clock } from '../base/clock.js';
@@ -150,15 +151,13 @@ class RunningProxy implements ProxyHandle {
       telemetry === undefined ? undefined : new ProxyTracing(telemetry, options.random);
     this.#loop = new Loop({
       step: (input) => step(this.state, input),
-      watchers: [
-        ...(this.#tracing === undefined
-          ? []
-          : [this.#tracing.watcher((token) => this.#callers.get(token))]),
-        { ViewSeen: ({ view }) => this.#views.next(view) },
-      ],
       effects: this.#effects(),
       fatal: options.fatal,
     });
+    this.#loop.follow([
+      ...(this.#tracing?.pipelines(this.#loop, (token) => this.#callers.get(token)) ?? []),
+      this.#loop.eventsOf('ViewSeen').pipe(tap(({ view }) => this.#views.next(view))),
+    ]);
     this.view$ = this.#views.pipe(distinctUntilChanged((a, b) => a.epoch === b.epoch));
     this.#watch = allViews$(options.views, options)
       .pipe(

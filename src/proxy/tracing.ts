@@ -1,8 +1,9 @@
+import { type Observable, tap } from 'rxjs';
 import { toHex } from '../base/bytes.js';
 import { reasonStatus } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import { isRead, keysOf, revisionIn, verbOf } from '../data/lookup.js';
-import type { Watcher } from '../flow/subscribers.js';
+import type { Events } from '../flow/loop.js';
 import type { Operation, OperationResult } from '../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../gen/keychaindb/v1/log.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
@@ -105,27 +106,40 @@ export class ProxyTracing {
   }
 
   /** Follows the core's decisions about operations: attempts begin and end. */
-  watcher(callerOf: (token: number) => Caller | undefined): Watcher<ProxyEvent, ProxyInput> {
-    return {
-      AttemptBegun: ({ pending }) => {
-        const { current, operation, history } = pending;
-        if (current === undefined || !isSampled(operation.trace)) return;
-        this.#open.set(pending, { attempt: current, number: history.begun });
-      },
-      AttemptEnded: ({ attempt, outcome }, { now }) => {
-        const error = outcome.type === 'refused' ? outcome.reason : outcome.type;
-        this.#ended(attempt, now, outcome.type === 'answered' ? '' : error);
-      },
-      AttemptAbandoned: ({ attempt }, { now }) => this.#ended(attempt, now, 'no answer in time'),
-      OperationSettled: ({ pending }, { now }) => {
-        const open = this.#open.get(pending);
-        if (open !== undefined) this.#ended(open.attempt, now, 'no answer in time');
-        const caller = callerOf(pending.token);
-        if (caller === undefined) return;
-        caller.request = pending.request;
-        caller.attempts = pending.history.begun;
-      },
-    };
+  pipelines(
+    events: Events<ProxyInput, ProxyEvent>,
+    callerOf: (token: number) => Caller | undefined,
+  ): readonly Observable<unknown>[] {
+    const ended = (attempt: Attempt, error: string): void =>
+      this.#ended(attempt, events.input.now, error);
+    return [
+      events.eventsOf('AttemptBegun').pipe(
+        tap(({ pending }) => {
+          const { current, operation, history } = pending;
+          if (current === undefined || !isSampled(operation.trace)) return;
+          this.#open.set(pending, { attempt: current, number: history.begun });
+        }),
+      ),
+      events.eventsOf('AttemptEnded').pipe(
+        tap(({ attempt, outcome }) => {
+          const error = outcome.type === 'refused' ? outcome.reason : outcome.type;
+          ended(attempt, outcome.type === 'answered' ? '' : error);
+        }),
+      ),
+      events
+        .eventsOf('AttemptAbandoned')
+        .pipe(tap(({ attempt }) => ended(attempt, 'no answer in time'))),
+      events.eventsOf('OperationSettled').pipe(
+        tap(({ pending }) => {
+          const open = this.#open.get(pending);
+          if (open !== undefined) ended(open.attempt, 'no answer in time');
+          const caller = callerOf(pending.token);
+          if (caller === undefined) return;
+          caller.request = pending.request;
+          caller.attempts = pending.history.begun;
+        }),
+      ),
+    ];
   }
 
   /** An operation is over. Records its span if the operation was sampled, or if it is a write that failed or was slow. */

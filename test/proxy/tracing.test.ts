@@ -1,8 +1,8 @@
 import t from 'tap';
-import { byKind } from '../../src/flow/subscribers.js';
+import { Loop } from '../../src/flow/loop.js';
 import type { Operation, OperationResult } from '../../src/gen/keychaindb/v1/kv.js';
 import { step } from '../../src/proxy/routing/core.js';
-import { initialState, type ProxyInput } from '../../src/proxy/routing/state.js';
+import { initialState, type ProxyEvent, type ProxyInput } from '../../src/proxy/routing/state.js';
 import {
   type Caller,
   type NotedWrite,
@@ -57,11 +57,17 @@ class Bench {
 
   do(input: Unclocked<ProxyInput>): void {
     const given = { ...input, now: this.now } as ProxyInput;
-    const { events, effects } = step(this.state, given);
-    const watchers = byKind([this.tracing.watcher((token) => this.callers.get(token))]);
-    for (const event of events) {
-      for (const watch of watchers.get(event.type) ?? []) watch(event, given);
-    }
+    const decision = step(this.state, given);
+    const { effects } = decision;
+    const loop = new Loop<ProxyInput, ProxyEvent, never>({
+      step: () => ({ ...decision, effects: [] }),
+      effects: {},
+      fatal: (error) => {
+        throw error;
+      },
+    });
+    loop.follow(this.tracing.pipelines(loop, (token) => this.callers.get(token)));
+    loop.give(given);
     for (const effect of effects) {
       if (effect.type === 'send') this.sent.push(effect.operation);
       if (effect.type !== 'answer') continue;

@@ -1,0 +1,129 @@
+/*
+ * Everything that follows the events of a node. The pipelines run within the turn of the core, in the order of this file, after the event
+ * was applied and handed to the log. Effects are no events: they stay plain calls (runtime.ts).
+ */
+
+import { filter, map, type Observable, tap } from 'rxjs';
+import type { Clock } from '../base/clock.js';
+import type { Events } from '../flow/loop.js';
+import type { LogBlock } from '../log/event-log.js';
+import { isSampled } from '../wire/trace-context.js';
+import type { ChainEvent } from './protocol/events.js';
+import type { ChainInput } from './protocol/inputs.js';
+import type { NodeState } from './protocol/state.js';
+import { everyoneIn } from './protocol/views.js';
+import { arrivalsOf, oldestArrival } from './requests/arrivals.js';
+import type { CommitChanges } from './store/commit-changes.js';
+import type { Compaction } from './store/compaction.js';
+import type { Installer } from './store/install.js';
+import type { Links } from './streams/chain-streams.js';
+import type { Peers } from './streams/peers.js';
+import type { Hops } from './telemetry/hops.js';
+import { type NodeTracing, placeIn } from './telemetry/tracing.js';
+import type { Vitals } from './vitals.js';
+import type { Watches } from './watches/watches.js';
+
+type NodeEvents = Events<ChainInput, ChainEvent>;
+
+export interface Followers {
+  readonly state: NodeState;
+  readonly clock: Clock;
+  readonly changes: CommitChanges;
+  readonly watches: Watches;
+  readonly links: Links;
+  readonly peers: Peers;
+  readonly compaction: Compaction;
+  readonly installer: Installer;
+  readonly hops: Hops;
+  readonly tracing: NodeTracing;
+  readonly vitals: Vitals;
+  /** Stores the committed changes in a later turn. */
+  storeSoon(): void;
+}
+
+export function nodePipelines(
+  events: NodeEvents,
+  parts: Followers,
+): readonly Observable<unknown>[] {
+  return [...ofData(events, parts), ...ofChain(events, parts), ...ofTelemetry(events, parts)];
+}
+
+/** The store and the watches. */
+function ofData(events: NodeEvents, parts: Followers): readonly Observable<unknown>[] {
+  const { state, clock, changes, watches, compaction, installer } = parts;
+  return [
+    events.eventsOf('Committed').pipe(
+      tap(() => changes.committed(state.ledger, clock.monotonic())),
+      filter(() => changes.isFull),
+      tap(() => parts.storeSoon()),
+    ),
+    events.eventsOf('BlockAppended', 'SnapshotInstalled').pipe(tap(() => watches.appended())),
+    events.eventsOf('Committed', 'Synced').pipe(tap(() => watches.committed())),
+    events.eventsOf('LogDropped').pipe(tap(() => compaction.dropped())),
+    events
+      .eventsOf('SnapshotBegun')
+      .pipe(tap(({ base }) => installer.begin(state.up?.dial ?? 0, base))),
+  ];
+}
+
+/** The neighbours. Nothing here sends a block on: the forwarder follows the log, and acknowledgments open its window. */
+function ofChain(events: NodeEvents, { links, peers }: Followers): readonly Observable<unknown>[] {
+  return [
+    events.eventsOf('DownAcked').pipe(tap(({ synced }) => links.acked(synced.index))),
+    events.eventsOf('Activated').pipe(
+      map(({ view }) => new Set(everyoneIn(view).map(({ address }) => address))),
+      tap((addresses) => peers.keepOnly(addresses)),
+    ),
+  ];
+}
+
+/** Traces, metrics and vitals: when a block reaches each stage, and what changes the view. */
+function ofTelemetry(events: NodeEvents, parts: Followers): readonly Observable<unknown>[] {
+  const { state, clock, hops, tracing, vitals } = parts;
+  return [
+    events.eventsOf('BlockAppended').pipe(tap(() => vitals.syncAsked())),
+    events.eventsOf('PromiseHeld').pipe(
+      tap(({ name, until, now }) => {
+        const askedAt = until - state.timing.readLeaseMs;
+        vitals.answered(name.id, now - askedAt, now);
+      }),
+    ),
+    events
+      .eventsOf('BlockAppended')
+      .pipe(tap(({ block }) => noteAppend(parts, block, events.input))),
+    events.eventsOf('SuffixCut').pipe(tap(({ after }) => hops.cut(after.index))),
+    events.eventsOf('SnapshotBegun').pipe(tap(() => hops.cut(0))),
+    events
+      .eventsOf('Synced')
+      .pipe(tap(({ through }) => hops.sync(through.index, events.input.now))),
+    events
+      .eventsOf('DownAcked')
+      .pipe(tap(({ synced }) => hops.ack(synced.index, events.input.now))),
+    events
+      .eventsOf('Committed')
+      .pipe(tap(({ through }) => hops.commit(through.index, clock.monotonic()))),
+    events
+      .eventsOf('Activated', 'AuthorityTaken')
+      .pipe(tap((event) => tracing.changed(event, clock.monotonic()))),
+    events.eventsOf('ViewSeen').pipe(tap((event) => tracing.changed(event, event.now))),
+  ];
+}
+
+function noteAppend(
+  { state, clock, hops, tracing }: Followers,
+  block: LogBlock,
+  input: ChainInput,
+): void {
+  const { active, self } = state;
+  if (active === undefined) return;
+  // Sampled writes are recorded as spans. Writes that only carry a trace are looked up in the log later.
+  const isTraced = block.entries.some(({ trace }) => trace.byteLength > 0 && !isSampled(trace));
+  // A block that is committed elsewhere already is only caught up with: its times are not those of a write.
+  const isLate =
+    input.type === 'PredecessorSaid' && (input.message.watermark?.index ?? 0) >= block.end.index;
+  const isKept = !isLate && tracing.isOn && block.entries.some(({ trace }) => isSampled(trace));
+  const arrivals = isKept ? arrivalsOf(input, block.entries) : [];
+  const times = { arrived: oldestArrival(input), now: clock.monotonic() };
+  const place = tracing.place ?? placeIn(active, self);
+  hops.append(block, place, times, isTraced, isKept, arrivals);
+}
