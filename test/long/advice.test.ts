@@ -215,7 +215,7 @@ t.test('separate processes that die', { timeout }, async (t) => {
 
 t.test('a slow disk', { ...needs('strace'), timeout }, async (t) => {
   const operator = await Operator.of(t, { servers: 3 });
-  const cure = slowDisk(t, operator, 'server-3', '500ms');
+  const cure = slowDisk(t, operator, 'server-3', '2s');
   const { command } = await operator.step('node-slow', /admit it at once/);
   await cure();
   operator.shell(command);
