@@ -118,6 +118,13 @@ t.test('one slow second in four never adds up', async (t) => {
   for (let i = 0; i < 30; i += 1) t.equal(leader.run(1, { b: slowDisk }) + leader.run(3), '');
 });
 
+t.test('peaks of its peers delay the eviction of a slow disk, but do not prevent it', async (t) => {
+  const leader = new Leader('a b c');
+  const noisy = { b: slowDisk, c: { syncPeakMs: 200 } };
+  for (let i = 0; i < 9; i += 1) t.equal(leader.run(1, { b: slowDisk }) + leader.run(3, noisy), '');
+  t.equal(leader.run(1, { b: slowDisk }), 'evict b after 1 s');
+});
+
 t.test('of two members, and with --slow-member-ms 0, a slow one is only named', async (t) => {
   for (const leader of [new Leader('a b'), new Leader('a b c', '', { slowMemberMs: 0 })]) {
     t.equal(leader.run(30, { b: slowDisk }), '');

@@ -85,7 +85,7 @@ export class SlowMembers {
       if (peers.length === 0) continue;
       const finding = compare(own, peers, serving, timing);
       if (finding === undefined) {
-        if (isSecond) this.#goodSecond(own);
+        if (isSecond && !isUndecided(own, peers, timing)) this.#goodSecond(own);
         continue;
       }
       const hangsAlone = isHung && finding.cause === 'disk' && haveSynced(peers);
@@ -170,8 +170,9 @@ function compare(
   own: Measured,
   peers: readonly Measured[],
   serving: readonly Measured[],
-  { heartbeatMs, slowMemberMs }: Timing,
+  timing: Timing,
 ): Slowness | undefined {
+  const { heartbeatMs } = timing;
   const { syncMs, tickGapMs, busy, pauses, throttled } = own.vitals;
   const found = (cause: string, delayMs: number, othersMs: number): Slowness => ({
     cause,
@@ -193,11 +194,29 @@ function compare(
   const diskMs = own.vitals.syncIsRecent && isComparable && !throttled ? syncMs - turnMs : 0;
   const answerMs = answerMsOf(own) - 3 * turnMs;
   const delayMs = Math.max(diskMs, answerMs);
-  if (delayMs < Math.max(slowMemberMs || slowMemberMsDefault, slowFactor * othersMs)) return;
+  if (!isFarAbove(delayMs, othersMs, timing)) return;
   // Ticks are at most half a heartbeat interval apart.
   const isStarved = !busy && tickGapMs > 0.75 * heartbeatMs && 3 * tickGapMs > delayMs;
   if (isStarved) return found('process', delayMs, othersMs);
   return diskMs > answerMs ? found('disk', syncMs, othersMs) : found('network', delayMs, othersMs);
+}
+
+/** On a noisy machine one peak of a peer hides a slow disk. Such a second counts neither way. */
+function isUndecided(
+  { member, vitals }: Measured,
+  peers: readonly Measured[],
+  timing: Timing,
+): boolean {
+  const usualMs = Math.max(...peers.map((each) => each.vitals.syncMs));
+  return (
+    member.state === MemberState.SERVING &&
+    vitals.syncIsRecent &&
+    isFarAbove(vitals.syncMs, usualMs, timing)
+  );
+}
+
+function isFarAbove(delayMs: number, othersMs: number, { slowMemberMs }: Timing): boolean {
+  return delayMs >= Math.max(slowMemberMs || slowMemberMsDefault, slowFactor * othersMs);
 }
 
 /** Peers that have not synced lately may share the same sick disk. */
