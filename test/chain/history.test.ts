@@ -2,7 +2,7 @@ import t from 'tap';
 import { fromMapKey, noBytes, toMapKey } from '../../src/base/bytes.js';
 import { commitThrough, emptyLedger, stageBlock } from '../../src/chain/ledger/fold.js';
 import { CommitChanges } from '../../src/chain/store/commit-changes.js';
-import { StoredState } from '../../src/chain/store/stored-state.js';
+import { DecisionState, StoredState } from '../../src/chain/store/stored-state.js';
 import { versionRecordsOf } from '../../src/chain/store/version-record.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
 import type { LogRecord } from '../../src/data/records.js';
@@ -234,4 +234,17 @@ t.test('a version whose record is missing is damage, not an absent key', async (
     new StoredState(store.versions, 2).objectAt(Buffer.from('a')),
     refusal('CORRUPT'),
   );
+});
+
+t.test('R22: a decision does not use a loaded value that a commit has replaced', async (t) => {
+  const store = await openStore(0);
+  const keys = new DecisionState(store.versions, () => store.ledger.committedRevision);
+  for (const text of ['old', 'new']) {
+    store.stage('a', text);
+    await store.commit();
+    keys.find('a', true);
+    t.ok(keys.lacksValues, text);
+    await keys.load();
+    t.equal(toMapKey(keys.find('a', true)?.value ?? noBytes), text);
+  }
 });

@@ -106,7 +106,10 @@ export class Etcd implements System {
       await post(other, 'cluster/member/add', { peerURLs: [member.peerUrl] });
     }
     this.#spawn(member, 'existing');
-    await post(member.address, 'kv/range', { key: 'AA==' });
+    await post(member.address, 'kv/range', { key: 'AA==' }, () => {
+      // A new member exits if it asks a peer that has not applied its addition yet.
+      if (member.child?.exitCode !== null) this.#spawn(member, 'existing');
+    });
   }
 
   get leader(): Door {
@@ -147,11 +150,17 @@ async function post(
   address: string,
   path: string,
   request: object,
+  beforeRetry: () => void = () => undefined,
 ): Promise<{ readonly header: { readonly member_id: string } }> {
   for (const until = performance.now() + restartMs; performance.now() < until; await sleep(50)) {
-    const options = { method: 'POST', body: JSON.stringify(request) };
+    const options = {
+      method: 'POST',
+      body: JSON.stringify(request),
+      signal: AbortSignal.timeout(10_000),
+    };
     const response = await fetch(`http://${address}/v3/${path}`, options).catch(() => undefined);
     if (response?.ok === true) return JSON.parse(await response.text());
+    beforeRetry();
   }
   throw new Error(`etcd did not answer ${path} within ${restartMs} ms`);
 }
