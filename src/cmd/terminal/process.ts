@@ -16,12 +16,14 @@ export function fatal(log: Logger): (error: unknown) => void {
   return (error) => {
     const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
     const reason = error instanceof KeychainError ? error.reason : 'INTERNAL';
-    log.fatal({ reason }, error instanceof KeychainError ? error.message : text);
     if (error instanceof KeychainError && 'hung' in error.metadata) {
-      // An exit would wait for the thread that hangs. The first process of a container ignores its own SIGKILL, and aborts.
+      // `log.fatal` would sync the log, perhaps on the same disk, and an exit would wait for the thread that hangs.
+      log.error({ reason }, error.message);
+      // The first process of a container ignores its own SIGKILL, and aborts.
       process.kill(process.pid, 'SIGKILL');
       process.abort();
     }
+    log.fatal({ reason }, error instanceof KeychainError ? error.message : text);
     process.exit(exitCodes.failed);
   };
 }
