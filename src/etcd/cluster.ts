@@ -99,6 +99,8 @@ async function listMembers(call: Call, options: ClusterOptions): Promise<MemberL
   await needUser(call);
   const { node, directory, clock } = options;
   const { name, address, hasTls, view } = call.server;
+  // A server that has just started knows no other one yet. With a list of itself alone, clients would forget the others.
+  if (node !== undefined && view === undefined) throw etcdError('noLeader');
   const scheme = hasTls === true ? 'https' : 'http';
   const used = `${scheme}://${address}`;
   const member = (id: string, peer: string, urls: readonly string[]): Member => ({

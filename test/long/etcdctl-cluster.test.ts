@@ -5,10 +5,12 @@ import t, { type Test } from 'tap';
 import { freePorts } from '../../src/cmd/demo/plan.js';
 import { tlsArgs } from '../../src/cmd/demo/tls.js';
 import { type Lab, main } from '../../tools/lab/processes/cluster.js';
+import { startLogged } from '../../tools/lab/processes/faults.js';
 import { Program } from '../../tools/lab/programs/program.js';
 import { filesOf, startSecureServers, urlsOf } from '../../tools/lab/programs/secure-servers.js';
 import { until } from '../support/asking.js';
 import { needs, programPath } from '../support/programs.js';
+import { mainOf, needsHistory } from './release-builds.js';
 
 /* etcdctl's commands for operators, over TLS. It knows the address of one server. */
 
@@ -104,3 +106,38 @@ for (const workers of [undefined, 2]) {
     t.same(await etcdctl('get a --consistency=s'), [['a'], ['b']]);
   });
 }
+
+const needsBoth = { skip: needs('etcdctl').skip || needsHistory.skip };
+
+t.test('etcdctl operates a cluster whose other servers run 0.2.0', needsBoth, async (t) => {
+  const lab = await startSecureServers({ from: mainOf('0.2.0') });
+  t.teardown(() => lab.stop());
+  const etcdctl = etcdctlOf(lab);
+  await etcdctl('put a b');
+  await lab.kill('server-1');
+  await lab.serving(['server-2', 'server-3']);
+  startLogged(lab, 'server-1');
+  await lab.serving(['server-1', 'server-2', 'server-3']);
+
+  const members = await etcdctl('member list');
+  t.same(
+    members.map((row) => [row[2], row[4]]),
+    [
+      ['server-1', urlsOf(lab)[0]],
+      ['server-2', ''],
+      ['server-3', ''],
+    ],
+  );
+  await etcdctl('defrag --cluster');
+  await etcdctl(`member remove ${members[2]?.[0]}`);
+  await lab.gone('server-3');
+  await lab.serving(['server-1', 'server-2']);
+  const file = join(lab.dir, 'backup.db');
+  await etcdctl(`snapshot save ${file}`);
+  t.same(await etcdctl('get a', await restore(t, lab, file)), [['a'], ['b']]);
+
+  await lab.kill('server-2');
+  const status = async (): Promise<string> => (await etcdctl('endpoint status')).join();
+  await until('no leader', async () => (await status()).includes('etcdserver: no leader'));
+  t.same(await etcdctl('get a --consistency=s'), [['a'], ['b']]);
+});
