@@ -116,7 +116,7 @@ async function ofFolder(dir: string): Promise<SnapshotClusterResponse> {
 }
 
 function foreign(dir: string, why: string): KeychainError {
-  const message = `--from: ${dir} is not the data folder of a coordinator: ${why}`;
+  const message = `--from: ${dir} is not the data directory of a coordinator: ${why}`;
   return new KeychainError('BAD_REQUEST', message, { dir });
 }
 

@@ -137,6 +137,6 @@ async function refuseFull(dir: string): Promise<void> {
   const files = await readdir(dir).catch(() => []);
   const [found] = files.filter((name) => name !== unfinished && name !== ofDisks);
   if (found === undefined) return;
-  const message = `${dir} is not empty: it has ${found}. Restore into an empty folder; nothing was changed`;
+  const message = `${dir} is not empty: it has ${found}. Restore into an empty directory; nothing was changed`;
   throw new KeychainError('BAD_REQUEST', message);
 }

@@ -164,17 +164,17 @@ function placeGauges(gauge: StateGauge, metrics: Metrics, node: PresentNode): vo
 }
 
 function cacheMetrics(metrics: Metrics, node: PresentNode): void {
-  metrics.gauge('keychaindb_object_cache_bytes', 'Objects kept in memory, about.', () => {
+  metrics.gauge('keychaindb_object_cache_bytes', 'Approximate size of the value cache.', () => {
     return node()?.objectCache.bytes ?? 0;
   });
   metrics.counter(
     'keychaindb_object_cache_hits_total',
-    'Objects that were wanted and in memory, of this incarnation.',
+    'Reads that found their value in the cache, in this incarnation.',
     () => node()?.objectCache.hits ?? 0,
   );
   metrics.counter(
     'keychaindb_object_cache_misses_total',
-    'Objects that were wanted and had to be read, of this incarnation.',
+    'Reads that loaded their value from the disk, in this incarnation.',
     () => node()?.objectCache.misses ?? 0,
   );
 }
@@ -185,12 +185,12 @@ function watchMetrics(metrics: Metrics, node: PresentNode): void {
   });
   metrics.gauge(
     'keychaindb_watches_behind',
-    'Watches that lack changes which others were told of: they began in the past, or their clients read slowly.',
+    'Watches that are behind: they began in the past, or their clients read slowly.',
     () => node()?.watches.behind ?? 0,
   );
   metrics.counter(
     'keychaindb_watch_events_total',
-    'Changes that watches were told of, of this incarnation; each counts once for each watch.',
+    'Events sent to watches in this incarnation; each counts once for each watch.',
     () => node()?.watches.meter.events ?? 0,
   );
 }

@@ -130,7 +130,7 @@ export function program(): Command {
       .action(verb(status)),
   );
   root.addCommand(
-    client('wait', 'until the cluster is as wanted, or --timeout is over', waitTimeout)
+    client('wait', 'wait until the cluster has a state, or --timeout has passed', waitTimeout)
       .addOption(
         flag('--for <state>', 'leader, serving (a node), or healthy')
           .choices(waits)
@@ -184,7 +184,7 @@ function role(name: string, description: string): Command {
         .makeOptionMandatory(),
     )
     .addOption(
-      flag('--listen <host:port>', 'where it serves gRPC and HTTP')
+      flag('--listen <host:port>', 'address for gRPC and HTTP')
         .argParser(hostPort)
         .makeOptionMandatory(),
     )
@@ -194,7 +194,7 @@ function role(name: string, description: string): Command {
 function server(): Command {
   const command = role('server', 'run a server: one on each machine')
     .addOption(
-      flag('--peer-listen <host:port>', 'where it serves the other servers')
+      flag('--peer-listen <host:port>', 'address for the other servers')
         .argParser(hostPort)
         .makeOptionMandatory(),
     )
@@ -211,7 +211,7 @@ function server(): Command {
     );
   addGroupFlags(command, {
     first: 'the first servers at their --peer-listen, this one included',
-    join: 'servers, at their --peer-listen, of a cluster that takes it in',
+    join: 'servers, at their --peer-listen, of the cluster to join',
     advertise: 'where the other servers reach it, if not at --peer-listen',
   });
   acceptEtcdFlags(addWatchFlags(addTokenFlags(command)));
@@ -230,7 +230,7 @@ function coordinator(): Command {
   const command = role('coordinator', 'run a coordinator');
   addGroupFlags(command, {
     first: 'the first coordinators, this one included',
-    join: 'coordinators or proxies of a cluster that takes it in',
+    join: 'coordinators or proxies of the cluster to join',
     advertise: 'where others reach it, if not at --listen',
   });
   return addTlsFlags(addTelemetryFlags(addTimingFlags(command))).action(
@@ -248,7 +248,7 @@ function addGroupFlags(
   help: { readonly first: string; readonly join: string; readonly advertise: string },
 ): void {
   command
-    .addOption(flag('--data-dir <dir>', 'its data directory').makeOptionMandatory())
+    .addOption(flag('--data-dir <dir>', 'data directory').makeOptionMandatory())
     .addOption(flag('--initial-cluster <id=host:port,…>', help.first).argParser(initialCluster))
     .addOption(flag('--join <host:port,…>', help.join).argParser(hostPorts))
     .addOption(flag('--advertise <host:port>', help.advertise).argParser(hostPort))
@@ -274,14 +274,17 @@ function coordinatorsFlag(command: Command): Command {
 
 function node(): Command {
   const command = role('node', 'run a chain node')
-    .addOption(flag('--data-dir <dir>', 'its data directory').makeOptionMandatory())
+    .addOption(flag('--data-dir <dir>', 'data directory').makeOptionMandatory())
     .addOption(
       flag('--advertise <host:port>', 'where others reach it, if not at --listen').argParser(
         hostPort,
       ),
     )
     .addOption(
-      flag('--join', 'ask to be a member; else it waits until `chain add` names it').default(false),
+      flag(
+        '--join',
+        'ask to join the chain; otherwise the node waits until `chain add` names it',
+      ).default(false),
     );
   addCompareFlags(addTimingFlags(coordinatorsFlag(command)));
   const withLimits = addTokenFlags(addCacheFlags(addLimitFlags(command)));
@@ -343,7 +346,7 @@ function demo(): Command {
     .addOption(
       flag(
         '--jaeger',
-        'run the jaeger of JAEGER_BIN or the PATH, and show the way of a write',
+        'run the jaeger of JAEGER_BIN or the PATH, and show the trace of a write',
       ).default(false),
     )
     .addOption(
@@ -381,7 +384,7 @@ function conditional(): readonly Command[] {
       .argument('<key>')
       .argument('[by]', 'an integer; without it 1', integer)
       .action(verb(txnVerbs.incr)),
-    client('append', 'put text behind the value of a key')
+    client('append', 'append text to the value of a key')
       .argument('<key>')
       .argument('<value>', '- reads it from stdin')
       .action(verb(txnVerbs.append)),
@@ -398,7 +401,7 @@ Example:
    "failure": [{"get": {"key": "a"}}]}`;
 
 function compact(): Command {
-  return client('compact', 'forget the states before a revision')
+  return client('compact', 'discard the history before a revision')
     .argument(
       '<revision>',
       'the oldest that can still be read',
@@ -410,12 +413,12 @@ function compact(): Command {
 function trace(): Command {
   return client('trace', 'draw a trace that the processes still remember')
     .argument('<id>', 'of a trace: 32 hexadecimal digits; or the revision of a write')
-    .addOption(flag('--attributes', 'show what the spans say').default(false))
+    .addOption(flag('--attributes', 'show the attributes of the spans').default(false))
     .action(verb(verbs.trace));
 }
 
 function logLevel(): Command {
-  return client('log-level', 'change what a process logs, while it runs')
+  return client('log-level', 'change the log level of a running process')
     .argument('<level>', logLevels.join(', '))
     .addOption(flag('--process <id>', 'of this process; without it the proxy that answers'))
     .action(verb(verbs.logLevel));
@@ -423,29 +426,34 @@ function logLevel(): Command {
 
 function chain(): Command {
   const command = new Command('chain').description('the members of the chain');
-  command.addCommand(client('members', 'print them, head to tail').action(verb(verbs.members)));
+  command.addCommand(
+    client('members', 'print the members, head to tail').action(verb(verbs.members)),
+  );
   command.addCommand(
     change('add', 'add a node')
       .argument('<id>')
       .argument('<address>', 'HOST:PORT of the node', hostPort)
-      .addOption(flag('--spare', 'it waits until the chain is too short').default(false))
+      .addOption(flag('--spare', 'add it as a spare').default(false))
       .action(verb(verbs.add)),
   );
   command.addCommand(change('remove', 'remove a node').argument('<id>').action(verb(verbs.remove)));
   command.addCommand(
-    change('drain', 'take a node out until it is restarted, or added again')
+    change('drain', 'evict a node until it is restarted, or added again')
       .argument('<id>')
       .action(verb(verbs.drain)),
   );
   command.addCommand(
-    change('recover', 'lossy: go on with what one waiting node has, as no serving one comes back')
+    change(
+      'recover',
+      'continue with the data of a waiting node when no serving one returns; may lose writes',
+    )
       .argument('<id>')
       .addOption(flag('--lose <id,…>', 'every serving node that is given up').argParser(list))
       .addOption(yesFlag())
       .action(verb(recover)),
   );
   command.addCommand(
-    change('length', 'fill the chain up to so many nodes with spares; 0: spares wait')
+    change('length', 'fill the chain up to this many nodes with spares; 0: spares wait')
       .argument('<count>', 'of nodes', wholeNumber(0, 64))
       .action(verb(verbs.length)),
   );
@@ -486,7 +494,7 @@ function certs(): Command {
 /** A change of the chain. */
 function change(name: string, description: string): Command {
   return client(name, description).addOption(
-    flag('--expected-epoch <epoch>', 'only where the chain is in this epoch').argParser(
+    flag('--expected-epoch <epoch>', 'fail unless the chain is in this epoch').argParser(
       wholeNumber(1, Number.MAX_SAFE_INTEGER),
     ),
   );

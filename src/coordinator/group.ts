@@ -221,7 +221,7 @@ function messageOf(
         ? 'there is no other coordinator'
         : `${id} is not a coordinator of this cluster`;
     case 'MEMBER_REMOVED':
-      return `${id} was a coordinator and was removed: what it voted for may be forgotten; add it under a new id, with an empty folder`;
+      return `${id} was a coordinator and was removed: what it voted for may be forgotten; add it under a new id, with an empty data directory`;
     case 'LAST_MAJORITY':
       return `without ${id} those that are heard are no majority of the coordinators that are left: start the others first`;
     case 'MEMBER_BEHIND': {

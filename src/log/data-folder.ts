@@ -119,7 +119,7 @@ export class DataFolder {
     if (this.#identity.clusterId !== '') {
       throw new KeychainError(
         'BAD_REQUEST',
-        `the data folder ${this.dir} belongs to cluster ${this.#identity.clusterId}, not ${hex}: use another --data-dir, or the coordinators of that cluster`,
+        `the data directory ${this.dir} belongs to cluster ${this.#identity.clusterId}, not ${hex}: use another --data-dir, or the coordinators of that cluster`,
         { dir: this.dir },
       );
     }
@@ -177,7 +177,7 @@ export async function makeFolder(dir: string): Promise<void> {
     const error = await causeOf(thrown as NodeJS.ErrnoException);
     throw new KeychainError(
       'BAD_REQUEST',
-      `the data folder ${dir} can't be made: ${String(error)}`,
+      `the data directory ${dir} can't be made: ${String(error)}`,
       { dir },
       error,
     );
@@ -240,7 +240,7 @@ function refuseOthers(stored: Identity, dir: string, kind: FolderKind, id: strin
   const refuse = (found: string, expected: string): never => {
     throw new KeychainError(
       'BAD_REQUEST',
-      `the data folder ${dir} ${found}; this is ${expected}: use another --data-dir`,
+      `the data directory ${dir} ${found}; this is ${expected}: use another --data-dir`,
       { dir },
     );
   };
@@ -254,7 +254,7 @@ export function refuseNewer({ format }: Identity, dir: string): void {
   if (format <= formatVersion) return;
   throw new KeychainError(
     'BAD_REQUEST',
-    `the data folder ${dir} was written in format ${format}; this program knows formats through ${formatVersion}: use a newer one`,
+    `the data directory ${dir} was written in format ${format}; this program knows formats through ${formatVersion}: use a newer one`,
     { dir },
   );
 }

@@ -24,7 +24,7 @@ export function databaseAt(location: string): RocksDatabase {
   throw new KeychainError(
     'BAD_REQUEST',
     `the store in ${dir} was made by RocksDB, which has no binary for this machine (${machine}); nothing was changed.
-Use this folder on Linux with x64 and glibc. On this machine join the cluster with an empty folder, or restore a backup.`,
+Use this folder on Linux with x64 and glibc. On this machine join the cluster with an empty data directory, or restore a backup.`,
     { dir },
   );
 }

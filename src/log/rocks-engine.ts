@@ -290,7 +290,7 @@ export class RocksEngine implements StorageEngine {
   #fail(what: string, metadata: Readonly<Record<string, string>> = {}): void {
     this.#failure ??= new KeychainError(
       'INTERNAL',
-      `${what}: look at the disk and its free space, then start this process again`,
+      `${what}: check the disk and its free space, then start this process again`,
       metadata,
     );
     for (const reject of this.#writes) reject(this.#failure);

@@ -24,7 +24,7 @@ const ways: readonly (readonly [why: RegExp, what: string])[] = [
     'Raise the limit of open files (ulimit -n, LimitNOFILE)',
   ],
   [/Cannot allocate memory|Out of memory/, 'Give the process more memory'],
-  [/Permission denied|not permitted/i, "Let the process's user read and write the data folder"],
+  [/Permission denied|not permitted/i, "Let the process's user read and write the data directory"],
   [noRoom, 'Make room on the disk'],
 ];
 
@@ -69,7 +69,7 @@ export function openError(dir: string, error: Error): KeychainError {
   if (inUse.test(message)) {
     return new KeychainError(
       'BAD_REQUEST',
-      `the data folder ${dir} is in use by another process: end it, or use another --data-dir`,
+      `the data directory ${dir} is in use by another process: end it, or use another --data-dir`,
       { dir },
       error,
     );

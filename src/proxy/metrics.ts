@@ -58,7 +58,7 @@ export function proxyMetrics(
   );
   metrics.counter(
     'keychaindb_watch_events_total',
-    'Changes that watches were told of; each counts once for each watch.',
+    'Events sent to watches; each counts once for each watch.',
     () => watches.events,
   );
   metrics.queues(() => [

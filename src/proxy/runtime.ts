@@ -187,7 +187,7 @@ class RunningProxy implements ProxyHandle {
     if (own === undefined || isSameCluster(view, own)) return true;
     if (this.state.stranger === '') {
       const [theirs, ours] = [toHex(view.clusterId), toHex(own.clusterId)];
-      const notice = `${shownBy} belongs to cluster ${theirs}, this proxy to cluster ${ours}: if the cluster was made anew, restart this proxy; if not, correct its --coordinators`;
+      const notice = `${shownBy} belongs to cluster ${theirs}, this proxy to cluster ${ours}: if the cluster was created again, restart this proxy; if not, correct its --coordinators`;
       this.#options.notice?.(notice);
       this.#loop.give({ type: 'StrangerMet', notice, now: this.#clock.monotonic() });
     }

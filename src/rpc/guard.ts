@@ -162,6 +162,6 @@ function otherCluster(named: string, cluster: Uint8Array): KeychainError | undef
   const message =
     own === ''
       ? `it does not know its cluster yet, and this was meant for cluster ${theirs}`
-      : `it belongs to cluster ${own}, and this was meant for cluster ${theirs}: nothing was done; if the cluster was made anew, restart the proxy or node that asks`;
+      : `it belongs to cluster ${own}, and this was meant for cluster ${theirs}: nothing was done; if the cluster was created again, restart the proxy or node that asks`;
   return new KeychainError('NO_LEADER', message);
 }

@@ -50,19 +50,19 @@ export async function refuseLostFolder(
     }
     throw new KeychainError(
       'MEMBER_EXISTS',
-      `${id} is a coordinator of this cluster already, and its folder ${dataDir} is empty: what it voted for is lost. ${remedy}`,
+      `${id} is a coordinator of this cluster already, and its data directory ${dataDir} is empty: what it voted for is lost. ${remedy}`,
     );
   }
   if (answers.some((answer) => isRemoved(answer, own))) {
     throw new KeychainError(
       'MEMBER_REMOVED',
-      `${id} was removed from the coordinators, and its folder ${dataDir} is empty. ${remedy}`,
+      `${id} was removed from the coordinators, and its data directory ${dataDir} is empty. ${remedy}`,
     );
   }
   if (answers.some((answer) => isChanged(answer, own))) {
     throw new KeychainError(
       'MEMBER_EXISTS',
-      `${id} founds a group that was changed since, and its folder ${dataDir} is empty: nobody can say whether it took part before. ${remedy}`,
+      `${id} founds a group that was changed since, and its data directory ${dataDir} is empty: nobody can say whether it took part before. ${remedy}`,
     );
   }
   return answers;
@@ -107,7 +107,7 @@ export async function admission(
     if (!isTold && clock.monotonic() - since > tellMs) {
       isTold = true;
       tell(
-        `${id}'s folder ${dataDir} is empty, and too few others say that ${id} is new (${answers.length} of ${addressesOf(own).length} answer; those of 0.1.0 can't): it takes no part yet. Start them; where they are gone for ever: ${commandLine(['cluster', 'remove'], [id])}, and another one under a new --id with --join`,
+        `${id}'s data directory ${dataDir} is empty, and too few others say that ${id} is new (${answers.length} of ${addressesOf(own).length} answer; those of 0.1.0 can't): it takes no part yet. Start them; where they are gone for ever: ${commandLine(['cluster', 'remove'], [id])}, and another one under a new --id with --join`,
       );
     }
     await pause(clock, askPauseMs);

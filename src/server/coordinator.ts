@@ -233,7 +233,7 @@ async function openVote(
     await engine.close();
     throw new KeychainError(
       'CORRUPT',
-      `the log in ${dir} is damaged (${damage.kind}): ${damage.message}. ${own.id} votes no more with it, and never again with an empty folder. ${own.remedy}`,
+      `the log in ${dir} is damaged (${damage.kind}): ${damage.message}. ${own.id} votes no more with it, and never again with an empty data directory. ${own.remedy}`,
     );
   }
   const durable = await readDurable(log);
@@ -274,7 +274,7 @@ async function joinGroup(
       // A voter with a new address: the leader learns the address when this voter stands for election.
       const isIn = isVoter(raft.status.group, id) && error.reason !== 'MEMBER_REMOVED';
       if (!isPassing && !isIn && error.reason !== 'MEMBER_BEHIND') throw error;
-      log.warn({ reason: error.reason }, `not taken in yet: ${error.message}`);
+      log.warn({ reason: error.reason }, `not admitted yet: ${error.message}`);
       await pause(clock, joinPauseMs);
     }
   }

@@ -150,7 +150,7 @@ export class NodeRole {
       }
       // An open store can't be emptied without its files; the next start begins with a new one.
       if (gone !== '') {
-        fatal(new KeychainError('CORRUPT', `${gone}: start ${id} again, and it is synced anew`));
+        fatal(new KeychainError('CORRUPT', `${gone}: start ${id} again, and it resyncs`));
       }
       if (removal.wipe) await this.#stopIfGivenUpBefore(removal.why);
       telemetry.log.warn(

@@ -121,7 +121,7 @@ async function joined(options: PlaceOptions, addresses: readonly string[]): Prom
       const error = KeychainError.from(thrown);
       const isPassing = error.status === 'UNAVAILABLE' || error.status === 'DEADLINE_EXCEEDED';
       if (!isPassing && error.reason !== 'MEMBER_BEHIND') throw error;
-      telemetry.log.warn({ reason: error.reason }, `not taken in yet: ${error.message}`);
+      telemetry.log.warn({ reason: error.reason }, `not admitted yet: ${error.message}`);
       await pause(clock, pauseMs);
     }
   }

@@ -13,7 +13,7 @@ export function storageMetrics(metrics: Metrics, engine: StorageEngine): void {
       'rocksdb.estimate-table-readers-mem',
       'Bytes of indexes and filters of open tables, estimated.',
     ],
-    ['keys', 'rocksdb.estimate-num-keys', 'Keys, estimated: log, objects and sessions.'],
+    ['keys', 'rocksdb.estimate-num-keys', 'Keys, estimated: log, versions and sessions.'],
     ['level0_files', 'rocksdb.num-files-at-level0', 'Files at level 0.'],
     ['pending_compaction_bytes', 'rocksdb.estimate-pending-compaction-bytes', 'Bytes to compact.'],
     ['running_compactions', 'rocksdb.num-running-compactions', 'Compactions that run.'],

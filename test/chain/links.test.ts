@@ -134,7 +134,7 @@ t.test(
     }
     t.strictSame([...new Set(given)], ['DownLinkClosed']);
     t.ok(links.faultMs(clock.monotonic()) >= stuckMsMax, 'as with a disk that hangs, it goes');
-    t.match(notices, [/^a follower can't be fed: .*Too many open files/]);
+    t.match(notices, [/^a follower can't catch up: .*Too many open files/]);
     await clock.pass(5_000);
     t.equal(links.faultMs(clock.monotonic()), 0, 'nobody asks in vain any more');
   },

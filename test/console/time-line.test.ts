@@ -37,7 +37,7 @@ t.test('a head that dies stops the writes until the others go on without it', as
     [
       '3000 Writes go on, after about 1.7 s',
       '2500 b is now the only node',
-      '2500 a was taken out of the chain',
+      '2500 a was evicted from the chain',
       '2000 a, the head, is silent',
     ],
   );

@@ -686,7 +686,7 @@ t.test('why a member waits is told', async (t) => {
     /before the chain was recovered/,
   );
   const busy = registry([serving('a'), member('c', MemberState.SYNCING)], [waiting('d')]);
-  t.equal(why(busy, [[beatOf('a'), 0], d]), 'c is fed first');
+  t.equal(why(busy, [[beatOf('a'), 0], d]), 'c catches up first');
   const part = beatOf('d', { incomplete: true });
   t.match(
     why(served, [

@@ -142,7 +142,7 @@ t.test('one member too many is refused, and told so where it joins by itself', a
   await t.rejects(coordinator.operator.addMember(request, 5_000), refusal('BAD_REQUEST'));
   t.equal(proposed(), 0);
   hear('d', { join: true });
-  t.match(notices, [/d is not taken in: there are 1024 members, and the limit is 1024: remove/]);
+  t.match(notices, [/d is not admitted: there are 1024 members, and the limit is 1024: remove/]);
   await coordinator.operator.addMember({ ...request, id: 'n1', address: 'n1:1' }, 5_000);
 });
 
@@ -183,7 +183,7 @@ t.test(
       ['new'],
     );
     of.hear('old', other);
-    t.match(of.notices, [/old's data folder belongs to cluster 0909/]);
+    t.match(of.notices, [/old's data directory belongs to cluster 0909/]);
   },
 );
 

@@ -195,7 +195,7 @@ t.test('exit codes tell bad input, what is not there, and damage apart', async (
   const sample = join(root, 'sample');
   await writeSampleLog(sample, { entries: 3_000, keys: 20 });
   const cases: readonly [readonly string[], number, RegExp][] = [
-    [['dump', join(root, 'nowhere')], 2, /BAD_REQUEST: .*there is no such folder/],
+    [['dump', join(root, 'nowhere')], 2, /BAD_REQUEST: .*there is no such directory/],
     [['dump', sample, '--term', '1'], 2, /BAD_REQUEST: --term/],
     [['dump', sample, '--since', 'yesterday'], 2, /--since.*is wanted/],
     [['dump', sample, '--request', 'xyz'], 2, /CLIENT\[:SEQ\] is wanted/],

@@ -367,10 +367,10 @@ t.test('what is not a folder of ours, or newer, or not there, is refused', async
     const cases: readonly [string, RegExp][] = [
       [
         join(dir, 'nothing'),
-        /nothing is not the data folder of a node or coordinator: there is no such folder/,
+        /nothing is not the data directory of a node or coordinator: there is no such directory/,
       ],
       [join(dir, 'empty'), /it has no store/],
-      [join(dir, 'demo'), /it is a demo's; the folders in it are, .*node-1 for one/],
+      [join(dir, 'demo'), /it is a demo's; the directories in it are, .*node-1 for one/],
       [join(dir, 'server'), /one log for each role: name .*server\/node$/],
     ];
     for (const [path, message] of cases) {

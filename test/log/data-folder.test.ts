@@ -66,7 +66,7 @@ t.test('a folder of another kind is refused', async (t) => {
   await refused(
     t,
     open(engine),
-    `the data folder ${dir} was written by a coordinator; this is a node: use another --data-dir`,
+    `the data directory ${dir} was written by a coordinator; this is a node: use another --data-dir`,
   );
 });
 
@@ -75,7 +75,7 @@ t.test('a folder of another id is refused', async (t) => {
   await refused(
     t,
     open(engine),
-    `the data folder ${dir} was written by node n2; this is node n1: use another --data-dir`,
+    `the data directory ${dir} was written by node n2; this is node n1: use another --data-dir`,
   );
 });
 
@@ -88,7 +88,7 @@ t.test('a folder of a newer format is refused', async (t) => {
   await refused(
     t,
     open(engine),
-    `the data folder ${dir} was written in format ${formatVersion + 1}; this program knows formats through ${formatVersion}: use a newer one`,
+    `the data directory ${dir} was written in format ${formatVersion + 1}; this program knows formats through ${formatVersion}: use a newer one`,
   );
 });
 
@@ -106,7 +106,7 @@ t.test('a folder of another cluster is refused', async (t) => {
   await refused(
     t,
     folder.bindCluster(theirs),
-    `the data folder ${dir} belongs to cluster 0102, not 0304: use another --data-dir, or the coordinators of that cluster`,
+    `the data directory ${dir} belongs to cluster 0102, not 0304: use another --data-dir, or the coordinators of that cluster`,
   );
   const again = await open(restarted(folder));
   await refused(t, again.bindCluster(theirs), 'the data folder');

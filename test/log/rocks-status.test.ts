@@ -72,7 +72,7 @@ t.test('what to do stands in the message', async (t) => {
   for (const [why, what] of [
     ['Too many open files', 'Raise the limit of open files (ulimit -n, LimitNOFILE)'],
     ['Cannot allocate memory', 'Give the process more memory'],
-    ['Permission denied', "Let the process's user read and write the data folder"],
+    ['Permission denied', "Let the process's user read and write the data directory"],
     ['No space left on device', 'Make room on the disk'],
     ['Is a directory', 'Look at the disk'],
   ]) {

@@ -54,11 +54,11 @@ async function sceneFor(t: Test): Promise<Scene> {
 async function losesHead(t: Test, { lab, page, head, see }: Scene): Promise<void> {
   t.same(await barriersIn(page), []);
   await lab.kill(head);
-  await see(`${head}, the head, was taken out of the chain`);
+  await see(`${head}, the head, was evicted from the chain`);
   await see(/Writes go on, after about/);
   await see(`keychaindb server --replace ${head}`);
   await page.reload();
-  await see(`${head}, the head, was taken out of the chain`);
+  await see(`${head}, the head, was evicted from the chain`);
   await shoot(page, 'loss');
   t.same(await barriersIn(page), []);
   lab.start(head);

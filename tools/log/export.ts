@@ -39,7 +39,10 @@ export async function exportTrace(
   for (const dir of dirs) {
     const folder = await LogFolder.open(dir);
     if (folder.identity.kind !== 'node') {
-      throw badFlag(dir, "a coordinator's log holds no writes of keys: name folders of nodes");
+      throw badFlag(
+        dir,
+        "a coordinator's log holds no writes of keys: name data directories of nodes",
+      );
     }
     const own = await spansOf(folder, flags);
     if (typeof own === 'string') notes.push(`${folder.name}: ${own}`);

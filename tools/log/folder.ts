@@ -317,14 +317,14 @@ async function clusterSeen(folder: LogFolder): Promise<string> {
 
 async function refuseForeign(dir: string): Promise<void> {
   const entries = await readdir(dir).catch((error: NodeJS.ErrnoException) => {
-    const why = error.code === 'ENOENT' ? 'there is no such folder' : error.message;
+    const why = error.code === 'ENOENT' ? 'there is no such directory' : error.message;
     throw foreign(dir, why);
   });
   const hasStore = await stat(join(dir, 'store', 'CURRENT')).catch(() => undefined);
   if (hasStore !== undefined) return;
   if (entries.includes('cluster.json')) {
     const example = join(dir, entries.includes('server-1') ? 'server-1/node' : 'node-1');
-    throw foreign(dir, `it is a demo's; the folders in it are, ${example} for one`);
+    throw foreign(dir, `it is a demo's; the directories in it are, ${example} for one`);
   }
   const roles = ['node', 'coordinator'].filter((role) => entries.includes(role));
   if (roles.length > 0) {
@@ -335,7 +335,7 @@ async function refuseForeign(dir: string): Promise<void> {
 }
 
 function foreign(dir: string, why: string): KeychainError {
-  const message = `${dir} is not the data folder of a node or coordinator: ${why}`;
+  const message = `${dir} is not the data directory of a node or coordinator: ${why}`;
   return new KeychainError('BAD_REQUEST', message, { dir });
 }
 

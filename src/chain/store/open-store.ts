@@ -60,7 +60,7 @@ export async function giveUpStore(
   await folder.engine.close();
   throw new KeychainError(
     'CORRUPT',
-    `${what}. ${id} is the last that served this chain, or its view can't be read: nothing was changed. Bring another member's store back; to give this one up, move the folder away`,
+    `${what}. ${id} is the last that served this chain, or its view can't be read: nothing was changed. Bring another member's store back; to give this one up, move the data directory away`,
   );
 }
 
@@ -70,7 +70,7 @@ async function emptyAndSay(
   options: OpenStoreOptions,
 ): Promise<EventLog> {
   const emptied = await emptyDamaged(log, what, options);
-  options.notice(`${what}. It was emptied and is synced anew from the chain`);
+  options.notice(`${what}. It was emptied and resyncs from the chain`);
   return emptied;
 }
 
@@ -87,7 +87,7 @@ export async function emptyDamaged(
     await emptyAtNextOpen(await readLeaseLimit(folder));
     throw new KeychainError(
       'CORRUPT',
-      `${what}. It can't be emptied while it is open: start ${id} again, and it is, and is synced anew from the chain`,
+      `${what}. It can't be emptied while it is open: start ${id} again; it then empties the store and resyncs from the chain`,
       {},
       error,
     );

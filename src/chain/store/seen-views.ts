@@ -29,7 +29,7 @@ export class SeenViews {
     if (seen !== undefined && Buffer.compare(seen.clusterId, view.clusterId) !== 0) {
       throw new KeychainError(
         'BAD_REQUEST',
-        `this node's data folder belongs to cluster ${toHex(seen.clusterId)}; the coordinators are of cluster ${toHex(view.clusterId)}: use another --data-dir or other --coordinators`,
+        `this node's data directory belongs to cluster ${toHex(seen.clusterId)}; the coordinators are of cluster ${toHex(view.clusterId)}: use another --data-dir or other --coordinators`,
       );
     }
     if (view.epoch <= this.#epoch) return;

@@ -254,7 +254,7 @@ export class Links {
       const now = this.#clock.monotonic();
       if (reason === 'INTERNAL' && !(error instanceof BlocksDropped)) {
         if (counts) this.#faults.failed(now);
-        this.#notice.say(`a follower can't be fed: ${what}`, now);
+        this.#notice.say(`a follower can't catch up: ${what}`, now);
         // The follower would ask again at once, and each failure may leave something behind.
         this.#clock.after(feedRetryMs, () => this.#failFollower(link, what));
         return;

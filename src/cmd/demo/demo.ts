@@ -69,7 +69,7 @@ export async function runDemo(flags: DemoFlags): Promise<void> {
 async function makeRoom(planned: readonly DemoProcess[]): Promise<void> {
   const leftovers = await startedByHand(planned);
   for (const { id, pid } of leftovers) {
-    progress(`${id} runs already, started by hand as process ${pid}: it is ended and started anew`);
+    progress(`${id} runs already, started by hand as process ${pid}: it is restarted`);
   }
   await endAll(leftovers, stopMs);
   await refuseHeld(planned);

@@ -85,7 +85,7 @@ export async function refuseHeld(planned: readonly DemoProcess[]): Promise<void>
 export async function refuseHeldFolder(dir: string): Promise<void> {
   const holder = await folderHolder(dir);
   if (holder === undefined) return;
-  const message = `the folder ${dir} is in use by ${await named(holder)}: end it, or choose another folder with --data-dir`;
+  const message = `the directory ${dir} is in use by ${await named(holder)}: end it, or choose another one with --data-dir`;
   throw new KeychainError('BAD_REQUEST', message, { dir });
 }
 

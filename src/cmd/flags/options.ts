@@ -253,15 +253,12 @@ export function addTimingFlags(command: Command, defaults = timingDefault): Comm
         .default(defaults.heartbeatMs),
     )
     .addOption(
-      flag(
-        '--detection-ms <ms>',
-        'silence after which a member that may live is taken out of the chain',
-      )
+      flag('--detection-ms <ms>', 'a member that is silent for this long is evicted')
         .argParser(ms)
         .default(defaults.detectionMs),
     )
     .addOption(
-      flag('--read-lease-ms <ms>', 'how long a promise between nodes is relied on')
+      flag('--read-lease-ms <ms>', 'duration of a read lease')
         .argParser(ms)
         .default(defaults.readLeaseMs),
     )
@@ -272,7 +269,7 @@ export function addTimingFlags(command: Command, defaults = timingDefault): Comm
         .default(defaults.drift),
     )
     .addOption(
-      flag('--election-ms <ms>', 'least time without a leader before an election')
+      flag('--election-ms <ms>', 'minimum election timeout')
         .argParser(ms)
         .default(defaults.electionMs),
     )
@@ -303,13 +300,13 @@ export function addCompareFlags(command: Command): Command {
     .addOption(
       flag(
         '--compare-interval <time>',
-        'pause before the state is compared with the predecessor’s once more',
+        'interval between two comparisons with the predecessor’s data',
       )
         .argParser(durationTo(86_400_000, '24h'))
         .default(comparePaceDefault.intervalMs),
     )
     .addOption(
-      flag('--compare-share <part>', 'part of the time that comparing states takes; 0: never')
+      flag('--compare-share <part>', 'share of the time spent on comparing data; 0: never')
         .argParser(part(0, 1))
         .default(comparePaceDefault.share),
     );
@@ -332,11 +329,16 @@ export function addWorkersFlag(command: Command): Command {
 /** For addresses of clients over HTTP. */
 export function addPageFlags(command: Command): Command {
   return command
-    .addOption(flag('--cors <origin,…>', 'web pages that may use the API; *: all').argParser(list))
     .addOption(
-      flag('--host-whitelist <name,…>', 'further names of this address, without TLS').argParser(
+      flag('--cors <origin,…>', 'origins of web pages that may use the API; *: all').argParser(
         list,
       ),
+    )
+    .addOption(
+      flag(
+        '--host-whitelist <name,…>',
+        'further host names that browsers may use without TLS',
+      ).argParser(list),
     );
 }
 
@@ -388,7 +390,7 @@ export function addWatchFlags(command: Command): Command {
   return command.addOption(
     flag(
       '--watch-progress-notify-interval <duration>',
-      'how often a quiet etcd watch with progress_notify is told the revision (default: 5s)',
+      'how often a quiet etcd watch with progress_notify gets a progress notification (default: 5s)',
     ).argParser(durationTo(86_400_000, '24h', 100)),
   );
 }
@@ -442,13 +444,13 @@ export function addCompactionFlags(command: Command): Command {
     .addOption(
       flag(
         '--history-age <duration>',
-        'after which old states can be compacted; without it they last until the log is full',
+        'compact revisions older than this; by default they stay until the log is full',
       ).argParser(durationTo(365 * 86_400_000, '365d', 1_000)),
     )
     .addOption(
       flag(
         '--compaction-share <part>',
-        'of the time for bases, deleting and feeding who catches up, beside the writes',
+        'share of the time spent on checkpoints, deletion and members that catch up',
       )
         .argParser(part(0.01, 1))
         .default(compactionShareDefault),

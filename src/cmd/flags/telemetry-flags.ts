@@ -18,17 +18,19 @@ const slowMsDefault = 500;
 export function addTelemetryFlags(command: Command): Command {
   return command
     .addOption(
-      flag('--otlp <url>', 'collector that takes traces: http://host:4318').argParser(collector),
+      flag('--otlp <url>', 'OpenTelemetry collector for traces: http://host:4318').argParser(
+        collector,
+      ),
     )
     .addOption(
-      flag('--otlp-protocol <protocol>', 'how the collector is spoken to')
+      flag('--otlp-protocol <protocol>', 'protocol of the collector')
         .choices(['http', 'grpc'])
         .default('http'),
     )
     .addOption(
       flag(
         '--trace-ratio <part>',
-        'part of the operations that are traced, 0 to 1; with --otlp all of them',
+        'share of the operations that are traced, 0 to 1; with --otlp all of them',
       ).argParser(ratio),
     )
     .addOption(
@@ -37,12 +39,12 @@ export function addTelemetryFlags(command: Command): Command {
         .default(0),
     )
     .addOption(
-      flag('--slow <time>', 'a write that takes this long is traced and logged all the same')
+      flag('--slow <time>', 'a write that takes this long is always traced and logged')
         .argParser(duration)
         .default(slowMsDefault, '500ms'),
     )
     .addOption(
-      flag('--log-level <level>', 'what is logged; `keychaindb log-level` changes it')
+      flag('--log-level <level>', 'log level; `keychaindb log-level` changes it')
         .choices(logLevels)
         .default('info'),
     );

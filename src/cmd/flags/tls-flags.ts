@@ -20,12 +20,15 @@ export interface TlsFlags extends HttpsFlags {
 
 export function addTlsFlags(command: Command): Command {
   return command
-    .addOption(flag('--cert-file <file>', 'own certificate in PEM: clients connect with TLS'))
+    .addOption(flag('--cert-file <file>', 'certificate in PEM; turns TLS on for clients'))
     .addOption(flag('--key-file <file>', 'the key of --cert-file'))
     .addOption(flag('--trusted-ca-file <file>', 'CA of the clients'))
     .addOption(flag('--client-cert-auth', 'refuse clients without a certificate of that CA'))
     .addOption(
-      flag('--peer-cert-file <file>', 'for the other processes; by default as --cert-file'),
+      flag(
+        '--peer-cert-file <file>',
+        'certificate for the other processes; by default --cert-file',
+      ),
     )
     .addOption(flag('--peer-key-file <file>', 'the key of --peer-cert-file'))
     .addOption(
@@ -35,10 +38,7 @@ export function addTlsFlags(command: Command): Command {
       ),
     )
     .addOption(
-      flag(
-        '--peer-client-cert-auth',
-        'always so: processes never trust one without a certificate',
-      ).hideHelp(),
+      flag('--peer-client-cert-auth', 'has no effect: peers always need a certificate').hideHelp(),
     )
     .addOption(
       flag('--tls-min-version <version>', 'oldest version of TLS')
@@ -48,7 +48,9 @@ export function addTlsFlags(command: Command): Command {
     .addOption(
       flag('--accept-plain', 'serve connections without TLS, too: while a cluster changes to TLS'),
     )
-    .addOption(flag('--insecure', 'listen without TLS where other machines reach it'));
+    .addOption(
+      flag('--insecure', 'allow listening without TLS on an address that other machines can reach'),
+    );
 }
 
 /** The files for clients, and for the other processes; undefined: no TLS there. */

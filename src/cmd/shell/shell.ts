@@ -34,7 +34,7 @@ export function shell(all: () => Command): Command {
   return client('shell', 'type commands, with one connection for all; reads a script from a pipe')
     .addHelpText(
       'after',
-      '\nTab completes verbs, flags and keys. Ctrl-C ends a command, Ctrl-D the shell.',
+      '\nTab completes commands, flags and keys. Ctrl-C ends a command, Ctrl-D the shell.',
     )
     .action(verb((flags: ClientFlags) => runShell(all(), flags)));
 }

@@ -47,13 +47,13 @@ function users(): Command {
       .action(verb(addUser)),
   );
   command.addCommand(
-    client('remove', 'remove a user, whose tokens are void at once')
+    client('remove', 'remove a user, and invalidate the user’s tokens')
       .alias('delete')
       .argument('<name>')
       .action(verb((name: string, flags: ClientFlags) => change(flags, (a) => a.removeUser(name)))),
   );
   command.addCommand(
-    withNewPassword(client('passwd', 'give a user another password').argument('<name>')).action(
+    withNewPassword(client('passwd', 'change the password of a user').argument('<name>')).action(
       verb(setPassword),
     ),
   );
@@ -121,7 +121,7 @@ function roles(): Command {
 /** Without a key: all keys. */
 function ranged(command: Command): Command {
   return command
-    .addOption(explicitFlag('--prefix', 'all keys that begin so').default(false))
+    .addOption(explicitFlag('--prefix', 'all keys with this prefix').default(false))
     .addOption(flag('--to <key>', 'the keys before this one'))
     .addOption(flag('--from-key', 'all keys from this one on').default(false));
 }
@@ -144,17 +144,17 @@ function keysOf(key: string | undefined, { prefix, to, fromKey }: RangeFlags): P
 function needs(): Command {
   const command = new Command('auth').description('whether the cluster needs users');
   command.addCommand(
-    client('enable', 'from now on requests need a user').action(
+    client('enable', 'turn authentication on').action(
       verb((flags: ClientFlags) => change(flags, (a) => a.enable())),
     ),
   );
   command.addCommand(
-    client('disable', 'requests need no user any more').action(
+    client('disable', 'turn authentication off').action(
       verb((flags: ClientFlags) => change(flags, (a) => a.disable())),
     ),
   );
   command.addCommand(
-    client('status', 'whether users are needed, and who you are').action(verb(show)),
+    client('status', 'print whether authentication is on, and who you are').action(verb(show)),
   );
   return command;
 }

@@ -26,14 +26,14 @@ const deletersMax = 64;
 export function check(): Command {
   const command = new Command('check').description('whether a cluster is as it should be');
   command.addCommand(
-    client('perf', 'write at a rate for 60 s, and tell whether the cluster keeps up')
+    client('perf', 'write at a rate for 60 s, and report whether the cluster keeps up')
       .addOption(
         flag('--load <size>', 's, m, l or xl: 150, 1000, 8000 or 15000 writes a second')
           .choices(Object.keys(perfLoads))
           .default('s'),
       )
       .addOption(
-        flag('--prefix <text>', 'its keys begin so; those it wrote are deleted at the end').default(
+        flag('--prefix <text>', 'prefix of its keys, which are deleted at the end').default(
           'keychaindb-check-perf/',
         ),
       )

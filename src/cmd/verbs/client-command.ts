@@ -13,15 +13,15 @@ export function client(name: string, description: string, timeout = requestTimeo
   return new Command(name)
     .description(description)
     .addOption(
-      flag('--endpoints <host:port,…>', 'gRPC of proxies')
+      flag('--endpoints <host:port,…>', 'addresses of servers or proxies')
         .argParser(hostPorts)
         .default(['127.0.0.1:7400'], '127.0.0.1:7400'),
     )
     .addOption(flag('--cacert <file>', 'CA of the servers: connect with TLS'))
-    .addOption(flag('--cert <file>', 'own certificate, if the servers want one'))
+    .addOption(flag('--cert <file>', 'client certificate'))
     .addOption(flag('--key <file>', 'the key of --cert'))
     .addOption(
-      flag('--timeout <time>', 'how long it may take: 2s, 500ms')
+      flag('--timeout <time>', 'deadline of the command: 2s, 500ms')
         .argParser(timeout)
         .default(5_000, '5s'),
     )

@@ -34,9 +34,11 @@ export function member(): Command {
 
 export function cluster(): Command {
   const command = new Command('cluster').description('the coordinators');
-  command.addCommand(client('members', 'print them, and how far each is').action(verb(members)));
   command.addCommand(
-    client('add', 'take in a coordinator that was started with --join, or will be')
+    client('members', 'print the coordinators and their log positions').action(verb(members)),
+  );
+  command.addCommand(
+    client('add', 'add a coordinator that was started with --join, or will be')
       .argument('<id>')
       .argument('<address>')
       .action(verb(add)),
@@ -53,7 +55,7 @@ export function cluster(): Command {
       .action(verb(transfer)),
   );
   command.addCommand(
-    client('snapshot', 'save what the coordinators know of the chain')
+    client('snapshot', 'save the coordinators’ record of the chain')
       .argument('<file>', 'must not exist')
       .action(verb(snapshot)),
   );
@@ -151,9 +153,7 @@ function snapshot(file: string, flags: ClientFlags): Promise<number> {
 
 function restore(): Command {
   return new Command('restore')
-    .description(
-      'begin a new group of coordinators when a majority of the old one is lost for ever',
-    )
+    .description('found a new group of coordinators after a permanent loss of quorum')
     .addOption(
       flag(
         '--from <file|dir>',

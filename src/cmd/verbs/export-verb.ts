@@ -13,7 +13,7 @@ const page = { limit: 1_000, timeoutMs: 60_000 };
 
 export function exportVerb(): Command {
   return client('export', 'print keys and values as lines of JSON, as of one revision')
-    .addOption(flag('--prefix <prefix>', 'only keys that begin so'))
+    .addOption(flag('--prefix <prefix>', 'only keys with this prefix'))
     .action(verb(run));
 }
 

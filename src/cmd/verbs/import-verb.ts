@@ -41,7 +41,7 @@ export function importVerb(): Command {
     .addOption(
       flag(
         '--etcd-user <name:password>',
-        'who may read all keys there; root also copies the users',
+        'a user of etcd who may read all keys; root also copies the users',
       ),
     )
     .addOption(flag('--etcd-cacert <file>', 'use TLS; the authority that etcd trusts, as PEM'))

@@ -39,7 +39,7 @@ type Keyed<Flags> = Omit<Flags, 'key' | 'prefix'> & KeyFlags;
 
 export function log(): Command {
   const command = new Command('log').description(
-    'read, check and replay the log in a data folder, also beside the process that runs on it',
+    'read, check and replay the log in a data directory, also beside the process that runs on it',
   );
   for (const verb of [dump(), verify(), replay(), diff(), bisect(), history(), exportVerb()]) {
     command.addCommand(verb);
@@ -68,7 +68,7 @@ function skipFlag(command: Command, description: string): Command {
 function keyFlags(command: Command): Command {
   return command
     .addOption(explicitFlag('--key <key>', "of this key; in a coordinator's log: member"))
-    .addOption(flag('--prefix <prefix>', 'of keys that begin so'))
+    .addOption(flag('--prefix <prefix>', 'of keys with this prefix'))
     .addOption(flag('--base64', 'keys are given in base64').default(false));
 }
 
@@ -108,8 +108,8 @@ function withKeys<Flags extends object>(flags: Keyed<Flags>): Flags {
 function dump(): Command {
   const command = onFolder('dump', 'print the entries of a log')
     .addOption(flag('--type <type,…>', 'of these types: put, delete, …').argParser(list))
-    .addOption(flag('--follow', 'go on with what is added').default(false));
-  skipFlag(outputFlag(filterFlags(keyFlags(command))), 'go on after damaged records');
+    .addOption(flag('--follow', 'keep printing new entries').default(false));
+  skipFlag(outputFlag(filterFlags(keyFlags(command))), 'skip damaged records');
   return command.action(async (dir: string, flags: Keyed<DumpFlags>) => {
     const wanted = withKeys<DumpFlags>(flags);
     const { runVerb } = await import('../../../tools/log/verb.js');
@@ -196,7 +196,7 @@ function history(): Command {
   const command = onFolder('history', 'every write to a key, or change of a member')
     .argument('<key>')
     .addOption(flag('--base64', 'the key is given in base64').default(false));
-  skipFlag(outputFlag(filterFlags(command)), 'go on after damaged records');
+  skipFlag(outputFlag(filterFlags(command)), 'skip damaged records');
   return command.action(
     async (dir: string, key: string, flags: FilterFlags & { readonly base64: boolean }) => {
       const wanted = withKeys<HistoryFlags>({ ...flags, key } as unknown as Keyed<HistoryFlags>);

@@ -19,13 +19,15 @@ export function reads(): readonly Command[] {
       .addOption(explicitFlag('--keys-only', 'print no values').default(false))
       .addOption(explicitFlag('--count-only', 'print only the number of keys').default(false))
       .addOption(
-        explicitFlag('--prefix', 'print all keys that begin so, and their values').default(false),
+        explicitFlag('--prefix', 'print all keys with this prefix, and their values').default(
+          false,
+        ),
       )
       .addOption(revisionFlag())
       .addOption(nodeFlag())
       .addOption(localFlag())
       .action(verb(get)),
-    client('ls', 'print the keys that begin so')
+    client('ls', 'print the keys with this prefix')
       .argument('[prefix]')
       .addOption(limitFlag())
       .addOption(flag('--count', 'print only how many there are').default(false))
@@ -41,7 +43,7 @@ export function reads(): readonly Command[] {
 }
 
 function revisionFlag(): Option {
-  return flag('--revision <revision>', 'as the data was at this revision').argParser(
+  return flag('--revision <revision>', 'read at this revision').argParser(
     wholeNumber(1, Number.MAX_SAFE_INTEGER),
   );
 }

@@ -38,7 +38,7 @@ export function snapshot(): Command {
     client('save', 'copy all data of a running cluster, as of one revision, into a file')
       .argument('<file>', 'an older one is replaced when the new one is whole; -: stdout')
       .addOption(
-        flag('--read-share <part>', 'of the time for reading; less disturbs clients less')
+        flag('--read-share <part>', 'share of the time spent on reading while clients write')
           .argParser(part(0.01, 1))
           .default(readShareDefault),
       )
@@ -226,7 +226,7 @@ function makeServerFolder(
       `${dataDir}: ${keys} keys as of revision ${revision}, in the new cluster ${toHex(clusterId)}`,
       `new revisions begin after ${newRevision}`,
       `start ${id} now: ${start} --listen HOST:PORT`,
-      `then start the other servers, each with an empty folder and --join ${quoted(address)}`,
+      `then start the other servers, each with an empty data directory and --join ${quoted(address)}`,
     ]) {
       say(line);
     }

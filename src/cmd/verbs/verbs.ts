@@ -319,7 +319,7 @@ export function remove(id: string, flags: ChangeFlags): Promise<number> {
 }
 
 export function drain(id: string, flags: ChangeFlags): Promise<number> {
-  const done = `${id} was drained: it is taken in again when it was restarted, or added again`;
+  const done = `${id} was drained: it is admitted when it is restarted, or added again`;
   return change(flags, done, (client, options) => client.drainMember(id, options), true);
 }
 

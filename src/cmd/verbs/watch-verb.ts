@@ -25,7 +25,7 @@ export function watch(): Command {
       '[command...]',
       'after --: run it for each change, with ETCD_WATCH_KEY, _VALUE, _REVISION and _EVENT_TYPE',
     )
-    .addOption(explicitFlag('--prefix', 'of all keys that begin so').default(false))
+    .addOption(explicitFlag('--prefix', 'of all keys with this prefix').default(false))
     .addOption(
       flag('--revision <revision>', 'also older changes, from this revision on').argParser(
         wholeNumber(1, Number.MAX_SAFE_INTEGER),

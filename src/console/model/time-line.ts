@@ -153,7 +153,7 @@ function changeOf(id: string, before: Stretch, now: Stretch): Happening | undefi
     case 'joins':
       return { at, id, text: `${id} catches up`, tone: 'plain' };
     default:
-      return { at, id, text: `${id}${was} was taken out of the chain`, tone: 'bad' };
+      return { at, id, text: `${id}${was} was evicted from the chain`, tone: 'bad' };
   }
 }
 

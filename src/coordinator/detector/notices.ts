@@ -40,7 +40,7 @@ export function isOfOtherCluster(
 export function whyUnnamed({ view }: RegistryState, { id, address }: NodeHeartbeat): string {
   if (all(view).some((m) => m.id === id && m.address === address)) return '';
   const wrong = wrongMember(id, address);
-  return wrong === undefined ? '' : `this node is not taken in: ${wrong.message}`;
+  return wrong === undefined ? '' : `this node is not admitted: ${wrong.message}`;
 }
 
 export function noticeFor({ registry, isInformed }: Known, beat: NodeHeartbeat): string {
@@ -48,7 +48,7 @@ export function noticeFor({ registry, isInformed }: Known, beat: NodeHeartbeat):
   // This coordinator has just started and doesn't know yet which entries are committed.
   if (registry.clusterId.byteLength === 0 || !isInformed) return '';
   if (isOfOtherCluster(registry, beat)) {
-    return `${id}'s data folder belongs to cluster ${toHex(clusterId)}, these coordinators to ${toHex(registry.clusterId)}: use another --data-dir`;
+    return `${id}'s data directory belongs to cluster ${toHex(clusterId)}, these coordinators to ${toHex(registry.clusterId)}: use another --data-dir`;
   }
   if (isMember(registry, id)) {
     const user = all(registry.view).find((m) => m.address === address && m.id !== id);
@@ -57,7 +57,7 @@ export function noticeFor({ registry, isInformed }: Known, beat: NodeHeartbeat):
   }
   const wasRemoved = registry.incarnations.has(id);
   const full = whyFull(registry.view);
-  if (full !== '') return `${id} is not taken in: ${full}`;
+  if (full !== '') return `${id} is not admitted: ${full}`;
   if (beat.join && !wasRemoved) return '';
   return `${id} is not a member of the chain: ${commandLine(['chain', 'add'], [id, address])}`;
 }

@@ -45,7 +45,7 @@ function whyWaits(
   const { view } = registry;
   const held = heldForMs(detector.flaps, id, now);
   const serving = view.members.filter((m) => m.state === MemberState.SERVING);
-  if (drained) return 'drained: it is taken in when it was restarted, or added again';
+  if (drained) return 'drained: it is admitted when it is restarted, or added again';
   if (held > 0 && serving.length >= servingMin) {
     const times = detector.flaps.get(id)?.times ?? 0;
     return `it lost its place ${times} times: held back for ${Math.ceil(held / 1_000)} s`;

@@ -30,7 +30,7 @@ export function whyNotFed(
     return 'its store is from before the chain was recovered: it is emptied first';
   }
   if (lacksRoom(state, member, view)) return 'its disk is short of space';
-  if (fed !== undefined) return `${fed.id} is fed first`;
+  if (fed !== undefined) return `${fed.id} catches up first`;
   const isPart = state.heard.get(member.id)?.beat.incomplete === true;
   return isPart ? 'its store holds a part of a snapshot: it gets a whole one' : '';
 }

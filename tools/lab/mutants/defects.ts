@@ -267,7 +267,7 @@ const raft: readonly Mutant[] = [
     'onMessage(turn, input.message, input.blocks);',
   ),
   one(
-    'who was admitted with an empty folder votes again in a term that was led',
+    'who was admitted with an empty data directory votes again in a term that was led',
     'decision 16, B14',
     'raft/core.ts',
     "if (term > 0) turn.emit({ type: 'TermVoted', term, vote: state.id });",
