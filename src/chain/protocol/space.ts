@@ -53,7 +53,9 @@ export function tickSpace(turn: Turn, reading: SpaceReading, now: number): void 
   space.reading = reading;
   space.diskRoomBytes = roomOf(reading);
   noteRoom(state, self.id, space.diskRoomBytes);
-  space.quotaLimit = ledger.bytes + (bounds.quotaBytes ?? Infinity) - reading.dataBytes;
+  // The reading counts only committed writes.
+  const quotaLeft = (bounds.quotaBytes ?? Infinity) - reading.dataBytes;
+  space.quotaLimit = ledger.bytes - ledger.stagedBytes + quotaLeft;
   const before = space.alarm;
   const spareBytes = Math.min(resumeBytes, (reading.disk?.totalBytes ?? Infinity) / 32);
   // After a compaction or an eviction the figures alone decide.
