@@ -5,6 +5,7 @@
  *
  * Names select from all suites. With --allow-skips a skipped test fails, unless its reason contains one of the texts.
  * Each file is a process of its own that speaks TAP; a file that ends without its plan, or too late, has failed.
+ * Only the quick suite runs the files of a folder in one process.
  *
  * Files that start clusters of real processes mostly wait, and the clocks of their clusters are real: they run one at a
  * time. All other files compute: they run beside them, at a lower priority, so that no heartbeat is late because of them.
@@ -14,7 +15,7 @@ import { availableParallelism, setPriority } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { Parser, type Result } from 'tap-parser';
-import { allFiles, filesOf, isSlow, type Suite, startsCluster } from './suites.js';
+import { allFiles, batchesOf, filesOf, isSlow, type Suite, startsCluster } from './suites.js';
 
 const { values, positionals: names } = parseArgs({
   options: { suite: { type: 'string' }, 'allow-skips': { type: 'string' } },
@@ -51,12 +52,13 @@ function count(parser: Parser, outcome: Outcome): void {
 
 async function runFile(file: string): Promise<Outcome> {
   const started = performance.now();
-  const built = fileURLToPath(new URL(`${file}.test.js`, import.meta.url));
-  const child = spawn(process.execPath, [...nodeFlags, built], {
+  const batch = batches.get(file);
+  const built = fileURLToPath(new URL(batch ? 'batch.js' : `${file}.test.js`, import.meta.url));
+  const child = spawn(process.execPath, [...nodeFlags, built, ...(batch ?? [])], {
     env: { ...process.env, TAP_TIMEOUT: `${fileMs / 1_000}` },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
-  if (!startsCluster(file) && child.pid !== undefined) setPriority(child.pid, niceness);
+  if (!clusters.includes(file) && child.pid !== undefined) setPriority(child.pid, niceness);
   const timer = setTimeout(() => child.kill('SIGKILL'), fileMs);
   const outcome: Outcome = { passed: 0, failed: 0, skipped: [] };
   const parser = new Parser();
@@ -106,12 +108,15 @@ function selected(): readonly string[] {
 }
 
 const files = selected();
-const others = files.filter((file) => !startsCluster(file));
+const clusters = files.filter(startsCluster);
+const batches = batchesOf(values.suite === 'quick' && names.length === 0 ? files : []);
+const batched = [...batches.values()].flat();
+const others = [
+  ...batches.keys(),
+  ...files.filter((file) => ![...clusters, ...batched].includes(file)),
+];
 const outcomes = (
-  await Promise.all([
-    runAll(files.filter(startsCluster), 1),
-    runAll(others, availableParallelism()),
-  ])
+  await Promise.all([runAll(clusters, 1), runAll(others, availableParallelism())])
 ).flat();
 const skipped = outcomes.flatMap((outcome) => outcome.skipped);
 const forbidden = skipped.filter((why) => allowedSkips?.every((text) => !why.includes(text)));

@@ -14,14 +14,17 @@ const long = [
   /^integration\/(upgrade|upgrade-to-servers|mixed-versions)$/,
   /^integration\/(compare|coordinator-group|coordinators|failover|log-tools|operator|ranges)$/,
   /^integration\/(server-workers|tracing|workers)$/,
-  /^(search\/search|sim\/(sim|new-seeds|failover|users|etcd-streams))$/,
+  /^(search\/search|sim\/(sim|new-seeds|failover|users|etcd-streams|recovery))$/,
+  /^(integration\/(data|folders|refusals)|cmd\/program|release\/client-package)$/,
 ];
 
 /** Files without a cluster that take more than a few seconds. */
 const slow = [
   /^(sim|search|log-tools|bench|release|cmd|docs|history)\//,
   /^(package|tidy|monitoring|log\/(damage|dropped-blocks)|locks\/locks|raft\/random)$/,
-  /^(chain\/(expiry|many-watches|conversion)|wire\/access|retry\/cluster-verbs)$/,
+  /^chain\/(expiry|many-watches|conversion|lease-walk|history|state-chunk)$/,
+  /^wire\/(access|stream-adapters|link-watch|tls|grpc-server|handshake)$/,
+  /^(retry\/cluster-verbs|proxy\/gateway-connections|telemetry\/waterfall)$/,
 ];
 
 /** The sources decide, since dist/ keeps the files of tests that were deleted. */
@@ -41,6 +44,17 @@ export function filesOf(suite: Suite): readonly string[] {
 
 export function isSlow(file: string): boolean {
   return slow.some((pattern) => pattern.test(file));
+}
+
+/** Groups files by folder. Files with a test directory or a teardown need a process of their own. */
+export function batchesOf(files: readonly string[]): ReadonlyMap<string, readonly string[]> {
+  const batches = new Map<string, string[]>();
+  for (const file of files) {
+    if (/testdir\(|^t\.teardown/m.test(readFileSync(`${sources}${file}.test.ts`, 'utf8'))) continue;
+    const folder = `${file.split('/')[0]}/*`;
+    batches.set(folder, [...(batches.get(folder) ?? []), file]);
+  }
+  return batches;
 }
 
 /** Clusters of real processes run on the real clock. */

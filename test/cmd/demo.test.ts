@@ -167,7 +167,7 @@ t.test(
     t.equal(broken.code, 2);
     t.match(
       broken.stderr,
-      /BAD_REQUEST: server-1 ended .* while starting: the data folder .* can't be/,
+      /BAD_REQUEST: server-1 ended .* while starting: the data directory .* can't be/,
     );
   },
 );

@@ -321,7 +321,7 @@ t.test('damage on the disk is noticed, named, and never served', async (t) => {
         if (text.includes('damaged')) resolve(text);
       });
     });
-    t.match(await begun, /the store in .* is damaged .*synced anew/);
+    t.match(await begun, /the store in .* is damaged .*resyncs/);
     await lab.serving(['node-1', 'node-2', 'node-3']);
     let right = 0;
     for (let i = 0; i < 200; i += 1) {

@@ -153,9 +153,9 @@ t.test('a node that no request could name is told why it is not taken in', async
   hear('__proto__', { join: true });
   hear('n2', { join: true, address: 'n2:65536' });
   t.match(notices, [
-    /not taken in: id: 1 to 64 letters/,
-    /not taken in: id: .* not __proto__/,
-    /not taken in: address: host:port is wanted, not "n2:65536"/,
+    /not admitted: id: 1 to 64 letters/,
+    /not admitted: id: .* not __proto__/,
+    /not admitted: address: host:port is wanted, not "n2:65536"/,
   ]);
   hear('n3', { join: true });
   t.same(

@@ -399,6 +399,7 @@ const ofRoutes: Readonly<
   'POST /v1/cluster/members': ['root', () => ['', '{}']],
   'DELETE /v1/cluster/members/': ['root', () => ['nobody']],
   'POST /v1/cluster/leader': ['root', () => ['', json({ id: 'nobody' })]],
+  'GET /v1/watches': ['root', () => ['']],
   'GET /v1/traces': ['root', () => ['']],
   'GET /v1/traces/': ['root', () => ['1']],
   'GET /v1/openapi.json': ['none', () => ['']],

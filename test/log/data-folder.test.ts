@@ -109,7 +109,7 @@ t.test('a folder of another cluster is refused', async (t) => {
     `the data directory ${dir} belongs to cluster 0102, not 0304: use another --data-dir, or the coordinators of that cluster`,
   );
   const again = await open(restarted(folder));
-  await refused(t, again.bindCluster(theirs), 'the data folder');
+  await refused(t, again.bindCluster(theirs), 'the data directory');
   await again.bindCluster(ours);
 });
 
