@@ -3,7 +3,7 @@ import type { Static, TObject, TSchema } from '@sinclair/typebox';
 import { checked, parseJson } from '../../base/json-input.js';
 import { badRequest, textOf } from '../json/fields.js';
 import { closed } from '../json/schemas.js';
-import { apiCalls, callsByName } from './api-calls.js';
+import { apiCalls } from './api-calls.js';
 
 /* The body and the query of a request, checked and typed by the schemas of its call. All throw BAD_REQUEST. */
 
@@ -34,24 +34,31 @@ export function queryOf<C extends CallWith<{ query: TObject }>>(
 }
 
 const noParameters = closed({});
+const ofQuery = { member: 'parameter' };
 
-/** Refuses every parameter of a call that has none. The other calls read theirs with `queryOf`. */
-export function refuseNeedlessQuery(call: string, query: string): void {
-  if (callsByName[call]?.query === undefined) parametersOf(noParameters, query);
+/** Refuses every parameter. For the calls that have none: the others read theirs with `queryOf`. */
+export function refuseQuery(query: string): void {
+  parametersOf(noParameters, query);
 }
 
 function parametersOf<S extends TObject>(schema: S, query: string): Static<S> {
-  const values: Record<string, unknown> = Object.create(null);
-  for (const part of query === '' ? [] : query.split('&')) {
-    const [name = ''] = part.split('=', 1);
+  const values: Record<string, unknown> = {};
+  for (let from = 0, to = 0; from < query.length; from = to + 1) {
+    to = query.indexOf('&', from);
+    if (to < 0) to = query.length;
+    const mark = query.indexOf('=', from);
+    const hasValue = mark >= 0 && mark < to;
+    const name = query.slice(from, hasValue ? mark : to);
     // Browsers and libraries add `_` to get past caches.
-    if (part === '' || name === '_') continue;
-    if (name in values) throw badRequest(name, 'it is given twice: send it once');
+    if (from === to || name === '_') continue;
     const known = Object.hasOwn(schema.properties, name) ? schema.properties[name] : undefined;
-    if (known && part === name) throw badRequest(name, `it has no value: write ${name}=VALUE`);
-    values[name] = known ? typedValue(known, part.slice(name.length + 1)) : part;
+    // The check refuses the name, and suggests a known one.
+    if (known === undefined) return checked(schema, { [name]: '' }, ofQuery);
+    if (Object.hasOwn(values, name)) throw badRequest(name, 'it is given twice: send it once');
+    if (!hasValue) throw badRequest(name, `it has no value: write ${name}=VALUE`);
+    values[name] = typedValue(known, query.slice(mark + 1, to));
   }
-  return checked(schema, values, { member: 'parameter' });
+  return checked(schema, values, ofQuery);
 }
 
 /** Text that is not of the parameter's type stays text, for the check to refuse. */

@@ -2,12 +2,13 @@ import { MemberState } from '../../gen/keychaindb/v1/coordinator.js';
 import { type HealthCheck, healthRoutes } from '../../net/http/health.js';
 import type { Route } from '../../net/http/route.js';
 import type { ProxyHandle } from '../../proxy/runtime.js';
+import { callsByName } from './api-calls.js';
 import { authRoutes } from './auth-routes.js';
 import { clusterRoutes } from './cluster-routes.js';
 import { keyRoutes } from './key-routes.js';
 import { leaseRoutes } from './lease-routes.js';
 import { openapiRoute } from './openapi.js';
-import { refuseNeedlessQuery } from './request-input.js';
+import { refuseQuery } from './request-input.js';
 import type { ApiRoute, RouteContext } from './route.js';
 import { traceRoutes } from './trace-routes.js';
 import { watchRoutes } from './watch-routes.js';
@@ -27,15 +28,18 @@ export const routes: readonly ApiRoute[] = [...described, openapiRoute(described
 
 /** The routes of one proxy. A route of `/v1/` that takes no query refuses one. */
 export function restRoutes(context: RouteContext): readonly Route[] {
-  return routes.map((route) => ({
-    ...route,
-    run: (_, request) => {
-      const { method, path } = route;
-      if (request.query !== '' && path.startsWith('/v1/'))
-        refuseNeedlessQuery(`${method} ${path}`, request.query);
-      return route.run(context, request);
-    },
-  }));
+  return routes.map((route) => {
+    const { method, path } = route;
+    const takesNone =
+      path.startsWith('/v1/') && callsByName[`${method} ${path}`]?.query === undefined;
+    return {
+      ...route,
+      run: (_, request) => {
+        if (takesNone && request.query !== '') refuseQuery(request.query);
+        return route.run(context, request);
+      },
+    };
+  });
 }
 
 /**
