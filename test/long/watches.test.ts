@@ -76,7 +76,7 @@ t.test('no event is lost or repeated', { ...needs('go'), timeout }, async (t) =>
   }
   const [code] = await closed;
   t.equal(code, 0, output.replaceAll('\n', '; '));
-  t.match(output, /^[1-9]\d+ events$/m);
+  t.match(output, /^[1-9]\d+ events, [1-9]\d+ compactions$/m);
   for (const server of samples[0]?.keys() ?? []) {
     const quarters = [0, 1, 2, 3].map((quarter) => medianIn(samples, server, quarter));
     // The first quarter warms the server up.

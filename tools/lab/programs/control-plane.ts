@@ -114,7 +114,7 @@ export class ControlPlane {
     return this.#apiServer.until(what, isSo, timeoutMs);
   }
 
-  /** Sends one request, never again. Rejects with the status code and the text of an error. */
+  /** Sends a write only once. Rejects with the status code and the text of an error. */
   async open(path: string, method = 'GET', body?: object): Promise<IncomingMessage> {
     const type = method === 'PATCH' ? 'application/merge-patch+json' : 'application/json';
     const sent = request(`https://127.0.0.1:${this.#port}${path}`, {
@@ -124,6 +124,11 @@ export class ControlPlane {
     }).end(JSON.stringify(body));
     const [response] = (await once(sent, 'response')) as [IncomingMessage];
     if ((response.statusCode ?? 0) < 300) return response;
+    // The API server fills the cache of a custom kind at its first read, and asks the client to come again.
+    if (method === 'GET' && response.statusCode === 429) {
+      await Promise.all([text(response), setTimeout(1_000)]);
+      return this.open(path);
+    }
     throw new Error(`${method} ${path}: ${response.statusCode} ${await text(response)}`);
   }
 

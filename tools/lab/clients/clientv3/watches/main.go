@@ -39,17 +39,23 @@ func every(ctx context.Context, pause time.Duration, work func(context.Context))
 	}
 }
 
-// dialBriefly opens a connection that is cut within three seconds.
+// watching is closed when all watches are open.
+var watching = make(chan struct{})
+
+// dialBriefly opens a connection that is cut within three seconds, but not before the watches are open.
 func dialBriefly(ctx context.Context, address string) (net.Conn, error) {
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
 	if err == nil {
-		time.AfterFunc(time.Duration(500+rand.Intn(2500))*time.Millisecond, func() { conn.Close() })
+		time.AfterFunc(time.Duration(500+rand.Intn(2500))*time.Millisecond, func() {
+			<-watching
+			conn.Close()
+		})
 	}
 	return conn, err
 }
 
 // follow relies on versions: each put raises the version of its key by one.
-func follow(id int, answers clientv3.WatchChan, version *atomic.Int64) {
+func follow(id int, answers clientv3.WatchChan, version, position *atomic.Int64) {
 	for answer := range answers {
 		if err := answer.Err(); err != nil {
 			log.Fatalf("watch %d: %v", id, err)
@@ -58,6 +64,10 @@ func follow(id int, answers clientv3.WatchChan, version *atomic.Int64) {
 			if wanted := version.Add(1); event.Kv.Version != wanted {
 				log.Fatalf("watch %d got version %d in place of %d", id, event.Kv.Version, wanted)
 			}
+			position.Store(event.Kv.ModRevision)
+		}
+		if answer.IsProgressNotify() {
+			position.Store(answer.Header.Revision)
 		}
 	}
 	log.Fatalf("watch %d ended", id)
@@ -90,20 +100,26 @@ func main() {
 	watcher := must(clientv3.New(cut))
 
 	start := must(writer.Put(ctx, "start", "")).Header.Revision
-	var versions [watches]atomic.Int64
+	var versions, positions [watches]atomic.Int64
 	for i := range versions {
-		go follow(i, watcher.Watch(ctx, keyOf(i), clientv3.WithRev(start)), &versions[i])
+		go follow(i, watcher.Watch(ctx, keyOf(i), clientv3.WithRev(start)), &versions[i], &positions[i])
 	}
+	close(watching)
 	fmt.Println("watching")
 
 	running, stop := context.WithTimeout(ctx, time.Duration(must(strconv.Atoi(os.Args[1])))*time.Second)
 	defer stop()
 	go every(running, 20*time.Millisecond, func(c context.Context) { watcher.RequestProgress(c) })
 	go every(running, time.Second, func(c context.Context) { churn(c, config) })
-	go every(running, 0, func(c context.Context) {
-		if put, err := writer.Put(c, "compacted", ""); err == nil {
-			time.Sleep(20 * time.Second)
-			writer.Compact(running, put.Header.Revision)
+	// A client resumes each watch behind the last revision that it has heard of. Everything before the oldest of these may go.
+	var compactions atomic.Int64
+	go every(running, time.Second, func(c context.Context) {
+		oldest := positions[0].Load()
+		for i := range positions {
+			oldest = min(oldest, positions[i].Load())
+		}
+		if _, err := writer.Compact(c, max(oldest, 1)); err == nil {
+			compactions.Add(1)
 		}
 	})
 	// Low keys are busy, and high ones quiet.
@@ -126,5 +142,5 @@ func main() {
 			events += kv.Version
 		}
 	}
-	fmt.Println(events, "events")
+	fmt.Println(events, "events,", compactions.Load(), "compactions")
 }
