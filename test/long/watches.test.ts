@@ -69,7 +69,11 @@ t.test('no event is lost or repeated', { ...needs('go'), timeout }, async (t) =>
   await Promise.race([once(client.stdout, 'data'), closed]);
   const samples: (readonly number[])[] = [];
   const until = performance.now() + seconds * 1_000 - 8_000;
-  for (let round = 0; performance.now() < until && client.exitCode === null; round += 1) {
+  for (
+    let round = 0;
+    performance.now() < until && (client.exitCode ?? client.signalCode) === null;
+    round += 1
+  ) {
     await Promise.race([sleep(4_000), closed]);
     if (hasFaults) await injectFault(lab, round);
     else samples.push(residentKib(lab));
