@@ -158,6 +158,8 @@ async function giveUp(
 async function takePlace({ id, address }: PlaceOptions, verbs: ClusterVerbs): Promise<Joined> {
   const { members } = await verbs.status(tryMs);
   const coordinators = Object.values(members);
+  // A coordinator with an empty log knows no group. With its answer this server would have nobody to ask, and block all later joins.
+  if (coordinators.length === 0) throw new KeychainError('NO_LEADER', 'no group is known yet');
   // An earlier try may have ended before the folder was made. A coordinator that has voted is refused when its log is opened.
   const known = Object.entries(members).find(([, at]) => at === address);
   if (known !== undefined) return { name: known[0], coordinators };

@@ -28,6 +28,10 @@ tap.test('clusters keep their promises in every situation', async (t) => {
   t.same(coverage.missing, []);
 });
 
+tap.test('a server joins while the cluster is being founded', async (t) => {
+  await allHold(t, [100505472]);
+});
+
 tap.test('the same seed gives the same run', async (t) => {
   const [a, b] = [await runSeed(1), await runSeed(1)];
   t.equal(a.hash, b.hash);
