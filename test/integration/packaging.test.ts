@@ -1,4 +1,14 @@
-import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
@@ -22,9 +32,10 @@ function folder(dir: string, name: string): string {
 }
 
 async function network(t: Test, names: readonly string[]) {
-  const dir = t.testdir();
+  const dir = mkdtempSync(join(tmpdir(), 'keychaindb-packaging-'));
   const containers = await Containers.start(dir, names);
-  t.teardown(() => containers.stop());
+  // Running servers would write into the directory while it is removed.
+  t.teardown(() => containers.stop().then(() => rmSync(dir, { recursive: true, maxRetries: 5 })));
   return { dir, containers };
 }
 

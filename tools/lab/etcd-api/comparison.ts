@@ -96,9 +96,13 @@ class Comparison {
     this.#seen = after(this.#seen, asked, their);
     const isRefused = our['error'] !== undefined && their['error'] !== undefined;
     const isOtherError = this.#isOld && method === 'Txn' && isRefused;
-    if (!isOtherError && !isDeepStrictEqual(comparable(our), comparable(their))) {
-      return { asked, ours: comparable(our), theirs: comparable(their) };
-    }
+    // With `keys_only` etcd 3.7 answers from its index, which has no leases.
+    const lacksLeases = !this.#isOld && JSON.stringify(request).includes('"keys_only":true');
+    const [mine, other] = [our, their].map((answer) =>
+      comparable(answer, lacksLeases ? ownOrLease : ownFields),
+    );
+    if (!isOtherError && !isDeepStrictEqual(mine, other))
+      return { asked, ours: mine, theirs: other };
     return { asked, ...(await this.#told()) };
   }
 
@@ -146,11 +150,12 @@ function after({ revision, compacted }: Seen, { method, request }: Asked, answer
 
 /** Fields that belong to a server, or to the moment. */
 const ownFields = new Set(['cluster_id', 'member_id', 'raft_term', 'TTL']);
+const ownOrLease = new Set([...ownFields, 'lease']);
 
-function comparable(value: unknown, field = ''): unknown {
+function comparable(value: unknown, ignored = ownFields, field = ''): unknown {
   if (value instanceof Uint8Array) return Buffer.from(value).toString('latin1');
   if (Array.isArray(value)) {
-    const items = value.map((item) => comparable(item));
+    const items = value.map((item) => comparable(item, ignored));
     // A lease lists its keys in any order. Leases that end at nearly the same time have none either.
     const isUnordered = field === 'keys' || field === 'leases';
     return isUnordered
@@ -158,8 +163,10 @@ function comparable(value: unknown, field = ''): unknown {
       : items;
   }
   if (typeof value !== 'object' || value === null) return value;
-  const fields = Object.entries(value).filter(([name]) => !ownFields.has(name));
-  return Object.fromEntries(fields.map(([name, inner]) => [name, comparable(inner, name)]));
+  const fields = Object.entries(value).filter(([name]) => !ignored.has(name));
+  return Object.fromEntries(
+    fields.map(([name, inner]) => [name, comparable(inner, ignored, name)]),
+  );
 }
 
 /** One character for each byte of a key or value. */

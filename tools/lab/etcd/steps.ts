@@ -115,7 +115,7 @@ export class Steps {
     if (random.chance(0.6)) return 0;
     const edges = [compacted - 1, compacted, compacted + 1, revision, revision + 1];
     const any = compacted + random.int(revision - compacted + 1);
-    return Math.max(1, random.chance(0.2) ? random.pick(edges) : any);
+    return Math.max(1, random.chance(0.5) ? random.pick(edges) : any);
   }
 
   #range(): RangeStep {
