@@ -13,9 +13,8 @@ import type { Peer } from '../rpc/identity.js';
 import { failureOf } from '../rpc/operations.js';
 import type { AuditLog } from '../telemetry/audit-log.js';
 
-/** Milliseconds that the chain may take to identify the caller, and then any node. */
-const strongMs = 1_000;
-const localMs = 500;
+/** Milliseconds that the nodes may take to identify the caller. Clients wait 1.5 s for the whole call (retry/cluster-verbs.ts). */
+const timeoutMs = 1_000;
 
 /** Keeps the verbs of operators for operators. Coordinators know no users, so the proxy asks a node. */
 export class Operators implements OperatorCheck {
@@ -78,12 +77,14 @@ export class Operators implements OperatorCheck {
   async #ask(token: string | undefined): Promise<GetAuthResponse | undefined> {
     const isReachable = [...this.#proxy.state.nodes.values()].some(({ connected }) => connected);
     if (!isReachable) return undefined;
-    return (await this.#statusOf(token, false)) ?? this.#statusOf(token, true);
+    // Any node's answer counts only if the chain gives none. Both are asked at once, or the client would give up first.
+    const local = this.#statusOf(token, true);
+    local.catch(() => undefined);
+    return (await this.#statusOf(token, false)) ?? local;
   }
 
   async #statusOf(token: string | undefined, local: boolean): Promise<GetAuthResponse | undefined> {
     const operation = askedOf('getAuth', { local, summary: true });
-    const timeoutMs = local ? localMs : strongMs;
     const { result } = await this.#proxy.execute({
       id: 0,
       timeoutMs,

@@ -156,9 +156,11 @@ function addition(role: 'node' | 'coordinator', situation: Situation): Step {
 
 function problemsOf(participant: Participant, situation: Situation): readonly Problem[] {
   const { member, heard, coordinator } = participant;
-  const first =
-    nodeProblem(participant, situation) ??
-    (coordinator && coordinatorProblem(coordinator, member.id, situation));
+  const ofNode = nodeProblem(participant, situation);
+  const ofCoordinator = coordinator && coordinatorProblem(coordinator, member.id, situation);
+  // A server that nobody reaches also waits to join, and would wait for ever.
+  const isCause = ofNode?.passing === true && ofCoordinator?.passing === false;
+  const first = isCause ? ofCoordinator : (ofNode ?? ofCoordinator);
   const damage = heard?.damage ? damageProblem(participant, heard, situation) : undefined;
   return [first, damage].filter((problem) => problem !== undefined);
 }

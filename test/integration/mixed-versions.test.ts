@@ -75,7 +75,8 @@ t.test('a node of a newer minor version joins, serves, and leaves', async (t) =>
 
 t.test('a node of another major version is refused, and status says so', async (t) => {
   const before = (await statusNow()).report.epoch;
-  const { child, log } = node('next', join(t.testdir(), 'next'), { major: 2, minor: 0 });
+  const dataDir = join(t.testdir(), 'next');
+  const { child, log } = node('next', dataDir, { major: 2, minor: 0 });
   t.teardown(() => child.kill('SIGKILL'));
   let now = await statusNow();
   while (!now.report.problems.some(({ kind }) => kind === 'version-unknown')) {
@@ -107,4 +108,12 @@ t.test('a node of another major version is refused, and status says so', async (
   const metrics = await (await fetch(`http://${coordinators[0]?.http}/metrics`)).text();
   t.match(metrics, /^keychaindb_peers_refused\{[^}]*\} 1$/m);
   await ended(child);
+
+  const again = node('next', dataDir, { major: 1, minor: 2 }).child;
+  t.teardown(() => again.kill('SIGKILL'));
+  await lab.client().removeMember('newer');
+  await lab.serving(['node-1', 'next']);
+  while (now.code !== 0) now = await statusNow();
+  t.same(now.report.problems, [], 'with its former program, as status advises, all is well');
+  await ended(again);
 });

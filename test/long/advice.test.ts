@@ -1,7 +1,7 @@
 import { execSync, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { rename, rm } from 'node:fs/promises';
+import { cp, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import t, { type Test } from 'tap';
@@ -11,10 +11,14 @@ import type { Problem, Step } from '../../src/proxy/problems.js';
 import type { StatusReport } from '../../src/proxy/status.js';
 import { Lab, type LabOptions, main } from '../../tools/lab/processes/cluster.js';
 import { startLogged } from '../../tools/lab/processes/faults.js';
+import { restoredLab } from '../../tools/lab/processes/restored.js';
 import { newestRecordOf } from '../log-tools/support.js';
 import { needs } from '../support/programs.js';
 
-/* Each step that `status` offers, followed as it is printed, in the situation in which it is offered. */
+/*
+ * Each step that `status` offers, followed as it is printed, in the situation in which it is offered. The steps for `version-unknown` and
+ * `state-differs` are in integration/mixed-versions and integration/compare, which can make these situations.
+ */
 
 const timeout = 600_000;
 t.setTimeout(timeout);
@@ -25,16 +29,15 @@ class Operator {
   readonly address: string;
   readonly #test: Test;
 
-  constructor(lab: Lab, test: Test) {
+  constructor(lab: Lab, test: Test, address = lab.of('proxy')[0]?.grpc ?? '') {
     this.#test = test;
     this.lab = lab;
-    this.address = lab.of('proxy')[0]?.grpc ?? '';
+    this.address = address;
+    test.teardown(() => lab.stop());
   }
 
   static async of(t: Test, options: LabOptions): Promise<Operator> {
-    const lab = await Lab.start(options);
-    t.teardown(() => lab.stop());
-    return new Operator(lab, t);
+    return new Operator(await Lab.start(options), t);
   }
 
   shell(command = 'false'): string {
@@ -213,6 +216,83 @@ t.test('separate processes that die', { timeout }, async (t) => {
   t.match(operator.type('get greeting'), 'hello');
 });
 
+t.test('a server that the others cannot reach', { timeout }, async (t) => {
+  const operator = await Operator.of(t, { servers: 3 });
+  const { lab } = operator;
+  const server = lab.named('server-3');
+  const { argv } = server;
+  await lab.kill('server-3');
+  // It can call the others, as behind a firewall that lets nothing in.
+  server.argv = argv.with(argv.indexOf('--peer-listen') + 1, `127.0.0.1:${await freePorts(1)}`);
+  startLogged(lab, 'server-3');
+  await operator.step('coordinator-silent', /can reach .* then restart server-3/);
+  await lab.kill('server-3');
+  server.argv = argv;
+  startLogged(lab, 'server-3');
+  operator.sees('server-1 server-2 server-3', 'it is restarted where they reach it');
+});
+
+t.test('a new cluster of separate processes', { timeout }, async (t) => {
+  const [port, otherPort] = await freePorts(2);
+  const address = `127.0.0.1:${port}`;
+  const operator = new Operator(Lab.around([], t.testdir()), t, address);
+  const { lab } = operator;
+  const start = (id: string, grpc: string, ...flags: string[]): void => {
+    const dataDir = join(lab.dir, id);
+    const argv = [process.execPath, main, 'coordinator', '--data-dir', dataDir, '--listen', grpc];
+    argv.push(...flags);
+    lab.add({ role: 'coordinator', id, grpc, http: grpc, dataDir, argv, pid: 0 }, [id]);
+    startLogged(lab, id);
+  };
+  const founder = ['--id', 'c1', '--initial-cluster', `c1=${address}`];
+  start('c1', address, ...founder);
+  await operator.startAnother('node-1', await operator.step('no-chain', /another node/));
+  operator.sees('node-1', 'the chain gets its first member');
+
+  await lab.kill('c1');
+  await cp(join(lab.dir, 'c1'), join(lab.dir, 'copy'), { recursive: true });
+  startLogged(lab, 'c1');
+  start('copy', `127.0.0.1:${otherPort}`, ...founder);
+  await operator.step('coordinator-copied', /stop the copy.* another --id.* empty --data-dir/);
+  await lab.kill('copy');
+  start('c2', `127.0.0.1:${otherPort}`, '--id', 'c2', '--join', address);
+  await operator.startAnother('c3', await operator.step('coordinators-few', /another/));
+  operator.sees('node-1', 'a copy of a coordinator starts under another id');
+
+  await Promise.all(['c2', 'c3'].map((id) => lab.kill(id)));
+  const { text, command } = await operator.step('no-leader', /stop all coordinators/);
+  await lab.kill('c1');
+  const [old = '', fresh = ''] = ['old', 'c1'].map((name) => join(lab.dir, name));
+  await rename(fresh, old);
+  operator.shell(command.replace('OLD', old).replace('DIR', fresh));
+  start('c1', address, ...(/with (--id .*), and add/.exec(text)?.[1]?.split(' ') ?? []));
+  operator.sees('node-1', 'a survivor founds a new group');
+});
+
+t.test('the last copy is lost', { timeout }, async (t) => {
+  const operator = await Operator.of(t, { nodes: 1, coordinators: 1 });
+  const { lab } = operator;
+  const backup = join(lab.dir, 'backup');
+  operator.type('put greeting hello');
+  operator.type(`snapshot save ${backup}`);
+
+  await lab.kill('node-1');
+  await damage(lab, 'node-1', 'greeting');
+  startLogged(lab, 'node-1');
+  operator.shell(`keychaindb get greeting --endpoints ${operator.address} || true`);
+  await operator.step('store-damaged', /^restore a backup/);
+  await lab.kill('node-1');
+  await operator.step('last-serving', /lost for good, restore a backup/);
+  const restored = new Operator(await restoredLab(backup, t.testdir(), 1), t);
+  restored.sees('restored-1', 'a backup is restored');
+  t.match(restored.type('get greeting'), 'hello');
+
+  await operator.startEmpty('node-1');
+  operator.shell((await operator.step('last-serving', /continue with an empty store/)).command);
+  operator.sees('node-1', 'or the chain goes on with an empty store');
+  t.equal(operator.type('ls --count').trim(), '0');
+});
+
 t.test('a slow disk', { ...needs('strace'), timeout }, async (t) => {
   const operator = await Operator.of(t, { servers: 3 });
   const cure = slowDisk(t, operator, 'server-3', '2s');
@@ -250,6 +330,8 @@ t.test('a single server', { ...needs('strace'), timeout }, async (t) => {
 
   await fill();
   await operator.step('no-space', /raise --quota-bytes/);
+  await restart('9.5MiB');
+  await operator.step('disk-low', /raise --quota-bytes/);
   await restart('64MiB');
   operator.sees('server-1', 'the quota is raised');
 });

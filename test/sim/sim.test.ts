@@ -53,11 +53,12 @@ tap.test(
   'disks that say yes and do not sync are noticed, and the failing run is shortened',
   async (t) => {
     const options: SimOptions = { ignoreSync: true };
-    let failing = 1;
-    while (failing < 200 && (await runSeed(failing, options)).failure === undefined) failing += 1;
+    // All nodes lose power in this run. Few clients keep it cheap, although each failing run waits two minutes for the chain.
+    const failing = 37;
+    const planned = mixedPlanOf(failing, 8_000);
+    t.equal(planned.ending, 'blackout');
     const needed = await shrink(failing, options);
-    const planned = mixedPlanOf(failing, 8_000).faults.length;
-    t.ok(needed.length <= planned, `needs faults ${needed.join()}`);
+    t.ok(needed.length < planned.faults.length, `needs faults [${needed.join()}]`);
     const again = await runSeed(failing, { ...options, faults: needed });
     t.ok(again.failure, `seed ${failing} fails with these faults alone, too`);
   },
