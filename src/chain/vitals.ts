@@ -23,6 +23,8 @@ export interface VitalsParts {
 
 /** A report covers this many milliseconds. */
 const windowMs = 1_000;
+/** Round trips are reported for longer: a peer answers only ten times a second, so a lossy link has seconds without a loss. */
+const roundTripWindowMs = 2_000;
 const syncSamplesMax = 31;
 /** Milliseconds without a sync before a probe. */
 const probeMs = 400;
@@ -40,9 +42,11 @@ export class Vitals {
   #syncingSince: number | undefined;
   readonly #syncs: Peak[] = [];
   #longestSync: Peak | undefined;
-  readonly #roundTrips = new Map<string, Peak>();
+  /** For each peer, the round trips that no later one exceeds: the longest comes first. */
+  readonly #roundTrips = new Map<string, readonly Peak[]>();
   #lastTick: { readonly at: number; readonly cpuMs: number } | undefined;
   #gap = { at: 0, ms: 0, isBusy: false };
+  #resident = { at: Number.NEGATIVE_INFINITY, bytes: 0 };
 
   /** @param pauses of the process; the array outlives this incarnation, because a pause often ends one */
   constructor(parts: VitalsParts, pauses: Peak[]) {
@@ -84,7 +88,8 @@ export class Vitals {
 
   /** A peer has granted a promise, `ms` after the request. */
   answered(peer: string, ms: number, at: number): void {
-    this.#roundTrips.set(peer, peakOf(this.#roundTrips.get(peer), { at, ms }));
+    const longer = (this.#roundTrips.get(peer) ?? []).filter((each) => each.ms > ms);
+    this.#roundTrips.set(peer, [...longer, { at, ms }]);
   }
 
   ticked(at: number): void {
@@ -108,20 +113,26 @@ export class Vitals {
     const syncs = (recent.length > 0 ? recent : this.#syncs.slice(-1)).map(({ ms }) => ms);
     const medianMs = syncs.sort((a, b) => a - b)[(syncs.length - 1) >> 1] ?? 0;
     const syncMs = Math.max(medianMs, this.stuckMs);
-    for (const [peer, { at }] of this.#roundTrips) {
-      if (now - at > 2 * windowMs) this.#roundTrips.delete(peer);
+    for (const [peer, all] of this.#roundTrips) {
+      const left = all.filter(({ at }) => now - at < roundTripWindowMs);
+      if (left.length > 0) this.#roundTrips.set(peer, left);
+      else this.#roundTrips.delete(peer);
+    }
+    // Linux reads a file for it.
+    if (now - this.#resident.at >= windowMs) {
+      this.#resident = { at: now, bytes: usage?.residentBytes() ?? 0 };
     }
     const space = log.space();
     return {
       diskFreeBytes: space?.freeBytes ?? 0,
       diskTotalBytes: space?.totalBytes ?? 0,
       uptimeMs: Math.floor(usage?.uptimeMs() ?? 0),
-      residentBytes: usage?.residentBytes() ?? 0,
+      residentBytes: this.#resident.bytes,
       syncMs,
       syncPeakMs: Math.max(syncMs, this.#longestSync?.ms ?? 0),
       syncIsRecent: recent.length > 0 || this.#syncingSince !== undefined,
       throttled: space?.isThrottled ?? false,
-      roundTrips: Array.from(this.#roundTrips, ([peer, { ms }]) => ({ peer, ms })),
+      roundTrips: Array.from(this.#roundTrips, ([peer, [peak]]) => ({ peer, ms: peak?.ms ?? 0 })),
       tickGapMs: this.#gap.ms,
       busy: this.#gap.isBusy,
       pauses: this.#pauses.length,

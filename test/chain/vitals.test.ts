@@ -77,15 +77,18 @@ t.test('a late tick is a pause only if the process did not work meanwhile', asyn
   t.has(report(), { tickGapMs: 25, pauses: 0 });
 });
 
-t.test('the longest round trip is reported for a second', async (t) => {
+t.test('the longest round trip of the last two seconds is reported', async (t) => {
   const { vitals, time, run, report } = setUp();
   vitals.answered('b', 200, time.now);
   run(900);
+  vitals.answered('b', 190, time.now);
+  run(1_000);
   vitals.answered('b', 1, time.now);
   t.same(report().roundTrips, [{ peer: 'b', ms: 200 }]);
   run(100);
-  vitals.answered('b', 2, time.now);
-  t.same(report().roundTrips, [{ peer: 'b', ms: 2 }]);
+  t.same(report().roundTrips, [{ peer: 'b', ms: 190 }], 'a longer one has not hidden it');
+  run(900);
+  t.same(report().roundTrips, [{ peer: 'b', ms: 1 }]);
   run(2_100);
   t.same(report().roundTrips, [], 'a peer that is gone is forgotten');
 });

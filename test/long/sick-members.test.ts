@@ -16,7 +16,7 @@ const goals = [
   { sickness: 'slow disk', cause: 'disk', namedMs: 5_000, outMs: 15_000 },
   { sickness: 'very slow disk', cause: 'disk', namedMs: 2_000, outMs: 2_000, gapMs: 2_000 },
   { sickness: 'starved processor', cause: 'process', namedMs: 5_000, outMs: 15_000 },
-  { sickness: 'lossy link', cause: 'network', namedMs: 8_000, outMs: 20_000 },
+  { sickness: 'lossy link', cause: 'network', namedMs: 5_000, outMs: 15_000 },
   { sickness: 'pauses', cause: 'pauses', namedMs: 14_000, outMs: 15_000 },
 ] as const;
 
