@@ -38,6 +38,8 @@ export interface Watched {
   owes: number;
   /** Queries of other nodes wait at this node. */
   isAsked: boolean;
+  /** The turns of its process at the last check of its own invariants. */
+  checkedTurns: number;
 }
 
 function sameGhost(a: GhostEntry | undefined, b: GhostEntry | undefined): boolean {
@@ -102,6 +104,7 @@ export class Ghost {
       active: undefined,
       owes: 0,
       isAsked: false,
+      checkedTurns: -1,
     };
     this.nodes.set(id, watched);
     handle.events$.subscribe((event) => {
@@ -324,7 +327,8 @@ export class Ghost {
       const { process, handle, entries } = watched;
       if (process.isDead) continue;
       const { state } = handle;
-      checkNode(state);
+      if (watched.checkedTurns !== process.turns) checkNode(state);
+      watched.checkedTurns = process.turns;
       const { ledger, active } = state;
       check(entries.length === ledger.last.index, 'log', 'a node knows its log', {
         id,

@@ -15,6 +15,8 @@ export class SimProcess {
   readonly clock: Clock;
   readonly #schedule: Schedule;
   isDead = false;
+  /** Pieces of work that it has done. Its state changes only with them. */
+  turns = 0;
   /** Work that waits while the process is paused or without processor time. */
   #held: (() => void)[] = [];
   #isPaused = false;
@@ -68,7 +70,10 @@ export class SimProcess {
   run(work: () => void): void {
     if (this.isDead) return;
     if (this.#isPaused || this.#isWaiting) this.#held.push(work);
-    else work();
+    else {
+      this.turns += 1;
+      work();
+    }
   }
 
   pause(): void {
