@@ -253,3 +253,16 @@ function withoutRequests(operation: RevisionOperation): RevisionOperation {
   const { requests: _, ...rest } = operation;
   return rest;
 }
+
+t.test('of two deletions without request ids, the answers tell which one came first', async (t) => {
+  const entries = [entry(2, { a: '1' }), entry(3, { a: undefined }, { request: 'proxy:1' })];
+  const put = write({ success: [{ put: 'a', value: '1' }] }, [1, 2], { revision: 2 });
+  const deletion = (existed: boolean): WriteOperation =>
+    write({ success: [{ delete: 'a' }] }, [3, 4], {
+      revision: 3,
+      results: [{ ...noResult, existed }],
+    });
+  t.same(rulesOf([put, deletion(false), deletion(true)], entries), []);
+  t.same(rulesOf([put, deletion(false), deletion(false)], entries), ['exactly once']);
+  t.same(rulesOf([put, deletion(true), deletion(true)], entries), ['transactions']);
+});

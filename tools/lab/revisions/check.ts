@@ -110,13 +110,17 @@ class RevisionChecker {
       return;
     }
     const made = this.#madeBy(write, revision);
-    if (made !== undefined && !this.#writers.has(revision)) {
+    const found = this.#run(write, revision, revision);
+    const mayHaveFound = found !== undefined && found.changes.size === 0;
+    // Without a request id only the answer tells the deletion that made a revision from one that came right after it.
+    const isLater =
+      mayHaveFound && made !== undefined && agrees(write, found) && !agrees(write, made);
+    if (made !== undefined && !isLater && !this.#writers.has(revision)) {
       this.#writers.set(revision, write);
       this.#compare(write, made);
       return;
     }
-    const found = this.#run(write, revision, revision);
-    if (found !== undefined && found.changes.size === 0) this.#compare(write, found);
+    if (mayHaveFound) this.#compare(write, found);
     else if (made !== undefined) {
       this.#find('exactly once', `two writes were told that they made revision ${revision}`, write);
     } else this.#find('transactions', `revision ${revision} is not what this write makes`, write);
@@ -155,13 +159,12 @@ class RevisionChecker {
   }
 
   #compare(write: WriteOperation, ran: Ran): void {
-    const { succeeded, results } = write.answer ?? {};
-    if (succeeded !== undefined && succeeded !== ran.succeeded) {
+    if (agrees(write, ran)) return;
+    if (write.answer?.succeeded === !ran.succeeded) {
       const branch = ran.succeeded ? 'success' : 'failure';
       this.#find('transactions', `the state before it chooses the branch ${branch}`, write);
       return;
     }
-    if (results === undefined || isDeepStrictEqual(results, ran.results)) return;
     this.#find('transactions', `its results are ${JSON.stringify(ran.results)}`, write);
   }
 
@@ -293,6 +296,11 @@ class RevisionChecker {
     }
     return later?.revision;
   }
+}
+
+function agrees({ answer }: WriteOperation, ran: Ran): boolean {
+  const { succeeded = ran.succeeded, results = ran.results } = answer ?? {};
+  return succeeded === ran.succeeded && isDeepStrictEqual(results, ran.results);
 }
 
 /** A finding shows only the entries around the difference: a page may have thousands. */
