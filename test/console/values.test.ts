@@ -23,11 +23,11 @@ t.test('CRLF separates lines only if every line ends with it', async (t) => {
 
 t.test('a folder that holds nearly everything is split into its folders', async (t) => {
   const usage = emptyUsage();
-  const sizes = { '/registry/pods/a': 50, '/registry/secrets/b': 40, 'app/c': 5, d: 1 };
+  const sizes = { '/registry/pods/a': 50, '/registry/secrets/b': 40, 'app/v1/c': 5, d: 1 };
   for (const [key, bytes] of Object.entries(sizes)) addKey(usage, '', { key, bytes });
   t.same(
     largestFolders(usage).map(([path, { bytes }]) => `${path} ${bytes}`),
-    ['/registry/pods/ 50', '/registry/secrets/ 40', 'app/ 5'],
+    ['/registry/pods/ 50', '/registry/secrets/ 40', 'app/v1/ 5'],
   );
   t.match(usage, { keys: 4, bytes: 96 });
 });

@@ -219,7 +219,7 @@ async function bearsRealData(t: Test, { page, client, see }: Scene): Promise<voi
     [`keys?key=${'<img src=x>'.repeat(20)}`]: 'ports',
     locks: 'A semaphore for 2 holders. 0 clients wait',
     leases: /1,00\d leases/,
-    usage: '(other keys)',
+    usage: '/registry/',
     servers: /^\d+ MiB$/,
     watches: '/registry/kind-0/…',
   };
@@ -230,8 +230,9 @@ async function bearsRealData(t: Test, { page, client, see }: Scene): Promise<voi
       await open(place);
       await see(text);
       if (place === 'locks') await see('host-1');
-      if (place === 'usage') await page.getByText('measuring').waitFor({ state: 'detached' });
       t.comment(`${place.slice(0, 20)} at ${width}: ${Math.round(performance.now() - begun)} ms`);
+      if (place === 'usage') await see('(other keys)');
+      await page.getByText('measuring').waitFor({ state: 'detached' });
       t.equal(await page.evaluate('document.documentElement.scrollWidth'), width, place);
       await shoot(page, `${index}-${width}`);
     }

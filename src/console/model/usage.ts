@@ -43,7 +43,13 @@ export function largestFolders(usage: Usage): readonly (readonly [string, Usage]
       const covered = inner.reduce((sum, [, { bytes }]) => sum + bytes, 0);
       return covered > 0.8 * folder.bytes && inner.length <= 200
         ? inner
-        : [[path, folder] as const];
+        : [innermost(path, folder)];
     })
     .sort(([, a], [, b]) => b.bytes - a.bytes);
+}
+
+/** The longest prefix that still has all keys of a folder: `/registry/` tells more than `/`. */
+function innermost(path: string, folder: Usage): readonly [string, Usage] {
+  const [first] = folder.folders;
+  return first?.[1].keys === folder.keys ? innermost(...first) : [path, folder];
 }

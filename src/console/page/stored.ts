@@ -78,8 +78,18 @@ async function keysFrom(
   return { keys: [], isCut: false };
 }
 
-export interface Entry extends Stored {
+/** A key without its value, which takes long to decode. */
+export interface Entry extends Pick<Stored, 'createRevision' | 'lease'> {
   readonly key: string;
+  /** Of key and value. */
+  readonly bytes: number;
+}
+
+function entryOf({ key, value, createRevision, lease }: RangeJson['entries'][number]): Entry {
+  const name = fromBase64(key);
+  const padding = value.endsWith('==') ? 2 : Number(value.endsWith('='));
+  const bytes = name.length + (value.length / 4) * 3 - padding;
+  return { key: keyText(name), bytes, createRevision: Number(createRevision), lease };
 }
 
 /** The entries of some ranges, page by page, all at one revision. */
@@ -90,17 +100,16 @@ export async function* scan(
   const keysOnly = wanted === 'leased keys';
   let at: number | undefined;
   for (const { from: first, to } of ranges) {
-    for (let from: Uint8Array | undefined = first; from !== undefined; ) {
-      const answer: RangeJson = await readRange(
-        { from, to },
-        { limit: 10_000, keysOnly },
-        { at, signal },
-      );
-      at = Number(answer.revision);
-      const entries = keysOnly ? answer.entries.filter(({ lease }) => lease) : answer.entries;
-      yield entries.map((entry) => ({ ...storedOf(entry), key: keyText(fromBase64(entry.key)) }));
-      const last = answer.entries.at(-1);
-      from = answer.page !== '' && last ? afterKey(fromBase64(last.key)) : undefined;
+    const pageFrom = (from: Uint8Array): Promise<RangeJson> =>
+      readRange({ from, to }, { limit: 10_000, keysOnly }, { at, signal });
+    for (let next: Promise<RangeJson> | undefined = pageFrom(first); next !== undefined; ) {
+      const { entries, revision, page }: RangeJson = await next;
+      at = Number(revision);
+      const last = entries.at(-1);
+      // The server reads the next page while this one is decoded. The caller may stop before it.
+      next = page !== '' && last ? pageFrom(afterKey(fromBase64(last.key))) : undefined;
+      next?.catch(() => undefined);
+      yield (keysOnly ? entries.filter(({ lease }) => lease) : entries).map(entryOf);
     }
   }
 }

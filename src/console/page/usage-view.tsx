@@ -1,5 +1,4 @@
 import { useState } from 'preact/hooks';
-import { keyOf } from '../model/key-text.js';
 import type { KeyRange } from '../model/rights.js';
 import { addKey, emptyUsage, largestFolders, type Usage } from '../model/usage.js';
 import { useAsked } from './asked.js';
@@ -31,8 +30,7 @@ function Measurement({ prefix, ranges }: Scope) {
       const sum = emptyUsage();
       for await (const entries of scan(ranges, { wanted: 'values', signal })) {
         if (sum.bytes > bytesMax) return false;
-        for (const { key, value } of entries)
-          addKey(sum, prefix, { key, bytes: keyOf(key).length + value.length });
+        for (const entry of entries) addKey(sum, prefix, entry);
         setUsage({ ...sum });
       }
       return true;
