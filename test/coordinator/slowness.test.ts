@@ -80,7 +80,7 @@ t.test('a member that is much slower than its peers is named, and then evicted',
     t.equal(leader.detector.slow.findingOf('b'), undefined);
     t.equal(leader.run(1, { b }), '');
     t.has(leader.detector.slow.findingOf('b'), { cause, othersMs: 3, probationSeconds: 0 });
-    t.equal(leader.run(20, { b }), 'evict b after 7 s', cause);
+    t.equal(leader.run(20, { b }), 'evict b after 5 s', cause);
   }
 });
 
@@ -121,7 +121,7 @@ t.test('one slow second in four never adds up', async (t) => {
 t.test('peaks of its peers delay the eviction of a slow disk, but do not prevent it', async (t) => {
   const leader = new Leader('a b c');
   const noisy = { b: slowDisk, c: { syncPeakMs: 200 } };
-  for (let i = 0; i < 9; i += 1) t.equal(leader.run(1, { b: slowDisk }) + leader.run(3, noisy), '');
+  for (let i = 0; i < 7; i += 1) t.equal(leader.run(1, { b: slowDisk }) + leader.run(3, noisy), '');
   t.equal(leader.run(1, { b: slowDisk }), 'evict b after 1 s');
 });
 

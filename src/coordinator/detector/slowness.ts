@@ -23,7 +23,7 @@ import {
 const slowFactor = 5;
 /** A slow second adds 2 to the score, and a good one takes 1 away. At these scores the member is named, and evicted. */
 const scoreNamed = 6;
-const scoreMax = 20;
+const scoreMax = 16;
 /** A sync hangs after this many detection times, and never sooner than after so many milliseconds. */
 const hungDetections = 1.7;
 const hungMsMin = 1_200;
