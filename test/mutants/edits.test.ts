@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
-import { assertionsOff, mutants, redundant } from '../../tools/lab/mutants/defects.js';
+import { assertionsOff, mutants, redundant } from '../../tools/lab/mutants/defects/all.js';
 
 /* The defects are edits of the source: the text that each one replaces must stand there, once. tools/lab/mutants catches them. */
 

@@ -13,10 +13,10 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import ts from 'typescript';
+import { assertionsOff, mutants, redundant } from './mutants/defects/all.js';
+import type { Mutant } from './mutants/defects/mutant.js';
 import { streams } from './mutants/defects/serving.js';
-import { assertionsOff, mutants, redundant } from './mutants/defects.js';
 import type { Catch } from './mutants/hunt.js';
-import type { Mutant } from './mutants/mutant.js';
 
 const { values } = parseArgs({
   options: {

@@ -1,4 +1,4 @@
-import { type Mutant, one } from '../mutant.js';
+import { type Mutant, one } from './mutant.js';
 
 const comparison: readonly Mutant[] = [
   one(

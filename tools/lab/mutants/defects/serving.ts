@@ -1,4 +1,4 @@
-import { type Mutant, one } from '../mutant.js';
+import { type Mutant, one } from './mutant.js';
 
 /** The simulator must catch the defects of this list by itself, with clients like etcd's (sim/etcd-streams.ts). */
 export const streams: readonly Mutant[] = [

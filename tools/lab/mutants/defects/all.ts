@@ -1,9 +1,9 @@
-import { chain } from './defects/chain.js';
-import { coordinator, sickMembers } from './defects/coordinator.js';
-import { raft } from './defects/raft.js';
-import { serving, streams, users, wire } from './defects/serving.js';
-import { log, store } from './defects/storage.js';
+import { chain } from './chain.js';
+import { coordinator, sickMembers } from './coordinator.js';
 import { type Mutant, one } from './mutant.js';
+import { raft } from './raft.js';
+import { serving, streams, users, wire } from './serving.js';
+import { log, store } from './storage.js';
 
 export const mutants: readonly Mutant[] = [
   ...raft,
