@@ -64,11 +64,13 @@ export class CopiedLeases {
 
   /** Copies the leases that are new in etcd, and leaves those that have ended there. */
   async follow(): Promise<void> {
+    // A put may copy a lease meanwhile that is newer than the list.
+    const known = [...this.#leases.keys()];
     const theirs = await this.#source.leases();
     await atOnce(theirs, callsMax, async (id) => {
       if (!this.#left.has(id)) await this.copy(id);
     });
-    for (const id of this.#leases.keys()) if (!theirs.has(id)) this.#leave(id);
+    for (const id of known) if (!theirs.has(id)) this.#leave(id);
   }
 
   /** Sends the keepalives that are due. Returns false if a lease of ours has ended too early: its keys must be copied again. */

@@ -89,3 +89,14 @@ t.test('a lease that has ended here stays so, unless the import was late', async
   stores.ours.clear();
   t.notOk(await stores.renewAfter(11_000), 'its keys must be copied again');
 });
+
+t.test('a lease that a put copies while the list is on its way stays alive', async (t) => {
+  const stores = new Stores();
+  for (const id of ['1', '2', '3']) stores.theirs.add(id);
+  const following = stores.copied.follow();
+  stores.theirs.add('4');
+  await Promise.all([stores.copied.copy('4'), following]);
+  t.notOk(await stores.copied.hasEnded('4'));
+  await stores.renewAfter(4_000);
+  t.ok(stores.calls.includes('keep 4'));
+});
