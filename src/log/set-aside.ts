@@ -74,7 +74,7 @@ async function filesOf(dir: string): Promise<ReadonlyMap<string, number>> {
       // RocksDB's own messages say nothing about the data, and may grow at any time.
       if (!entry.isFile() || entry.name.startsWith('LOG')) continue;
       // A process loses its lock when it closes any handle of the locked file.
-      if (entry.name === 'LOCK') continue;
+      if (entry.name === 'LOCK' || entry.name === 'reserve') continue;
       const file = join(folder, entry.name);
       const found = await stat(join(dir, file)).catch(() => undefined);
       if (found !== undefined) sizes.set(file, found.size);

@@ -58,6 +58,8 @@ export class NodeRole {
   #firstIncarnation: number | undefined;
   /** The warning about an empty directory is logged once, not by each incarnation. */
   #isStoreMissed = false;
+  /** A damaged store was emptied, and the node has not served since. */
+  #hasGivenUp = false;
   #isStopping = false;
   /** Resolves when this node is told to stop, and has left the chain if it should. */
   readonly #left: Promise<void>;
@@ -78,6 +80,7 @@ export class NodeRole {
       fatal,
       notice: (text) => log.warn(text),
       emptyAtNextOpen: (keep) => directories.emptyAtNextOpen(dir, keep),
+      beforeGivingUp: (what) => this.#beforeGivingUp(what),
       beforeConversion: async () => {
         await directories.checkRoomForCopy(dir);
         log.warn(`converting the store in ${dir}; older programs can't open it afterwards`);
@@ -158,10 +161,7 @@ export class NodeRole {
       );
       above = removal.above;
       if (!removal.wipe) continue;
-      const kept = await directories.setAside(dir);
-      telemetry.log.warn(
-        `the former store of ${id} is in ${kept}: remove it if nobody misses any data`,
-      );
+      await this.#setAside();
       log = await emptyDamaged(log, removal.why, this.#store);
     }
     stopWatching();
@@ -172,6 +172,23 @@ export class NodeRole {
   stop(leaves: boolean): void {
     this.#isStopping = true;
     this.#onLeft(leaves ? this.#leaveChain() : undefined);
+  }
+
+  async #setAside(): Promise<void> {
+    const { id, dir } = this.#plan.folder;
+    const kept = await this.#host.directories.setAside(dir);
+    const message = `the former store of ${id} is in ${kept}: remove it if nobody misses any data`;
+    this.#host.telemetry.log.warn(message);
+  }
+
+  /** All members may find the same damage, such as a record that none of them has. Then only the copies are left. */
+  async #beforeGivingUp(what: string): Promise<void> {
+    if (this.#hasGivenUp) {
+      const message = `${this.id} would give up its store a second time without having served in between: ${what}. Nothing was changed. Check its disk, then start ${this.id} again`;
+      throw new KeychainError('CORRUPT', message);
+    }
+    this.#hasGivenUp = true;
+    await this.#setAside();
   }
 
   /** If a store that was filled from the chain is given up as well, a third one would fare no better. */
@@ -254,6 +271,7 @@ export class NodeRole {
     const { log } = this.#host.telemetry;
     if (event.type === 'Activated') {
       this.serving$.next(this.isServing);
+      if (this.isServing) this.#hasGivenUp = false;
       const { epoch, position, role } = placeIn(event.view, self);
       log.info({ epoch, position, role }, `takes part in epoch ${epoch} as ${role}`);
     }

@@ -5,6 +5,7 @@ import t from 'tap';
 import { metaKey } from '../../src/log/keys.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
+import { newestRecordOf } from '../log-tools/support.js';
 
 interface Problem {
   readonly kind: string;
@@ -102,4 +103,22 @@ t.test('a node stops before it gives up a second store without having served', a
   await rm(join(dataDir, 'set-aside'), { recursive: true });
   lab.start('node-2');
   await lab.serving(['node-1', 'node-2']);
+});
+
+t.test('a store that lacks a record is set aside before it is emptied', async (t) => {
+  const lab = await Lab.start({ nodes: 2, coordinators: 1 });
+  t.teardown(() => lab.stop());
+  await lab.client().put('greeting', 'hello');
+  // A clean stop stores the commit, so the next start misses the record.
+  lab.signal('node-2', 'SIGTERM');
+  await lab.gone('node-2');
+  const { dataDir } = lab.named('node-2');
+  const record = await newestRecordOf(dataDir, 'greeting');
+  const engine = await RocksEngine.open(dataDir);
+  await engine.write([{ type: 'del', key: record }], { sync: true });
+  await engine.close();
+  await lab.serving(['node-1']);
+  lab.start('node-2');
+  await lab.serving(['node-1', 'node-2']);
+  t.ok(readdirSync(join(dataDir, 'set-aside')).includes('store'));
 });

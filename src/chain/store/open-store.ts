@@ -24,6 +24,8 @@ export interface OpenStoreOptions {
   readonly notice: (text: string) => void;
   /** Marks a store that can't be emptied while it is open: the next opening empties it, and keeps these records. */
   readonly emptyAtNextOpen: (keep: readonly WriteOp[]) => Promise<void>;
+  /** Called before a damaged store is emptied. Rejects if the store must stay. */
+  readonly beforeGivingUp?: (what: string) => Promise<void>;
   /** Called before a store of an older program is converted. Rejects if the disk lacks the space. */
   readonly beforeConversion?: () => Promise<void>;
 }
@@ -56,7 +58,10 @@ export async function giveUpStore(
 ): Promise<EventLog> {
   const { folder, id } = options;
   const what = `the store in ${folder.dir} is damaged (${kind}): ${message}`;
-  if (!(await mayBeLastCopy(log, id))) return emptyAndSay(log, what, options);
+  if (!(await mayBeLastCopy(log, id))) {
+    await options.beforeGivingUp?.(what);
+    return emptyAndSay(log, what, options);
+  }
   await folder.engine.close();
   throw new KeychainError(
     'CORRUPT',
