@@ -34,6 +34,8 @@ export interface ClusterOptions {
   readonly clock: Clock;
   /** The node of the asked server; undefined at a separate proxy. */
   readonly node: { readonly id: string; readonly address: string } | undefined;
+  /** The operator has named the URLs of this server, so the address that a client has used is not listed. */
+  readonly isAdvertised?: boolean;
   readonly describe: Describe;
   readonly directory: ServerDirectory;
   /** Resolves when the node at this address has freed the disk space that its history does not need. */
@@ -121,7 +123,7 @@ async function listMembers(call: Call, options: ClusterOptions): Promise<MemberL
   ]);
   const listed = servers.flatMap(({ id }) => directory.urlsOf(id));
   const isListed = listed.includes(used) || listed.includes(used.replace('localhost', '127.0.0.1'));
-  const extra = isListed ? [] : [used];
+  const extra = isListed || options.isAdvertised ? [] : [used];
   const members = servers.map(({ id, address: peer }) =>
     id === node.id
       ? member(name, peer, [...extra, ...directory.urlsOf(id)])

@@ -16,6 +16,10 @@ export class PastChanges {
     return this.#changes.length === 0;
   }
 
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   /** Adds whole revisions. Returns the answers that are full now. */
   add(changes: readonly KeyChange[]): readonly (readonly KeyChange[])[] {
     const full: (readonly KeyChange[])[] = [];

@@ -6,6 +6,8 @@ import { type Channel, channelQueueMax } from '../wire/channel.js';
 const unsentBytesMax = 1 << 20;
 /** Bytes beyond that, which the watches of a full stream share equally. */
 const reserveBytes = 2 << 20;
+/** Bytes of past changes that all watches of a stream may gather for larger answers. */
+const gatheredBytesMax = 4 << 20;
 /** Bytes that an answer takes besides its changes, about. */
 const answerBytes = 256;
 /** Answers that may wait besides those in the channel: a client may open, or end, all its watches at once. */
@@ -20,6 +22,7 @@ export interface Pausable {
 export class WatchSender {
   readonly #channel: Channel<WatchResponse>;
   #unsentBytes = 0;
+  #gatheredBytes = 0;
   #isWaiting = false;
   /** For these the channel had no room. */
   #backlog: WatchResponse[] = [];
@@ -47,6 +50,12 @@ export class WatchSender {
     this.#paused.add(watch);
     this.#waitOnce();
     return false;
+  }
+
+  /** Counts changes that a watch holds back, or with negative bytes gives up. False: it must send them, so that back pressure sees them. */
+  gather(bytes: number): boolean {
+    this.#gatheredBytes += bytes;
+    return this.#gatheredBytes <= gatheredBytesMax;
   }
 
   /** @param bytes of the changes in the message */

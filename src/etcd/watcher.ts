@@ -61,7 +61,10 @@ export class Watcher implements WatchReader, Positioned {
           this.#reach(revision);
           told(revision);
         }),
-      close: () => open.close(),
+      close: () => {
+        this.#takePast();
+        open.close();
+      },
     };
   }
 
@@ -79,11 +82,13 @@ export class Watcher implements WatchReader, Positioned {
 
   /** Changes from before the watch come together; after them, each revision has an answer of its own, unless very many come at once. */
   tell(changes: readonly KeyChange[], revision: number): void {
-    const { newest } = this.#options;
+    const { newest, sender } = this.#options;
     const live = changes.findIndex((change) => change.revision > newest);
+    const { bytes } = this.#past;
     for (const past of this.#past.add(live < 0 ? changes : changes.slice(0, live))) {
       this.#send(past, newest);
     }
+    if (!sender.gather(this.#past.bytes - bytes)) this.#sendPast();
     if (revision < newest) {
       if (!this.#past.isEmpty) this.#awaitPresent();
       return;
@@ -109,8 +114,17 @@ export class Watcher implements WatchReader, Positioned {
 
   /** No more changes through this revision will come, so none waits for others any longer. */
   #reach(revision: number): void {
-    if (!this.#past.isEmpty) this.#send(this.#past.take(), this.#options.newest);
+    this.#sendPast();
     this.position = Math.max(this.position, revision);
+  }
+
+  #sendPast(): void {
+    if (!this.#past.isEmpty) this.#send(this.#takePast(), this.#options.newest);
+  }
+
+  #takePast(): readonly KeyChange[] {
+    this.#options.sender.gather(-this.#past.bytes);
+    return this.#past.take();
   }
 
   /** The changes that the client wants may not be there any more. Then the answer names the first revision that is. */
@@ -122,6 +136,7 @@ export class Watcher implements WatchReader, Positioned {
       lost(error);
       return;
     }
+    this.#takePast();
     const isCompacted = error.reason === 'COMPACTED';
     sender.send({
       ...{ ...plainAnswer, header: header(0), watchId: id, canceled: true },

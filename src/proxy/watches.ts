@@ -7,6 +7,7 @@ import type { Member, View } from '../gen/keychaindb/v1/coordinator.js';
 import type { WatchRequest, WatchResponse, WatchStart } from '../gen/keychaindb/v1/kv.js';
 import {
   LastingWatches,
+  type LastingWatchesOptions,
   type ListedWatch,
   type OpenWatch,
   type Watching,
@@ -29,6 +30,7 @@ export interface WatchesOptions {
   readonly near?: string;
   /** Logs in the users that certificates name. */
   readonly users: CertifiedWatchOptions['users'];
+  readonly useToken?: LastingWatchesOptions['useToken'];
   readonly clock: Clock;
   readonly random: Random;
   readonly timing: Pick<Timing, 'heartbeatMs' | 'detectionMs'>;
@@ -62,7 +64,7 @@ export class ProxyWatches implements Watching {
     this.#traces = telemetry && new WatchTraces(telemetry, clock);
     const dialer = this.#nodes.dialer(nodes, emptyMessages.watch);
     this.#watches = new LastingWatches({
-      ...{ clock, random },
+      ...{ clock, random, useToken: options.useToken },
       dial: (handler) => {
         const node = this.#nextNode();
         this.#node = node?.id;

@@ -50,6 +50,8 @@ export interface LastingWatchesOptions {
   lost(): void;
   /** Of the user of all watches; absent: each watch has its own, or none. */
   readonly token?: (() => string | undefined) | undefined;
+  /** Uses a token, so that it stays valid (R29): no node knows of a paused watch. */
+  readonly useToken?: ((token: string) => void) | undefined;
 }
 
 interface Watch {
@@ -74,6 +76,8 @@ const askedMax = 256;
 /** Milliseconds before a lost stream is dialed again, at most; doubles up to the longest. */
 const redialMsFirst = 50;
 const redialMsLongest = 1_000;
+/** Milliseconds between two uses of the tokens of paused watches. */
+const useTokensMs = 1_000;
 
 /**
  * Many watches on one stream. If the stream is lost, another process goes on from the first revision that each reader lacks (R24).
@@ -97,6 +101,7 @@ export class LastingWatches implements Watching {
   #busy: Channel<WatchRequest> | undefined;
   #redialMs = redialMsFirst;
   #cancelTimer: Cancel | undefined;
+  #cancelTokenUse: Cancel | undefined;
   /** Set when this end is closed: why later watches are refused. */
   #closed: KeychainError | undefined;
   /** Changes that readers were told of: each counts once for each reader. */
@@ -177,6 +182,7 @@ export class LastingWatches implements Watching {
   close(error: KeychainError): void {
     this.#closed = error;
     this.#cancelTimer?.();
+    this.#cancelTokenUse?.();
     const watches = [...this.#watches];
     this.#watches.clear();
     this.#hangUp(error.message);
@@ -308,6 +314,7 @@ export class LastingWatches implements Watching {
       // A reader may wait for a message without changes, though: it comes again if the watch stays where it was.
       watch.next = part.changes[0]?.revision ?? (watch.next || next);
       this.#leave(watch);
+      if (watch.start.token !== undefined) this.#useTokensSoon();
       return;
     }
     const whole = parts.take(part);
@@ -319,6 +326,20 @@ export class LastingWatches implements Watching {
     watch.asked = [];
     for (const told of asked) told(part.revision);
     this.#askProgress(watch);
+  }
+
+  #useTokensSoon(): void {
+    const { clock, useToken } = this.#options;
+    if (useToken === undefined) return;
+    this.#cancelTokenUse ??= clock.after(useTokensMs, () => {
+      this.#cancelTokenUse = undefined;
+      const tokens = new Set<string>();
+      for (const { id, start } of this.#watches) {
+        if (id === 0 && start.token !== undefined) tokens.add(start.token);
+      }
+      for (const token of tokens) useToken(token);
+      if (tokens.size > 0) this.#useTokensSoon();
+    });
   }
 
   #hangUp(reason: string): void {

@@ -16,12 +16,14 @@ import { every } from '../base/clock.js';
 import { deadlineMsMax } from '../base/limits.js';
 import type { Timing } from '../base/timing.js';
 import { consoleRoutes } from '../console/routes.js';
+import { askedOf } from '../data/lookup.js';
 import { CallMeter } from '../etcd/call-meter.js';
 import { Calls } from '../etcd/client-call.js';
 import { httpRoutes } from '../etcd/http/routes.js';
 import { etcdMethods } from '../etcd/methods.js';
 import { failedProposals, headOf } from '../etcd/metrics.js';
 import { type Describe, membersOf, ServerDirectory } from '../etcd/servers.js';
+import type { SaveBackup } from '../etcd/snapshot.js';
 import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
 import { type DescribeResponse, ServerService } from '../gen/keychaindb/v1/server.js';
@@ -32,7 +34,7 @@ import { proxyMetrics } from '../proxy/metrics.js';
 import type { NodePlace } from '../proxy/routing/state.js';
 import { type ProxyHandle, startProxy } from '../proxy/runtime.js';
 import type { ProxyTelemetry } from '../proxy/tracing.js';
-import { ProxyWatches } from '../proxy/watches.js';
+import { ProxyWatches, type WatchesOptions } from '../proxy/watches.js';
 import { type ClusterVerbs, retriedVerbs } from '../retry/cluster-verbs.js';
 import type { Method } from '../rpc/method.js';
 import { TelemetryPeers } from '../telemetry/peers.js';
@@ -84,6 +86,7 @@ export class ProxyRole {
   /** The other processes of the cluster, for traces. */
   readonly #peers: TelemetryPeers;
   readonly #following: Subscription;
+  readonly #watching: WatchesOptions;
 
   constructor(plan: ProxyPlan, { id, timing: ofNodes }: ServerConfig, host: Host) {
     const { coordinators, here, limits } = plan;
@@ -127,16 +130,20 @@ export class ProxyRole {
     });
     const { view$, users } = this.proxy;
     const nodes = network.dialer(KVService.watch);
-    this.watches = new ProxyWatches({
+    const operation = askedOf('getAuth', { local: true, summary: true });
+    this.#watching = {
       view$,
       nodes,
       users,
+      useToken: (token) =>
+        void this.proxy.execute({ id: 0, timeoutMs: 0, trace: noBytes, token, operation }),
       clock,
       timing,
       random,
       telemetry,
       ...(near && { near: near.id }),
-    });
+    };
+    this.watches = new ProxyWatches(this.#watching);
   }
 
   /** The first view names the cluster. */
@@ -199,7 +206,16 @@ export class ProxyRole {
       address === here?.address
         ? here.node.current?.reclaim()
         : network.call(address, ServerService.reclaim, {}, { timeoutMs: deadlineMsMax });
-    const cluster = { clock, node, describe, directory, reclaim, coordinators: this.cluster };
+    const isAdvertised = this.#plan.clientUrls !== undefined;
+    const cluster = {
+      clock,
+      node,
+      isAdvertised,
+      describe,
+      directory,
+      reclaim,
+      coordinators: this.cluster,
+    };
     const calls = new Calls({
       name: this.#id,
       handler: proxy,
@@ -209,7 +225,11 @@ export class ProxyRole {
     });
     const meter = new CallMeter(clock, telemetry.metrics);
     failedProposals(telemetry.metrics, this.#meter);
-    const save = etcdBackup(watches, clock);
+    // At SIGTERM the watches of clients end at once, and a running backup gets time to finish.
+    const save: SaveBackup = (call, send) => {
+      const own = new ProxyWatches(this.#watching);
+      return etcdBackup(own, clock)(call, send).finally(() => own.close());
+    };
     return {
       methods: etcdMethods(calls, { clock, limits, cluster, watches, save, progressNotifyMs }).map(
         (method) => meter.metered(method),

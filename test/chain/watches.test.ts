@@ -386,3 +386,22 @@ t.test('R28: a watch ends when a change of the users takes its right away', asyn
   node.watches.appended();
   t.equal(node.watches.count, 0);
 });
+
+t.test('a mark that finds the stream full is sent when there is room', async (t) => {
+  const node = await openNode();
+  const client = streamAt(node);
+  await client.start({ id: 1, key: Buffer.from('quiet') }, { id: 2 });
+  client.channel.isSlow = true;
+  for (let n = 2; n < 8; n += 1) {
+    node.write('a', `${n} `.padEnd(400_000, '.'));
+    await node.commit();
+  }
+  await node.clock.pass(5_000);
+  node.watches.look();
+  await quiet();
+  t.equal(client.through(1), 1);
+  client.channel.isSlow = false;
+  client.channel.take();
+  await quiet();
+  t.equal(client.through(1), 7);
+});

@@ -277,3 +277,15 @@ t.test('a short replay asks where it ends, and does not wait for a mark', async 
   stream.opened[0]?.asked.shift()?.(newest);
   t.same(stream.told.slice(1), [['told', '0', newest, 3]]);
 });
+
+t.test('watches that replay hold back only a few megabytes together', async (t) => {
+  const stream = new Stream();
+  for (let i = 0; i < 10; i += 1) await stream.watch(2);
+  t.equal(stream.told.length, 10);
+  const large = { ...change(2), value: Buffer.alloc(1_000_000) };
+  for (const { reader } of stream.opened) reader.tell([large], 2);
+  t.equal(stream.told.length, 6, 'four wait for more of the past, and the others are sent');
+  await stream.send({ $case: 'cancelRequest', value: { watchId: '0' } });
+  stream.opened[9]?.reader.tell([{ ...large, revision: 3 }], 3);
+  t.same(stream.told, [['canceled', '0', newest]], 'a watch that ends makes room');
+});

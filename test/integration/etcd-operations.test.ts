@@ -110,3 +110,15 @@ t.test('without a majority a server answers from its own state', async (t) => {
   t.same(await valuesIn(watch, 1), ['3'], 'and goes on when the chain is back');
   watch.cancel();
 });
+
+t.test('SIGTERM lets a running backup finish', async (t) => {
+  for (let i = 0; i < 8; i += 1) await put(`large-${i}`, 'x'.repeat(2_000_000));
+  const response = await fetch(`http://${http}/v3/maintenance/snapshot`, {
+    method: 'POST',
+    body: '{}',
+  });
+  lab.signal('server-1', 'SIGTERM');
+  const text = await response.text();
+  t.notOk(text.includes('"error"'), text.slice(-100));
+  t.ok(text.length > 16_000_000);
+});

@@ -339,3 +339,36 @@ t.test('if many watches of a stream gather, the others share a message at once',
   );
   t.equal(client.channel.sent.at(-1)?.ids.length, 100 - gatheringMax);
 });
+
+t.test('R29: the token of a paused watch is used until the watch goes on', async (t) => {
+  const clock = new ManualClock();
+  const view$ = new Subject<View>();
+  const nodes = new FakeDialer<WatchRequest, WatchResponse>();
+  const used: string[] = [];
+  const useToken = (token: string): number => used.push(token);
+  const patient = { ...timing, detectionMs: 60_000 };
+  const watches = new ProxyWatches({
+    view$,
+    nodes,
+    users,
+    clock,
+    random,
+    timing: patient,
+    useToken,
+  });
+  t.teardown(() => watches.close());
+  view$.next(view(1, 'a'));
+  const reader = {
+    isFull: (changes?: unknown) => changes !== undefined,
+    tell: () => undefined,
+    refuse: () => undefined,
+  };
+  const watch = watches.open({ ...WatchStart.decode(noBytes), revision: 4, token: 'ann' }, reader);
+  await tell(nodes.to('a:1'), [1], [4], 4);
+  await clock.pass(2_500);
+  t.same(used, ['ann', 'ann']);
+  watch.resume();
+  await settled();
+  await clock.pass(2_500);
+  t.equal(used.length, 2, 'the node uses it from now on');
+});

@@ -20,6 +20,8 @@ export interface WatchStreamOptions {
   forget(watch: ClientWatch): void;
   /** The client asks how far a watch has come. */
   ask(watch: ClientWatch): void;
+  /** The stream has room again. */
+  eased(): void;
   closed(stream: WatchStream): void;
 }
 
@@ -136,6 +138,7 @@ export class WatchStream implements ChannelHandler<WatchRequest>, Reader {
   }
 
   #eased(): void {
+    this.#options.eased();
     for (const watch of this.#postponed) {
       if (this.isFull) return;
       this.#postponed.delete(watch);

@@ -70,6 +70,8 @@ export class Watches {
   #markedHistory = emptyRevision;
   /** When this node last had a read lease. */
   #leasedAt = Number.NEGATIVE_INFINITY;
+  /** Streams that had no room for the last mark. */
+  readonly #unmarked = new WeakSet<Reader>();
 
   constructor(options: WatchesOptions) {
     this.#options = options;
@@ -110,6 +112,11 @@ export class Watches {
       },
       ask: (watch) => {
         this.#progress.ask(watch);
+        this.#wake();
+      },
+      eased: () => {
+        if (!this.#unmarked.delete(stream)) return;
+        [this.#markAt, this.#markedRevision] = [0, 0];
         this.#wake();
       },
       closed: () => {
@@ -345,8 +352,7 @@ export class Watches {
     }
     for (const [reader, ids] of readers) {
       if (!reader.isFull) reader.send(ids, { changes: [], revision });
-      // The next mark is for this client.
-      else this.#markedRevision = 0;
+      else this.#unmarked.add(reader);
     }
   }
 
