@@ -31,7 +31,7 @@ groups:
           description: "{{ $labels.id }} runs and has not served for 2 minutes."
           runbook: docs/operations.md#nodenotserving
       - alert: ProcessDown
-        expr: 'up{job="keychaindb"} == 0'
+        expr: 'up{job=~"keychaindb.*"} == 0'
         for: 30s
         labels:
           severity: warning
@@ -181,7 +181,7 @@ groups:
           runbook: docs/operations.md#watchesbehind
       - alert: EventLoopBlocked
         # The greatest since the last scrape: one long stall is less than a hundredth of the samples.
-        expr: 'max_over_time(nodejs_eventloop_lag_max_seconds{job="keychaindb"}[1m]) > 0.35'
+        expr: 'max_over_time(nodejs_eventloop_lag_max_seconds{job=~"keychaindb.*"}[1m]) > 0.35'
         for: 0s
         labels:
           severity: warning
@@ -208,7 +208,7 @@ groups:
           description: "Writes will stall when RocksDB must wait for compactions."
           runbook: docs/operations.md#compactionbehind
       - alert: DescriptorsHigh
-        expr: 'process_open_fds{job="keychaindb"} > 0.8 * process_max_fds'
+        expr: 'process_open_fds{job=~"keychaindb.*"} > 0.8 * process_max_fds'
         for: 1m
         labels:
           severity: warning
@@ -218,7 +218,7 @@ groups:
           runbook: docs/operations.md#descriptorshigh
       - alert: MemoryHigh
         # 90 % of the limit in packaging/kubernetes/keychaindb.yaml. Change both together.
-        expr: 'process_resident_memory_bytes{job="keychaindb"} > 0.9 * 2^30'
+        expr: 'process_resident_memory_bytes{job=~"keychaindb.*"} > 0.9 * 2^30'
         for: 5m
         labels:
           severity: warning

@@ -5,7 +5,8 @@ global:
 rule_files:
   - alerts.yml
 scrape_configs:
-  - job_name: keychaindb
+  # etcd's alerts look for a job with "etcd" in its name, and ours for one that begins with "keychaindb".
+  - job_name: keychaindb-etcd
     static_configs:
       - targets:
           - 127.0.0.1:7400
