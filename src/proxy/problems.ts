@@ -3,6 +3,7 @@ import {
   type ChainStatusResponse,
   type ClusterStatusResponse,
   type CoordinatorStatus,
+  type Member,
   MemberState,
   type NodeStatus,
   type Slowness,
@@ -175,12 +176,18 @@ function nodeProblem(participant: Participant, situation: Situation): Problem | 
   if (slow !== undefined && runs && !drained) return slowProblem(participant, slow, situation);
   // A drained node was taken out on purpose. But the vote of a stopped server is missed.
   if (isDown && (!drained || coordinator !== undefined)) return downProblem(participant, situation);
+  const low = isServing(member) || drained ? undefined : lowDisk(heard);
+  if (low !== undefined) {
+    // Deletions and compactions do not reach a member outside the chain.
+    const steps = [step(`make room on the disk of ${id}, or enlarge it`)];
+    return lasting('disk-low', id, `${low}; it does not serve`, steps);
+  }
   if (drained || (spare && state === MemberState.WAITING)) return undefined;
   if (state === MemberState.WAITING) {
     const message = note === '' ? `${id} waits for its turn to join` : `${id} waits: ${note}`;
     return passing('node-waiting', id, message);
   }
-  if (state === MemberState.SYNCING || state === MemberState.JOINING) {
+  if (isFed(member)) {
     const share = heard?.vitals?.transferShare;
     const how =
       share === undefined
@@ -225,7 +232,7 @@ function slowProblem({ member }: Participant, slow: Slowness, situation: Situati
 function spaceProblems(situation: Situation): readonly Problem[] {
   const steps = [
     step('make room on the disks, enlarge them, or raise --quota-bytes'),
-    step(
+    irreversible(
       'or delete keys, and then compact the history',
       clientCommand(situation, ['compact'], ['REVISION']),
     ),
@@ -234,23 +241,23 @@ function spaceProblems(situation: Situation): readonly Problem[] {
   if (noSpace !== '') {
     return [lasting('no-space', '', `writes that add data are refused: ${noSpace}`, steps)];
   }
-  return situation.participants.flatMap(({ member: { id }, heard }) => {
-    if (heard?.vitals === undefined) return [];
-    const {
-      diskRoomBytes = Infinity,
-      diskFreeBytes,
-      diskTotalBytes,
-      dataBytes,
-      quotaBytes,
-    } = heard.vitals;
-    if (diskRoomBytes < Math.min(lowShare * diskTotalBytes, lowBytesMax)) {
-      const message = `the disk of ${id} has ${mebibytes(diskFreeBytes)} free, of which ${mebibytes(diskRoomBytes)} are left for writes`;
-      return lasting('disk-low', id, message, steps);
-    }
-    if (quotaBytes === 0 || dataBytes < (1 - lowShare) * quotaBytes) return [];
-    const message = `the data of ${id} takes ${mebibytes(dataBytes)} of its quota of ${mebibytes(quotaBytes)}`;
-    return lasting('disk-low', id, message, steps);
+  return situation.participants.flatMap(({ member, heard }) => {
+    const message = isServing(member) ? (lowDisk(heard) ?? lowQuota(heard)) : undefined;
+    return message === undefined ? [] : lasting('disk-low', member.id, message, steps);
   });
+}
+
+function lowDisk(heard: NodeStatus | undefined): string | undefined {
+  if (heard?.vitals === undefined) return undefined;
+  const { diskRoomBytes = Infinity, diskFreeBytes, diskTotalBytes } = heard.vitals;
+  if (diskRoomBytes >= Math.min(lowShare * diskTotalBytes, lowBytesMax)) return undefined;
+  return `the disk of ${heard.id} has ${mebibytes(diskFreeBytes)} free, of which ${mebibytes(diskRoomBytes)} are left for writes`;
+}
+
+function lowQuota(heard: NodeStatus | undefined): string | undefined {
+  const { dataBytes = 0, quotaBytes = 0 } = heard?.vitals ?? {};
+  if (quotaBytes === 0 || dataBytes < (1 - lowShare) * quotaBytes) return undefined;
+  return `the data of ${heard?.id} takes ${mebibytes(dataBytes)} of its quota of ${mebibytes(quotaBytes)}`;
 }
 
 function mebibytes(bytes: number): string {
@@ -347,12 +354,29 @@ function recoveryStep(situation: Situation): Step[] {
   if (best === undefined) {
     return [step(`${condition}, restore a backup, or start any other member and run status again`)];
   }
+  if (participants.some(({ member }) => member.id === best.id && isFed(member))) {
+    return [step(`${condition}, restart ${best.id}, which has a copy, and run status again`)];
+  }
+  const down = participants.flatMap(({ member, isDown }) =>
+    isDown && !isServing(member) ? member.id : [],
+  );
+  const starts = down.map((id) =>
+    step(`${condition}, start ${id}, whose copy may be newer, and run status again`),
+  );
   const result =
     best.index === 0
       ? 'restore a backup, or give up all data and continue with an empty store'
       : `continue with the copy of ${best.id}, and give up all writes after its revision ${best.revision}`;
   const words = ['chain', 'recover', ...option('--lose', lost.join())];
-  return [irreversible(`${condition}, ${result}`, clientCommand(situation, words, [best.id]))];
+  const last = down.length > 0 ? `if the data of ${down.join(' and ')} is lost, too` : condition;
+  return [
+    ...starts,
+    irreversible(`${last}, ${result}`, clientCommand(situation, words, [best.id])),
+  ];
+}
+
+function isFed({ state }: Member): boolean {
+  return state === MemberState.SYNCING || state === MemberState.JOINING;
 }
 
 /** @param server the id of the server that the coordinator runs in; its node has no problem */
@@ -415,11 +439,10 @@ function groupProblems(situation: Situation): readonly Problem[] {
   return [lasting('coordinators-few', '', message, [addition('coordinator', situation)])];
 }
 
-/** Founds a new group of coordinators from the log of a survivor. In a server it must be one that has the newest data. */
+/** Founds a new group of coordinators from the log of a survivor. A server that served comes first: it has the newest data. */
 function restoreStep(running: readonly CoordinatorStatus[], situation: Situation): Step[] {
-  const server = situation.participants.find(
-    ({ member, coordinator }) => isServing(member) && coordinator?.answered === true,
-  );
+  const reached = situation.participants.filter(({ coordinator }) => coordinator?.answered);
+  const server = reached.find(({ member }) => isServing(member)) ?? reached[0];
   const survivor = hasServers(situation) ? server?.coordinator : running[0];
   if (survivor === undefined) return [step('if their disks are lost, restore a backup')];
   const { address, term } = survivor;
@@ -427,7 +450,9 @@ function restoreStep(running: readonly CoordinatorStatus[], situation: Situation
   const newId = `restored-${term}`;
   const [all, directory] = server ? ['servers', 'DIR/coordinator'] : ['coordinators', 'DIR'];
   const restore = ['cluster', 'restore', '--from', 'OLD', '--data-dir', directory];
-  const rest = server ? 'replace the other servers' : 'add coordinators';
+  const next =
+    server && isServing(server.member) ? 'replace the other servers' : 'run status again';
+  const rest = server ? next : 'add coordinators';
   const text =
     `if their disks are lost, stop all ${all}. At ${name}, whose --data-dir is DIR, move ${directory} to OLD and run this command. ` +
     `Then start ${name} with ${server ? '' : `--id ${newId} `}--initial-cluster ${newId}=${address}, and ${rest}`;

@@ -208,3 +208,12 @@ t.test('a member that is short of space leaves only if two others have clearly m
     'startSync b after 1 s',
   );
 });
+
+t.test('a serving member whose slow disk falls idle is named for half a minute', async (t) => {
+  const leader = new Leader('a b c');
+  const idle = { b: { syncIsRecent: false } };
+  t.equal(leader.run(4, { b: slowDisk }) + leader.run(25, idle), '');
+  t.has(leader.detector.slow.findingOf('b'), { cause: 'disk' });
+  leader.run(7, idle);
+  t.equal(leader.detector.slow.findingOf('b'), undefined);
+});

@@ -1,11 +1,12 @@
-import { execSync, spawn } from 'node:child_process';
+import { execSync, spawn, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { cp, rename, rm } from 'node:fs/promises';
+import { cp, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import { freePorts } from '../../src/cmd/demo/plan.js';
+import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
 import type { Problem, Step } from '../../src/proxy/problems.js';
 import type { StatusReport } from '../../src/proxy/status.js';
@@ -86,6 +87,19 @@ class Operator {
     startLogged(this.lab, id);
   }
 
+  /** Follows the step for a quorum of servers that is lost for good. */
+  async foundAgain(id: string): Promise<void> {
+    const { text, command } = await this.step('no-leader', /stop all servers/);
+    await this.lab.kill(id);
+    const survivor = this.lab.named(id);
+    const old = `${survivor.dataDir}-old`;
+    await rename(`${survivor.dataDir}/coordinator`, old);
+    this.shell(command.replace('OLD', old).replace('DIR', survivor.dataDir));
+    const founders = /--initial-cluster (\S+),/.exec(text)?.[1] ?? '';
+    survivor.argv = survivor.argv.with(survivor.argv.indexOf('--initial-cluster') + 1, founders);
+    startLogged(this.lab, id);
+  }
+
   /** Starts the command of a step, with a new id, new ports and an empty directory. */
   async startAnother(id: string, { command }: Step): Promise<void> {
     const [role, ...flags] = command.split(' ').slice(1, -1) as ['server', ...string[]];
@@ -130,15 +144,7 @@ t.test('servers that die', { timeout }, async (t) => {
   operator.sees('server-1 server-3 server-4', 'a lost quorum returns');
 
   await Promise.all(others.map((id) => lab.kill(id)));
-  const { text, command } = await operator.step('no-leader', /stop all servers/);
-  await lab.kill('server-1');
-  const survivor = lab.named('server-1');
-  const old = `${survivor.dataDir}-old`;
-  await rename(`${survivor.dataDir}/coordinator`, old);
-  operator.shell(command.replace('OLD', old).replace('DIR', survivor.dataDir));
-  const founders = /--initial-cluster (\S+),/.exec(text)?.[1] ?? '';
-  survivor.argv = survivor.argv.with(survivor.argv.indexOf('--initial-cluster') + 1, founders);
-  startLogged(lab, 'server-1');
+  await operator.foundAgain('server-1');
   for (const id of others) {
     await operator.startEmpty(
       id,
@@ -205,6 +211,9 @@ t.test('separate processes that die', { timeout }, async (t) => {
 
   await loseBoth();
   await operator.step('last-serving', /start any other member/);
+  await operator.startEmpty('node-1');
+  await operator.step('last-serving', /start node-2, whose copy may be newer/);
+  await lab.kill('node-1');
   startLogged(lab, 'node-2');
   operator.shell((await operator.step('last-serving', /with the copy of node-2/)).command);
   operator.shell((await operator.step('node-silent', /no longer need node-1/)).command);
@@ -300,6 +309,64 @@ t.test('a slow disk', { ...needs('strace'), timeout }, async (t) => {
   await cure();
   operator.shell(command);
   operator.sees('server-1 server-2 server-3', 'a cured server is admitted');
+});
+
+t.test('only a slow server survives', { ...needs('strace'), timeout }, async (t) => {
+  const operator = await Operator.of(t, { servers: 3 });
+  const { lab } = operator;
+  operator.type('put greeting hello');
+  const cure = slowDisk(t, operator, 'server-1', '300ms');
+  await operator.step('node-slow', /admit it at once/);
+  await lab.until('it is fed', ({ members }) => members[2]?.state === MemberState.SYNCING);
+  await cure();
+  const lost = ['server-2', 'server-3'];
+  await Promise.all(lost.map((id) => lab.kill(id)));
+  await operator.foundAgain('server-1');
+  operator.shell((await operator.step('last-serving', /with the copy of server-1/)).command);
+  for (const id of lost) {
+    await operator.startEmpty(
+      id,
+      await operator.step('node-silent', RegExp(`${id} with an empty`)),
+    );
+  }
+  operator.sees('server-1 server-2 server-3', 'the chain goes on with its copy');
+  t.match(operator.type('get greeting'), 'hello');
+});
+
+t.test('only a slow node survives', { ...needs('strace'), timeout }, async (t) => {
+  const operator = await Operator.of(t, { nodes: 3, coordinators: 1 });
+  const { lab } = operator;
+  const cure = slowDisk(t, operator, 'node-3', '300ms');
+  await operator.step('node-slow', /admit it at once/);
+  await lab.until('it is fed', ({ members }) => members[2]?.state === MemberState.SYNCING);
+  await cure();
+  const lost = ['node-1', 'node-2'];
+  await Promise.all(lost.map((id) => lab.kill(id)));
+  await operator.step('last-serving', /restart node-3/);
+  await lab.kill('node-3');
+  startLogged(lab, 'node-3');
+  operator.shell((await operator.step('last-serving', /with the copy of node-3/)).command);
+  for (const id of lost) await operator.startEmpty(id);
+  operator.sees('node-1 node-2 node-3', 'the chain goes on with its copy');
+});
+
+const mayMount = spawnSync('unshare', ['-Urm', 'true']).status === 0;
+
+t.test('one disk is full', { skip: !mayMount && 'needs user namespaces', timeout }, async (t) => {
+  const operator = await Operator.of(t, { servers: 3 });
+  const { lab } = operator;
+  const server = lab.named('server-3');
+  await lab.kill('server-3');
+  const mount = 'mkdir "$0" && mount -t tmpfs -o size=100m disk "$0" && exec "$@"';
+  server.argv = ['unshare', '-Urm', 'sh', '-c', mount, server.dataDir, ...server.argv];
+  lab.replaces('server-3');
+  await operator.startEmpty('server-3');
+  await lab.serving(['server-1', 'server-2', 'server-3']);
+  const filler = `/proc/${server.pid}/root${server.dataDir}/filler`;
+  await writeFile(filler, Buffer.alloc(78 << 20));
+  await operator.step('disk-low', /^make room on the disk of server-3/);
+  await rm(filler);
+  operator.sees('server-1 server-2 server-3', 'room is made on it');
 });
 
 t.test('a single server', { ...needs('strace'), timeout }, async (t) => {

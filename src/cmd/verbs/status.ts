@@ -65,8 +65,9 @@ async function looking(
 /** The flags that lead to this cluster, so that a command from the advice reaches it too. */
 function connectionFlags(flags: ClientFlags): readonly string[] {
   const { endpoints, cacert, cert, key, user, passwordFile } = flags;
+  const scheme = flags.https?.includes('--endpoints') ? 'https://' : '';
   const all = {
-    endpoints: endpoints.join(),
+    endpoints: endpoints.map((each) => scheme + each).join(),
     cacert,
     cert,
     key,

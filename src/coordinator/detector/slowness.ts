@@ -33,6 +33,8 @@ const pausesMax = 3;
 const probationSeconds = 30;
 const probationDoublingsMax = 5;
 const relapseMs = 3_600_000;
+/** Milliseconds for which a slow sync counts against a serving member whose disk is idle since. */
+const findingMs = 30_000;
 /** Milliseconds after a stall for which a member on probation is not fed: it would only be evicted again. */
 const stallMemoryMs = 10_000;
 
@@ -41,6 +43,7 @@ interface Standing {
   score: number;
   /** Of the newest slow second. */
   finding: Slowness;
+  foundAt: number;
   /** Good seconds that the member still needs; 0: it is not on probation. */
   secondsLeft: number;
   relapses: number;
@@ -85,7 +88,7 @@ export class SlowMembers {
       if (peers.length === 0) continue;
       const finding = compare(own, peers, serving, timing);
       if (finding === undefined) {
-        if (isSecond && !isUndecided(own, peers, timing)) this.#goodSecond(own);
+        if (isSecond && !isUndecided(own, peers, timing)) this.#goodSecond(own, now);
         continue;
       }
       const hangsAlone = isHung && finding.cause === 'disk' && haveSynced(peers);
@@ -96,11 +99,15 @@ export class SlowMembers {
     }
   }
 
-  #goodSecond({ member, vitals }: Measured): void {
+  #goodSecond({ member, vitals }: Measured, now: number): void {
     const standing = this.#standings.get(member.id);
-    // An idle disk proves nothing.
-    if (standing === undefined || (standing.finding.cause === 'disk' && !vitals.syncIsRecent))
+    if (standing === undefined) return;
+    // An idle disk proves nothing. But a serving member syncs only for writes, and would be named for as long as none comes.
+    if (standing.finding.cause === 'disk' && !vitals.syncIsRecent) {
+      const isStale = member.state === MemberState.SERVING && now - standing.foundAt > findingMs;
+      if (isStale) [standing.score, standing.secondsLeft] = [0, 0];
       return;
+    }
     standing.score = Math.max(0, standing.score - 1);
     standing.secondsLeft = Math.max(0, standing.secondsLeft - 1);
   }
@@ -114,9 +121,10 @@ export class SlowMembers {
   ) {
     const never = Number.NEGATIVE_INFINITY;
     const blank = { score: 0, secondsLeft: 0, relapses: 0, convictedAt: never, stalledAt: never };
-    const standing = this.#standings.get(member.id) ?? { ...blank, finding };
+    const standing = this.#standings.get(member.id) ?? { ...blank, finding, foundAt: now };
     this.#standings.set(member.id, standing);
     standing.finding = finding;
+    standing.foundAt = now;
     standing.score = isCertain ? scoreMax : Math.min(scoreMax, standing.score + 2);
     if (isCertain || finding.delayMs >= timing.detectionMs) standing.stalledAt = now;
     if (standing.secondsLeft === 0) {
