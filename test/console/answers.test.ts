@@ -88,6 +88,12 @@ t.test('the oldest place in a queue holds the lock', async (t) => {
       ['other', 'other/-1'],
     ],
   );
+  const nested = queuesAmong([keyOf('jobs/a', 5, '10'), keyOf('jobs/night/b', 4, '11')]);
+  t.same(
+    nested.map((queue) => queue.nested),
+    ['jobs/night/b', undefined],
+    'etcdctl would wait for it',
+  );
   t.same(['', 'host-1', 'semaphore:5'].map(holdersIn), [1, 1, 5]);
 });
 

@@ -31,3 +31,10 @@ t.test('a folder that holds nearly everything is split into its folders', async 
   );
   t.match(usage, { keys: 4, bytes: 96 });
 });
+
+t.test('the largest folder is found behind any number of small ones', async (t) => {
+  const usage = emptyUsage();
+  for (let at = 0; at < 12_000; at += 1) addKey(usage, '', { key: `t${at}/key`, bytes: 10 });
+  addKey(usage, '', { key: 'uploads/film', bytes: 50_000 });
+  t.equal(largestFolders(usage)[0]?.[0], 'uploads/');
+});

@@ -12,6 +12,8 @@ export interface Queue {
   readonly name: string;
   /** The oldest comes first. */
   readonly contenders: readonly LeasedKey[];
+  /** An older key of another lock below `NAME/`: etcd's `concurrency` package waits for it, and our locks do not. */
+  readonly nested: string | undefined;
 }
 
 export function queuesAmong(keys: readonly LeasedKey[]): readonly Queue[] {
@@ -20,12 +22,17 @@ export function queuesAmong(keys: readonly LeasedKey[]): readonly Queue[] {
     const name = lockNameOf(key);
     if (name !== undefined && queues.get(name)?.push(key) === undefined) queues.set(name, [key]);
   }
+  for (const queue of queues.values()) queue.sort((a, b) => a.createRevision - b.createRevision);
+  const nested = new Map<string, string>();
+  for (const { key, createRevision } of keys) {
+    for (const { index } of key.matchAll(/\//g)) {
+      const name = key.slice(0, index);
+      if (createRevision < (queues.get(name)?.[0]?.createRevision ?? 0)) nested.set(name, key);
+    }
+  }
   return [...queues]
     .sort(([a], [b]) => (a < b ? -1 : 1))
-    .map(([name, queue]) => ({
-      name,
-      contenders: queue.sort((a, b) => a.createRevision - b.createRevision),
-    }));
+    .map(([name, contenders]) => ({ name, contenders, nested: nested.get(name) }));
 }
 
 /** How many may hold a lock, according to the value of a contender. The contenders of a semaphore state the number (src/locks). */

@@ -7,7 +7,7 @@ export interface Usage {
   readonly folders: Map<string, Usage>;
 }
 
-/** Levels of folders that are summed up, and folders that one level tells apart. Further ones count only for their parent. */
+/** Levels of folders that are summed up, and folders that one level tells apart. Beyond that, the smaller half counts only for its parent. */
 const depthMax = 4;
 const foldersMax = 5_000;
 
@@ -30,9 +30,18 @@ export function addKey(
     if (end === 0 || depth === depthMax) return;
     const folders: Usage['folders'] = level.folders;
     const path = key.slice(0, end);
-    if (!folders.has(path) && folders.size < foldersMax) folders.set(path, emptyUsage());
+    if (!folders.has(path)) {
+      // Keys come in order, so the other folders are complete.
+      if (folders.size >= foldersMax) dropSmallerHalf(folders);
+      folders.set(path, emptyUsage());
+    }
     level = folders.get(path);
   }
+}
+
+function dropSmallerHalf(folders: Usage['folders']): void {
+  const bySize = [...folders].sort(([, a], [, b]) => a.bytes - b.bytes);
+  for (const [path] of bySize.slice(0, bySize.length / 2)) folders.delete(path);
 }
 
 /** The folders, largest first. One that holds nearly everything, like `/registry/`, is replaced by the folders in it. */

@@ -88,7 +88,7 @@ export function LocksView({ readable }: { readonly readable: readonly KeyRange[]
   );
 }
 
-function LockCard({ queue: { name, contenders } }: { readonly queue: Queue }) {
+function LockCard({ queue: { name, contenders, nested } }: { readonly queue: Queue }) {
   const key = contenders[0]?.key ?? '';
   const { answer } = useAsked(
     async (signal) => {
@@ -108,7 +108,7 @@ function LockCard({ queue: { name, contenders } }: { readonly queue: Queue }) {
       </h3>
       {contenders.slice(0, limit).map(({ lease, createRevision }) => (
         <p key={lease}>
-          Held by{' '}
+          {nested === undefined ? 'Held by' : 'First in line:'}{' '}
           {limit === 1 && answer.value !== '' && (
             <>
               <b>{answer.value.slice(0, 200)}</b>,{' '}
@@ -118,6 +118,9 @@ function LockCard({ queue: { name, contenders } }: { readonly queue: Queue }) {
           <small>since revision {numberText(createRevision)}</small>
         </p>
       ))}
+      {nested !== undefined && (
+        <p class="note">If that is a client of etcd, it still waits for the older key {nested}.</p>
+      )}
       <p class="hint">
         {limit > 1 && `A semaphore for ${limit} holders. `}
         {countText(waiting, 'client waits', 'clients wait')}.
