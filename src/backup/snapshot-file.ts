@@ -1,6 +1,7 @@
-import { type FileHandle, open, rename, rm } from 'node:fs/promises';
+import { type FileHandle, open, rename, rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { KeychainError } from '../base/errors.js';
+import { openToRead } from '../base/text-file.js';
 import type { SnapshotBegin, SnapshotEnd, SnapshotPart } from '../gen/keychaindb/v1/backup.js';
 import { PartEncoder, partsOf, type Source } from './snapshot-format.js';
 
@@ -17,6 +18,8 @@ export async function writeSnapshot<Result>(
   file: string,
   work: (write: (part: Part) => Promise<void>) => Promise<Result>,
 ): Promise<Result> {
+  if ((await stat(file).catch(() => undefined))?.isDirectory())
+    throw unwritable(file, 'it is a directory');
   const unfinished = `${file}.${process.pid}.part`;
   const handle = await open(unfinished, 'w', ownerOnly).catch((error: unknown) => {
     throw unwritable(file, error);
@@ -61,9 +64,7 @@ export async function syncFolder(dir: string): Promise<void> {
 
 /** The parts of a file, checked: see `partsOf`. */
 export async function* readSnapshot(file: string): AsyncIterable<Part> {
-  const handle = await open(file, 'r').catch((error: unknown) => {
-    throw new KeychainError('BAD_REQUEST', `${file} can't be read: ${String(error)}`, {}, error);
-  });
+  const handle = await openToRead(file);
   try {
     yield* partsOf(await sourceOf(file, handle));
   } finally {
@@ -72,7 +73,7 @@ export async function* readSnapshot(file: string): AsyncIterable<Part> {
 }
 
 async function sourceOf(name: string, handle: FileHandle): Promise<Source> {
-  const { size } = await handle.stat();
+  const found = await handle.stat();
   const read = async (bytes: number): Promise<Uint8Array> => {
     const all = Buffer.allocUnsafe(bytes);
     let filled = 0;
@@ -83,7 +84,7 @@ async function sourceOf(name: string, handle: FileHandle): Promise<Source> {
     }
     return all.subarray(0, filled);
   };
-  return { name, size, read };
+  return { name, read, ...(found.isFile() && { size: found.size }) };
 }
 
 /** What a snapshot says of itself. Reads and checks the whole file. */

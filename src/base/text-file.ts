@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { readFileSync } from 'node:fs';
+import { type FileHandle, open } from 'node:fs/promises';
 import { KeychainError } from './errors.js';
 
 /*
@@ -46,6 +47,16 @@ export function readTextFile(path: string, name: string = path): string {
     throw unreadableFile(name, error);
   }
   return decodeText(bytes, name);
+}
+
+/** Opens a file or a pipe that a user has named. Rejects with BAD_REQUEST. */
+export async function openToRead(path: string): Promise<FileHandle> {
+  const handle = await open(path).catch((error: unknown) => {
+    throw unreadableFile(path, error);
+  });
+  if (!(await handle.stat()).isDirectory()) return handle;
+  await handle.close();
+  throw unreadableFile(path, { code: 'EISDIR' });
 }
 
 const fileErrors: Readonly<Record<string, string>> = {

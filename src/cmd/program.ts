@@ -1,4 +1,7 @@
+import { isUtf8 } from 'node:buffer';
+import { existsSync, readFileSync } from 'node:fs';
 import { Argument, Command, CommanderError } from 'commander';
+import { KeychainError } from '../base/errors.js';
 import { exitCodes } from '../base/exit-codes.js';
 import { textFor } from '../base/terminal-text.js';
 import { version } from '../base/version.js';
@@ -62,6 +65,7 @@ export async function run(argv: readonly string[]): Promise<void> {
   collectGarbageRarely();
   dropForeignVariables(process.env);
   try {
+    refuseForeignBytes(argv);
     const root = program();
     await applyConfigFile(root, argv.slice(2));
     await root.parseAsync([...argv]);
@@ -84,6 +88,14 @@ export function dropForeignVariables(variables: NodeJS.ProcessEnv): void {
     if (name.startsWith('KEYCHAINDB_') && /^(tcp|udp|sctp):\/\//.test(value))
       delete variables[name];
   }
+}
+
+/** Node turns bytes that are no UTF-8 into U+FFFD, so two different keys would become one. Linux still has the bytes. */
+function refuseForeignBytes(argv: readonly string[]): void {
+  const [word, original] = [argv.find((each) => each.includes('\ufffd')), '/proc/self/cmdline'];
+  if (word === undefined || !existsSync(original) || isUtf8(readFileSync(original))) return;
+  const message = `the argument ${JSON.stringify(word)} is not UTF-8: set the terminal to UTF-8, or send other bytes as keyBase64 with \`keychaindb txn\``;
+  throw new KeychainError('BAD_REQUEST', message);
 }
 
 /** Commander suggests `put` for the unknown command `audit`. Typing errors seldom change the first letter: drop such suggestions. */

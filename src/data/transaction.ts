@@ -100,7 +100,12 @@ export function isRelation(text: string): text is keyof typeof relationOf {
 
 /** Throws BAD_REQUEST: a value that can't be encoded would end the stream for all operations. */
 export function bytesOf(key: Key, field: string): Uint8Array {
-  if (typeof key === 'string') return Buffer.from(key);
+  if (typeof key === 'string') {
+    if (key.isWellFormed()) return Buffer.from(key);
+    // UTF-8 has one replacement for all of them, so different keys would become one.
+    const message = `${field} has a lone surrogate: pass bytes, or call toWellFormed() on it`;
+    throw new KeychainError('BAD_REQUEST', message, { field });
+  }
   if (key instanceof Uint8Array) return key;
   throw new KeychainError('BAD_REQUEST', `${field} is neither text nor bytes`, { field });
 }

@@ -74,7 +74,8 @@ t.test('commands against a server', async (t) => {
   t.equal(run('del  --prefix').status, 2);
   t.match(printed('delete a/ --prefix'), /^3 deleted/);
   await client.auth.addRole('r');
-  t.match(run('role grant r read --to m').stderr.toString(), /--to needs the first key/);
+  t.match(run('role grant r read --to m').stderr.toString(), /need a key/);
+  t.match(run('role grant r read --prefix').stderr.toString(), /need a key/);
   t.match(run('role grant r read a --prefix --to ab').stderr.toString(), /only one of/);
   t.equal(run('role grant r read  --to m').status, 0);
   t.match(printed('role list'), /\nr +read from {2}to m\n$/);
@@ -91,4 +92,42 @@ t.test('commands against a server', async (t) => {
   t.equal(run('snapshot save link').status, 0);
   t.ok(lstatSync(join(cwd, 'link')).isSymbolicLink());
   t.match(readFileSync(join(cwd, 'old'), 'latin1'), /^keychaindb-snapshot/);
+});
+
+t.test('what a shell would hand over wrongly is refused by name', async (t) => {
+  const lab = await Lab.start({ servers: 1 });
+  t.teardown(() => lab.stop());
+  const client = lab.client();
+  const url = `http://${lab.of('proxy')[0]?.grpc}/`;
+  const [cwd, env] = [t.testdir(), { ...process.env, KEYCHAINDB_ENDPOINTS: url }];
+  const typed = (line: string) => {
+    const program = `keychaindb() { '${process.execPath}' '${main}' "$@"; }`;
+    const { stdout, stderr } = spawnSync('bash', ['-c', `${program}; ${line}`], { env, cwd });
+    return `${stdout}${stderr}`;
+  };
+  const restore = 'keychaindb snapshot restore - --data-dir new --id s --peer-listen 127.0.0.1:1';
+  await client.put('raw', Buffer.of(0xff, 0xfe));
+  const answers: readonly (readonly [line: string, printed: RegExp])[] = [
+    ["printf 'put s\\xfc 1' | keychaindb shell", /stdin: line 1 is not valid UTF-8/],
+    ["keychaindb put $'m\\xfcller' 1", /is not UTF-8/],
+    ["echo '{}' | keychaindb put k - --config /dev/stdin", /cannot both come/],
+    [
+      'keychaindb get a --cacert none.pem',
+      /^BAD_REQUEST: none.pem can't be read: there is no such file\n$/,
+    ],
+    ['keychaindb import --from-etcd 127.0.0.1:1 --etcd-cacert none.pem', /^BAD_REQUEST: none.pem/],
+    ['keychaindb user add u --no-password --new-password-file old', /only one of/],
+    ['keychaindb get raw --local false', /write --local=false/],
+    ["keychaindb get b ''", /^KEY_NOT_FOUND/],
+    [`echo '{"success":[{"get":{"key":"raw"}}]}' | keychaindb txn`, /1: 0xfffe/],
+    ['keychaindb lease show $(keychaindb lease grant 1m30s)', /\b90\b/],
+    ['keychaindb import .', /it is a directory/],
+    ['keychaindb snapshot save .', /it is a directory/],
+    [`keychaindb snapshot save - 2>/dev/null | ${restore}`, /1 keys/],
+    ["keychaindb watch r s --revision 1 -- sh -c 'echo $ETCD_WATCH_KEY; kill $PPID'", /\nraw\n/],
+  ];
+  for (const [line, wanted] of answers) t.match(typed(line), wanted, line);
+  await t.rejects(async () => client.put('x\ud800', '1'), /lone surrogate/);
+  const headers = { 'x-keychaindb-timeout': '1m30s' };
+  t.equal((await fetch(`${url}v1/keys/raw?local=False`, { headers })).status, 200);
 });

@@ -36,7 +36,12 @@ t.test(
         { message: /^zz: unknown param/ },
         call,
       );
-      if (body === undefined) continue;
+      if (body === undefined) {
+        const sent = { body: '{"zz":1}', headers: { 'content-length': '8' } };
+        const message = method === 'GET' ? /^body: a GET has none/ : /^zz: unknown field/;
+        t.match(await ask(fake, method, url, sent), { status: 400, body: { message } }, call);
+        continue;
+      }
       for (const [value, at] of withUnknownField(body)) {
         const reply = await ask(fake, method, url, { body: JSON.stringify(value) });
         const message = `${at.slice(1)}: unknown field`;
@@ -69,7 +74,7 @@ t.test('input that would be misread is refused with its path', async (t) => {
     ['auth', '{"grantPermission":{"role":"a","access":"both"}}', /names no keys/],
     ['keys', '{"key":"\\ud800","value":""}', /^key: it has a lone surrogate/],
     ['keys?order=DESC', '', /asc or desc/],
-    ['keys?keysOnly=True', '', /true or false/],
+    ['keys?keysOnly=maybe', '', /true or false/],
     ['keys?prefix=a&prefix=b', '', /given twice/],
   ];
   for (const [path, body, message] of cases) {

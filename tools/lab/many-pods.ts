@@ -2,7 +2,7 @@
  * A large Kubernetes cluster on three members of etcd, and then on three servers, both with TLS:
  * node dist/tools/lab/many-pods.js [--pods 50000] [--secrets 700] [--only etcd|keychaindb]
  * Fills the store with pods of 7 KB and Secrets of 100 KB, starts kube-apiserver, lists each kind, and restarts the members in turn
- * while clients write. Exit code 1 if a write fails on KeychainDB, or a server exceeds the memory limit of our manifest.
+ * while clients write. It prints the times of both. Exit code 1 if a write fails on KeychainDB, or a server exceeds the memory limit of our manifest.
  * Needs etcd and kube-apiserver on the PATH, Linux, and about 8 GB of memory.
  */
 import assert from 'node:assert/strict';

@@ -1,3 +1,5 @@
+import { TLSSocket } from 'node:tls';
+import { endpointOf } from '../../base/address.js';
 import { KeychainError } from '../../base/errors.js';
 import { uint32Max } from '../../base/limits.js';
 import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
@@ -44,7 +46,8 @@ async function getMembers({ cluster }: RouteContext, request: HttpRequest): Prom
 
 async function addMember(context: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
   const body = bodyOf('POST /v1/chain/members', await readJsonBody(call, context.limits));
-  const { id, address } = body;
+  const { id } = body;
+  const { address } = endpointOf(body.address);
   const expectedEpoch = wholeOf(body.expectedEpoch, 'expectedEpoch');
   const spare = body.spare === true;
   await context.cluster.addMember({ id, address, spare, expectedEpoch }, call.timeoutMs);
@@ -110,12 +113,15 @@ async function getStatus({ cluster }: RouteContext, { call }: HttpRequest): Prom
 async function getReport({ cluster }: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
   const timeoutMs = call.timeoutMs;
   const both = [cluster.chainStatus(timeoutMs), cluster.status(timeoutMs)] as const;
-  return json(JSON.stringify(statusReport(...(await Promise.all(both)))));
+  // A command that is copied from the console must reach this cluster, not one on the reader's machine.
+  const scheme = call.message.socket instanceof TLSSocket ? 'https' : 'http';
+  const connection = call.authority === '' ? [] : [`--endpoints=${scheme}://${call.authority}`];
+  return json(JSON.stringify(statusReport(...(await Promise.all(both)), connection)));
 }
 
 async function joinCluster(context: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
   const body = bodyOf('POST /v1/cluster/members', await readJsonBody(call, context.limits));
-  await context.cluster.joinCluster(body.id, body.address, call.timeoutMs);
+  await context.cluster.joinCluster(body.id, endpointOf(body.address).address, call.timeoutMs);
   return json('{}');
 }
 

@@ -52,7 +52,7 @@ async function getKey(
   const request = { key, node: asked?.node ?? '', revision, local };
   const response = await run(context, call, 'get', request);
   const etag = etagOf(response.revision);
-  if (call.message.headers.accept?.includes('application/octet-stream') !== true) {
+  if (call.message.headers.accept?.toLowerCase().includes('application/octet-stream') !== true) {
     return json(getJson(response), { etag });
   }
   return {
@@ -115,7 +115,8 @@ async function putKey(context: RouteContext, request: HttpRequest): Promise<Http
   const { call } = request;
   const key = percentDecoded(request.rest, 'key');
   const isRaw =
-    call.message.headers['content-type']?.startsWith('application/octet-stream') === true;
+    call.message.headers['content-type']?.toLowerCase().startsWith('application/octet-stream') ===
+    true;
   const body = await (isRaw ? readValueBody : readJsonBody)(call, context.limits);
   const { query } = request;
   const lease = query === '' ? undefined : queryOf('PUT /v1/keys/', query).lease;

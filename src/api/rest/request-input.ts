@@ -1,6 +1,7 @@
 import { unescape as percentDecode } from 'node:querystring';
 import type { Static, TObject, TSchema } from '@sinclair/typebox';
 import { checked, parseJson } from '../../base/json-input.js';
+import { switchIn } from '../../base/typed-values.js';
 import { badRequest, textOf } from '../json/fields.js';
 import { closed } from '../json/schemas.js';
 import { apiCalls } from './api-calls.js';
@@ -41,6 +42,12 @@ export function refuseQuery(query: string): void {
   parametersOf(noParameters, query);
 }
 
+/** Refuses every field. For the calls that have no body: clients may still send `{}` or `null`. */
+export function refuseBody(bytes: Uint8Array): void {
+  const text = textOf(bytes, 'body');
+  if (text.trim() !== '') checked(noParameters, parseJson(text, ofBody) ?? {}, ofBody);
+}
+
 function parametersOf<S extends TObject>(schema: S, query: string): Static<S> {
   const values: Record<string, unknown> = {};
   for (let from = 0, to = 0; from < query.length; from = to + 1) {
@@ -66,6 +73,6 @@ function typedValue({ type, enum: words }: TSchema, encoded: string): unknown {
   const text = /[%+]/.test(encoded) ? percentDecode(encoded.replaceAll('+', ' ')) : encoded;
   // An empty switch or choice stands for its default.
   if (text === '' && (type === 'boolean' || words !== undefined)) return undefined;
-  if (type === 'boolean' && (text === 'true' || text === 'false')) return text === 'true';
+  if (type === 'boolean') return switchIn(text) ?? text;
   return type === 'integer' && /^\d+$/.test(text) ? Number(text) : text;
 }

@@ -1,14 +1,16 @@
 import { MemberState } from '../../gen/keychaindb/v1/coordinator.js';
+import { readJsonBody } from '../../net/http/body.js';
 import { type HealthCheck, healthRoutes } from '../../net/http/health.js';
-import type { Route } from '../../net/http/route.js';
+import type { HttpReply, Route } from '../../net/http/route.js';
 import type { ProxyHandle } from '../../proxy/runtime.js';
+import { badRequest } from '../json/fields.js';
 import { callsByName } from './api-calls.js';
 import { authRoutes } from './auth-routes.js';
 import { clusterRoutes } from './cluster-routes.js';
 import { keyRoutes } from './key-routes.js';
 import { leaseRoutes } from './lease-routes.js';
 import { openapiRoute } from './openapi.js';
-import { refuseQuery } from './request-input.js';
+import { refuseBody, refuseQuery } from './request-input.js';
 import type { ApiRoute, RouteContext } from './route.js';
 import { traceRoutes } from './trace-routes.js';
 import { watchRoutes } from './watch-routes.js';
@@ -26,17 +28,31 @@ const described: readonly ApiRoute[] = [
 /** Every route that there is (docs/reference/http.md). */
 export const routes: readonly ApiRoute[] = [...described, openapiRoute(described)];
 
-/** The routes of one proxy. A route of `/v1/` that takes no query refuses one. */
+/** So many bytes of JSON can hold no field. */
+const emptyBodyBytes = 4;
+
+/** The routes of one proxy. A route of `/v1/` that takes no query, or no body, refuses one. */
 export function restRoutes(context: RouteContext): readonly Route[] {
   return routes.map((route) => {
     const { method, path } = route;
-    const takesNone =
-      path.startsWith('/v1/') && callsByName[`${method} ${path}`]?.query === undefined;
+    if (!path.startsWith('/v1/'))
+      return { ...route, run: (_, request) => route.run(context, request) };
+    const { query, body } = callsByName[`${method} ${path}`] ?? {};
     return {
       ...route,
       run: (_, request) => {
-        if (takesNone && request.query !== '') refuseQuery(request.query);
-        return route.run(context, request);
+        if (query === undefined && request.query !== '') refuseQuery(request.query);
+        if (body !== undefined) return route.run(context, request);
+        const { 'content-length': length = 0, 'transfer-encoding': chunked } =
+          request.call.message.headers;
+        if (Number(length) <= emptyBodyBytes && (chunked === undefined || method === 'GET'))
+          return route.run(context, request);
+        if (method === 'GET')
+          throw badRequest('body', 'a GET has none: send its fields in the query');
+        // Only a GET may answer with a stream.
+        return readJsonBody(request.call, context.limits)
+          .then(refuseBody)
+          .then(() => route.run(context, request) as HttpReply);
       },
     };
   });

@@ -1,6 +1,7 @@
 import type { Command, Option } from 'commander';
 import { KeychainError } from '../../base/errors.js';
-import { readTextFile } from '../../base/text-file.js';
+import { decodeText, readTextFile } from '../../base/text-file.js';
+import { isStdin, readStdin } from '../terminal/stdin.js';
 import type { Setting } from './config-settings.js';
 import { switchValue } from './options.js';
 
@@ -18,7 +19,10 @@ export async function applyConfigFile(root: Command, argv: readonly string[]): P
   const file = typed ?? process.env[configVariable];
   if (file === undefined || file === '') return;
   const command = commandIn(root, argv);
-  const text = readTextFile(file, `the config file ${file}`);
+  const name = `the config file ${file}`;
+  const text = isStdin(file)
+    ? decodeText(await readStdin('the config file'), name)
+    : readTextFile(file, name);
   const { parseConfig, settingsOf } = await import('./config-settings.js');
   const options = command.options.filter(({ long }) => long !== '--config');
   try {

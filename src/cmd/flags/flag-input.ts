@@ -45,13 +45,28 @@ function takeSwitchValues(
   const rest: string[] = [];
   const switches = new Map<Option, boolean>();
   let isValue = false;
+  // The parent keeps the name of the command, and the operands before the first flag.
+  let operands = (command.parent?.args.length ?? 0) - 1 - words.length;
   for (const [index, word] of words.entries()) {
     if (word === '--' && !isValue) return { rest: [...rest, ...words.slice(index)], switches };
     const [, name, value] = /^([^=]*)(?:=(.*))?$/s.exec(word) ?? [];
     const option: Option | undefined = isValue
       ? undefined
       : command.options.find(({ long, short }) => name === long || name === short);
+    if (!isValue && !word.startsWith('-')) operands += 1;
     isValue = option?.required === true && value === undefined;
+    const next = words[index + 1] ?? '';
+    // In `get a --local false` the last word would be the end of a range.
+    const isExtra = operands > 0 && command.registeredArguments[operands]?.required === false;
+    if (
+      option &&
+      isSwitch(option) &&
+      value === undefined &&
+      isExtra &&
+      /^(true|false)$/i.test(next)
+    ) {
+      command.error(`error: ${name} takes no value after a space: write ${name}=${next}`);
+    }
     if (option === undefined || !isSwitch(option)) rest.push(word);
     else switches.set(option, value === undefined || parseSwitch(command, `${name}`, value));
   }

@@ -1,10 +1,10 @@
 import { totalmem } from 'node:os';
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import parseDuration from 'parse-duration';
 import { endpointOf, isWildcard } from '../../base/address.js';
 import { KeychainError } from '../../base/errors.js';
 import { keyBytesMaxDefault, valueBytesMaxDefault } from '../../base/limits.js';
 import { slowMemberMsDefault, type Timing, timingDefault } from '../../base/timing.js';
+import { durationIn, switchIn } from '../../base/typed-values.js';
 import { type ComparePace, comparePaceDefault } from '../../chain/protocol/comparison.js';
 import { logBoundsDefault } from '../../chain/protocol/limits.js';
 import type { CompactionOptions } from '../../chain/store/compaction.js';
@@ -30,8 +30,8 @@ export function explicitFlag(flags: string, description: string): Option {
 
 /** The value of a switch in a variable, in the configuration file, or after `=`. */
 export function switchValue(text: string): boolean {
-  if (/^(true|1|yes)$/i.test(text.trim())) return true;
-  if (/^(false|0|no)$/i.test(text.trim())) return false;
+  const isOn = switchIn(text);
+  if (isOn !== undefined) return isOn;
   throw new InvalidArgumentError('true, false, 1, 0, yes or no is wanted.');
 }
 
@@ -201,21 +201,11 @@ export function missingUnit(text: string): InvalidArgumentError {
   return new InvalidArgumentError(`${count}ms or ${count}s? Add a unit: ms, s, m, h or d.`);
 }
 
-/** The one parser of durations. It has no limits, and takes 0. */
+/** A duration, or a bare number of milliseconds. It has no limits, and takes 0. */
 export function millisecondsOf(text: string): number {
-  if (isBareNumber(text)) return Number(text);
-  // The library skips what it does not know, and reads "1,5h" as 15 hours: it gets only terms that are checked here.
-  const terms = text.trim().split(/(?<=\p{L}) ?(?=\d)/u);
-  const isValid = terms.every(
-    // "1M" is a minute to some people, and a month to others.
-    (term) => /^\d+(\.\d+)? ?(?!M$)\p{L}{1,14}$/u.test(term) && parseDuration(term) !== null,
-  );
-  const milliseconds = isValid ? parseDuration(terms.join('')) : null;
-  if (milliseconds === null) {
-    throw new InvalidArgumentError('a duration is wanted, such as 500ms, 2s, 1m30s, 1h or 7d.');
-  }
-  // Floating point makes 1.1 hours 3960000.0000000005 ms.
-  return Math.round(milliseconds * 1_000) / 1_000;
+  const milliseconds = isBareNumber(text) ? Number(text) : durationIn(text);
+  if (milliseconds !== undefined) return milliseconds;
+  throw new InvalidArgumentError('a duration is wanted, such as 500ms, 2s, 1m30s, 1h or 7d.');
 }
 
 /** For flags that end in -ms: their name has the unit, so every bare number is taken. */

@@ -1,6 +1,6 @@
 import { type Command, InvalidArgumentError } from 'commander';
 import { type LogLevel, logLevels } from '../../telemetry/log-levels.js';
-import { duration, flag, wholeNumber } from './options.js';
+import { duration, flag, size } from './options.js';
 
 /** The same on every process of a cluster, unless one process is to report more. */
 export interface TelemetryFlags {
@@ -35,7 +35,7 @@ export function addTelemetryFlags(command: Command): Command {
     )
     .addOption(
       flag('--trace-content <bytes>', 'bytes of keys and values that traces show; 0: neither')
-        .argParser(wholeNumber(0, 4_096))
+        .argParser(size(0, 4_096))
         .default(0),
     )
     .addOption(

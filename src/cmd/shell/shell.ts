@@ -2,6 +2,7 @@ import { createInterface } from 'node:readline';
 import { Command, CommanderError } from 'commander';
 import { exitCodes } from '../../base/exit-codes.js';
 import { plain, say } from '../../base/terminal-text.js';
+import { decodeLines } from '../../base/text-file.js';
 import type { KeychainClient } from '../../client/client.js';
 import { failed } from '../terminal/process.js';
 import { runAsShellCall, type ShellCall } from '../terminal/shell-call.js';
@@ -122,8 +123,7 @@ class Shell {
 
   /** A command that fails ends the script, with its exit code. */
   async #script(): Promise<number> {
-    const input = createInterface({ input: process.stdin });
-    const lines = input[Symbol.asyncIterator]();
+    const lines = decodeLines(process.stdin, 'stdin')[Symbol.asyncIterator]();
     let number = 0;
     const read: Read = async () => {
       number += 1;
@@ -132,16 +132,13 @@ class Shell {
     };
     for (;;) {
       const line = await nextCommand(read);
-      if (line === undefined) {
-        input.close();
-        return exitCodes.ok;
-      }
+      if (line === undefined) return exitCodes.ok;
       const at = number;
       const code = await this.#execute(line, read);
       if (code === exitCodes.ok) continue;
       say(`line ${at} has failed: the commands after it were not run`);
       // The process could not end while it waits for lines.
-      input.close();
+      await lines.return?.();
       return code;
     }
   }

@@ -13,7 +13,7 @@ export function isStdin(file: string): boolean {
 /** Reserves standard input for `what`, such as "the value". Throws BAD_REQUEST if it has a reader already. */
 export function claimStdin(what: string): NodeJS.ReadStream {
   // A terminal can be read again after Ctrl-D.
-  if (reader !== undefined && !process.stdin.isTTY) {
+  if (reader !== undefined && reader !== what && !process.stdin.isTTY) {
     const message = `${reader} and ${what} cannot both come from standard input: name a file for one of them`;
     throw new KeychainError('BAD_REQUEST', message);
   }

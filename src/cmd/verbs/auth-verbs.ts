@@ -131,8 +131,8 @@ function keysOf(key: string | undefined, { prefix, to, fromKey }: RangeFlags): P
   if ([prefix, to !== undefined, fromKey].filter(Boolean).length > 1) {
     throw new KeychainError('BAD_REQUEST', 'give only one of --prefix, --to and --from-key');
   }
-  if (key === undefined && to !== undefined) {
-    const message = "--to needs the first key of the range; '' stands for the first of all keys";
+  if (key === undefined && (prefix || fromKey || to !== undefined)) {
+    const message = "--prefix, --to and --from-key need a key; '' stands for the first of all keys";
     throw new KeychainError('BAD_REQUEST', message);
   }
   if (key === undefined) return {};
@@ -173,6 +173,9 @@ function change(
 function addUser(name: string, flags: NewPasswordFlags): Promise<number> {
   return change(flags, async (auth) => {
     const { newPasswordFile: file, password: hasPassword = true } = flags;
+    if (!hasPassword && file !== undefined) {
+      throw new KeychainError('BAD_REQUEST', `give only one of --no-password and ${newPassword}`);
+    }
     await auth.addUser(name, hasPassword ? await passwordFrom(file, newPassword, name) : undefined);
   });
 }

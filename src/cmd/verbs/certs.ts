@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { wrongId } from '../../coordinator/registry/member-name.js';
+import { keyIn } from '../../net/tls/certificates.js';
 import { type CertifiedRole, certifiedRoles, uriOf } from '../../rpc/identity.js';
 import { Authority, type CertifiedKey, type Holder, lifetimeOf } from './authority.js';
 
@@ -82,11 +83,14 @@ async function authorityIn(dir: string): Promise<Authority> {
     return made;
   }
   const cert = await readFile(files.cert, 'utf8');
-  const key = await readFile(files.key, 'utf8').catch((error: unknown) => {
+  const key = await readFile(files.key).catch((error: unknown) => {
     const message = `${files.key} can't be read, and ${files.cert} is of no use without it: ${String(error)}`;
     throw new KeychainError('BAD_REQUEST', message);
   });
-  return Authority.of({ cert, key });
+  return Authority.of({
+    cert,
+    key: keyIn(key, files.key).export({ type: 'pkcs8', format: 'pem' }).toString(),
+  });
 }
 
 /** Returns the file of the certificate. The key comes first: a process that reads both in between keeps its former pair. */

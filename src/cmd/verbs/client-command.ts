@@ -41,7 +41,8 @@ export function verb<Args extends readonly unknown[], Flags = ClientFlags>(
     // The shell has looked for the cluster when it began.
     if (shellCall() !== undefined) return run(...args);
     const flags = this.opts<ClientFlags>();
-    const looks = [missingCluster(flags.endpoints), untrustedCluster(flags)];
+    // The verb itself reports files of certificates that are no good.
+    const looks = [missingCluster(flags.endpoints), untrustedCluster(flags).catch(() => undefined)];
     // The first error ends the verb; without one it goes on.
     for (const look of looks)
       void look.then((error) => {

@@ -40,7 +40,7 @@ export function cluster(): Command {
   command.addCommand(
     client('add', 'add a coordinator that was started with --join, or will be')
       .argument('<id>')
-      .argument('<address>')
+      .argument('<address>', 'HOST:PORT of the coordinator', hostPort)
       .action(verb(add)),
   );
   command.addCommand(

@@ -1,5 +1,4 @@
-import { type ReadStream, readFileSync, statSync } from 'node:fs';
-import { open } from 'node:fs/promises';
+import { statSync } from 'node:fs';
 import type { Command } from 'commander';
 import { shown } from '../../../tools/log/text.js';
 import type { Imported } from '../../backup/import-lines.js';
@@ -7,10 +6,11 @@ import { systemClock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { say } from '../../base/terminal-text.js';
-import { decodeLines } from '../../base/text-file.js';
+import { decodeLines, openToRead } from '../../base/text-file.js';
 import type { EtcdAddress } from '../../import/etcd-connection.js';
 import { EtcdSource } from '../../import/etcd-source.js';
 import { importFrom, type Progress } from '../../import/import.js';
+import { Certificates } from '../../net/tls/certificates.js';
 import { flag, hostPort } from '../flags/options.js';
 import { failed, untilStopped } from '../terminal/process.js';
 import { claimStdin, isStdin } from '../terminal/stdin.js';
@@ -64,7 +64,9 @@ function runLines(file: string, flags: ImportFlags): Promise<number> {
   const steps = new Steps('keys imported');
   const name = file === '-' ? 'stdin' : file;
   return withClient(flags, async (client) => {
-    const input = isStdin(file) ? claimStdin('the file to import') : await streamOf(file);
+    const input = isStdin(file)
+      ? claimStdin('the file to import')
+      : (await openToRead(file)).createReadStream();
     const lines = decodeLines(input, name);
     const size = isStdin(file) ? 0 : statSync(file).size;
     const progress = ({ written, equal }: Imported): void => {
@@ -83,13 +85,6 @@ function runLines(file: string, flags: ImportFlags): Promise<number> {
     say(`${kept} keys have another value and keep it: --overwrite replaces it`);
     return exitCodes.notFound;
   });
-}
-
-async function streamOf(file: string): Promise<ReadStream> {
-  const handle = await open(file).catch((error: unknown) => {
-    throw new KeychainError('BAD_REQUEST', `${file} can't be read: ${String(error)}`, {}, error);
-  });
-  return handle.createReadStream();
 }
 
 type EtcdFlags = ImportFlags & { readonly fromEtcd: string };
@@ -138,10 +133,14 @@ function finish({ revision, behind, kept }: Progress): number {
 function addressOf(flags: EtcdFlags): EtcdAddress {
   const { fromEtcd, etcdUser: user, etcdCacert: cacert, etcdCert: cert, etcdKey: key } = flags;
   const isTls = (cacert ?? cert ?? key) !== undefined || flags.https?.includes('--from-etcd');
+  if ((cert === undefined) !== (key === undefined)) {
+    throw new KeychainError('BAD_REQUEST', '--etcd-cert and --etcd-key belong together');
+  }
+  const pem = new Certificates({ ca: cacert, cert, key }).contents;
   const tls = {
-    ...(cacert !== undefined && { ca: readFileSync(cacert) }),
-    ...(cert !== undefined && { certificate: readFileSync(cert) }),
-    ...(key !== undefined && { key: readFileSync(key) }),
+    ...(pem.ca !== undefined && { ca: Buffer.from(pem.ca) }),
+    ...(pem.cert !== undefined && { certificate: Buffer.from(pem.cert) }),
+    ...(pem.key !== undefined && { key: Buffer.from(pem.key) }),
   };
   return {
     ...{ address: fromEtcd, clock: systemClock, say },

@@ -11,7 +11,7 @@ import { exitCodes } from '../../base/exit-codes.js';
 import { say } from '../../base/terminal-text.js';
 import { ttlSecondsMax } from '../../data/lease.js';
 import type { LeaseStatus } from '../../gen/keychaindb/v1/kv.js';
-import { explicitFlag, flag, wholeNumber } from '../flags/options.js';
+import { explicitFlag, flag, isBareNumber, millisecondsOf, wholeNumber } from '../flags/options.js';
 import { table } from '../terminal/table.js';
 import { client, verb } from './client-command.js';
 import { type ClientFlags, print, terminalWidth, withClient } from './verbs.js';
@@ -23,7 +23,7 @@ export function lease(): Command {
   );
   command.addCommand(
     client('grant', 'grant a lease, and print its id')
-      .argument('<ttl>', 'seconds without a keepalive', wholeNumber(1, ttlSecondsMax))
+      .argument('<ttl>', 'time without a keepalive: seconds, or 1m30s', ttlOf)
       .addOption(
         explicitFlag(
           '--id <id>',
@@ -57,6 +57,13 @@ export function lease(): Command {
 export function leaseId(text: string): string {
   const digits = /^0x([\da-f]+)$/i.exec(text)?.[1] ?? /^\d*[a-f][\da-f]*$/i.exec(text)?.[0];
   return digits === undefined ? text : BigInt(`0x${digits}`).toString();
+}
+
+function ttlOf(text: string): number {
+  return wholeNumber(
+    1,
+    ttlSecondsMax,
+  )(isBareNumber(text) ? text : `${millisecondsOf(text) / 1_000}`);
 }
 
 function grant(ttl: number, flags: ClientFlags & { readonly id?: string }): Promise<number> {

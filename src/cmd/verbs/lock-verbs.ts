@@ -3,7 +3,6 @@ import { shown } from '../../../tools/log/text.js';
 import { rangeEntryJson } from '../../api/json/json.js';
 import { toBase64 } from '../../base/bytes.js';
 import { exitCodes } from '../../base/exit-codes.js';
-import { padded } from '../../base/terminal-text.js';
 import type { EnterLockOptions, KeychainClient, Lock } from '../../client/client.js';
 import { durationTo, flag, millisecondsOf, wholeNumber } from '../flags/options.js';
 import { failed, untilStopped } from '../terminal/process.js';
@@ -115,7 +114,7 @@ function printLeaders(name: string, flags: ClientFlags): Promise<number> {
   return withClient(flags, async ({ locks }) => {
     for await (const leader of locks.leaders(name)) {
       const { createRevision, value } = leader;
-      const text = `${padded(`${createRevision}`, 10)}  ${shown(value, terminalWidth() - 12)}`;
+      const text = `${String(createRevision).padEnd(10)}  ${shown(value, terminalWidth() - 12)}`;
       print(flags.output === 'json' ? rangeEntryJson(leader) : text);
     }
     return exitCodes.ok;

@@ -2,7 +2,7 @@ import type { Command, Option } from 'commander';
 import { shown } from '../../../tools/log/text.js';
 import { getJson, keyVersionJson, rangeEntryJson } from '../../api/json/json.js';
 import { exitCodes } from '../../base/exit-codes.js';
-import { escaped, padded, say, textFor } from '../../base/terminal-text.js';
+import { escaped, say, textFor } from '../../base/terminal-text.js';
 import type { KeychainClient, KeyVersion, RangeOptions, ReadOptions } from '../../client/client.js';
 import { explicitFlag, flag, wholeNumber } from '../flags/options.js';
 import { shellCall } from '../terminal/shell-call.js';
@@ -86,7 +86,9 @@ function optionsOf({ node, local, revision }: ReadFlags): ReadOptions & { revisi
   };
 }
 
-function get(key: string, end: string | undefined, flags: GetFlags): Promise<number> {
+function get(key: string, typedEnd: string | undefined, flags: GetFlags): Promise<number> {
+  // As in etcdctl: an empty end, such as an unset variable, does not mean all later keys.
+  const end = typedEnd || undefined;
   const options = optionsOf(flags);
   const { prefix, keysOnly, countOnly } = flags;
   const isRange = prefix || end !== undefined;
@@ -187,5 +189,5 @@ function row({ revision, deleted, version, value }: KeyVersion): string {
 }
 
 function line(revision: string, version: string, value: string): string {
-  return `${padded(revision, 10)}  ${padded(version, 8)}  ${value}`;
+  return `${revision.padEnd(10)}  ${version.padEnd(8)}  ${value}`;
 }

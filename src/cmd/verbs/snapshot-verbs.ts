@@ -146,7 +146,7 @@ interface RestoreFlags {
 function restore(): Command {
   return new Command('restore')
     .description('make the data directory of the first server of a new cluster from a backup')
-    .argument('<file>')
+    .argument('<file>', '-: stdin', (file) => (file === '-' ? '/dev/stdin' : file))
     .addOption(
       flag('--data-dir <dir>', 'data directory of the server; must be empty').makeOptionMandatory(),
     )

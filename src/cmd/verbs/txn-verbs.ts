@@ -1,5 +1,7 @@
+import { isUtf8 } from 'node:buffer';
 import { putJson } from '../../api/json/json.js';
 import { transactionOf, txnJson } from '../../api/json/txn-json.js';
+import { toHex } from '../../base/bytes.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { say } from '../../base/terminal-text.js';
 import { decodeText } from '../../base/text-file.js';
@@ -48,7 +50,7 @@ function resultTexts(results: readonly TxnResult[], before = ''): readonly strin
 }
 
 function textIn(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString();
+  return isUtf8(bytes) ? Buffer.from(bytes).toString() : `0x${toHex(bytes)}`;
 }
 
 function printRevision(response: PutResponse, flags: ClientFlags): void {

@@ -2,6 +2,7 @@ import { KeychainError } from '../../base/errors.js';
 import type { ClientTls } from '../../client/client.js';
 import { clientConnector, type SecureConnector } from '../../net/tls/secure-connector.js';
 import type { HttpsFlags } from '../flags/options.js';
+import { claimStdin, isStdin } from '../terminal/stdin.js';
 
 /** TLS of a client's verb. */
 export interface ClientTlsFlags extends HttpsFlags {
@@ -15,6 +16,8 @@ export function clientTls({ cacert: ca, cert, key, https }: ClientTlsFlags): Cli
   if ((cert === undefined) !== (key === undefined)) {
     throw new KeychainError('BAD_REQUEST', '--cert and --key belong together');
   }
+  if ([ca, cert, key].some((file) => file !== undefined && isStdin(file)))
+    claimStdin('a certificate');
   const isTls = ca !== undefined || cert !== undefined || https?.includes('--endpoints') === true;
   return isTls ? { ca, cert, key } : undefined;
 }

@@ -292,7 +292,7 @@ export function copiesLeft({ members }: View): string {
   if (serving.length !== 1 || only === undefined) {
     return `${serving.length} copies of the data are left`;
   }
-  return `warning: 1 copy of the data is left, at ${only.id}: if it is lost, all is lost. Start another node, or keychaindb chain add ID HOST:PORT`;
+  return `warning: 1 copy of the data is left, at ${only.id}: if it is lost, all is lost. Start another server or node, or keychaindb chain add ID HOST:PORT`;
 }
 
 export function add(

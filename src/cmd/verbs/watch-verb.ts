@@ -4,12 +4,13 @@ import { shown, textOrNot } from '../../../tools/log/text.js';
 import { changesJson } from '../../api/json/json.js';
 import { KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
-import { padded, say } from '../../base/terminal-text.js';
+import { say } from '../../base/terminal-text.js';
 import type { KeyChange, WatchOptions } from '../../client/client.js';
 import { explicitFlag, flag, wholeNumber } from '../flags/options.js';
+import { shellCall } from '../terminal/shell-call.js';
 import { client, verb } from './client-command.js';
 import { exitCodeOf } from './guarded-command.js';
-import { type ClientFlags, print, terminalWidth, withClient } from './verbs.js';
+import { type ClientFlags, print, rangeOf, terminalWidth, withClient } from './verbs.js';
 
 interface WatchFlags extends ClientFlags {
   readonly prefix: boolean;
@@ -19,7 +20,7 @@ interface WatchFlags extends ClientFlags {
 
 /** Prints changes until it is interrupted. */
 export function watch(): Command {
-  return client('watch', 'print the changes of a key as they come')
+  return client('watch', 'print the changes of a key, or of the keys from <key> up to a second one')
     .argument('<key>')
     .argument(
       '[command...]',
@@ -35,19 +36,24 @@ export function watch(): Command {
     .action(verb(follow));
 }
 
-function follow(key: string, command: readonly string[], flags: WatchFlags): Promise<number> {
+function follow(key: string, words: readonly string[], flags: WatchFlags): Promise<number> {
   const { prefix, revision, previous } = flags;
-  const options: WatchOptions = {
-    ...(prefix ? { prefix: key } : { key }),
-    ...(revision !== undefined && { revision }),
-    previous,
-  };
+  // Commander drops the `--` between the end of a range and the command.
+  const dashes = process.argv.indexOf('--');
+  const before =
+    dashes < 0 ? words.length : Math.max(0, words.length - (process.argv.length - dashes - 1));
+  const [[end, ...more], command] = [words.slice(0, before), words.slice(before)];
   return withClient(flags, async (client) => {
-    if (command.length > 0 && !process.argv.includes('--')) {
+    if (more.length > 0 || (words.length > 0 && shellCall() !== undefined)) {
       const message =
-        'watch takes one key; a command follows after --, and not in keychaindb shell';
+        'watch takes a key or two; a command follows after --. In keychaindb shell it takes one key';
       throw new KeychainError('BAD_REQUEST', message);
     }
+    const options: WatchOptions = {
+      ...(prefix || end ? rangeOf(key, end, prefix) : { key }),
+      ...(revision !== undefined && { revision }),
+      previous,
+    };
     for await (const told of client.watch(options)) {
       if (flags.output === 'json') print(changesJson(told.revision, told.changes));
       else for (const change of told.changes) print(textOf(change));
@@ -88,5 +94,5 @@ function textOf({ revision, key, deleted, value, previous }: KeyChange): string 
   const room = Math.floor((terminalWidth() - 16) / (previous === undefined ? 2 : 3));
   const now = deleted ? 'deleted' : shown(value, room);
   const before = previous === undefined ? '' : `  before: ${shown(previous.value, room)}`;
-  return `${padded(`${revision}`, 10)}  ${shown(key, room)}  ${now}${before}`;
+  return `${String(revision).padEnd(10)}  ${shown(key, room)}  ${now}${before}`;
 }

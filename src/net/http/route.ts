@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { httpNumber, KeychainError, statusNumber } from '../../base/errors.js';
 import { deadlineMsMax } from '../../base/limits.js';
+import { durationIn } from '../../base/typed-values.js';
 import { Call, type Connection } from '../../rpc/call.js';
 import type { Guard } from '../../rpc/guard.js';
 import { isOfOtherSite } from './web-pages.js';
@@ -88,16 +89,13 @@ export class HttpCall extends Call {
 
 const timeoutHeader = 'x-keychaindb-timeout';
 
-/** Milliseconds of `2s`, `500ms` or `1m`. */
 function parseTimeout(header: string): number {
-  const parts = /^(\d+(?:\.\d+)?)(ms|s|m)$/.exec(header.trim());
-  const number = Number(parts?.[1]);
-  if (parts === null || !(number > 0)) {
+  const milliseconds = durationIn(header) ?? 0;
+  if (milliseconds <= 0) {
     const message = `${timeoutHeader}: "${header}" is not a time such as 2s or 500ms`;
     throw new KeychainError('BAD_REQUEST', message, { field: timeoutHeader });
   }
-  const unit = parts[2] === 'ms' ? 1 : parts[2] === 's' ? 1_000 : 60_000;
-  return Math.min(Math.max(1, Math.ceil(number * unit)), deadlineMsMax);
+  return Math.min(Math.ceil(milliseconds), deadlineMsMax);
 }
 
 export function json(body: string, headers?: HttpReply['headers']): HttpReply {

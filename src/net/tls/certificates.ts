@@ -1,5 +1,5 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { createSecureContext, type SecureContext, type SecureVersion } from 'node:tls';
 import { KeychainError } from '../../base/errors.js';
@@ -91,10 +91,15 @@ function isEqual(before: Buffer | undefined, now: Buffer | undefined): boolean {
   return before === undefined || now === undefined ? before === now : before.equals(now);
 }
 
+/** A pipe, such as `<(vault read …)`, can be read only once. */
+const piped = new Map<string, Buffer>();
+
 function readNow(path: string | undefined): Buffer | undefined {
   if (path === undefined) return undefined;
   try {
-    return readFileSync(path);
+    const bytes = piped.get(path) ?? readFileSync(path);
+    if (!statSync(path).isFile()) piped.set(path, bytes);
+    return bytes;
   } catch (error) {
     throw unreadableFile(path, error);
   }
@@ -103,7 +108,7 @@ function readNow(path: string | undefined): Buffer | undefined {
 async function readLater(path: string | undefined): Promise<Buffer | undefined> {
   if (path === undefined) return undefined;
   try {
-    return await readFile(path);
+    return piped.get(path) ?? (await readFile(path));
   } catch (error) {
     throw unreadableFile(path, error);
   }
@@ -157,7 +162,8 @@ function certificatesIn(bytes: Buffer, path = ''): readonly X509Certificate[] {
   });
 }
 
-function keyIn(bytes: Buffer, path = ''): KeyObject {
+/** Throws BAD_REQUEST, naming the file. */
+export function keyIn(bytes: Buffer, path = ''): KeyObject {
   const pem = pemIn(bytes, path);
   if (/^(-----BEGIN |Proc-Type: 4,)ENCRYPTED/m.test(pem)) {
     const message = `the key in ${path} is encrypted with a passphrase: decrypt it with \`openssl pkey -in FILE -out NEW_FILE\``;
