@@ -73,6 +73,17 @@ t.test('the log stays for a follower that needs it, up to twice its bound', asyn
   };
   const bounds = { bytesMax: 1e9, entriesMax: 2 };
   t.equal(droppable({ ...state, down: undefined })?.id.index, 6);
+  const unlinked = {
+    ...state,
+    seen: view(2, 'a b~sync'),
+    down: undefined,
+    bounds: { bytesMax: 1, entriesMax: 1 },
+  };
+  t.equal(
+    droppable(unlinked),
+    undefined,
+    'it may have closed its link because it is JOINING already',
+  );
   t.equal(droppable({ ...state, down }), undefined, 'it was fed from 5 on');
   const acked = { generation: 1, index: 6 };
   t.equal(droppable({ ...state, down: { ...down, acked } })?.id.index, 6, 'it has 6');

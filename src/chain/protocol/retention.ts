@@ -49,20 +49,22 @@ export function droppable(state: NodeState): LogMark | undefined {
   const { start, base } = state.kept;
   if (base.id.index <= start.id.index) return undefined;
   const { down } = state;
-  const joining = joiningAfter(state);
-  if (joining !== undefined) {
-    // A JOINING member can't take a snapshot: without this log it would lose its place. Its link closes when its epoch begins.
-    const isLinked = down !== undefined && sameName(down.from, joining);
-    return isLinked && neededAfter(down) >= base.id.index ? base : undefined;
+  const fed = fedBy(state);
+  if (fed !== undefined) {
+    // A JOINING member can't take a snapshot: without this log it would lose its place. Its link closes when its epoch begins, and it may
+    // see that view before this node does. A member that stays without a link is evicted (R13).
+    if (down === undefined || !sameName(down.from, fed)) return undefined;
+    if (fed.state === MemberState.JOINING)
+      return neededAfter(down) >= base.id.index ? base : undefined;
   }
   const isFree = down === undefined || neededAfter(down) >= base.id.index;
   return isFree || (isLong(state) && joinReport(state) === undefined) ? base : undefined;
 }
 
-/** The JOINING member that this node feeds in the newest view, or is about to feed. */
-function joiningAfter({ seen, self }: NodeState): Member | undefined {
+/** The SYNCING or JOINING member that this node feeds in the newest view, or is about to feed. */
+function fedBy({ seen, self }: NodeState): Member | undefined {
   const next = seen && successorOf(seen, self);
-  return next?.state === MemberState.JOINING ? next : undefined;
+  return next?.state === MemberState.SERVING ? undefined : next;
 }
 
 /** The follower needs the log after this index. */

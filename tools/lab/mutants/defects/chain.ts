@@ -459,8 +459,8 @@ export const chain: readonly Mutant[] = [
     'the log that a joining member needs is dropped',
     'R17, R9',
     'chain/protocol/retention.ts',
-    'if (joining !== undefined) {',
-    'if (joining !== undefined && state.removed) {',
+    'if (fed !== undefined) {',
+    'if (fed !== undefined && state.removed) {',
   ),
   one(
     'the tail answers queries without authority and without a read lease',
