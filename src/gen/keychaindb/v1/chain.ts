@@ -60,7 +60,11 @@ export interface FollowUp {
 export interface FollowHello {
   /** Block ends of the successor's log, newest first, down to its watermark. */
   readonly ends: readonly EntryId[];
-  readonly watermark: EntryId | undefined;
+  readonly watermark:
+    | EntryId
+    | undefined;
+  /** The sender is a spare: it gets committed entries only, and the link outlasts epochs (R32). */
+  readonly spare?: boolean | undefined;
 }
 
 /** Cumulative. */
@@ -120,6 +124,11 @@ export interface PeerMessage {
     | { readonly $case: "stateQuery"; readonly value: StateQuery }
     | { readonly $case: "stateAnswer"; readonly value: StateAnswer }
     | { readonly $case: "tokensUsed"; readonly value: TokensUsed }
+    | //
+    /** From a replica to a serving member, which answers when all that it had staged is committed (R33). */
+    { readonly $case: "replicaQuery"; readonly value: WatermarkQuery }
+    | { readonly $case: "replicaAnswer"; readonly value: WatermarkAnswer }
+    | { readonly $case: "feedOffer"; readonly value: FeedOffer }
     | undefined;
 }
 
@@ -180,6 +189,10 @@ export interface StateAnswer {
   readonly to: Uint8Array;
   /** Hex. */
   readonly hash: string;
+}
+
+/** To a spare that should follow the sender, and does not (R32). */
+export interface FeedOffer {
 }
 
 export interface ViewRequest {
@@ -459,7 +472,7 @@ export const FollowUp: MessageFns<FollowUp> = {
 };
 
 function createBaseFollowHello(): FollowHello {
-  return { ends: [], watermark: undefined };
+  return { ends: [], watermark: undefined, spare: undefined };
 }
 
 export const FollowHello: MessageFns<FollowHello> = {
@@ -469,6 +482,9 @@ export const FollowHello: MessageFns<FollowHello> = {
     }
     if (message.watermark !== undefined) {
       EntryId.encode(message.watermark, writer.uint32(18).fork()).join();
+    }
+    if (message.spare !== undefined) {
+      writer.uint32(24).bool(message.spare);
     }
     return writer;
   },
@@ -500,6 +516,14 @@ export const FollowHello: MessageFns<FollowHello> = {
             }
 
             message.watermark = EntryId.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.spare = reader.bool();
             continue;
           }
         }
@@ -802,6 +826,15 @@ export const PeerMessage: MessageFns<PeerMessage> = {
       case "tokensUsed":
         TokensUsed.encode(message.message.value, writer.uint32(146).fork()).join();
         break;
+      case "replicaQuery":
+        WatermarkQuery.encode(message.message.value, writer.uint32(154).fork()).join();
+        break;
+      case "replicaAnswer":
+        WatermarkAnswer.encode(message.message.value, writer.uint32(162).fork()).join();
+        break;
+      case "feedOffer":
+        FeedOffer.encode(message.message.value, writer.uint32(170).fork()).join();
+        break;
     }
     return writer;
   },
@@ -905,6 +938,30 @@ export const PeerMessage: MessageFns<PeerMessage> = {
             }
 
             message.message = { $case: "tokensUsed", value: TokensUsed.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 19: {
+            if (tag !== 154) {
+              break;
+            }
+
+            message.message = { $case: "replicaQuery", value: WatermarkQuery.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.message = { $case: "replicaAnswer", value: WatermarkAnswer.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.message = { $case: "feedOffer", value: FeedOffer.decode(reader, reader.uint32()) };
             continue;
           }
         }
@@ -1409,6 +1466,41 @@ export const StateAnswer: MessageFns<StateAnswer> = {
   },
 };
 
+function createBaseFeedOffer(): FeedOffer {
+  return {};
+}
+
+export const FeedOffer: MessageFns<FeedOffer> = {
+  encode(_: FeedOffer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FeedOffer {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFeedOffer() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseViewRequest(): ViewRequest {
   return {};
 }
@@ -1790,7 +1882,7 @@ export const InspectResponse: MessageFns<InspectResponse> = {
 
 export type ChainService = typeof ChainService;
 export const ChainService = {
-  /** The successor dials its predecessor and follows its log. */
+  /** The successor dials its predecessor and follows its log. So does a replica with its source. */
   follow: {
     path: "/keychaindb.v1.Chain/Follow" as const,
     requestStream: true as const,
@@ -1826,7 +1918,7 @@ export const ChainService = {
 } as const;
 
 export interface ChainServer extends UntypedServiceImplementation {
-  /** The successor dials its predecessor and follows its log. */
+  /** The successor dials its predecessor and follows its log. So does a replica with its source. */
   follow: handleBidiStreamingCall<FollowUp, FollowDown>;
   /**
    * Promises, watermark queries, views: every node dials every other; the dialer talks, the answer
@@ -1838,7 +1930,7 @@ export interface ChainServer extends UntypedServiceImplementation {
 }
 
 export interface ChainClient extends Client {
-  /** The successor dials its predecessor and follows its log. */
+  /** The successor dials its predecessor and follows its log. So does a replica with its source. */
   follow(): ClientDuplexStream<FollowUp, FollowDown>;
   follow(options: Partial<CallOptions>): ClientDuplexStream<FollowUp, FollowDown>;
   follow(metadata: Metadata, options?: Partial<CallOptions>): ClientDuplexStream<FollowUp, FollowDown>;

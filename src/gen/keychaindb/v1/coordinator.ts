@@ -65,10 +65,12 @@ export interface Member {
   readonly since: number;
   /** An operator took it out, or it is shutting down: this process is not taken in again, the next one is. */
   readonly drained: boolean;
-  /** Taken in only where the chain is shorter than View.length. */
+  /** A read replica, which is in the chain only while that is shorter than View.length (R32). */
   readonly spare: boolean;
   /** As it is shown to people: why it isn't taken in, though it waits. Never decided in Raft. */
   readonly note: string;
+  /** Its failure domain (`--zone`); absent: none is named. */
+  readonly zone?: string | undefined;
 }
 
 /** The chain's membership, decided in Raft, one change per epoch. */
@@ -249,7 +251,19 @@ export interface NodeStatus {
     | NodeVitals
     | undefined;
   /** Absent: it is as fast as its peers. */
-  readonly slow?: Slowness | undefined;
+  readonly slow?:
+    | Slowness
+    | undefined;
+  /** As NodeHeartbeat's. */
+  readonly replica?: ReplicaStatus | undefined;
+}
+
+/** Of a node that is fed, and does not serve in the chain (R33). */
+export interface ReplicaStatus {
+  /** It answers strong reads and feeds watches. */
+  readonly current: boolean;
+  /** The id of the node that feeds it; empty: none does. */
+  readonly source: string;
 }
 
 /** How a member is slower than the other serving members (R13). */
@@ -429,7 +443,19 @@ export interface NodeHeartbeat {
   readonly revision: number;
   /** Milliseconds by which timers of this process were late again and again in the last seconds. */
   readonly lateMs: number;
-  readonly vitals?: NodeVitals | undefined;
+  readonly vitals?:
+    | NodeVitals
+    | undefined;
+  /** With `join`: it asks to be a spare (`--spare`). */
+  readonly spare?:
+    | boolean
+    | undefined;
+  /** As Member's. */
+  readonly zone?:
+    | string
+    | undefined;
+  /** Absent: it serves, or is not fed. */
+  readonly replica?: ReplicaStatus | undefined;
 }
 
 export interface JoinReport {
@@ -514,6 +540,7 @@ export interface RegisterIncarnation {
   readonly keepsPlace: boolean;
   /** As NodeHeartbeat's; a process that was drained stays so under its next incarnations. */
   readonly process: number;
+  readonly zone?: string | undefined;
 }
 
 export interface ChangeView {
@@ -585,6 +612,7 @@ function createBaseMember(): Member {
     drained: false,
     spare: false,
     note: "",
+    zone: undefined,
   };
 }
 
@@ -616,6 +644,9 @@ export const Member: MessageFns<Member> = {
     }
     if (message.note !== "") {
       writer.uint32(66).string(message.note);
+    }
+    if (message.zone !== undefined) {
+      writer.uint32(90).string(message.zone);
     }
     return writer;
   },
@@ -703,6 +734,14 @@ export const Member: MessageFns<Member> = {
             }
 
             message.note = reader.string();
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.zone = reader.string();
             continue;
           }
         }
@@ -2008,6 +2047,7 @@ function createBaseNodeStatus(): NodeStatus {
     idleMs: 0,
     vitals: undefined,
     slow: undefined,
+    replica: undefined,
   };
 }
 
@@ -2072,6 +2112,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     if (message.slow !== undefined) {
       Slowness.encode(message.slow, writer.uint32(194).fork()).join();
+    }
+    if (message.replica !== undefined) {
+      ReplicaStatus.encode(message.replica, writer.uint32(202).fork()).join();
     }
     return writer;
   },
@@ -2247,6 +2290,71 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             }
 
             message.slow = Slowness.decode(reader, reader.uint32());
+            continue;
+          }
+          case 25: {
+            if (tag !== 202) {
+              break;
+            }
+
+            message.replica = ReplicaStatus.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReplicaStatus(): ReplicaStatus {
+  return { current: false, source: "" };
+}
+
+export const ReplicaStatus: MessageFns<ReplicaStatus> = {
+  encode(message: ReplicaStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.current !== false) {
+      writer.uint32(8).bool(message.current);
+    }
+    if (message.source !== "") {
+      writer.uint32(18).string(message.source);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReplicaStatus {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReplicaStatus() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.current = reader.bool();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.source = reader.string();
             continue;
           }
         }
@@ -3310,6 +3418,9 @@ function createBaseNodeHeartbeat(): NodeHeartbeat {
     revision: 0,
     lateMs: 0,
     vitals: undefined,
+    spare: undefined,
+    zone: undefined,
+    replica: undefined,
   };
 }
 
@@ -3401,6 +3512,15 @@ export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
     }
     if (message.vitals !== undefined) {
       NodeVitals.encode(message.vitals, writer.uint32(266).fork()).join();
+    }
+    if (message.spare !== undefined) {
+      writer.uint32(272).bool(message.spare);
+    }
+    if (message.zone !== undefined) {
+      writer.uint32(282).string(message.zone);
+    }
+    if (message.replica !== undefined) {
+      ReplicaStatus.encode(message.replica, writer.uint32(290).fork()).join();
     }
     return writer;
   },
@@ -3648,6 +3768,30 @@ export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
             }
 
             message.vitals = NodeVitals.decode(reader, reader.uint32());
+            continue;
+          }
+          case 34: {
+            if (tag !== 272) {
+              break;
+            }
+
+            message.spare = reader.bool();
+            continue;
+          }
+          case 35: {
+            if (tag !== 282) {
+              break;
+            }
+
+            message.zone = reader.string();
+            continue;
+          }
+          case 36: {
+            if (tag !== 290) {
+              break;
+            }
+
+            message.replica = ReplicaStatus.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -4251,7 +4395,15 @@ export const CreateCluster: MessageFns<CreateCluster> = {
 };
 
 function createBaseRegisterIncarnation(): RegisterIncarnation {
-  return { id: "", incarnation: 0, storeId: noBytes, address: "", keepsPlace: false, process: 0 };
+  return {
+    id: "",
+    incarnation: 0,
+    storeId: noBytes,
+    address: "",
+    keepsPlace: false,
+    process: 0,
+    zone: undefined,
+  };
 }
 
 export const RegisterIncarnation: MessageFns<RegisterIncarnation> = {
@@ -4273,6 +4425,9 @@ export const RegisterIncarnation: MessageFns<RegisterIncarnation> = {
     }
     if (message.process !== 0) {
       writer.uint32(48).uint64(message.process);
+    }
+    if (message.zone !== undefined) {
+      writer.uint32(58).string(message.zone);
     }
     return writer;
   },
@@ -4336,6 +4491,14 @@ export const RegisterIncarnation: MessageFns<RegisterIncarnation> = {
             }
 
             message.process = reader.uint64Number();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.zone = reader.string();
             continue;
           }
         }
