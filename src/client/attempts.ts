@@ -42,6 +42,8 @@ export interface OperationPlan<Response> {
   readonly timeoutMs: number;
   /** There is no other endpoint: an attempt may take all the time that is left. */
   readonly isPatient: boolean;
+  /** The first attempt may go to any server: it leaves half of the time to the next. */
+  readonly isSpread?: boolean;
   /**
    * Begins an attempt, which may take as long as the whole operation. `ended` is called once, and never before this method
    * returns; after `timedOut` it may be called again.
@@ -127,7 +129,8 @@ class RunningOperation<Response> {
     begin(history);
     const attempt = history.begun;
     this.#isTrying = true;
-    this.#wakeIn(plan.isPatient ? remainingMs : attemptTimeoutMs(history, remainingMs));
+    const shareMs = plan.isSpread === true && attempt === 1 ? remainingMs / 2 : remainingMs;
+    this.#wakeIn(plan.isPatient ? remainingMs : attemptTimeoutMs(history, shareMs));
     this.#abandons.push(plan.attempt(remainingMs, (result) => this.#ended(attempt, result)));
   }
 

@@ -34,6 +34,7 @@ import type { ClusterVerbs } from '../retry/cluster-verbs.js';
 import { parseTraceparent } from '../wire/trace-context.js';
 import { type AttemptResult, runOperation } from './attempts.js';
 import { Auth } from './auth-client.js';
+import { Score } from './balancer.js';
 import { clusterVerbs } from './cluster-verbs.js';
 import { Endpoint } from './endpoint.js';
 import type {
@@ -53,12 +54,13 @@ import type {
   RangeOptions,
   WatchOptions,
 } from './keychain-client.js';
-import { isFailed, type KvOperation, KvPlan, readAnswer, readGet, type Target } from './kv-plan.js';
+import { isFailed, type KvOperation, KvPlan, readAnswer, readGet } from './kv-plan.js';
 import { Leases, type Operations } from './lease-client.js';
 import { connectMs, operationOverheadBytes, utf8BytesMax } from './limits.js';
 import { Login } from './login.js';
 import { ProxyConnection } from './proxy-connection.js';
 import { getRequestOf, historyRequestOf, rangeRequestOf } from './read-requests.js';
+import { ReadServers, type Target } from './read-servers.js';
 import { refusalOf } from './refusal.js';
 import { Rotation } from './rotation.js';
 import { Watches } from './watches.js';
@@ -116,16 +118,13 @@ function addressesOf(endpoints: readonly string[]): { addresses: string[]; isHtt
   };
 }
 
-/** One of the endpoints: a connection for operation streams and unary calls. */
-interface ClientTarget extends Target {
-  readonly connection: ProxyConnection;
-}
-
 class Client implements KeychainClient {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   /** The current endpoint is used until it fails. */
-  readonly #targets: Rotation<ClientTarget>;
+  readonly #targets: Rotation<Target>;
+  /** Undefined: reads go to the current endpoint too. */
+  readonly #readServers: ReadServers | undefined;
   readonly #cluster: ClusterVerbs;
   readonly #writeIds: WriteIds;
   readonly #watches: Watches;
@@ -144,6 +143,8 @@ class Client implements KeychainClient {
     tls,
     user,
     password = '',
+    spreadReads = true,
+    discover = true,
     clock = systemClock,
     random = systemRandom,
   }: ConnectOptions) {
@@ -155,12 +156,18 @@ class Client implements KeychainClient {
     const login = user === undefined ? undefined : new Login(() => this.#logIn(user, password));
     const token = login?.token;
     this.#login = login;
-    this.#targets = new Rotation(
-      addresses.map((address) => {
-        const connection = new ProxyConnection(address, clock, connector);
-        return { connection, endpoint: new Endpoint({ connection, clock, random, token }) };
-      }),
-    );
+    const targetAt = (address: string, isLearned: boolean): Target => {
+      const connection = new ProxyConnection(address, clock, connector, isLearned);
+      const endpoint = new Endpoint({ connection, clock, random, token });
+      return { connection, endpoint, score: new Score() };
+    };
+    const given = new Rotation(addresses.map((address) => targetAt(address, false)));
+    const learn = discover ? (address: string): Target => targetAt(address, true) : undefined;
+    const hasTls = connector !== undefined;
+    this.#targets = given;
+    this.#readServers = spreadReads
+      ? new ReadServers({ clock, random, given, hasTls, token, learn })
+      : undefined;
     this.#cluster = clusterVerbs({
       addresses,
       clock,
@@ -430,7 +437,7 @@ class Client implements KeychainClient {
   }
 
   async #call<Request, Response>(
-    target: ClientTarget,
+    target: Target,
     remainingMs: number,
     { path, requestSerialize, responseDeserialize }: MethodDefinition<Request, Response>,
     request: Request,
@@ -475,6 +482,7 @@ class Client implements KeychainClient {
       endpoint.close();
       connection.close();
     }
+    this.#readServers?.close();
     this.#cluster.close();
   }
 
@@ -523,7 +531,10 @@ class Client implements KeychainClient {
       return Promise.reject(error);
     }
     this.#operations += 1;
-    const plan = new KvPlan(operation, this.#targets, this.#clock, () => {
+    const isSpread =
+      operation.kind === 'read' && this.#readServers?.admits(operation.asked(), operation.bytes);
+    const servers = isSpread ? this.#readServers : undefined;
+    const plan = new KvPlan(operation, this.#targets, servers, this.#clock, () => {
       this.#operations -= 1;
     });
     return runOperation(this.#clock, plan);

@@ -38,8 +38,12 @@ export interface ClientTls {
 }
 
 export interface ConnectOptions {
-  /** host:port of servers or proxies, or URLs: https:// turns TLS on. One is used until it fails, then the next. At least one. */
+  /** host:port of servers or proxies, or URLs: https:// turns TLS on. Writes use one until it fails, then the next. At least one. */
   readonly endpoints: readonly string[];
+  /** False: reads use the same endpoint as writes. */
+  readonly spreadReads?: boolean;
+  /** False: reads are spread over `endpoints` only. */
+  readonly discover?: boolean;
   /** Milliseconds that an operation may take if it doesn't say: default 5,000, at most 60,000. */
   readonly timeoutMs?: number;
   /** Connect with TLS; `{}` if the servers have certificates of a public CA. */

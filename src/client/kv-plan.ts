@@ -6,16 +6,12 @@ import type { GetResponse, OperationResult } from '../gen/keychaindb/v1/kv.js';
 import type { OperationKind } from '../retry/retry.js';
 import { fromOperationError } from '../wire/operation-error.js';
 import type { Abandon, AttemptResult, OperationPlan } from './attempts.js';
-import type { Endpoint } from './endpoint.js';
-import { SessionCall } from './operation-stream.js';
+import type { Score } from './balancer.js';
+import { lost, SessionCall } from './operation-stream.js';
+import type { ReadServers, Target } from './read-servers.js';
 import type { Rotation } from './rotation.js';
 
 type Result = OperationResult['result'];
-
-/** One of the addresses that the client was given. */
-export interface Target {
-  readonly endpoint: Endpoint;
-}
 
 export interface KvOperation<Response> {
   readonly kind: OperationKind;
@@ -32,12 +28,14 @@ export interface KvOperation<Response> {
   settled(): void;
 }
 
-/** Runs the attempts of an operation: on the stream of the endpoint in use. */
+/** Runs the attempts of an operation: on the stream of the endpoint in use, or for a spread read on that of the chosen server. */
 export class KvPlan<Response> implements OperationPlan<Response> {
   readonly kind: OperationKind;
   readonly isLong: boolean;
   readonly timeoutMs: number;
   readonly isPatient: boolean;
+  readonly isSpread: boolean;
+  readonly #servers: ReadServers | undefined;
   readonly #operation: KvOperation<Response>;
   readonly #targets: Rotation<Target>;
   readonly #clock: Clock;
@@ -45,18 +43,26 @@ export class KvPlan<Response> implements OperationPlan<Response> {
   /** Of the newest attempt. */
   #target: Target;
   #call: SessionCall | undefined;
+  /** One for each attempt of a spread read. */
+  readonly #scores: Score[] = [];
 
-  /** @param settled called once, when the operation is over */
+  /**
+   * @param servers undefined: the operation is no spread read
+   * @param settled called once, when the operation is over
+   */
   constructor(
     operation: KvOperation<Response>,
     targets: Rotation<Target>,
+    servers: ReadServers | undefined,
     clock: Clock,
     settled: () => void,
   ) {
     this.kind = operation.kind;
     this.isLong = operation.isLong === true;
     this.timeoutMs = operation.timeoutMs;
-    this.isPatient = targets.all.length === 1;
+    this.isPatient = targets.all.length === 1 && servers?.hasLearned !== true;
+    this.isSpread = servers !== undefined;
+    this.#servers = servers;
     this.#operation = operation;
     this.#targets = targets;
     this.#clock = clock;
@@ -66,20 +72,32 @@ export class KvPlan<Response> implements OperationPlan<Response> {
 
   attempt(remainingMs: number, ended: (result: AttemptResult<Response>) => void): Abandon {
     const { asked, trace, bytes, read } = this.#operation;
-    const target = this.#targets.current;
-    const deadline = this.#clock.monotonic() + remainingMs;
-    const call = new SessionCall(asked(), trace, bytes, deadline, (end) => {
+    const now = this.#clock.monotonic();
+    // After a learned server comes a given one, which has the last word on every refusal.
+    const chosen = this.#target.connection.isLearned ? undefined : this.#servers?.choose(now);
+    const target = chosen ?? this.#targets.current;
+    const score = this.isSpread ? target.score : undefined;
+    const call = new SessionCall(asked(), trace, bytes, now + remainingMs, (end) => {
       const result = end.type === 'heard' ? read(end.result) : end;
+      if (result.type === 'answered') {
+        score?.answered(now, this.#clock.monotonic());
+        ended(result);
+        return;
+      }
+      score?.failed();
       if (isFailed(result)) this.#targets.leave(target);
-      ended(result);
+      ended(target.connection.isLearned ? lost : result);
     });
     this.#target = target;
     this.#call = call;
+    if (score !== undefined) this.#scores.push(score);
+    score?.sent(now);
     target.endpoint.send(call);
     return () => target.endpoint.abandon(call);
   }
 
   leave(): void {
+    if (this.isSpread) this.#target.score.failed();
     this.#targets.leave(this.#target);
     if (this.#call !== undefined) this.#target.endpoint.doubt(this.#call);
   }
@@ -89,6 +107,7 @@ export class KvPlan<Response> implements OperationPlan<Response> {
   }
 
   settled(): void {
+    for (const score of this.#scores) score.ended();
     this.#operation.settled();
     this.#settled();
   }

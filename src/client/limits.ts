@@ -41,3 +41,15 @@ export const patientLooks = 8;
 export const patientMs = 30_000;
 /** Times that a write may get a new client id because the old one was expired. */
 export const renewalsMax = 2;
+/** A client spreads its reads after it has read so often, and for so many milliseconds. */
+export const spreadAfter = { reads: 100, ms: 2_000 } as const;
+/** A run of reads at one server ends after so many reads, or milliseconds. */
+export const runReads = 64;
+export const runMs = 10;
+/** Milliseconds without an answer before a server gets a trial; doubles up to the longest while trials fail. */
+export const trialMsFirst = 1_000;
+export const trialMsLongest = 16_000;
+/** Reads for each trial, at least. */
+export const readsPerTrial = 16;
+/** Milliseconds between two requests for the member list. */
+export const discoveryMs = 5_000;

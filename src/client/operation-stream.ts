@@ -64,7 +64,7 @@ export interface OperationStreamOptions {
 }
 
 export const unsent: CallEnd = { type: 'unsent' };
-const lost: CallEnd = { type: 'lost' };
+export const lost = { type: 'lost' } as const;
 const timedOut: CallEnd = { type: 'timedOut' };
 
 /** With these errors a proxy refuses a stream before it reads any operation. */

@@ -1,6 +1,9 @@
-import { type ChannelCredentials, connectivityState } from '@grpc/grpc-js';
+import { connect } from 'node:net';
+import { type ChannelCredentials, connectivityState, type MethodDefinition } from '@grpc/grpc-js';
+import { addressOf } from '../base/address.js';
 import type { Cancel, Clock } from '../base/clock.js';
 import type { KeychainError } from '../base/errors.js';
+import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
 import {
   KVClient,
   KVService,
@@ -10,23 +13,37 @@ import {
   type WatchResponse,
 } from '../gen/keychaindb/v1/kv.js';
 import { openBidi, StreamConnection } from '../net/dial/connections.js';
-import { clientOptions, isReady, newConnection } from '../net/dial/grpc-call.js';
+import { clientOptions, isReady, metadataOf, newConnection } from '../net/dial/grpc-call.js';
 import { credentialsOf } from '../net/tls/grpc-credentials.js';
 import type { SecureConnector } from '../net/tls/secure-connector.js';
 import type { Channel, ChannelHandler } from '../wire/channel.js';
 import type { Connection } from './endpoint.js';
+import { connectMs } from './limits.js';
 
-/** The connection to one proxy over gRPC. */
+/**
+ * The connection to one proxy over gRPC. A learned address carries operations only on a connection that `open` has verified: after
+ * a reconnect, the address may belong to another cluster.
+ */
 export class ProxyConnection implements Connection {
-  readonly #address: string;
+  readonly address: string;
+  readonly isLearned: boolean;
   readonly #clock: Clock;
   readonly #connector: SecureConnector | undefined;
   readonly #credentials: ChannelCredentials;
   #calls: KVClient;
+  #isVerified = false;
+  /** Aborts the work that no operation waits for, so that it keeps no process alive. */
+  readonly #closing = new AbortController();
 
   /** @param connector undefined: connect without TLS */
-  constructor(address: string, clock: Clock, connector: SecureConnector | undefined) {
-    this.#address = address;
+  constructor(
+    address: string,
+    clock: Clock,
+    connector: SecureConnector | undefined,
+    isLearned = false,
+  ) {
+    this.address = address;
+    this.isLearned = isLearned;
     this.#clock = clock;
     this.#connector = connector;
     this.#credentials = credentialsOf(connector);
@@ -34,7 +51,7 @@ export class ProxyConnection implements Connection {
   }
 
   get trouble(): KeychainError | undefined {
-    return this.#connector?.troubleAt(this.#address);
+    return this.#connector?.troubleAt(this.address);
   }
 
   /** For unary calls. Another client after each `replace`. */
@@ -43,21 +60,100 @@ export class ProxyConnection implements Connection {
   }
 
   get isReady(): boolean {
+    if (this.isLearned && !this.#isVerified) return false;
     return this.#calls.getChannel().getConnectivityState(false) === connectivityState.READY;
   }
 
   ready(timeoutMs: number): Promise<boolean> {
+    if (this.isLearned) return Promise.resolve(this.isReady);
     return isReady(this.#calls, new Date(this.#clock.wall() + timeoutMs));
+  }
+
+  /** Connects in the background. A learned address must name this cluster, and gets no token before. Never rejects. */
+  async open(clusterId: string): Promise<boolean> {
+    if (!(await this.#accepts())) return false;
+    const isOpen = await isReady(this.#calls, new Date(this.#clock.wall() + connectMs));
+    if (!this.isLearned) return isOpen;
+    if (await this.#verify(clusterId)) return true;
+    // grpc-js would keep the connection, or repeat a failed handshake every second.
+    if (!this.#closing.signal.aborted) this.replace();
+    return false;
+  }
+
+  async #verify(clusterId: string): Promise<boolean> {
+    const channel = this.#calls.getChannel();
+    if (channel.getConnectivityState(false) !== connectivityState.READY) return false;
+    let isSame = true;
+    channel.watchConnectivityState(connectivityState.READY, Number.POSITIVE_INFINITY, () => {
+      isSame = false;
+      this.#isVerified = false;
+    });
+    this.#isVerified = (await this.clusterId()) === clusterId && isSame;
+    return this.#isVerified;
+  }
+
+  /** Needs no user. Undefined: the proxy did not tell. */
+  async clusterId(): Promise<string | undefined> {
+    const answer = await this.query(CoordinatorService.getMembers, { stale: true });
+    return Buffer.from(answer?.view?.clusterId ?? []).toString('hex') || undefined;
+  }
+
+  /** One attempt of a unary call in the background. Undefined: it failed. */
+  query<Request, Response>(
+    { path, requestSerialize, responseDeserialize }: MethodDefinition<Request, Response>,
+    request: Request,
+    token?: string,
+  ): Promise<Response | undefined> {
+    const { signal } = this.#closing;
+    if (signal.aborted) return Promise.resolve(undefined);
+    return new Promise((resolve) => {
+      const cancel = (): void => call.cancel();
+      const call = this.#calls.makeUnaryRequest(
+        path,
+        requestSerialize,
+        responseDeserialize,
+        request,
+        metadataOf(token === undefined ? {} : { authorization: `Bearer ${token}` }),
+        { deadline: this.#clock.wall() + connectMs },
+        (_error, response) => {
+          signal.removeEventListener('abort', cancel);
+          resolve(response);
+        },
+      );
+      signal.addEventListener('abort', cancel);
+    });
+  }
+
+  /** grpc-js can't abort a dial or a handshake: a silent address would keep the process alive, for up to minutes. */
+  #accepts(): Promise<boolean> {
+    const { signal } = this.#closing;
+    return new Promise<boolean>((resolve) => {
+      const socket = connect({ ...addressOf(this.address), timeout: connectMs });
+      const end = (isAccepted: boolean): void => {
+        signal.removeEventListener('abort', fail);
+        socket.destroy();
+        resolve(isAccepted);
+      };
+      const fail = (): void => end(false);
+      socket.on('timeout', fail).on('error', fail);
+      socket.on('connect', () => {
+        Promise.resolve(this.#connector?.secure(socket, this.address, 'h2')).then(
+          () => end(true),
+          fail,
+        );
+      });
+      signal.addEventListener('abort', fail);
+    }).catch(() => false);
   }
 
   dial(handler: ChannelHandler<SessionResponse>): Channel<SessionRequest> {
     const connection = new StreamConnection(this.#calls);
-    return openBidi(connection, KVService.session, handler, this.#address);
+    return openBidi(connection, KVService.session, handler, this.address);
   }
 
   watch(handler: ChannelHandler<WatchResponse>): Channel<WatchRequest> {
     const connection = new StreamConnection(this.#calls);
-    return openBidi(connection, KVService.watch, handler, this.#address);
+    return openBidi(connection, KVService.watch, handler, this.address);
   }
 
   /** Asks on a separate stream, where no large message delays the answer. */
@@ -70,13 +166,14 @@ export class ProxyConnection implements Connection {
   replace(): void {
     // Open streams of the old connection stay open.
     this.#calls.close();
-    this.#calls = new KVClient(this.#address, this.#credentials, {
+    this.#calls = new KVClient(this.address, this.#credentials, {
       ...clientOptions,
       ...newConnection,
     });
   }
 
   close(): void {
+    this.#closing.abort();
     this.#calls.close();
   }
 }

@@ -67,7 +67,7 @@ export async function connectAs(flags: ClientFlags): Promise<KeychainClient> {
 /** Makes clients for the user of the flags. Asks for the password only once. */
 export async function connectorAs(flags: ClientFlags): Promise<() => KeychainClient> {
   const { endpoints, timeout, user, passwordFile } = flags;
-  const options = { endpoints, timeoutMs: timeout, tls: clientTls(flags) };
+  const options = { endpoints, timeoutMs: timeout, tls: clientTls(flags), spreadReads: false };
   if (user === undefined) return () => connect(options);
   const password = await passwordFrom(passwordFile, '--password-file', user);
   return () => connect({ ...options, user, password });

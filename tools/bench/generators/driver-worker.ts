@@ -117,7 +117,7 @@ async function measured(plan: DriverPlan, asker: Asker, value: Uint8Array): Prom
 }
 
 function throughClient({ addresses, node }: DriverPlan): Asker {
-  const client = connect({ endpoints: addresses, timeoutMs });
+  const client = connect({ endpoints: addresses, timeoutMs, spreadReads: false });
   const refused = (error: unknown): never => {
     throw new Refused(error instanceof KeychainError ? error.reason : String(error));
   };

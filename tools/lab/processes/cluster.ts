@@ -160,14 +160,19 @@ export class Lab {
     return found;
   }
 
-  /** A client of the proxies, or of other addresses; closed by `stop`. */
+  /** A client of the proxies, or of other addresses, which uses one at a time; closed by `stop`. */
   client(
     options: { readonly endpoints?: readonly string[]; readonly timeoutMs?: number } = {},
   ): KeychainClient {
     const endpoints = options.endpoints ?? this.of('proxy').map(({ grpc }) => grpc);
     const { timeoutMs } = options;
     const { tls } = this;
-    const client = connect({ endpoints, tls, ...(timeoutMs !== undefined && { timeoutMs }) });
+    const client = connect({
+      endpoints,
+      tls,
+      spreadReads: false,
+      ...(timeoutMs !== undefined && { timeoutMs }),
+    });
     this.#clients.push(client);
     return client;
   }

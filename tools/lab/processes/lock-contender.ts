@@ -30,7 +30,7 @@ function reportIfHeld(report: Report, lock: Lock): void {
 
 async function contend(name: string): Promise<never> {
   const report = reporterOf(name);
-  const client = connect({ endpoints: endpoints.split(',') });
+  const client = connect({ endpoints: endpoints.split(','), spreadReads: false });
   for (;;) {
     try {
       const lock = await client.locks.acquire(lockName, { ttlSeconds: Number(ttl) });
