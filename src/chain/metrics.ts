@@ -3,6 +3,7 @@ import type { Metrics } from '../telemetry/metrics.js';
 import { storageMetrics } from '../telemetry/storage-metrics.js';
 import type { NodeHandle } from './node.js';
 import { hasReadLease } from './protocol/read-lease.js';
+import { isReplica } from './protocol/replica-reads.js';
 import type { NodeState } from './protocol/state.js';
 import { servesIn } from './protocol/views.js';
 import type { NodeMeter } from './telemetry/meter.js';
@@ -42,6 +43,7 @@ export function nodeMetrics({ metrics, meter, node, now, engine }: NodeMetricsOp
     read(({ counters }) => counters.leasesExpired),
   );
   readLeaseGauges(gauge, now);
+  replicaGauges(gauge, now);
   viewGauges(gauge);
   damageGauges(gauge);
   spaceGauges(gauge);
@@ -107,6 +109,21 @@ function readLeaseGauges(gauge: StateGauge, now: () => number): void {
       return Number.isFinite(until) ? Math.max(0, until - now()) / 1_000 : Number.NaN;
     });
   }
+}
+
+function replicaGauges(gauge: StateGauge, now: () => number): void {
+  const ofReplica = (name: string, help: string, of: (state: NodeState) => number): void =>
+    gauge(`replica_${name}`, help, (s) => (isReplica(s) ? of(s) : Number.NaN));
+  ofReplica('current', '1 at a replica that answers strong reads.', (s) =>
+    Number(s.replica.isCurrent),
+  );
+  ofReplica('lag_entries', 'Committed entries that a replica knows of, and lacks.', (s) => {
+    return Math.max(0, s.replica.known - s.ledger.watermark.index);
+  });
+  ofReplica('lag_seconds', 'A replica has all that was committed this long ago.', (s) => {
+    return (now() - s.replica.confirmedAt) / 1_000;
+  });
+  gauge('replicas_fed', 'Spares that follow this node.', (s) => s.spares.size);
 }
 
 function viewGauges(gauge: StateGauge): void {

@@ -41,6 +41,7 @@ export interface NodeOptions {
     readonly address: string;
     /** The first incarnation of this process. */
     readonly process?: number;
+    readonly zone?: string | undefined;
   };
   readonly chainId: number;
   readonly clock: Clock;
@@ -50,6 +51,8 @@ export interface NodeOptions {
   readonly log: EventLog;
   /** Ask to be a member. */
   readonly join: boolean;
+  /** Ask to be added as a spare, even if the chain is not full. */
+  readonly spare?: boolean | undefined;
   /** Version of the program, for people. */
   readonly version?: string;
   /** The newest level of records that this node reads; by default that of this program. */

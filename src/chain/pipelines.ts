@@ -6,7 +6,7 @@
 import { filter, map, type Observable, tap } from 'rxjs';
 import type { Clock } from '../base/clock.js';
 import type { Events } from '../flow/loop.js';
-import type { LogBlock } from '../log/event-log.js';
+import type { EventLog, LogBlock } from '../log/event-log.js';
 import { isSampled } from '../wire/trace-context.js';
 import type { ChainEvent } from './protocol/events.js';
 import type { ChainInput } from './protocol/inputs.js';
@@ -28,6 +28,7 @@ type NodeEvents = Events<ChainInput, ChainEvent>;
 export interface Followers {
   readonly state: NodeState;
   readonly clock: Clock;
+  readonly log: Pick<EventLog, 'wake'>;
   readonly changes: CommitChanges;
   readonly watches: Watches;
   readonly links: Links;
@@ -60,16 +61,23 @@ function ofData(events: NodeEvents, parts: Followers): readonly Observable<unkno
     events.eventsOf('BlockAppended', 'SnapshotInstalled').pipe(tap(() => watches.appended())),
     events.eventsOf('Committed', 'Synced').pipe(tap(() => watches.committed())),
     events.eventsOf('LogDropped').pipe(tap(() => compaction.dropped())),
-    events
-      .eventsOf('SnapshotBegun')
-      .pipe(tap(({ base }) => installer.begin(state.up?.dial ?? 0, base))),
+    events.eventsOf('SnapshotBegun').pipe(
+      tap(() => watches.leave()),
+      tap(({ base }) => installer.begin(state.up?.dial ?? 0, base)),
+    ),
   ];
 }
 
 /** The neighbours. Nothing here sends a block on: the forwarder follows the log, and acknowledgments open its window. */
-function ofChain(events: NodeEvents, { links, peers }: Followers): readonly Observable<unknown>[] {
+function ofChain(events: NodeEvents, parts: Followers): readonly Observable<unknown>[] {
+  const { state, log, links, peers } = parts;
   return [
     events.eventsOf('DownAcked').pipe(tap(({ synced }) => links.acked(synced.index))),
+    events.eventsOf('SpareAcked').pipe(tap(({ synced, link }) => links.acked(synced.index, link))),
+    events.eventsOf('Committed').pipe(
+      filter(() => state.spares.size > 0),
+      tap(() => log.wake()),
+    ),
     events.eventsOf('Activated').pipe(
       map(({ view }) => new Set(everyoneIn(view).map(({ address }) => address))),
       tap((addresses) => peers.keepOnly(addresses)),

@@ -15,11 +15,11 @@ export interface Queue {
 /** The queues of a node, with their lengths and limits. */
 export function queuesOf(
   { ledger, waiting }: NodeState,
-  { collectingBytes, loadingReads }: Pick<Requests, 'collectingBytes' | 'loadingReads'>,
+  { collectingBytes, loadingReads, heldReads }: Requests,
   linkWindowBytes: number,
   watches: number,
 ): readonly Queue[] {
-  const reads = waiting.awaitingReadLease.length + waiting.parked.length;
+  const reads = waiting.awaitingReadLease.length + waiting.parked.length + heldReads;
   return [
     { name: 'staged_entries', length: ledger.stagedEntries, limit: stagedEntriesMax },
     { name: 'staged_bytes', length: ledger.stagedBytes, limit: stagedBytesMax },

@@ -209,6 +209,7 @@ class NodeRuntime implements NodeHandle {
       damaged,
       traces,
       tickets: this.#tickets,
+      give: (input) => this.#loop.give(input),
     });
   }
 
@@ -277,6 +278,7 @@ class NodeRuntime implements NodeHandle {
     return {
       state: this.state,
       clock: this.#clock,
+      log: this.#log,
       changes: this.#changes,
       watches: this.watches,
       links: this.#links,
@@ -323,6 +325,10 @@ class NodeRuntime implements NodeHandle {
       readAgain: ({ read }) => {
         if (read.askedTail === true) tailAnswered(read.token);
         this.#requests.read([read]);
+      },
+      releaseReads: () => {
+        this.#requests.release();
+        this.watches.release();
       },
       showLeases: ({ token, read, leases, keys, epoch, watermark }) => {
         // A head that renews leases has committed every acknowledged write (R26).
@@ -441,13 +447,13 @@ class NodeRuntime implements NodeHandle {
   #heartbeat(lateMs: number): NodeHeartbeat {
     const clusterId = this.state.seen?.clusterId ?? noBytes;
     const now = this.#clock.monotonic();
-    const { join, version = '', records = recordLevelKnown } = this.#options;
+    const { join, spare, version = '', records = recordLevelKnown } = this.#options;
     const stuckMs = Math.max(this.#vitals.stuckMs, this.#links.faultMs(now));
     const beat = heartbeatOf(this.state, join, clusterId, now, stuckMs, lateMs);
     const install = this.state.up?.install;
     const transferShare = install && install.stored / install.chunks;
     const vitals = { ...this.#vitals.report(now), ...spaceReport(this.state), transferShare };
-    return { ...beat, version, records, vitals };
+    return { ...beat, spare, version, records, vitals };
   }
 
   execute(operation: Operation): Promise<OperationResult> {

@@ -45,8 +45,9 @@ export class Ticks {
   }
 
   #setPace({ type, now }: ChainInput): void {
-    const { readLeaseUntil, timing, active, seen } = this.#state;
-    const isSafe = active === seen && readLeaseUntil - now > timing.readLeaseMs / 2;
+    const { readLeaseUntil, timing, active, seen, replica } = this.#state;
+    const mayRead = replica.isCurrent || readLeaseUntil - now > timing.readLeaseMs / 2;
+    const isSafe = active === seen && mayRead;
     const wasResting = this.#idleTicks >= ticksBeforeRest;
     this.#idleTicks = type === 'Ticked' && isSafe ? this.#idleTicks + 1 : 0;
     const isResting = this.#idleTicks >= ticksBeforeRest;

@@ -239,8 +239,8 @@ export class DurableLog implements EventLog {
     return block !== undefined && block.previous.index < index ? block : undefined;
   }
 
-  async follow(after: EntryId, { signal, ahead, take }: LiveReader): Promise<void> {
-    const cursor = new Cursor(after, ahead);
+  async follow(after: EntryId, { signal, ahead, isBounded, take }: LiveReader): Promise<void> {
+    const cursor = new Cursor(after, ahead, isBounded);
     const stop = (): void => cursor.end();
     signal.addEventListener('abort', stop);
     this.#cursors.add(cursor);
@@ -259,6 +259,10 @@ export class DurableLog implements EventLog {
       signal.removeEventListener('abort', stop);
       this.#cursors.delete(cursor);
     }
+  }
+
+  wake(): void {
+    for (const cursor of this.#cursors) if (cursor.isBounded) cursor.move();
   }
 
   async get(key: Uint8Array): Promise<Uint8Array | undefined> {
@@ -429,6 +433,7 @@ export class DurableLog implements EventLog {
   *#passed(cursor: Cursor, blocks: readonly LogBlock[], cuts: number): Iterable<LogBlock> {
     for (const block of blocks) {
       if (cursor.ended || cuts !== this.#cuts) return;
+      if (cursor.isBounded && block.end.index > this.#endFor(cursor)) return;
       refuseDropped(this, cursor.position);
       if (!sameEntry(block.previous, cursor.position)) {
         throw new KeychainError(
@@ -442,8 +447,8 @@ export class DurableLog implements EventLog {
   }
 
   /** The index through which this cursor may read now. */
-  #endFor({ ahead }: Cursor): number {
-    const through = Math.max(this.#synced.index, ahead?.() ?? 0);
+  #endFor({ ahead, isBounded }: Cursor): number {
+    const through = Math.max(isBounded ? 0 : this.#synced.index, ahead?.() ?? 0);
     return Math.min(this.#last.index, through);
   }
 
@@ -510,11 +515,13 @@ class Cursor {
   position: EntryId;
   /** The index through which the reader also gets blocks that aren't on the disk yet. */
   readonly ahead: (() => number) | undefined;
+  readonly isBounded: boolean;
   ended = false;
   #wake: (() => void) | undefined;
 
-  constructor(position: EntryId, ahead?: () => number) {
+  constructor(position: EntryId, ahead?: () => number, isBounded = false) {
     this.position = position;
+    this.isBounded = isBounded;
     this.ahead = ahead;
   }
 

@@ -119,6 +119,8 @@ export interface EventLog {
    * log closes, or the reader's place is cut away; rejects with the errors of `read`.
    */
   follow(after: EntryId, reader: LiveReader): Promise<void>;
+  /** Lets the bounded readers look for further blocks. */
+  wake(): void;
   /** A checked record; undefined if there is none. Throws KeychainError CORRUPT if it is damaged. Doesn't see the collecting batch. */
   get(key: Uint8Array): Promise<Uint8Array | undefined>;
   /** Checked records under a prefix, or from one prefix through another, as they were when the scan began. */
@@ -143,6 +145,8 @@ export interface LiveReader {
   readonly signal: AbortSignal;
   /** The log index through which the reader also gets blocks that aren't on the disk yet. */
   readonly ahead?: () => number;
+  /** The reader gets no block beyond `ahead`, not even one that is on the disk. Call `wake` when that index rises. */
+  readonly isBounded?: boolean;
   /** If `take` returns a promise, the next block waits for the promise. */
   readonly take: (block: LogBlock) => Promise<void> | undefined;
 }

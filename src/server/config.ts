@@ -43,6 +43,7 @@ export interface NodeConfig
   extends Pick<
     NodeOptions,
     | 'join'
+    | 'spare'
     | 'limits'
     | 'compaction'
     | 'compare'
@@ -52,6 +53,7 @@ export interface NodeConfig
     | 'indexLeafKeys'
   > {
   readonly dataDir: string;
+  readonly zone?: string | undefined;
 }
 
 export interface ProxyConfig {

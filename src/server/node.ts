@@ -9,7 +9,7 @@ import { nodeMetrics } from '../chain/metrics.js';
 import type { NodeHandle, NodeOptions, Removal } from '../chain/node.js';
 import type { ChainEvent } from '../chain/protocol/events.js';
 import type { NodeState } from '../chain/protocol/state.js';
-import { sameName, servesIn } from '../chain/protocol/views.js';
+import { everyoneIn, sameName, servesIn } from '../chain/protocol/views.js';
 import { startNode } from '../chain/runtime.js';
 import { nodeMethods } from '../chain/service.js';
 import {
@@ -48,7 +48,7 @@ export class NodeRole {
   readonly id: string;
   readonly methods: readonly Method[];
   readonly meter = new NodeMeter();
-  /** Does the node serve in the chain? */
+  /** Follows `isReady`. */
   readonly serving$ = new BehaviorSubject(false);
   readonly #plan: NodePlan;
   readonly #config: ServerConfig;
@@ -105,6 +105,12 @@ export class NodeRole {
   get isServing(): boolean {
     const { active, self, removed } = this.#current?.state ?? {};
     return active !== undefined && self !== undefined && !removed && servesIn(active, self);
+  }
+
+  /** It serves in the chain, or is a spare that answers strong reads. */
+  get isReady(): boolean {
+    const state = this.#current?.state;
+    return this.isServing || (state?.replica.isCurrent === true && isSpare(state));
   }
 
   /** Makes the spans of a write from the records of the present incarnation. */
@@ -196,6 +202,8 @@ export class NodeRole {
     const state = this.#current?.state;
     // A part of a snapshot holds nothing that could be lost, and is left by any failover during the transfer.
     if (state === undefined || state.servedEpoch > 0 || state.incomplete) return;
+    // A spare may never serve.
+    if (isSpare(state)) return;
     const { id, dir } = this.#plan.folder;
     const copies = await this.#host.directories.copiesIn(dir);
     if (copies.length === 0) return;
@@ -212,11 +220,11 @@ export class NodeRole {
     address: string,
     above: number,
   ): Promise<Removal | KeychainError | undefined> {
-    const { folder } = this.#plan;
+    const { folder, zone } = this.#plan;
     const incarnation = await folder.nextIncarnation(this.#host.clock.wall(), above);
     this.#firstIncarnation ??= incarnation;
     const { id, storeId } = folder;
-    const identity = { id, storeId, address, incarnation, process: this.#firstIncarnation };
+    const identity = { id, storeId, address, incarnation, process: this.#firstIncarnation, zone };
     const started = await this.#host.observer?.nodeStarts(log);
     const handle = await startNode(this.#optionsOf(identity, log)).catch((error: unknown) => {
       if (!isDamage(error)) throw error;
@@ -269,9 +277,13 @@ export class NodeRole {
   /** Logs the changes of the chain, and adapts the directory and the health of the node to them. */
   #follow(event: ChainEvent, self: NodeState['self']): void {
     const { log } = this.#host.telemetry;
+    if (event.type === 'Activated' || event.type.startsWith('Replica')) {
+      this.serving$.next(this.isReady);
+      if (this.isReady) this.#hasGivenUp = false;
+    }
+    if (event.type === 'ReplicaFellBehind')
+      log.warn('this replica is behind: members answer its reads');
     if (event.type === 'Activated') {
-      this.serving$.next(this.isServing);
-      if (this.isServing) this.#hasGivenUp = false;
       const { epoch, position, role } = placeIn(event.view, self);
       log.info({ epoch, position, role }, `takes part in epoch ${epoch} as ${role}`);
     }
@@ -318,6 +330,10 @@ export class NodeRole {
   }
 }
 
+function isSpare({ seen, self }: NodeState): boolean {
+  return seen !== undefined && everyoneIn(seen).some(({ id, spare }) => id === self.id && spare);
+}
+
 /** Events of changes of the chain, not of requests: only these are shown by `--log-level debug`. */
 const rareEvents: ReadonlySet<ChainEvent['type']> = new Set([
   'ViewSeen',
@@ -334,6 +350,9 @@ const rareEvents: ReadonlySet<ChainEvent['type']> = new Set([
   'UpClosed',
   'DownReconciled',
   'DownClosed',
+  'SpareReconciled',
+  'SpareClosed',
+  'ReplicaCaughtUp',
   'TokenReceived',
   'AuthorityTaken',
 ]);

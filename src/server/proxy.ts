@@ -142,6 +142,7 @@ export class ProxyRole {
       random,
       telemetry,
       ...(near && { near: near.id }),
+      nearReady$: plan.here?.node.serving$,
     };
     this.watches = new ProxyWatches(this.#watching);
   }

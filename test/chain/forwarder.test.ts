@@ -61,7 +61,7 @@ function feeding(options: { written: number; isPaced: boolean; last?: number }) 
   });
   const meter = { messages: 0, entries: 0 };
   const forwarder = new Forwarder(
-    ...([channel, () => message, meter, () => undefined, clock, () => 0] as const),
+    ...([channel, () => message, meter, () => undefined, clock, { ahead: () => 0 }] as const),
   );
   const pace = options.isPaced ? new Pace(clock, 0.2) : undefined;
   void forwarder.blocks(log as EventLog, origin, pace);

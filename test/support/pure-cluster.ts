@@ -218,7 +218,7 @@ export class PureCluster implements Surroundings {
     const waiting = { token, deadline: this.now + timeoutMs };
     const read = getAt(this.node(id).disk, { ...waiting, names: names.map(encoded) });
     const claim = this.#claim(names.map((name) => toKey('read', encoded(name))));
-    this.give(id, { type: 'ReadsReceived', reads: [{ ...read, claim }], now: this.now });
+    this.node(id).read({ type: 'ReadsReceived', reads: [{ ...read, claim }], now: this.now }, this);
     this.run();
     return token;
   }
@@ -254,7 +254,9 @@ export class PureCluster implements Surroundings {
     const keys = { from: new Uint8Array(0), to: undefined };
     const claim = this.#claim([{ to: 'read', keys }]);
     const state = { token, revision, deadline: this.now + timeoutMs, isLocal, claim };
-    this.give(id, { type: 'StatesAsked', states: [state], now: this.now });
+    const input = { type: 'StatesAsked', states: [state], now: this.now } as const;
+    if (isLocal) this.give(id, input);
+    else this.node(id).read(input, this);
     this.run();
     return token;
   }

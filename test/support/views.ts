@@ -8,7 +8,7 @@ const states: Readonly<Record<string, MemberState>> = {
   join: MemberState.JOINING,
 };
 
-/** `view(2, 'a b c~join', 'd')`: head first; `b2` is incarnation 2 of b; others wait. */
+/** `view(2, 'a b c~join', 'd')`: head first; `b2` is incarnation 2 of b; others wait; `s~spare@east` is a spare in a zone. */
 export function view(epoch: number, members: string, others = ''): View {
   return viewOf(
     epoch,
@@ -19,9 +19,11 @@ export function view(epoch: number, members: string, others = ''): View {
 
 function membersIn(text: string, usual: MemberState): readonly Member[] {
   return text.split(' ').flatMap((word) => {
-    const [name = '', suffix = ''] = word.split('~');
+    const [place = '', zone] = word.split('@');
+    const [name = '', suffix = ''] = place.split('~');
     const id = name.replace(/\d+$/, '');
     const incarnation = Number(name.slice(id.length)) || 1;
-    return id === '' ? [] : memberOf(id, states[suffix] ?? usual, { incarnation });
+    const more = { incarnation, spare: suffix === 'spare', ...(zone && { zone }) };
+    return id === '' ? [] : memberOf(id, states[suffix] ?? usual, more);
   });
 }

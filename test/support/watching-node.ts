@@ -33,6 +33,8 @@ import { view } from './views.js';
 
 const limits = { keyBytesMax: 64, valueBytesMax: 1 << 20 };
 
+const give = (): void => undefined;
+
 export async function openNode() {
   const fatal = (error: unknown) => t.fail(String(error));
   const { log } = await openLog({ engine: new MemoryEngine(), fatal });
@@ -44,7 +46,7 @@ export async function openNode() {
   const changes = new CommitChanges(log, history);
   const damaged = (what: string): void => void t.fail(what);
   const tickets = new Tickets(() => state.ledger, clock, tokenTtlMsDefault);
-  const watches = new Watches({ state, log, history, clock, damaged, tickets });
+  const watches = new Watches({ state, log, history, clock, damaged, tickets, give });
   const { ledger } = state;
   const objects = new Map<string, KeyValue>();
 

@@ -1,16 +1,27 @@
 import { equalBytes } from '../../base/bytes.js';
-import { MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
+import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import { isDamaged } from './compare.js';
 import { closeHellos, reconcileFollowers } from './downstream.js';
-import { startOver } from './give-up.js';
+import { closeUp, dropSpares, startOver } from './give-up.js';
 import { headerTo } from './header.js';
 import { markLoss } from './history.js';
 import { askForPromises, holdsNewlyJoining, owedUntil, owesAgainst } from './promise.js';
 import { afterReadLeaseChange, dropQueries, refuseWaitingReads } from './read.js';
+import { keepsSource } from './spares.js';
 import type { NodeIdentity, NodeState } from './state.js';
 import type { Turn } from './turn.js';
 import { dialPredecessor } from './upstream.js';
-import { everyoneIn, isHead, isTail, memberOf, sameName, servesIn } from './views.js';
+import {
+  countsIn,
+  everyoneIn,
+  isHead,
+  isSpareIn,
+  isTail,
+  memberOf,
+  type Name,
+  sameName,
+  servesIn,
+} from './views.js';
 import { commitWhatMay, refuseWaitingWrites, takeToken } from './write.js';
 
 /*
@@ -40,7 +51,7 @@ export function onViewPersisted(turn: Turn, view: View, now: number): void {
     turn.effect({ type: 'stop', wipe: false, why: 'another store has this name and incarnation' });
     return;
   }
-  if (memberOf(view, state.self) === undefined) {
+  if (!takesPartIn(view, state.self)) {
     if (wasIn || state.active !== undefined) remove(turn, `not in the view of epoch ${view.epoch}`);
     return;
   }
@@ -48,6 +59,10 @@ export function onViewPersisted(turn: Turn, view: View, now: number): void {
   tryActivate(turn, now);
   // Fewer promises may be needed now (R4).
   afterReadLeaseChange(turn, now);
+}
+
+function takesPartIn(view: View, self: Name): boolean {
+  return memberOf(view, self) !== undefined || isSpareIn(view, self);
 }
 
 /** Is this very process and store a serving member of the view? */
@@ -70,6 +85,7 @@ function remove(turn: Turn, why: string, isStrange = false): void {
   turn.emit({ type: 'Removed' });
   refuseWaitingWrites(turn);
   refuseWaitingReads(turn);
+  turn.effect({ type: 'releaseReads' });
   const { seen } = state;
   if (seen !== undefined) {
     for (const to of seen.members) {
@@ -92,11 +108,11 @@ export function tryActivate(turn: Turn, now: number): void {
   const { seen } = state;
   if (seen === undefined || state.removed) return;
   if (state.active !== undefined && state.active.epoch >= seen.epoch) return;
-  if (memberOf(seen, state.self) === undefined) return;
+  if (!takesPartIn(seen, state.self)) return;
   if (servesIn(seen, state.self) && now < state.bootWaitUntil) return;
   if (owesAgainst(state, seen, now)) return;
   if (!holdsNewlyJoining(state, seen, now)) return;
-  if (state.incomplete && memberOf(seen, state.self)?.state !== MemberState.SYNCING) {
+  if (state.incomplete && countsIn(seen, state.self)) {
     startOver(turn, 'it is to count in the chain, and its store holds a part of a snapshot');
     return;
   }
@@ -115,13 +131,16 @@ export function activationDue(state: NodeState): number | undefined {
 function activate(turn: Turn, view: View, now: number): void {
   const { state } = turn;
   const { up, down } = state;
-  if (up !== undefined) {
+  const wasCurrent = state.replica.isCurrent;
+  if (up?.isSpare === false) {
     turn.effect({ type: 'hangUpPredecessor', dial: up.dial, why: 'a newer epoch' });
-  }
+  } else if (!keepsSource(state, view)) closeUp(turn, 'a newer epoch');
+  dropSpares(turn, (name) => !isSpareIn(view, name), 'no spare in this view');
   if (down !== undefined) {
     turn.effect({ type: 'hangUpFollower', link: down.link, why: 'a newer epoch' });
   }
   turn.emit({ type: 'Activated', view, now });
+  if (wasCurrent && !state.replica.isCurrent) turn.effect({ type: 'releaseReads' });
   dropQueries(turn);
   closeHellos(turn);
   askForPromises(turn, now);

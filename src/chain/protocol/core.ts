@@ -1,5 +1,6 @@
 import { youngMap } from '../../base/young-copy.js';
 import type { PeerMessage } from '../../gen/keychaindb/v1/chain.js';
+import { origin } from '../../log/event-log.js';
 import type { StoreChanges } from '../ledger/fold.js';
 import { onViewPersisted, showView, tryActivate } from './activation.js';
 import {
@@ -34,8 +35,10 @@ import {
   onWatermarkQuery,
   repeatLateQuery,
 } from './read.js';
+import { onReplicaAnswer, onReplicaQuery, onTicketTaken, tickReplica } from './replica-reads.js';
 import { dropLog, onBaseWritten, onChunksStored, onInstalled } from './snapshot.js';
 import { noteRoom, tickSpace } from './space.js';
+import { feedSpares, onFeedOffer, tickSpares } from './spares.js';
 import type { ClockReading, NodeState } from './state.js';
 import { onStatesAsked, showStates } from './states.js';
 import { prolongTokens, reportTokens } from './tokens.js';
@@ -81,6 +84,9 @@ export function step(state: NodeState, input: ChainInput, changes?: StoreChanges
       break;
     case 'LeasesAsked':
       onLeasesAsked(turn, input.asked, input.now);
+      break;
+    case 'TicketTaken':
+      onTicketTaken(turn, input.now);
       break;
     case 'TokensUsed':
       reportTokens(turn, input.uses);
@@ -143,6 +149,7 @@ function onLinkInput(turn: Turn, input: LinkInput): void {
       break;
     case 'SuccessorSaid':
       onSuccessorSaid(turn, input.link, input.message, input.now);
+      if (input.message.message?.$case === 'hello') feedSpares(turn, input.now);
       break;
     case 'DownLinkClosed':
       onDownLinkClosed(turn, input.link);
@@ -162,6 +169,8 @@ function onTick(turn: Turn, now: number, wall: number): void {
   if (isRoundDue(state, now)) askForPromises(turn, now);
   dialPredecessor(turn);
   reconcileFollowers(turn);
+  tickReplica(turn, now);
+  tickSpares(turn, now);
   forgetLate(turn, now);
   showStates(turn, now);
   repeatLateQuery(turn, now);
@@ -220,6 +229,17 @@ function onPeerSaid(turn: Turn, message: PeerMessage, now: number): void {
       onWatermarkAnswer(turn, header.epoch, nonce, watermark, now);
       return;
     }
+    case 'replicaQuery':
+      onReplicaQuery(turn, from, message.message.value.nonce, now);
+      return;
+    case 'replicaAnswer': {
+      const { nonce, watermark = origin } = message.message.value;
+      onReplicaAnswer(turn, nonce, watermark, now);
+      return;
+    }
+    case 'feedOffer':
+      onFeedOffer(turn, from);
+      return;
     case 'viewRequest':
       showView(turn, from);
       return;

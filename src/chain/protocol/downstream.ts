@@ -3,6 +3,7 @@ import type { FollowDown, FollowUp } from '../../gen/keychaindb/v1/chain.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { origin } from '../../log/event-log.js';
 import { holds } from '../ledger/epoch-ranges.js';
+import { dropSpares } from './give-up.js';
 import { headerTo, isForMe } from './header.js';
 import { feedFrom } from './retention.js';
 import type { NodeState, ParkedHello } from './state.js';
@@ -13,7 +14,7 @@ import { commitThroughKnown, commitWhatMay } from './write.js';
 
 /*
  * The link from the successor: the successor dials this node, and the log is fed to it from the last common entry on
- * (R6, R7). The other end of a link is in upstream.ts.
+ * (R6, R7). Spares are fed in the same way (R32). The other end of a link is in upstream.ts.
  */
 
 /** May this node feed its successor? Only while it is active and reconciled with its own predecessor in this epoch (R7). */
@@ -38,16 +39,20 @@ export function onSuccessorSaid(turn: Turn, link: number, message: FollowUp, now
         epoch: header.epoch,
         from: header.from,
         ends: message.message.value.ends,
+        isSpare: message.message.value.spare === true,
+        at: now,
       });
       reconcileFollowers(turn);
       return;
     case 'ack': {
       const { down, active } = state;
-      if (down === undefined || down.link !== link || down.dial !== message.dial) return;
-      if (header.epoch !== active?.epoch) return;
+      const isSpare = state.spares.get(link)?.dial === message.dial;
+      const isSuccessor =
+        down?.link === link && down.dial === message.dial && header.epoch === active?.epoch;
+      if (!isSpare && !isSuccessor) return;
       const { synced, watermark, snapshotChunks } = message.message.value;
       if (snapshotChunks > 0) {
-        turn.emit({ type: 'DownHeard', now });
+        if (isSuccessor) turn.emit({ type: 'DownHeard', now });
         turn.effect({ type: 'snapshotAcked', link, chunks: snapshotChunks });
         return;
       }
@@ -56,7 +61,8 @@ export function onSuccessorSaid(turn: Turn, link: number, message: FollowUp, now
         turn.effect({ type: 'hangUpFollower', link, why });
         return;
       }
-      onAck(turn, synced ?? origin, watermark ?? origin, now);
+      if (isSpare) turn.emit({ type: 'SpareAcked', link, synced: synced ?? origin });
+      else onAck(turn, synced ?? origin, watermark ?? origin, now);
       return;
     }
     default:
@@ -113,10 +119,10 @@ function park(turn: Turn, hello: ParkedHello): void {
 export function closeHellos(turn: Turn): void {
   const { hellos, active } = turn.state;
   const epoch = active?.epoch ?? 0;
-  for (const hello of hellos.filter((h) => h.epoch < epoch)) {
+  for (const hello of hellos.filter((h) => h.epoch < epoch && !h.isSpare)) {
+    hellos.splice(hellos.indexOf(hello), 1);
     turn.effect({ type: 'hangUpFollower', link: hello.link, why: 'an older epoch' });
   }
-  hellos.splice(0, hellos.length, ...hellos.filter((h) => h.epoch >= epoch));
 }
 
 /** Answers the successor's hello of this epoch once this node has the token. */
@@ -125,7 +131,7 @@ export function reconcileFollowers(turn: Turn): void {
   const { active, hellos } = state;
   if (active === undefined || !hasToken(state)) return;
   for (const hello of [...hellos]) {
-    if (hello.epoch > active.epoch) continue;
+    if (hello.isSpare || hello.epoch > active.epoch) continue;
     hellos.splice(hellos.indexOf(hello), 1);
     const successor = successorOf(active, state.self);
     if (hello.epoch < active.epoch || !successor || !sameName(successor, hello.from)) {
@@ -136,9 +142,11 @@ export function reconcileFollowers(turn: Turn): void {
   }
 }
 
-function feed(turn: Turn, hello: ParkedHello): void {
+/** Answers a hello. */
+export function feed(turn: Turn, hello: ParkedHello): void {
   const { state } = turn;
-  if (state.down !== undefined && state.down.link !== hello.link) {
+  if (hello.isSpare) dropSpares(turn, ({ id }) => id === hello.from.id, 'the spare dialed again');
+  else if (state.down !== undefined && state.down.link !== hello.link) {
     turn.effect({
       type: 'hangUpFollower',
       link: state.down.link,
@@ -152,8 +160,14 @@ function feed(turn: Turn, hello: ParkedHello): void {
     'what a serving member lacks is in the log',
     { ends: hello.ends, start: state.kept.start.id },
   );
-  turn.emit({ type: 'DownReconciled', link, dial, from, after });
-  const first = downMessage(state);
+  turn.emit({
+    type: hello.isSpare ? 'SpareReconciled' : 'DownReconciled',
+    link,
+    dial,
+    from,
+    after,
+  });
+  const first = downMessage(state, link);
   turn.effect(
     isSnapshot
       ? { type: 'feedSnapshot', link, dial, first }
@@ -161,15 +175,25 @@ function feed(turn: Turn, hello: ParkedHello): void {
   );
 }
 
-/** A message to the follower, still without blocks; the shell asks for one when the link is free. */
-export function downMessage(state: NodeState): FollowDown {
-  const { down, ledger } = state;
+/** The index through which a follower gets the log: a successor gets staged entries, too, and a spare only committed ones (R32). */
+export function feedEnd({ ledger, down }: NodeState, link: number): number {
+  return (down?.link === link ? ledger.last : ledger.watermark).index;
+}
+
+/**
+ * A message to a follower, still without blocks; the shell asks for one when the link is free.
+ * @param link that of a spare; any other stands for the successor's
+ */
+export function downMessage(state: NodeState, link = 0): FollowDown {
+  const { ledger } = state;
+  const spare = state.spares.get(link);
+  const down = spare ?? state.down;
   assert(down !== undefined, 'there is a follower');
   return {
     header: headerTo(state, down.from),
     dial: down.dial,
     common: undefined,
-    syncedThrough: syncedThrough(state),
+    syncedThrough: spare === undefined ? syncedThrough(state) : undefined,
     watermark: ledger.watermark,
     items: [],
     snapshot: undefined,
@@ -185,4 +209,5 @@ export function onDownLinkClosed(turn: Turn, link: number): void {
   const index = state.hellos.findIndex((h) => h.link === link);
   if (index >= 0) state.hellos.splice(index, 1);
   if (state.down?.link === link) turn.emit({ type: 'DownClosed' });
+  if (state.spares.has(link)) turn.emit({ type: 'SpareClosed', link });
 }

@@ -6,6 +6,14 @@ import type { LogMark } from '../ledger/log-range.js';
 import type { ComparisonEvent, StoreDamage } from './comparison.js';
 import type { Name } from './views.js';
 
+interface Reconciled {
+  readonly link: number;
+  readonly dial: number;
+  readonly from: Name;
+  /** The follower gets the log after this entry, and before that a base that ends here if it needs one. */
+  readonly after: EntryId;
+}
+
 /**
  * Facts about a node, in the past tense. The state changes only through events, except for requests that wait for an answer. The
  * first four are in the log and replayable; the others are lost when the process ends.
@@ -45,26 +53,31 @@ export type ChainEvent =
   | { readonly type: 'PromisesAsked'; readonly now: number }
   | { readonly type: 'ReadLeasesDropped'; readonly now: number }
   | { readonly type: 'PeerStopped'; readonly name: Name }
-  | { readonly type: 'UpDialed'; readonly dial: number; readonly to: Name }
+  | {
+      readonly type: 'UpDialed';
+      readonly dial: number;
+      readonly to: Name;
+      readonly isSpare: boolean;
+    }
   | { readonly type: 'UpHeard'; readonly now: number }
   /** An empty message: the predecessor sends one at every interval in which it says nothing else. */
   | { readonly type: 'UpBeat'; readonly now: number }
   | { readonly type: 'UpReconciled'; readonly syncedThrough: EntryId }
   | { readonly type: 'UpSynced'; readonly through: EntryId }
   | { readonly type: 'UpClosed' }
-  | {
-      readonly type: 'DownReconciled';
-      readonly link: number;
-      readonly dial: number;
-      readonly from: Name;
-      /** The follower gets the log after this entry, and before that a base that ends here if it needs one. */
-      readonly after: EntryId;
-    }
+  | ({ readonly type: 'DownReconciled' } & Reconciled)
+  | ({ readonly type: 'SpareReconciled' } & Reconciled)
   | { readonly type: 'DownAcked'; readonly synced: EntryId; readonly now: number }
   /** DownHeard: a message that acknowledges no entries. DownBeat: an empty message. */
   | { readonly type: 'DownHeard'; readonly now: number }
   | { readonly type: 'DownBeat'; readonly now: number }
   | { readonly type: 'DownClosed' }
+  | { readonly type: 'SpareAcked'; readonly link: number; readonly synced: EntryId }
+  | { readonly type: 'SpareClosed'; readonly link: number }
+  /** This replica has everything that was committed at `askedAt` (R33). */
+  | { readonly type: 'TicketConfirmed'; readonly ticket: number; readonly askedAt: number }
+  | { readonly type: 'ReplicaCaughtUp' }
+  | { readonly type: 'ReplicaFellBehind' }
   /** The tail has the token of its epoch, and takes authority once it has committed through `through` (R7). */
   | { readonly type: 'TokenReceived'; readonly through: number }
   | { readonly type: 'AuthorityTaken' }

@@ -1,5 +1,5 @@
 import { assert, unreachable } from '../../base/assert.js';
-import { MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
+import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import { origin } from '../../log/event-log.js';
 import {
   commitThrough,
@@ -13,7 +13,7 @@ import { type ComparisonEvent, evolveComparison } from './comparison.js';
 import type { ChainEvent } from './events.js';
 import { neededBy, readLeaseEnd } from './read-lease.js';
 import type { NodeState } from './state.js';
-import { everyoneIn, isHead, isTail, memberOf, nameKey, servesIn } from './views.js';
+import { countsIn, everyoneIn, isHead, isTail, nameKey, sameName, servesIn } from './views.js';
 
 /** Applies an event to the state, in place. A replay runs only this function: no clock, no effects. */
 export function evolve(state: NodeState, event: ChainEvent, changes?: StoreChanges): NodeState {
@@ -40,6 +40,7 @@ export function evolve(state: NodeState, event: ChainEvent, changes?: StoreChang
       break;
     case 'Removed':
       state.removed = true;
+      state.replica.isCurrent = false;
       state.authority = false;
       break;
     case 'ReadLeaseLimitRaised':
@@ -157,6 +158,7 @@ function evolveLinks(state: NodeState, event: LinkEvent): void {
         dial: event.dial,
         epoch: state.active?.epoch ?? 0,
         to: event.to,
+        isSpare: event.isSpare,
         reconciled: false,
         heard: false,
         beats: false,
@@ -164,6 +166,7 @@ function evolveLinks(state: NodeState, event: LinkEvent): void {
         install: undefined,
       };
       state.nextDial = event.dial + 1;
+      if (event.isSpare) state.sparing.dials += 1;
       break;
     case 'UpHeard':
       if (state.up !== undefined) state.up.heard = true;
@@ -215,6 +218,39 @@ function evolveLinks(state: NodeState, event: LinkEvent): void {
       state.down = undefined;
       break;
     default:
+      evolveReplicas(state, event);
+  }
+}
+
+type ReplicaEvent = Exclude<LinkEvent, { type: `${'Up' | 'Down'}${string}` }>;
+
+function evolveReplicas(state: NodeState, event: ReplicaEvent): void {
+  const { spares, replica } = state;
+  switch (event.type) {
+    case 'SpareReconciled': {
+      const { link, dial, from, after: fedAfter } = event;
+      spares.set(link, { dial, from, fedAfter, acked: undefined });
+      break;
+    }
+    case 'SpareAcked': {
+      const spare = spares.get(event.link);
+      assert(spare !== undefined, 'an acknowledgment came on a link');
+      spares.set(event.link, { ...spare, acked: event.synced });
+      break;
+    }
+    case 'SpareClosed':
+      spares.delete(event.link);
+      break;
+    case 'TicketConfirmed':
+      replica.confirmed = event.ticket;
+      replica.confirmedAt = event.askedAt;
+      replica.queries = replica.queries.filter(({ nonce }) => nonce > event.ticket);
+      break;
+    case 'ReplicaCaughtUp':
+    case 'ReplicaFellBehind':
+      replica.isCurrent = event.type === 'ReplicaCaughtUp';
+      break;
+    default:
       evolveInstall(state, event);
   }
 }
@@ -230,11 +266,14 @@ function evolveInstall(state: NodeState, event: InstallEvent): void {
   switch (event.type) {
     case 'SnapshotBegun':
       assert(
-        active !== undefined && memberOf(active, self)?.state === MemberState.SYNCING,
+        active !== undefined && !countsIn(active, self),
         'a snapshot is for a member that counts for nothing',
         { epoch: active?.epoch },
       );
       state.incomplete = true;
+      // The store is emptied: no ticket is confirmed any more.
+      state.replica.confirmed = 0;
+      state.replica.queries = [];
       state.ledger = emptyLedger();
       state.kept = everythingKept;
       up.install = { at: event.at, chunks: event.base.chunks, taken: 0, stored: 0 };
@@ -285,8 +324,15 @@ function activate(state: NodeState, view: View, now: number): void {
     leaseTimes.hasTakenOver = false;
   }
   state.active = view;
-  state.up = undefined;
+  if (state.up?.isSpare !== true) state.up = undefined;
   state.down = undefined;
+  state.sparing.dials = 0;
+  state.replica.misses = 0;
+  if (servesIn(view, self)) state.replica.isCurrent = false;
+  const { waiting } = state;
+  waiting.replicaQueries = waiting.replicaQueries.filter(({ from }) =>
+    everyoneIn(view).some((member) => sameName(member, from)),
+  );
   state.upHeardAt = now;
   state.authorityAt = undefined;
   // R18: the answers of neighbours belong to the epoch before.

@@ -1,4 +1,5 @@
 import type { Turn } from './turn.js';
+import type { Name } from './views.js';
 
 /** Ends this incarnation and empties its store, which is no part of the chain. */
 export function startOver(turn: Turn, why: string): void {
@@ -11,4 +12,12 @@ export function closeUp(turn: Turn, why: string): void {
   if (up === undefined) return;
   turn.effect({ type: 'hangUpPredecessor', dial: up.dial, why });
   turn.emit({ type: 'UpClosed' });
+}
+
+export function dropSpares(turn: Turn, isMeant: (spare: Name) => boolean, why: string): void {
+  for (const [link, { from }] of turn.state.spares) {
+    if (!isMeant(from)) continue;
+    turn.emit({ type: 'SpareClosed', link });
+    turn.effect({ type: 'hangUpFollower', link, why });
+  }
 }

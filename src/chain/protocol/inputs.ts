@@ -46,6 +46,8 @@ export type ChainInput =
       readonly asked: readonly LeaseRequest[];
       readonly now: number;
     }
+  /** A read at this replica waits for the next query (R33). */
+  | { readonly type: 'TicketTaken'; readonly now: number }
   /** Uses of tokens at this node that the log does not have yet. */
   | { readonly type: 'TokensUsed'; readonly uses: readonly TokenUse[]; readonly now: number }
   | { readonly type: 'PeerSaid'; readonly message: PeerMessage; readonly now: number }
@@ -180,6 +182,8 @@ export type ChainEffect =
       readonly epoch: number;
       readonly watermark: number;
     }
+  /** A ticket is confirmed, or this node is no current replica any more: the reads that it holds go on. */
+  | { readonly type: 'releaseReads' }
   /** Load the object again and come back with it. */
   | { readonly type: 'readAgain'; readonly read: ReadRequest }
   /** Read the next part of the state for a round. */

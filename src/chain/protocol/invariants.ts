@@ -1,12 +1,12 @@
 import { assert } from '../../base/assert.js';
 import { toMapKey } from '../../base/bytes.js';
 import { deletedRangesOf } from '../../data/records.js';
-import { MemberState } from '../../gen/keychaindb/v1/coordinator.js';
 import { idAt } from '../ledger/epoch-ranges.js';
 import { leaseChangesOf } from '../ledger/leases.js';
 import type { Ledger } from '../ledger/ledger.js';
+import { isReplica } from './replica-reads.js';
 import type { NodeState } from './state.js';
-import { isTail, memberOf, servesIn } from './views.js';
+import { countsIn, isTail, servesIn } from './views.js';
 
 /**
  * Checks the invariants of one node after a step (docs/protocol.md, invariants 8, 9 and the local part of the others). The
@@ -49,6 +49,10 @@ export function checkNode(state: NodeState): void {
     active: active?.epoch,
     seen: seen?.epoch,
   });
+  assert(
+    !state.replica.isCurrent || (isReplica(state) && !state.incomplete),
+    'a current replica is fed, does not serve, and has a whole store',
+  );
   if (state.authority) {
     assert(active !== undefined && isTail(active, state.self), 'authority is at the tail', {
       epoch: active?.epoch,
@@ -70,7 +74,7 @@ function checkKept({ kept, ledger, incomplete, active, self }: NodeState): void 
   );
   assert(!incomplete || ledger.last.index === 0, 'a part of a snapshot counts for nothing');
   assert(
-    !incomplete || active === undefined || memberOf(active, self)?.state === MemberState.SYNCING,
+    !incomplete || active === undefined || !countsIn(active, self),
     'only a member that counts for nothing holds a part of a snapshot',
     { epoch: active?.epoch },
   );

@@ -24,6 +24,8 @@ interface ClientRequest {
   readonly deadline: number;
   /** Undefined: when the request came, the cluster needed no users. */
   readonly claim?: Claim | undefined;
+  /** Of a strong read that came to a replica (R33). */
+  readonly ticket?: number | undefined;
 }
 
 export interface WriteRequest extends ClientRequest {

@@ -11,6 +11,7 @@ import { whyNoState } from './local-read.js';
 import type { ReadAnswer, ReadRequest } from './messages.js';
 import { whyNotPermitted } from './permission.js';
 import { hasReadLease } from './read-lease.js';
+import { answerReplicas, confirmTickets, isConfirmed } from './replica-reads.js';
 import type { ParkedRead } from './state.js';
 import { showStates } from './states.js';
 import type { Turn } from './turn.js';
@@ -36,6 +37,10 @@ function takeRead(turn: Turn, read: ReadRequest, now: number): void {
   const { state } = turn;
   if (read.isLocal === true) {
     takeLocalRead(turn, read);
+    return;
+  }
+  if (isConfirmed(state, read.ticket)) {
+    answerCommitted(turn, read);
     return;
   }
   if (state.removed || state.active === undefined || !servesIn(state.active, state.self)) {
@@ -81,11 +86,14 @@ function mayLackRevision(
 }
 
 /** The stored objects are the committed state: staged versions stay out. */
+function answerCommitted(turn: Turn, read: ReadRequest): void {
+  if (!isRefused(turn, read)) answerFound(turn, read, read.stored, false);
+}
+
 function takeLocalRead(turn: Turn, read: ReadRequest): void {
   const missing = whyNoState(turn.state);
-  if (missing === undefined) {
-    if (!isRefused(turn, read)) answerFound(turn, read, read.stored, false);
-  } else answer(turn, read, { type: 'refused', reason: 'NOT_SERVING', message: missing });
+  if (missing === undefined) answerCommitted(turn, read);
+  else answer(turn, read, { type: 'refused', reason: 'NOT_SERVING', message: missing });
 }
 
 /** Refuses a read that its sender may not send. */
@@ -302,6 +310,8 @@ export function afterCommit(turn: Turn, now: number): void {
   const { state } = turn;
   const { waiting, ledger } = state;
   showStates(turn, now);
+  answerReplicas(turn, now);
+  confirmTickets(turn);
   if (state.authority && hasReadLease(state, now)) answerQueries(turn);
   if (waiting.parked.length === 0 || !hasReadLease(state, now)) return;
   const still: ParkedRead[] = [];

@@ -6,6 +6,7 @@ import {
   type NodeHeartbeat,
 } from '../../gen/keychaindb/v1/coordinator.js';
 import { joinLagEntriesMax } from './limits.js';
+import { isReplica } from './replica-reads.js';
 import type { NodeState } from './state.js';
 import { fedOf, isTail, nameKey, predecessorOf, sameName, servesIn } from './views.js';
 
@@ -48,6 +49,10 @@ export function heartbeatOf(
     outlier: state.damage?.outlier ?? '',
     comparedIndex: state.comparison.through,
     revision: ledger.committedRevision,
+    zone: self.zone,
+    replica: isReplica(state)
+      ? { current: state.replica.isCurrent, source: state.up?.heard ? state.up.to.id : '' }
+      : undefined,
   };
 }
 

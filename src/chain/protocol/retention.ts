@@ -4,7 +4,8 @@ import { origin } from '../../log/event-log.js';
 import { holds } from '../ledger/epoch-ranges.js';
 import type { LogMark } from '../ledger/log-range.js';
 import { joinReport } from './report.js';
-import type { DownLink, NodeState } from './state.js';
+import { isTight } from './space.js';
+import type { NodeState, SpareLink } from './state.js';
 import { sameName, successorOf } from './views.js';
 
 /*
@@ -48,7 +49,10 @@ export function isBaseDue(state: NodeState, deadBytes: number): boolean {
 export function droppable(state: NodeState): LogMark | undefined {
   const { start, base } = state.kept;
   if (base.id.index <= start.id.index) return undefined;
-  const { down } = state;
+  const { down, spares } = state;
+  // No spare is worth refusing writes for.
+  const isNeeded = [...spares.values()].some((spare) => neededAfter(spare) < base.id.index);
+  if (isNeeded && !isLong(state) && !isTight(state)) return undefined;
   const fed = fedBy(state);
   if (fed !== undefined) {
     // A JOINING member can't take a snapshot: without this log it would lose its place. Its link closes when its epoch begins, and it may
@@ -68,7 +72,7 @@ function fedBy({ seen, self }: NodeState): Member | undefined {
 }
 
 /** The follower needs the log after this index. */
-function neededAfter({ acked, fedAfter }: DownLink): number {
+function neededAfter({ acked, fedAfter }: SpareLink): number {
   return (acked ?? fedAfter).index;
 }
 

@@ -1,13 +1,13 @@
 import { assert } from '../../base/assert.js';
-import { MemberState } from '../../gen/keychaindb/v1/coordinator.js';
 import type { SnapshotBase, SnapshotChunk } from '../../gen/keychaindb/v1/log.js';
 import { sameEntry } from '../../log/event-log.js';
 import type { Ledger } from '../ledger/ledger.js';
 import type { LogMark } from '../ledger/log-range.js';
-import { closeUp, startOver } from './give-up.js';
+import { closeUp, dropSpares, startOver } from './give-up.js';
+import { fallBehind } from './replica-reads.js';
 import { droppable } from './retention.js';
 import type { Turn } from './turn.js';
-import { memberOf } from './views.js';
+import { countsIn, servesIn } from './views.js';
 
 /*
  * A member gets a base, and then the log after it, if its own log ends before the predecessor's log begins (R17). Until the whole
@@ -24,16 +24,17 @@ export function beginInstall(turn: Turn, base: SnapshotBase): void {
     closeUp(turn, 'a snapshot of nothing');
     return;
   }
-  const member = memberOf(active, state.self)?.state;
   assert(
-    member !== MemberState.SERVING && at.index > ledger.watermark.index,
+    !servesIn(active, state.self) && at.index > ledger.watermark.index,
     'a serving member has all that is committed, and a snapshot has more than whom it is for',
     { at, watermark: ledger.watermark },
   );
-  if (member !== MemberState.SYNCING) {
+  if (countsIn(active, state.self)) {
     startOver(turn, `the chain's log begins after this store's end (${ledger.last.index})`);
     return;
   }
+  if (state.replica.isCurrent) fallBehind(turn);
+  dropSpares(turn, () => true, 'this node takes a snapshot');
   turn.emit({ type: 'SnapshotBegun', base, at });
 }
 

@@ -35,9 +35,21 @@ export function unknownSpace(): Space {
 /** The free bytes beyond those that the store needs to flush and compact. */
 function roomOf({ disk, dataBytes }: SpaceReading): number | undefined {
   if (disk === undefined) return undefined;
-  const needed =
-    Math.min(flushBytes, disk.totalBytes / 5) + Math.min(dataBytes, compactionBytesMax);
+  const needed = flushRoomOf(disk) + Math.min(dataBytes, compactionBytesMax);
   return Math.max(0, Math.floor(disk.freeBytes - needed));
+}
+
+function flushRoomOf({ totalBytes }: { readonly totalBytes: number }): number {
+  return Math.min(flushBytes, totalBytes / 5);
+}
+
+/**
+ * No write waits for a spare, so it stops following before a flush would fail. A disk like those of the members never gets that far: it
+ * still takes the deletions that free it.
+ */
+export function isDiskFull({ space }: NodeState): boolean {
+  const { disk } = space.reading;
+  return disk !== undefined && disk.freeBytes < flushRoomOf(disk);
 }
 
 /** Staged writes may not be on the member's disk yet. Each byte costs two: one to store it, and one to compact it. */

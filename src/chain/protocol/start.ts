@@ -6,6 +6,7 @@ import type { Ledger } from '../ledger/ledger.js';
 import { everythingKept, type Kept, type LogBounds } from '../ledger/log-range.js';
 import { type ComparePace, comparePaceDefault, emptyComparison } from './comparison.js';
 import { logBoundsDefault, sessionSilenceMs } from './limits.js';
+import { newReplica } from './replica-reads.js';
 import { unknownSpace } from './space.js';
 import type { NodeIdentity, NodeState, NodeTiming } from './state.js';
 import { everyoneIn, nameKey } from './views.js';
@@ -42,10 +43,6 @@ export function startState(
 ): NodeState {
   const readLeaseMaxMs = remembered.readLeaseMaxMs ?? 0;
   const { seen } = remembered;
-  const seenStores = new Map<string, Uint8Array>();
-  for (const m of seen === undefined ? [] : everyoneIn(seen)) {
-    if (m.storeId.byteLength > 0) seenStores.set(nameKey(m), m.storeId);
-  }
   return {
     self,
     chainId,
@@ -66,12 +63,15 @@ export function startState(
     held: new Map(),
     needed: [],
     readLeaseUntil: Number.NEGATIVE_INFINITY,
-    seenStores,
+    seenStores: storesIn(seen),
     stopped: new Set(),
     lastGrant: new Map(),
     up: undefined,
     down: undefined,
     hellos: [],
+    spares: new Map(),
+    sparing: { dials: 0, progress: { index: 0, at: now }, offeredAt: now },
+    replica: newReplica(),
     upHeardAt: now,
     nextDial: 1,
     authority: false,
@@ -97,6 +97,11 @@ export function startState(
   };
 }
 
+function storesIn(view: View | undefined): Map<string, Uint8Array> {
+  const known = (view === undefined ? [] : everyoneIn(view)).filter((m) => m.storeId.length > 0);
+  return new Map(known.map((m) => [nameKey(m), m.storeId]));
+}
+
 function noRequests(): NodeState['waiting'] {
   return {
     writes: new Map(),
@@ -107,5 +112,6 @@ function noRequests(): NodeState['waiting'] {
     parked: [],
     query: undefined,
     queries: [],
+    replicaQueries: [],
   };
 }

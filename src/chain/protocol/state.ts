@@ -1,5 +1,5 @@
 import type { OperationLimits } from '../../data/limits.js';
-import type { View } from '../../gen/keychaindb/v1/coordinator.js';
+import type { Member, View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import type { Lease, Ledger } from '../ledger/ledger.js';
 import type { Kept, LogBounds } from '../ledger/log-range.js';
@@ -12,6 +12,7 @@ export interface NodeIdentity extends Name {
   readonly address: string;
   /** The first incarnation of this process; absent: this one. */
   readonly process?: number;
+  readonly zone?: string | undefined;
 }
 
 export interface NodeTiming {
@@ -85,6 +86,8 @@ export interface UpLink {
   readonly dial: number;
   readonly epoch: number;
   readonly to: Name;
+  /** This node follows as a spare (R32). */
+  readonly isSpare: boolean;
   /** The predecessor answered in this epoch and this log was cut to the common part (R6). */
   reconciled: boolean;
   /** The predecessor has said something on this link. */
@@ -131,6 +134,54 @@ export interface ParkedHello {
   readonly epoch: number;
   readonly from: Name;
   readonly ends: readonly EntryId[];
+  readonly isSpare: boolean;
+  /** When it came. */
+  readonly at: number;
+}
+
+/** The link from a spare, which gets the committed log (R32). */
+export type SpareLink = Readonly<Pick<DownLink, 'dial' | 'from' | 'acked' | 'fedAfter'>>;
+
+/** The timers of `spares.ts`. */
+export interface Sparing {
+  /** Links that this spare has dialed since it last began with the source that is meant for it. */
+  dials: number;
+  /** When this spare last lacked nothing, or its watermark rose to this index. */
+  progress: { readonly index: number; readonly at: number };
+  offeredAt: number;
+}
+
+export interface ReplicaQuery {
+  readonly nonce: number;
+  readonly sentAt: number;
+  /** The answer. */
+  readonly watermark: EntryId | undefined;
+}
+
+/** How a node that is fed, and does not serve, knows that its state is new enough for a read (R33). */
+export interface Replica {
+  /** Oldest first; none of them is confirmed. */
+  queries: readonly ReplicaQuery[];
+  /** The nonce of the newest query. */
+  sent: number;
+  /** A read waits for the next query. */
+  isWanted: boolean;
+  /** Queries without a timely answer in this epoch: after each, another member is asked. */
+  misses: number;
+  /** The newest confirmed ticket, and when its query left. */
+  confirmed: number;
+  confirmedAt: number;
+  /** It takes strong reads and watches. */
+  isCurrent: boolean;
+  /** The highest log index that a member has named. */
+  known: number;
+}
+
+/** The query of a replica at a member. `through` is as in `WaitingState`. */
+interface WaitingReplicaQuery {
+  readonly from: Member;
+  readonly nonce: number;
+  readonly through: number | undefined;
 }
 
 export interface ParkedRead {
@@ -239,6 +290,10 @@ export interface NodeState {
   up: UpLink | undefined;
   down: DownLink | undefined;
   readonly hellos: ParkedHello[];
+  /** By link. */
+  readonly spares: Map<number, SpareLink>;
+  readonly sparing: Sparing;
+  readonly replica: Replica;
   /** When the predecessor was last heard, or the view activated; tells whether the predecessor is silent. */
   upHeardAt: number;
   nextDial: number;
@@ -264,6 +319,7 @@ export interface NodeState {
     query: TailQuery | undefined;
     /** Queries of other nodes that came before this tail had authority. */
     queries: { readonly from: Name; readonly nonce: number; readonly epoch: number }[];
+    replicaQueries: readonly WaitingReplicaQuery[];
   };
   nextNonce: number;
   /** R18: comparing the state with the neighbours'. */

@@ -4,6 +4,7 @@ import { whyNoState } from './local-read.js';
 import type { Refusal, StateRequest, Token } from './messages.js';
 import { whyNotPermitted } from './permission.js';
 import { hasReadLease } from './read-lease.js';
+import { isConfirmed, newestCommittable } from './replica-reads.js';
 import type { NodeState, WaitingState } from './state.js';
 import type { Turn } from './turn.js';
 import { servesIn } from './views.js';
@@ -40,33 +41,26 @@ export function showStates(turn: Turn, now: number): void {
   }
 }
 
-/** The newest entry that may be committed by now (invariant 3). Undefined: this node can't tell without its read lease. */
-export function newestCommittable(state: NodeState, now: number): number | undefined {
-  const { ledger } = state;
-  if (!hasReadLease(state, now)) return undefined;
-  // Everything up to the watermark of the tail with authority is committed, and nothing above it.
-  return (state.authority ? ledger.watermark : ledger.last).index;
-}
-
 /** Returns the read if it has to wait. */
 function show(turn: Turn, asked: WaitingState, now: number): WaitingState | undefined {
   const { state } = turn;
   const { ledger, self, active } = state;
-  const { token, revision } = asked;
+  const { token, revision, ticket } = asked;
   if (asked.isLocal === true) {
     showLocally(turn, asked);
     return undefined;
   }
-  if (state.removed || active === undefined || !servesIn(active, self)) {
+  const isSure = isConfirmed(state, ticket);
+  if (!isSure && (state.removed || active === undefined || !servesIn(active, self))) {
     refuse(turn, token, 'NOT_SERVING', `${self.id} is not a serving member of the chain`);
     return undefined;
   }
   // The past does not change, but rights do.
-  if (ledger.users.enabled && !hasReadLease(state, now)) return asked;
+  if (ledger.users.enabled && !isSure && !hasReadLease(state, now)) return asked;
   const isKnown = revision <= ledger.committedRevision && !awaitsLossEntry(state);
   const isPast = revision > 0 && isKnown && !asked.withRevision;
   if (!isPast) {
-    const newest = newestCommittable(state, now);
+    const newest = newestCommittable(state, now, ticket);
     if (newest === undefined) return asked;
     const { through = newest } = asked;
     // A cut may have taken the entry back.

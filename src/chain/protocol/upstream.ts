@@ -7,15 +7,17 @@ import { reconcileFollowers } from './downstream.js';
 import { closeUp, startOver } from './give-up.js';
 import { headerTo, isForMe } from './header.js';
 import { beginInstall, takeChunks } from './snapshot.js';
+import { isDiskFull } from './space.js';
 import type { NodeState } from './state.js';
 import { syncedThrough } from './synced.js';
 import type { Turn } from './turn.js';
-import { isTail, predecessorOf, sameName, servesIn } from './views.js';
+import { isSpareIn, isTail, predecessorOf, sameName, servesIn, sourceOf } from './views.js';
 import { commitThroughKnown, commitWhatMay, failCutWrites, takeToken } from './write.js';
 
 /*
  * The link to the predecessor: this node dials its predecessor and follows that node's log (R6, R7). A link belongs to
- * one epoch; messages of another epoch or dial are ignored. The other end of a link is in downstream.ts.
+ * one epoch, unless it is that of a spare (R32); messages of another epoch or dial are ignored. The other end of a link is in
+ * downstream.ts.
  */
 
 /** Opens the link to the predecessor of the active epoch, if there is a predecessor and no link is open. */
@@ -23,11 +25,16 @@ export function dialPredecessor(turn: Turn): void {
   const { state } = turn;
   const { active, ledger } = state;
   if (active === undefined || state.removed || state.up !== undefined) return;
-  const predecessor = predecessorOf(active, state.self);
-  if (predecessor === undefined) return;
+  const isSpare = isSpareIn(active, state.self);
+  const predecessor = isSpare
+    ? sourceOf(active, state.self, state.sparing.dials)
+    : predecessorOf(active, state.self);
+  if (predecessor === undefined || (isSpare && isDiskFull(state))) return;
   const dial = state.nextDial;
-  turn.emit({ type: 'UpDialed', dial, to: predecessor });
-  const ends = ledger.staged.map((b) => b.end).reverse();
+  turn.emit({ type: 'UpDialed', dial, to: predecessor, isSpare });
+  // A spare gives up what it has staged: its source may yet cut the same entries.
+  const ends = isSpare ? [] : ledger.staged.map((b) => b.end).reverse();
+  const { watermark } = ledger;
   turn.effect({
     type: 'dialPredecessor',
     address: predecessor.address,
@@ -37,7 +44,7 @@ export function dialPredecessor(turn: Turn): void {
       dial,
       message: {
         $case: 'hello',
-        value: { ends: [...ends, ledger.watermark], watermark: ledger.watermark },
+        value: { ends: [...ends, watermark], watermark, ...(isSpare && { spare: true }) },
       },
     },
   });
@@ -69,7 +76,8 @@ export function onPredecessorSaid(
   if (state.removed || active === undefined || up === undefined) return;
   if (message.dial !== up.dial || !isForMe(state, message.header)) return;
   turn.emit({ type: 'UpHeard', now });
-  if (message.header.epoch !== active.epoch || !sameName(message.header.from, up.to)) return;
+  if (!sameName(message.header.from, up.to)) return;
+  if (!up.isSpare && message.header.epoch !== active.epoch) return;
   // 0 on a new link, so that the follower hears the index again: it may know a lower one from before.
   const before = syncedThrough(state).index;
   if (!up.reconciled) {
@@ -83,6 +91,11 @@ export function onPredecessorSaid(
     if (!reconcile(turn, message.common, message.syncedThrough ?? origin)) return;
   }
   if (!take(turn, blocks)) return;
+  assert(
+    !up.isSpare || state.ledger.last.index <= (message.watermark?.index ?? 0),
+    'a spare gets committed entries only',
+    { last: state.ledger.last, watermark: message.watermark },
+  );
   const through = message.syncedThrough ?? origin;
   if (state.up !== undefined && through.index > state.up.syncedThrough.index) {
     assert(

@@ -66,6 +66,49 @@ export function successorOf(view: View, name: Name): Member | undefined {
   return serving[index + 1] ?? fedOf(view);
 }
 
+/** Spares that one node feeds, as long as no source has failed. */
+const sparesPerSource = 3;
+
+/**
+ * R32: the spares that follow the committed log. A spare is none while its former incarnation is in the chain: its store may have to go
+ * on alone (R10), so it must keep its staged entries.
+ */
+export function sparesOf({ members, others }: View): readonly Member[] {
+  return others.filter(
+    ({ id, spare, state, drained }) =>
+      spare && state === MemberState.WAITING && !drained && !members.some((m) => m.id === id),
+  );
+}
+
+export function isSpareIn(view: View, name: Name): boolean {
+  return view.others.length > 0 && sparesOf(view).some((m) => sameName(m, name));
+}
+
+/** Those of the zone first, and otherwise from the tail to the head: the tail knows of a commit first, and the head has the most work. */
+export function nearestFirst(serving: readonly Member[], zone: string | undefined): Member[] {
+  const members = serving.toReversed();
+  return [...members.filter((m) => m.zone === zone), ...members.filter((m) => m.zone !== zone)];
+}
+
+/**
+ * The node that a spare follows. The spares of a zone form a tree below the members of that zone, or below their first spare if the zone
+ * has no member. If that source fails, the spare tries the members in turn.
+ * @param failures of the links before this one
+ */
+export function sourceOf(view: View, name: Name, failures: number): Member | undefined {
+  const all = sparesOf(view);
+  const zone = all.find((m) => sameName(m, name))?.zone;
+  const spares = all.filter((m) => m.zone === zone);
+  const place = spares.findIndex((m) => sameName(m, name));
+  const members = nearestFirst(servingOf(view), zone);
+  if (failures > 0) return members[(place + failures) % members.length];
+  const near = members.filter((m) => m.zone === zone);
+  const roots = near.length > 1 ? near.filter((m) => !isHead(view, m)) : near;
+  const belowRoots = Math.max(1, roots.length * sparesPerSource);
+  if (place < belowRoots) return roots[place % roots.length] ?? members[0];
+  return spares[Math.floor((place - belowRoots) / sparesPerSource)];
+}
+
 export function isHead(view: View, name: Name): boolean {
   const head = servingOf(view)[0];
   return head !== undefined && sameName(head, name);

@@ -289,7 +289,8 @@ function commit(turn: Turn, through: EntryId, now: number): void {
       },
     });
   }
-  if (state.up?.reconciled === true) {
+  // The source of a spare knows of the commit.
+  if (state.up?.reconciled === true && !state.up.isSpare) {
     turn.effect({ type: 'acknowledge', dial: state.up.dial });
   }
   const { active, down } = state;

@@ -9,6 +9,7 @@ import { RareNotice } from '../../base/rare-notice.js';
 import type { KeyValue } from '../../data/key-value.js';
 import {
   contentBytesOf,
+  isForHead,
   isLocalRead,
   isRead,
   keysOf,
@@ -24,7 +25,12 @@ import type { RequestId } from '../../gen/keychaindb/v1/log.js';
 import { isDamage } from '../../log/event-log.js';
 import { contextBytes } from '../../wire/trace-context.js';
 import type { ChainInput } from '../protocol/inputs.js';
-import { blockBytesMax, crowdedSilenceMs, stagedBytesMax } from '../protocol/limits.js';
+import {
+  blockBytesMax,
+  crowdedSilenceMs,
+  parkedReadsMax,
+  stagedBytesMax,
+} from '../protocol/limits.js';
 import type { LeaseRequest, ReadAnswer, ReadRequest, Token } from '../protocol/messages.js';
 import type { NodeState } from '../protocol/state.js';
 import { isHead } from '../protocol/views.js';
@@ -32,6 +38,7 @@ import { noRow } from '../store/key-index.js';
 import { DecisionState } from '../store/stored-state.js';
 import type { VersionStore } from '../store/version-store.js';
 import type { ArrivedWrite } from './arrivals.js';
+import { HeldReads } from './held-reads.js';
 import {
   blockEntriesMax,
   blockEntriesMin,
@@ -103,6 +110,7 @@ export class Requests {
   readonly #clock: Clock;
   readonly #give: (input: ChainInput) => void;
   readonly #minted: MintedIds;
+  readonly #held: HeldReads<Taken>;
   #collecting: Write[] = [];
   #collectingBytes = 0;
   #loadingBytes = 0;
@@ -129,6 +137,7 @@ export class Requests {
     this.#clock = clock;
     this.#give = give;
     this.#minted = new MintedIds(options.random);
+    this.#held = new HeldReads(state, give);
     this.#takeState = options.takeState;
     this.#tickets = options.tickets;
     this.#notice = new RareNotice(options.notice);
@@ -136,6 +145,27 @@ export class Requests {
 
   /** Validated operations that came together, each with its token. */
   take(operations: readonly Taken[], now: number): void {
+    if (!this.#state.replica.isCurrent) {
+      this.#take(operations, now, undefined);
+      return;
+    }
+    const strong = operations.filter(isStrongRead);
+    if (strong.length < operations.length) {
+      const others = operations.filter((taken) => !isStrongRead(taken));
+      this.#take(others, now, undefined);
+    }
+    if (strong.length === 0 || this.#held.hold(strong, now)) return;
+    const message = `${parkedReadsMax} reads wait at the replica ${this.#state.self.id} for a member`;
+    for (const { token } of strong)
+      this.#pending.fail(token, new KeychainError('OVERLOADED', message));
+  }
+
+  /** The core has confirmed a ticket, or will confirm none soon. */
+  release(): void {
+    this.#held.release((reads, ticket) => this.#take(reads, this.#clock.monotonic(), ticket));
+  }
+
+  #take(operations: readonly Taken[], now: number, ticket: number | undefined): void {
     const reads: ReadRequest[] = [];
     const leases: LeaseRequest[] = [];
     for (const { token, operation } of operations) {
@@ -146,7 +176,7 @@ export class Requests {
         this.#write({ token, operation }, asked, claim, now);
         continue;
       }
-      const wanted = { isLocal: isLocalRead(asked), withRevision: showsRevision(asked) };
+      const wanted = { isLocal: isLocalRead(asked), withRevision: showsRevision(asked), ticket };
       const deadline = now + operation.timeoutMs;
       const ofLeases = leaseReadOf(asked);
       if (ofLeases !== undefined) {
@@ -363,6 +393,10 @@ export class Requests {
     return this.#collectingBytes + this.#loadingBytes;
   }
 
+  get heldReads(): number {
+    return this.#held.count;
+  }
+
   /** Reads that wait for the disk, also after their deadline. */
   get loadingReads(): number {
     return this.#loadingReads;
@@ -373,6 +407,10 @@ export class Requests {
     if (input.type === 'Ticked') this.#dropLate(input.now);
     if (this.#collecting.length > 0 && !this.#isHeld) this.#flushSoon();
   }
+}
+
+function isStrongRead({ operation: { operation: asked } }: Taken): boolean {
+  return asked !== undefined && !isForHead(asked) && !isLocalRead(asked);
 }
 
 /** If the object of a write can't be loaded, the core never decides the write: the caller may know that nothing was applied. */

@@ -27,6 +27,7 @@ interface Asked {
   /** Monotonic milliseconds. */
   readonly deadline: number;
   readonly claim?: Claim | undefined;
+  readonly ticket?: number | undefined;
 }
 
 type Shown = Extract<ChainEffect, { readonly type: 'showState' }>;
@@ -61,13 +62,13 @@ export class StateReads {
   }
 
   #begin(asked: Asked): void {
-    const { token, read, isLocal, withRevision, deadline, claim } = asked;
+    const { token, read, isLocal, withRevision, deadline, claim, ticket } = asked;
     const { pending, give, now } = this.#options;
     const at = now();
     this.#asked.set(token, asked);
     pending.hand(token, at);
     const { revision, isHeld } = read;
-    const state = { token, revision, isHeld, deadline, claim, isLocal, withRevision };
+    const state = { token, revision, isHeld, deadline, claim, isLocal, withRevision, ticket };
     give({ type: 'StatesAsked', states: [state], now: at });
   }
 

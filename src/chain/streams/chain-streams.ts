@@ -16,7 +16,7 @@ import {
 } from '../../log/event-log.js';
 import type { Channel, ChannelHandler, Dialer } from '../../wire/channel.js';
 import { emptyMessages } from '../../wire/empty-messages.js';
-import { downMessage } from '../protocol/downstream.js';
+import { downMessage, feedEnd } from '../protocol/downstream.js';
 import type { ChainEffect, ChainInput } from '../protocol/inputs.js';
 import type { NodeState } from '../protocol/state.js';
 import { upMessage } from '../protocol/upstream.js';
@@ -48,7 +48,7 @@ interface BlockTimes {
 /** Milliseconds before the link to a follower that can't be fed is closed: fewer than the follower waits before it reports this node. */
 const feedRetryMs = 200;
 
-/** The streams to the predecessor (dialed) and from successors (accepted); the core knows them by number. */
+/** The streams to the predecessor (dialed) and from successors and spares (accepted); the core knows them by number. */
 export class Links {
   readonly #state: NodeState;
   readonly #log: EventLog;
@@ -71,13 +71,9 @@ export class Links {
     },
     feed: ({ link, first, common }) => this.#feed(link, first, common),
     feedSnapshot: ({ link, first }) => this.#feed(link, first, undefined),
-    snapshotAcked: ({ link, chunks }) => {
-      if (this.#down?.link === link) this.#down.forwarder.chunksAcked(chunks);
-    },
+    snapshotAcked: ({ link, chunks }) => this.#feeds.get(link)?.forwarder.chunksAcked(chunks),
     keepWaiting: ({ link, message }) => this.#accepted.get(link)?.send(message),
-    refreshFollower: ({ link }) => {
-      if (this.#down?.link === link) this.#down.forwarder.refresh();
-    },
+    refreshFollower: ({ link }) => this.#feeds.get(link)?.forwarder.refresh(),
     hangUpFollower: ({ link, why }) => this.#dropFollower(link, why),
   };
   #nextLink = 1;
@@ -86,13 +82,13 @@ export class Links {
   #unacknowledged = false;
   /** The last acknowledgment on this link. */
   #acknowledged: FollowAck | undefined;
-  #down:
-    | {
-        readonly link: number;
-        readonly forwarder: Forwarder;
-        readonly pace: Pace | undefined;
-      }
-    | undefined;
+  /** Of the successor and of the spares, by link. */
+  readonly #feeds = new Map<
+    number,
+    { readonly forwarder: Forwarder; readonly pace: Pace | undefined }
+  >();
+  /** The link of the successor that was fed last. */
+  #down = 0;
 
   constructor(
     state: NodeState,
@@ -121,7 +117,7 @@ export class Links {
 
   /** Bytes on the link to the follower that it hasn't acknowledged, or that wait to be sent. */
   get windowBytes(): number {
-    return this.#down?.forwarder.windowBytes ?? 0;
+    return this.#feeds.get(this.#down)?.forwarder.windowBytes ?? 0;
   }
 
   /** A successor has dialed. */
@@ -146,9 +142,9 @@ export class Links {
     };
   }
 
-  /** The follower has synced through here: there may be room in its window. */
-  acked(index: number): void {
-    this.#down?.forwarder.acked(index);
+  /** A follower, by default the successor, has synced through here: there may be room in its window. */
+  acked(index: number, link = this.#down): void {
+    this.#feeds.get(link)?.forwarder.acked(index);
   }
 
   #dial(address: string, dial: number, hello: FollowUp): void {
@@ -220,29 +216,21 @@ export class Links {
   #feed(link: number, first: FollowDown, common: EntryId | undefined): void {
     const channel = this.#accepted.get(link);
     if (channel === undefined) return;
-    this.#stopFeeding();
-    const { dial } = first;
-    const header = (): FollowDown => downMessage(this.#state);
-    const forwarder = new Forwarder(
-      channel,
-      () => {
-        const message = header();
-        return message.dial === dial ? message : { ...first, common: undefined };
-      },
-      this.meter,
-      (through) => this.#times.forward(through, this.#clock.monotonic()),
-      this.#clock,
-      () => this.#state.ledger.last.index,
-    );
-    const { active } = this.#state;
-    const follower = this.#state.down?.from;
+    const { active, down, spares } = this.#state;
+    const isSpare = spares.has(link);
+    if (!isSpare) {
+      this.#stopFeeding(this.#down);
+      this.#down = link;
+    }
+    const forwarder = this.#newForwarder(link, channel, first, isSpare);
+    const follower = spares.get(link)?.from ?? down?.from;
     // Commits wait for a follower that counts in the chain, so it is fed without rests. So is a follower that will hold the
     // second copy of the data. A snapshot is always fed with rests.
     const counts = active !== undefined && follower !== undefined && countsIn(active, follower);
     const isAwaited = active === undefined || !follower || counts || servingOf(active).length < 2;
     const paced = new Pace(this.#clock, this.#catchUpShare);
     const pace = isAwaited && common !== undefined ? undefined : paced;
-    this.#down = { link, forwarder, pace };
+    this.#feeds.set(link, { forwarder, pace });
     const { epochRanges } = this.#state.ledger;
     const source = { ...this.#snapshots, log: this.#log, clock: this.#clock, epochRanges };
     const fed =
@@ -265,8 +253,26 @@ export class Links {
       this.#give({ type: 'DamageFound', what, now });
     });
     this.#clock.after(2 * feedRetryMs, () => {
-      if (this.#down?.link === link) this.#faults.over();
+      if (this.#down === link && this.#feeds.has(link)) this.#faults.over();
     });
+  }
+
+  #newForwarder(
+    link: number,
+    channel: Channel<FollowDown>,
+    first: FollowDown,
+    isSpare: boolean,
+  ): Forwarder {
+    const state = this.#state;
+    const header = (): FollowDown => {
+      const isOpen = isSpare ? state.spares.has(link) : state.down?.link === link;
+      return isOpen ? downMessage(state, link) : { ...first, common: undefined };
+    };
+    const sent = (through: number): void => {
+      if (!isSpare) this.#times.forward(through, this.#clock.monotonic());
+    };
+    const reach = { ahead: () => feedEnd(state, link), isBounded: isSpare };
+    return new Forwarder(channel, header, this.meter, sent, this.#clock, reach);
   }
 
   #failFollower(link: number, what: string): void {
@@ -281,19 +287,20 @@ export class Links {
   }
 
   #dropFollower(link: number, why: string): void {
-    if (this.#down?.link === link) this.#stopFeeding();
+    this.#stopFeeding(link);
     this.#accepted.get(link)?.close(why);
     this.#accepted.delete(link);
   }
 
-  #stopFeeding(): void {
-    this.#down?.forwarder.stop();
-    this.#down?.pace?.stop();
-    this.#down = undefined;
+  #stopFeeding(link: number): void {
+    const feed = this.#feeds.get(link);
+    feed?.forwarder.stop();
+    feed?.pace?.stop();
+    this.#feeds.delete(link);
   }
 
   close(): void {
-    this.#stopFeeding();
+    for (const link of this.#feeds.keys()) this.#stopFeeding(link);
     this.#up?.channel.close('shutting down');
     this.#up = undefined;
     for (const channel of this.#accepted.values()) channel.close('shutting down');

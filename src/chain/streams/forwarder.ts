@@ -2,7 +2,7 @@ import type { Clock } from '../../base/clock.js';
 import type { Pace } from '../../base/pace.js';
 import type { CatchUp, FollowDown } from '../../gen/keychaindb/v1/chain.js';
 import type { EntryId, SnapshotChunk } from '../../gen/keychaindb/v1/log.js';
-import type { EventLog, LogBlock } from '../../log/event-log.js';
+import type { EventLog, LiveReader, LogBlock } from '../../log/event-log.js';
 import type { Channel } from '../../wire/channel.js';
 import { joinLagEntriesMax } from '../protocol/limits.js';
 import {
@@ -17,6 +17,8 @@ export interface ForwardMeter {
   messages: number;
   entries: number;
 }
+
+type Reach = Pick<LiveReader, 'ahead' | 'isBounded'>;
 
 /** A block, or a chunk of a snapshot, on its way. */
 interface Sent {
@@ -42,7 +44,7 @@ export class Forwarder {
   readonly #meter: ForwardMeter;
   readonly #sent: (through: number) => void;
   readonly #clock: Pick<Clock, 'soon'>;
-  readonly #ahead: () => number;
+  readonly #reach: Reach;
   readonly #stop = new AbortController();
   readonly #unacked: Sent[] = [];
   #unackedBytes = 0;
@@ -56,7 +58,7 @@ export class Forwarder {
 
   /**
    * @param sent called with the index of the last entry of each message that went out
-   * @param ahead index through which blocks are sent before they are on this disk (R11)
+   * @param reach how far blocks are sent, also before they are on this disk (R11)
    */
   constructor(
     channel: Channel<FollowDown>,
@@ -64,9 +66,9 @@ export class Forwarder {
     meter: ForwardMeter,
     sent: (through: number) => void,
     clock: Pick<Clock, 'soon'>,
-    ahead: () => number,
+    reach: Reach,
   ) {
-    this.#ahead = ahead;
+    this.#reach = reach;
     this.#clock = clock;
     this.#sent = sent;
     this.#channel = channel;
@@ -97,7 +99,7 @@ export class Forwarder {
     const rests = pace === undefined ? undefined : new CatchUpRests(log, after, pace);
     await log.follow(after, {
       signal: this.#stop.signal,
-      ahead: this.#ahead,
+      ...this.#reach,
       take: (block) => {
         const hasRoom = this.#put(readyBlock(block));
         if (rests?.isDueAfter(block) !== true) return hasRoom ? undefined : this.#room();

@@ -9,7 +9,7 @@ export interface Place {
   readonly epoch: number;
   /** 1 is the head. */
   readonly position: number;
-  readonly role: 'head' | 'middle' | 'tail' | 'only' | 'joining';
+  readonly role: 'head' | 'middle' | 'tail' | 'only' | 'joining' | 'replica';
   /** Empty at the head. */
   readonly predecessor: string;
 }

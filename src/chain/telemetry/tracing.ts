@@ -28,7 +28,14 @@ import { contextOf, isSampled, parentIdOf, traceIdOf } from '../../wire/trace-co
 import { indexOf } from '../ledger/fold.js';
 import type { ChainEvent } from '../protocol/events.js';
 import type { NodeState } from '../protocol/state.js';
-import { isHead, type Name, predecessorOf, sameName, servingOf } from '../protocol/views.js';
+import {
+  isHead,
+  isSpareIn,
+  type Name,
+  predecessorOf,
+  sameName,
+  servingOf,
+} from '../protocol/views.js';
 import type { Answered } from '../requests/pending-operations.js';
 import { entryOfRevision } from '../store/entry-of-revision.js';
 import { HopStore } from './hop-store.js';
@@ -325,6 +332,8 @@ export function placeIn(view: View, self: Name): Place {
   const index = serving.findIndex((member) => sameName(member, self));
   const last = serving.length - 1;
   const predecessor = predecessorOf(view, self)?.id ?? '';
+  if (isSpareIn(view, self))
+    return { epoch: view.epoch, position: 0, role: 'replica', predecessor };
   if (index < 0) {
     return { epoch: view.epoch, position: serving.length + 1, role: 'joining', predecessor };
   }

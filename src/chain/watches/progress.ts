@@ -1,7 +1,14 @@
 import type { Clock } from '../../base/clock.js';
+import { newestCommittable } from '../protocol/replica-reads.js';
 import type { NodeState } from '../protocol/state.js';
-import { newestCommittable } from '../protocol/states.js';
 import type { ClientWatch, Feed, Reader } from './feed.js';
+
+interface Request {
+  /** At a replica (R33). */
+  readonly ticket: number | undefined;
+  /** The entry that it waits for. Undefined: since the request the node has had no read lease, and no confirmation of the ticket. */
+  readonly through: number | undefined;
+}
 
 /**
  * Clients that ask how far their watches have come (R24). The answer names the newest revision (R21): it waits until the watch has
@@ -10,8 +17,7 @@ import type { ClientWatch, Feed, Reader } from './feed.js';
 export class ProgressRequests {
   readonly #state: NodeState;
   readonly #clock: Clock;
-  /** The entries that the requests of each watch wait for. Undefined: the node has had no read lease since the request. */
-  readonly #asked = new Map<ClientWatch, (number | undefined)[]>();
+  readonly #asked = new Map<ClientWatch, Request[]>();
 
   constructor(state: NodeState, clock: Clock) {
     this.#state = state;
@@ -22,10 +28,10 @@ export class ProgressRequests {
     return this.#asked.size === 0;
   }
 
-  ask(watch: ClientWatch): void {
+  ask(watch: ClientWatch, ticket: number | undefined): void {
     const asked = this.#asked.get(watch) ?? [];
     // One answer serves all requests that wait behind the first.
-    asked[Math.min(asked.length, 1)] = this.#newest();
+    asked[Math.min(asked.length, 1)] = this.#placed({ ticket, through: undefined });
     this.#asked.set(watch, asked);
   }
 
@@ -40,8 +46,8 @@ export class ProgressRequests {
       // A watch may begin in the future.
       if (!feed.watches.all.has(watch) || watch.next > feed.revision + 1) continue;
       const left = asked
-        .map((entry) => entry ?? this.#newest())
-        .filter((entry) => !feed.hasTold(entry));
+        .map((request) => this.#placed(request))
+        .filter(({ through }) => !feed.hasTold(through));
       if (left.length === 0) this.#asked.delete(watch);
       else this.#asked.set(watch, left);
       if (left.length === asked.length) continue;
@@ -54,7 +60,8 @@ export class ProgressRequests {
       reader.send(ids, { changes: [], revision, progress: true });
   }
 
-  #newest(): number | undefined {
-    return newestCommittable(this.#state, this.#clock.monotonic());
+  #placed({ ticket, through }: Request): Request {
+    const now = this.#clock.monotonic();
+    return { ticket, through: through ?? newestCommittable(this.#state, now, ticket) };
   }
 }

@@ -15,8 +15,9 @@ import { emptyMessages } from '../../wire/empty-messages.js';
 import { LinkWatch } from '../../wire/link-watch.js';
 import { emptyRevision } from '../ledger/fold.js';
 import { awaitsLossEntry } from '../protocol/history.js';
+import type { ChainInput } from '../protocol/inputs.js';
 import { whyNotPermitted } from '../protocol/permission.js';
-import { hasReadLease } from '../protocol/read-lease.js';
+import { isConfirmed, isReplica, isUpToDate, nextTicket } from '../protocol/replica-reads.js';
 import type { NodeState } from '../protocol/state.js';
 import { CatchUp } from './catch-up.js';
 import { type ClientWatch, Feed, type FeedOptions, type Reader, type WatchMeter } from './feed.js';
@@ -34,6 +35,7 @@ export interface WatchesOptions extends Omit<FeedOptions, 'meter'> {
   readonly tickets: Tickets;
   /** The store is damaged; `what` is for people. */
   damaged(what: string): void;
+  give(input: ChainInput): void;
 }
 
 /**
@@ -56,6 +58,8 @@ export class Watches {
   readonly #near: CatchUp;
   readonly #far: CatchUp;
   readonly #progress: ProgressRequests;
+  /** New watches at a replica, which begin when their ticket is confirmed (R33). */
+  readonly #held = new Map<ClientWatch, number>();
   readonly #tickets: Tickets;
   /** Of the watches that began while users were needed. */
   readonly #claims = new Map<ClientWatch, Claim>();
@@ -103,15 +107,19 @@ export class Watches {
       isOfProxy: channel.isOfProxy === true,
       memory: this.#memory,
       open: () => this.#open(),
-      begin: (watch) => this.#begin(watch),
+      begin: (watch) => {
+        if (watch.hasBegun || !this.#options.state.replica.isCurrent) this.#begin(watch);
+        else this.#held.set(watch, this.#takeTicket());
+      },
       forget: (watch) => {
         this.#count -= 1;
         this.#progress.forget(watch);
         this.#claims.delete(watch);
+        this.#held.delete(watch);
         this.#forget(watch);
       },
       ask: (watch) => {
-        this.#progress.ask(watch);
+        this.#progress.ask(watch, isReplica(this.#options.state) ? this.#takeTicket() : undefined);
         this.#wake();
       },
       eased: () => {
@@ -151,6 +159,37 @@ export class Watches {
     return new KeychainError('OVERLOADED', `a node has at most ${watchesMax} watches`, metadata);
   }
 
+  #takeTicket(): number {
+    const { state, clock, give } = this.#options;
+    const ticket = nextTicket(state);
+    give({ type: 'TicketTaken', now: clock.monotonic() });
+    return ticket;
+  }
+
+  /** A ticket is confirmed, or this node is no current replica any more. */
+  release(): void {
+    const { state } = this.#options;
+    if (!state.replica.isCurrent && isReplica(state)) this.leave();
+    for (const [watch, ticket] of this.#held) {
+      if (state.replica.isCurrent && !isConfirmed(state, ticket)) break;
+      this.#held.delete(watch);
+      this.#begin(watch);
+    }
+    if (!this.#progress.isEmpty) this.#wake();
+  }
+
+  /** Sends the clients to another node. */
+  leave(): void {
+    this.#leasedAt = Number.NEGATIVE_INFINITY;
+    this.#endAll(this.#notServing());
+    this.#wake();
+  }
+
+  #notServing(): KeychainError {
+    const message = `${this.#options.state.self.id} does not serve in the chain: watch at another node`;
+    return new KeychainError('NOT_SERVING', message);
+  }
+
   /** Something was committed, or synced. */
   committed(): void {
     this.#wake();
@@ -181,13 +220,12 @@ export class Watches {
   /** A node without a read lease may lack the newest change of the users: it tells nothing until it knows. */
   get #knowsUsers(): boolean {
     const { state, clock } = this.#options;
-    return !state.ledger.users.enabled || hasReadLease(state, clock.monotonic());
+    return !state.ledger.users.enabled || isUpToDate(state, clock.monotonic());
   }
 
   /** Call this now and then. A node that was cut off would let its watches wait for ever. */
   look(): void {
-    const { state, clock } = this.#options;
-    const now = clock.monotonic();
+    const now = this.#options.clock.monotonic();
     if (now >= this.#keepTokensAt) this.#keepTokens(now);
     const isCutOff = this.#isCutOff();
     const isBehind = (watch: ClientWatch): boolean => this.#near.has(watch) || this.#far.has(watch);
@@ -195,9 +233,7 @@ export class Watches {
       const isOver = this.#replaying.has(stream)
         ? !this.#knowsPast || stream.isDone(isBehind)
         : isCutOff;
-      if (!isOver) continue;
-      const message = `${state.self.id} does not serve in the chain: watch at another node`;
-      stream.close(new KeychainError('NOT_SERVING', message));
+      if (isOver) stream.close(this.#notServing());
     }
     if (!isCutOff && (this.#isMarkDue(now) || !this.#progress.isEmpty)) this.#wake();
   }
@@ -206,7 +242,7 @@ export class Watches {
     const { state, clock } = this.#options;
     const now = clock.monotonic();
     // A watch that began now would take the next revisions for those that follow its own (R27).
-    if (hasReadLease(state, now) && !awaitsLossEntry(state)) this.#leasedAt = now;
+    if (isUpToDate(state, now) && !awaitsLossEntry(state)) this.#leasedAt = now;
     return now - this.#leasedAt > state.timing.readLeaseMs;
   }
 
@@ -400,7 +436,8 @@ export class Watches {
 
   #failed(thrown: unknown): void {
     const error = KeychainError.from(thrown);
-    if (this.#isClosed) return;
+    // A feed may have been reading when a snapshot began to replace the store.
+    if (this.#isClosed || this.#options.state.incomplete) return;
     if (isDamage(error)) this.#options.damaged(error.message);
     this.#endAll(error);
   }

@@ -54,6 +54,9 @@ export function cloneNode(state: NodeState): NodeState {
     up: state.up && { ...state.up, install: state.up.install && { ...state.up.install } },
     down: state.down && { ...state.down },
     hellos: [...state.hellos],
+    spares: new Map(state.spares),
+    sparing: { ...state.sparing },
+    replica: { ...state.replica },
     waiting: {
       writes: new Map(
         [...waiting.writes].map(([index, write]) => [
@@ -68,6 +71,7 @@ export function cloneNode(state: NodeState): NodeState {
       parked: [...waiting.parked],
       query: waiting.query,
       queries: [...waiting.queries],
+      replicaQueries: waiting.replicaQueries,
     },
     counters: { ...state.counters },
     silence: {

@@ -2,13 +2,14 @@ import { cutAfter } from '../../../src/chain/ledger/epoch-ranges.js';
 import { cutSuffix, emptyLedger } from '../../../src/chain/ledger/fold.js';
 import type { RangeHash } from '../../../src/chain/protocol/comparison.js';
 import { step } from '../../../src/chain/protocol/core.js';
-import { downMessage } from '../../../src/chain/protocol/downstream.js';
+import { downMessage, feedEnd } from '../../../src/chain/protocol/downstream.js';
 import type { ChainEvent } from '../../../src/chain/protocol/events.js';
 import type { ChainEffect, ChainInput } from '../../../src/chain/protocol/inputs.js';
+import { isConfirmed, nextTicket } from '../../../src/chain/protocol/replica-reads.js';
 import { startState } from '../../../src/chain/protocol/start.js';
 import type { NodeIdentity, NodeState } from '../../../src/chain/protocol/state.js';
 import { upMessage } from '../../../src/chain/protocol/upstream.js';
-import { type Name, sameName } from '../../../src/chain/protocol/views.js';
+import { isSpareIn, type Name, sameName } from '../../../src/chain/protocol/views.js';
 import { revisionOfBase } from '../../../src/chain/store/base.js';
 import { stateEnd } from '../../../src/chain/store/state-chunk.js';
 import type { FollowDown } from '../../../src/gen/keychaindb/v1/chain.js';
@@ -53,6 +54,14 @@ interface Feed {
   readonly isSnapshot: boolean;
 }
 
+type Read = Extract<ChainInput, { readonly type: 'ReadsReceived' | 'StatesAsked' }>;
+
+/** A strong read that waits at a replica. */
+interface Held {
+  readonly ticket: number;
+  readonly read: Read;
+}
+
 const emptyBase = { objects: 0, sessions: 0, time: 0, stateHash: '', revision: 0 };
 
 export function identityOf(id: string, incarnation = 1): NodeIdentity {
@@ -71,7 +80,8 @@ export class PureNode {
   stopped: { readonly wipe: boolean; readonly why: string } | undefined;
   /** A text that stands for damage: the hash of the node's state contains it (R18). */
   altered = '';
-  #feed: Feed | undefined;
+  held: readonly Held[] = [];
+  #feeds: readonly Feed[] = [];
   /** The follower must hear a new header, also without a new block. */
   #hasNews = false;
   /** The processes that have dialed this node. The number of a link is its place here, counted from 1. */
@@ -87,7 +97,8 @@ export class PureNode {
     copy.alive = this.alive;
     copy.stopped = this.stopped;
     copy.altered = this.altered;
-    copy.#feed = this.#feed;
+    copy.held = this.held;
+    copy.#feeds = this.#feeds;
     copy.#dialers = this.#dialers;
     return copy;
   }
@@ -118,7 +129,34 @@ export class PureNode {
     for (const effect of effects) this.#perform(effect, around);
     const { last, synced } = this.state.ledger;
     if (last.index > synced.index && around.syncs(this)) this.sync(around);
-    else this.#feedFollower(around);
+    else this.#feedFollowers(around);
+  }
+
+  /** Takes a strong read. A replica holds it until its ticket is confirmed. */
+  read(read: Read, around: Surroundings): void {
+    if (!this.state.replica.isCurrent) {
+      this.take(read, around);
+      return;
+    }
+    this.held = [...this.held, { ticket: nextTicket(this.state), read }];
+    this.take({ type: 'TicketTaken', now: read.now }, around);
+  }
+
+  #release(around: Surroundings): void {
+    const { state } = this;
+    const free = this.held.filter((h) => !state.replica.isCurrent || isConfirmed(state, h.ticket));
+    this.held = this.held.filter((held) => !free.includes(held));
+    for (const { ticket, read } of free) {
+      this.#later(around, 'read', ({ disk }, now) =>
+        read.type === 'StatesAsked'
+          ? { ...read, now, states: read.states.map((each) => ({ ...each, ticket })) }
+          : {
+              ...read,
+              now,
+              reads: read.reads.map((each) => ({ ...loadedAgain(disk, each), ticket })),
+            },
+      );
+    }
   }
 
   /** The disk syncs everything that it was given. */
@@ -127,10 +165,14 @@ export class PureNode {
     this.take({ type: 'LogSynced', through, blocks: [], now: around.now }, around);
   }
 
-  /** Describes the feed of the follower; undefined: there is none. */
-  get feedText(): string | undefined {
-    const feed = this.#feed;
-    return feed && `${this.#dialer(feed.link)?.id}${feed.after.index}`;
+  /** Describes the feeds of the followers. */
+  get feedText(): string {
+    return this.#feeds.map(({ link, after }) => `${this.#dialer(link)?.id}${after.index}`).join();
+  }
+
+  #setFeed(feed: Feed): void {
+    const others = this.#feeds.filter(({ link }) => link !== feed.link);
+    this.#feeds = [...others, feed].sort((a, b) => a.link - b.link);
   }
 
   #dialer(link: number): Name | undefined {
@@ -144,11 +186,10 @@ export class PureNode {
 
   #apply(event: ChainEvent): void {
     this.disk.apply(event);
-    if (event.type === 'Activated') this.#feed = undefined;
-    const feed = this.#feed;
-    if (event.type === 'DownAcked' && feed?.isSnapshot === true) {
-      this.#feed = { ...feed, isSnapshot: event.synced.index < feed.after.index };
-    }
+    if (event.type !== 'DownAcked' && event.type !== 'SpareAcked') return;
+    const link = event.type === 'SpareAcked' ? event.link : this.state.down?.link;
+    const feed = this.#feeds.find((each) => each.link === link && each.isSnapshot);
+    if (feed) this.#setFeed({ ...feed, isSnapshot: event.synced.index < feed.after.index });
   }
 
   #perform(effect: ChainEffect, around: Surroundings): void {
@@ -169,6 +210,12 @@ export class PureNode {
         });
         break;
       }
+      case 'releaseReads':
+        this.#release(around);
+        break;
+      case 'hangUpFollower':
+        this.#hangUpSpare(effect.link, around);
+        break;
       case 'stop':
         this.stopped = effect;
         break;
@@ -209,6 +256,18 @@ export class PureNode {
         ? { type: 'ViewPersisted', view: said.value, now }
         : { type: 'PeerSaid', message, now },
     );
+  }
+
+  /** A member needs no such news: it dials again in each epoch. */
+  #hangUpSpare(link: number, around: Surroundings): void {
+    const { self, seen } = this.state;
+    const spare = this.#dialer(link);
+    if (spare === undefined || seen === undefined || !isSpareIn(seen, spare)) return;
+    if (this.linkFrom(spare) !== link) return;
+    this.#send(around, spare, 'closed', ({ state: { up } }, now) => {
+      const dial = up !== undefined && sameName(up.to, self) ? up.dial : 0;
+      return { type: 'UpLinkClosed', dial, now };
+    });
   }
 
   /** Effects on the link to the predecessor. */
@@ -275,7 +334,7 @@ export class PureNode {
         this.#tell(around, effect.link, 'keepWaiting', effect.message);
         break;
       case 'feed':
-        this.#feed = { link: effect.link, after: effect.common, isSnapshot: false };
+        this.#setFeed({ link: effect.link, after: effect.common, isSnapshot: false });
         this.#tell(around, effect.link, 'reconcile', effect.first);
         break;
       case 'feedSnapshot':
@@ -306,7 +365,7 @@ export class PureNode {
   #sendSnapshot({ link, first }: EffectOf<'feedSnapshot'>, around: Surroundings): void {
     const { kept, ledger } = this.state;
     const at = kept.base.id;
-    this.#feed = { link, after: at, isSnapshot: true };
+    this.#setFeed({ link, after: at, isSnapshot: true });
     const snapshot = {
       ...emptyBase,
       at,
@@ -318,23 +377,30 @@ export class PureNode {
     for (const records of [this.disk.records(), []]) {
       const sequence = records.length > 0 ? 0 : 1;
       const chunk = { at, sequence, last: sequence === 1, records, checksum: 0 };
-      this.#tell(around, link, 'chunk', downMessage(this.state), { chunks: [chunk] });
+      this.#tell(around, link, 'chunk', downMessage(this.state, link), { chunks: [chunk] });
     }
   }
 
-  /** Sends the news and the blocks that the follower lacks, also those that are not synced yet. */
-  #feedFollower(around: Surroundings): void {
-    const feed = this.#feed;
+  /** Sends the news and the blocks that each follower lacks, also those that are not synced yet. */
+  #feedFollowers(around: Surroundings): void {
+    const { state } = this;
     const hasNews = this.#hasNews;
     this.#hasNews = false;
-    if (feed === undefined || this.state.down?.link !== feed.link) return;
-    const { after, isSnapshot } = feed;
-    const blocks = isSnapshot ? [] : this.disk.log.filter(({ end }) => end.index > after.index);
-    const end = blocks.at(-1)?.end;
-    if (end !== undefined) this.#feed = { ...feed, after: end };
-    if (end === undefined && !hasNews) return;
-    const text = end === undefined ? 'header' : 'blocks';
-    this.#tell(around, feed.link, text, downMessage(this.state), { blocks });
+    this.#feeds = this.#feeds.filter(
+      ({ link }) => state.down?.link === link || state.spares.has(link),
+    );
+    for (const feed of this.#feeds) {
+      const { link, after, isSnapshot } = feed;
+      const through = isSnapshot ? 0 : feedEnd(state, link);
+      const blocks = this.disk.log.filter(
+        ({ end }) => end.index > after.index && end.index <= through,
+      );
+      const end = blocks.at(-1)?.end;
+      if (end !== undefined) this.#setFeed({ ...feed, after: end });
+      if (end === undefined && !(hasNews && state.down?.link === link)) continue;
+      const text = end === undefined ? 'header' : 'blocks';
+      this.#tell(around, link, text, downMessage(state, link), { blocks });
+    }
   }
 
   /** The state is one range. Its hash tells the entry at which the state was read. */

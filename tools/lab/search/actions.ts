@@ -1,11 +1,14 @@
-import { servingOf } from '../../../src/chain/protocol/views.js';
+import { servingOf, sparesOf } from '../../../src/chain/protocol/views.js';
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { checkWorld, mustRestore } from './invariants.js';
+import type { FirstView } from './membership.js';
 import type { World } from './world.js';
 
 /** How often each action may be taken on one path; an action that isn't named is never taken. */
 export interface Budget {
   readonly write?: number;
+  /** A write that raises no revision. */
+  readonly writeNothing?: number;
   /** The newest write's request once more, at the present head. */
   readonly retry?: number;
   readonly read?: number;
@@ -29,10 +32,8 @@ export interface Budget {
 }
 
 /** The start of a search, and the actions that its adversary may take; every way within `depth` actions is searched. */
-export interface Scenario {
+export interface Scenario extends FirstView {
   readonly name: string;
-  readonly members: readonly string[];
-  readonly waiting: readonly string[];
   /** Actions before the search begins, each as an action's text. */
   readonly first?: readonly string[];
   readonly budget: Budget;
@@ -47,7 +48,7 @@ export interface Scenario {
  */
 export function actionsOf(
   world: World,
-  { budget, channels }: Scenario,
+  { budget, channels, spares }: Scenario,
   last = '',
 ): readonly string[] {
   const actions: string[] = [];
@@ -62,9 +63,12 @@ export function actionsOf(
     if (may('write') && serving[0] === id) actions.push(`write ${id}`);
     if (may('retry') && serving[0] === id && world.ghost.seq > 1) actions.push(`retry ${id}`);
     if (may('keepalive') && serving[0] === id) actions.push(`keepalive ${id}`);
-    if (may('read') && serving.includes(id)) actions.push(`read ${id}`);
-    if (may('range') && serving.includes(id)) actions.push(`range ${id}`);
-    if (may('newest') && serving.includes(id)) actions.push(`newest ${id}`);
+    if (may('writeNothing') && serving[0] === id) actions.push(`writeNothing ${id}`);
+    // Scenarios with spares read only at these nodes, also after a promotion.
+    if (!(spares ?? serving).includes(id)) continue;
+    for (const read of ['read', 'range', 'newest'] as const) {
+      if (may(read)) actions.push(`${read} ${id}`);
+    }
   }
   if (may('reorder')) {
     const order = servingOf(world.membership.view).map((m) => m.id);
@@ -127,6 +131,15 @@ function channelsOf(world: World): readonly string[] {
   for (let i = 0; i + 1 < chain.length; i += 1) {
     channels.push(`data ${chain[i]}>${chain[i + 1]}`, `ack ${chain[i + 1]}>${chain[i]}`);
   }
+  for (const { id } of sparesOf(world.membership.view)) {
+    for (const other of ids.filter((each) => each !== id)) {
+      channels.push(
+        `data ${other}>${id}`,
+        `replicaQuery ${id}>${other}`,
+        `replicaAnswer ${other}>${id}`,
+      );
+    }
+  }
   for (const a of ids) {
     for (const b of ids) {
       if (a < b) channels.push(`promise ${a}-${b}`);
@@ -146,6 +159,7 @@ const verbs: Readonly<Record<string, (world: World, what: string) => void>> = {
   grant: (world, id) => world.grant(id),
   keepalive: (world, id) => world.keepalive(id),
   write: (world, id) => world.write(id),
+  writeNothing: (world, id) => world.writeNothing(id),
   retry: (world, id) => world.write(id, true),
   read: (world, id) => world.read(id),
   range: (world, id) => world.range(id),

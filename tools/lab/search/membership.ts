@@ -9,9 +9,17 @@ import {
   MemberState,
   type View,
 } from '../../../src/gen/keychaindb/v1/coordinator.js';
-import { registryOf, viewOf } from '../samples/views.js';
+import { memberOf, registryOf, viewOf } from '../samples/views.js';
 
 type Command = NonNullable<Parameters<typeof decide>[1]['command']>;
+
+export interface FirstView {
+  /** Head first. */
+  readonly members: readonly string[];
+  /** Nodes that wait to join. */
+  readonly waiting: readonly string[];
+  readonly spares?: readonly string[];
+}
 
 /** The coordinators, as one registry that decides at once. The adversary chooses the change. */
 export class Membership {
@@ -24,11 +32,10 @@ export class Membership {
     this.pending = pending;
   }
 
-  /** Members of the first view, head first, and those that wait to join. */
-  static of(members: readonly string[], waiting: readonly string[]): Membership {
-    return new Membership(
-      registryOf({ ...viewOf(1, members, waiting), records: recordLevelKnown }),
-    );
+  static of({ members, waiting, spares = [] }: FirstView): Membership {
+    const spare = (id: string): Member => memberOf(id, MemberState.WAITING, { spare: true });
+    const view = viewOf(1, members, [...waiting, ...spares.map(spare)]);
+    return new Membership(registryOf({ ...view, records: recordLevelKnown }));
   }
 
   copy(): Membership {

@@ -87,9 +87,9 @@ export function follow(scenario: Scenario, path: readonly string[]): World {
   return world;
 }
 
-function startOf({ members, waiting, first }: Scenario): World {
-  const world = World.start(members, waiting);
-  for (const action of first ?? []) perform(world, action);
+function startOf(scenario: Scenario): World {
+  const world = World.start(scenario);
+  for (const action of scenario.first ?? []) perform(world, action);
   world.spent.clear();
   return world;
 }

@@ -24,7 +24,7 @@ export function textOf({ processes, packets, held, ghost, membership, spent, now
 /** Everything but the time. */
 function nodeText(node: PureNode): string {
   const { state, alive, feedText } = node;
-  const { ledger, waiting, up, down } = state;
+  const { ledger, waiting, up, down, replica } = state;
   const parts = [
     alive,
     state.self.incarnation,
@@ -48,6 +48,11 @@ function nodeText(node: PureNode): string {
     waiting.query?.covers.length,
     waiting.queries.map((q) => `${q.from.id}${q.epoch}`).join(),
     [...waiting.writes.keys()].join(),
+    waiting.replicaQueries.map((q) => `${q.from.id}${q.nonce}:${q.through}`).join(),
+    node.held.map(({ ticket }) => ticket).join(),
+    [replica.isCurrent, replica.isWanted, replica.sent, replica.confirmed, replica.misses].join(),
+    replica.queries.map((q) => `${q.nonce}:${q.watermark?.index}`).join(),
+    state.sparing.dials,
   ];
   return parts.join(' ');
 }

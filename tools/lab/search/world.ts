@@ -6,7 +6,7 @@ import { checkpointMsMin, leaseLookMs } from '../../../src/chain/protocol/limits
 import { joinReport } from '../../../src/chain/protocol/report.js';
 import { startState } from '../../../src/chain/protocol/start.js';
 import type { NodeTiming } from '../../../src/chain/protocol/state.js';
-import { type Name, sameName } from '../../../src/chain/protocol/views.js';
+import { everyoneIn, type Name, sameName } from '../../../src/chain/protocol/views.js';
 import { leaseReadOf } from '../../../src/data/lookup.js';
 import { txnRequestOf } from '../../../src/data/transaction.js';
 import type { JoinReport } from '../../../src/gen/keychaindb/v1/coordinator.js';
@@ -19,7 +19,7 @@ import {
 } from '../chain/pure-node.js';
 import { getAt, writeAt } from '../chain/requests.js';
 import { Ghost } from './ghost.js';
-import { Membership } from './membership.js';
+import { type FirstView, Membership } from './membership.js';
 
 /** A read lease lasts two ticks and a promise three: W = L(1+ρ)/(1−ρ) with a wide ρ. Milliseconds. */
 export const tickMs = 50;
@@ -63,10 +63,9 @@ export class World implements Surroundings {
     this.spent = new Map(from?.spent);
   }
 
-  /** Members of the first view, head first, and those that wait to join. */
-  static start(members: readonly string[], waiting: readonly string[]): World {
-    const world = new World(Membership.of(members, waiting));
-    for (const id of [...members, ...waiting]) {
+  static start(first: FirstView): World {
+    const world = new World(Membership.of(first));
+    for (const { id } of everyoneIn(world.membership.view)) {
       const state = startState(identityOf(id), 1, timing, world.now, {}, { pace });
       world.processes.set(id, new PureNode(state));
     }
@@ -191,7 +190,7 @@ export class World implements Surroundings {
     const token = this.ghost.readAt(id);
     const waiting = { token, deadline: Number.POSITIVE_INFINITY };
     const read = getAt(this.process(id).disk, { ...waiting, names: [key] });
-    this.give(id, { type: 'ReadsReceived', reads: [read], now: this.now });
+    this.#owned(id).read({ type: 'ReadsReceived', reads: [read], now: this.now }, this);
   }
 
   /** Names no key: only the revision counts. */
@@ -199,13 +198,27 @@ export class World implements Surroundings {
     const token = this.ghost.readAt(id);
     const read = { token, keys: [], stored: [], deadline: Number.POSITIVE_INFINITY };
     const reads = [{ ...read, withRevision: true }];
-    this.give(id, { type: 'ReadsReceived', reads, now: this.now });
+    this.#owned(id).read({ type: 'ReadsReceived', reads, now: this.now }, this);
+  }
+
+  /** An entry that changes no key, as a change of the users does: it raises no revision. */
+  writeNothing(id: string): void {
+    const { ghost } = this;
+    ghost.seq += 1;
+    const request = { clientId: new Uint8Array(16), seq: ghost.seq, answeredBelow: 1 };
+    const write = writeAt(this.process(id).disk, {
+      token: ghost.writeOf(ghost.seq),
+      asked: { $case: 'delete', value: { key: Buffer.from('absent'), request } },
+      request,
+      deadline: Number.POSITIVE_INFINITY,
+    });
+    this.give(id, { type: 'WritesReceived', writes: [write], now: this.now, wall: 1 });
   }
 
   range(id: string): void {
     const token = this.ghost.readAt(id);
     const state = { token, revision: 0, deadline: Number.POSITIVE_INFINITY };
-    this.give(id, { type: 'StatesAsked', states: [state], now: this.now });
+    this.#owned(id).read({ type: 'StatesAsked', states: [state], now: this.now }, this);
   }
 
   give(id: string, input: ChainInput): void {
@@ -276,7 +289,7 @@ export class World implements Surroundings {
 /** Only the coordinators send views here, and `keepWaiting` decides nothing. */
 const unsent = new Set(['view', 'viewRequest', 'keepWaiting']);
 const promises = new Set(['promiseRequest', 'promiseGrant']);
-const toFollower = new Set(['reconcile', 'blocks', 'header']);
+const toFollower = new Set(['reconcile', 'blocks', 'header', 'closed']);
 const toPredecessor = new Set(['hello', 'ack']);
 
 /** E.g. "data a>b": packets arrive in order within one channel. */
