@@ -1,4 +1,4 @@
-import type { Observable, Subscription } from 'rxjs';
+import { distinctUntilChanged, filter, type Observable, type Subscription } from 'rxjs';
 import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
@@ -19,7 +19,7 @@ import { emptyMessages } from '../wire/empty-messages.js';
 import { LinkWatch } from '../wire/link-watch.js';
 import type { Audit } from './audit.js';
 import { CertifiedWatch, type CertifiedWatchOptions } from './certified-watch.js';
-import { servingOf } from './routing/route.js';
+import { replicasFor, servingOf } from './routing/route.js';
 import { acceptWatches } from './watch-stream.js';
 import { type WatchTelemetry, WatchTraces } from './watch-traces.js';
 
@@ -28,6 +28,8 @@ export interface WatchesOptions {
   readonly nodes: Dialer<WatchRequest, WatchResponse>;
   /** The id of the node in the same process. */
   readonly near?: string;
+  /** Does that node take watches? */
+  readonly nearReady$?: Observable<boolean> | undefined;
   /** Logs in the users that certificates name. */
   readonly users: CertifiedWatchOptions['users'];
   readonly useToken?: LastingWatchesOptions['useToken'];
@@ -76,6 +78,8 @@ export class ProxyWatches implements Watching {
     });
     this.accept = this.#clients.acceptor(acceptWatches(this, clock), emptyMessages.watch);
     this.#views = view$.subscribe((view) => this.#seen(view));
+    const ready$ = options.nearReady$?.pipe(distinctUntilChanged(), filter(Boolean));
+    this.#views.add(ready$?.subscribe(() => this.#nearIsReady()));
   }
 
   /** For /metrics; nobody outside the room changes it. */
@@ -131,16 +135,31 @@ export class ProxyWatches implements Watching {
 
   #seen(view: View): void {
     this.#view = view;
-    if (servingOf(view).some(({ id }) => id === this.#node)) return;
+    if (this.#nodesOf(view).some(({ id }) => id === this.#node)) return;
     this.#watches.move('the node left the chain');
   }
 
-  /** The node in this process if it serves, else any; the lost one only if there is no other. */
+  /** A spare is there to take load from the members, so the watches return to it. */
+  #nearIsReady(): void {
+    const { near } = this.#options;
+    const own = this.#view && this.#nodesOf(this.#view).find(({ id }) => id === near);
+    if (own?.spare !== true || this.#node === near) return;
+    this.#lost = undefined;
+    this.#watches.move('the spare in this server is current');
+  }
+
+  /** A replica that is no spare is left out: it catches up, or its disk is slow, and watches wait for the disk. */
+  #nodesOf(view: View): readonly Member[] {
+    const spares = replicasFor(view, this.#options.near ?? '').filter(({ spare }) => spare);
+    return [...servingOf(view), ...spares];
+  }
+
+  /** The node in this process if it takes watches, else any; the lost one only if there is no other. */
   #nextNode(): Member | undefined {
     const { near, random } = this.#options;
-    const serving = this.#view === undefined ? [] : servingOf(this.#view);
-    const others = serving.filter(({ id }) => id !== this.#lost);
-    const all = others.length > 0 ? others : serving;
+    const nodes = this.#view === undefined ? [] : this.#nodesOf(this.#view);
+    const others = nodes.filter(({ id }) => id !== this.#lost);
+    const all = others.length > 0 ? others : nodes;
     return all.find(({ id }) => id === near) ?? all[Math.floor(random.float() * all.length)];
   }
 }

@@ -28,7 +28,7 @@ import { errorResult, fromOperationError } from '../../wire/operation-error.js';
 import { isSampled } from '../../wire/trace-context.js';
 import { nextFreeRetry } from './evolve.js';
 import * as limits from './limits.js';
-import { routeLocal } from './local-reads.js';
+import { dialOthers, routeLocal } from './local-reads.js';
 import { isKnown, routeNamed, routeNear, routeRead } from './route.js';
 import type { Attempt, Pending, ProxyInput, ProxyNode, ProxyState } from './state.js';
 import { Step } from './step.js';
@@ -192,12 +192,17 @@ function route(turn: Step, pending: Pending): ProxyNode | undefined | 'settled' 
   }
   if (view === undefined) return undefined;
   if (name === '') {
-    const { serving, near, nextAttempt } = state;
-    const { avoid } = pending;
-    return routeNear(serving, near.id, avoid) ?? routeRead(serving, nextAttempt, avoid);
+    const { serving, readers, near, nextAttempt } = state;
+    const { avoid, history } = pending;
+    // After a failure only members are asked: the next replica may be behind as well.
+    const nodes = history.begun === 0 ? readers : serving;
+    return routeNear(nodes, near.id, avoid) ?? routeRead(nodes, nextAttempt, avoid);
   }
   const named = routeNamed(view, name);
-  if (named.type === 'node') return state.nodes.get(named.id);
+  if (named.type === 'node') {
+    if (!state.nodes.has(name)) dialOthers(turn);
+    return state.nodes.get(name);
+  }
   const message =
     named.reason === 'MEMBER_NOT_FOUND'
       ? `${name} is not a member of the chain`
@@ -428,7 +433,7 @@ function see(turn: Step, view: View, now: number): void {
 function stillRight(state: ProxyState, pending: Pending, node: ProxyNode): boolean {
   if (pending.kind === 'write') return state.serving[0] === node;
   if (isLocalRead(pending.operation.operation)) return state.nodes.get(node.id) === node;
-  return state.serving.includes(node);
+  return state.readers.includes(node);
 }
 
 function tick(turn: Step, now: number): void {

@@ -10,7 +10,7 @@ import {
 } from '../../retry/request-ids.js';
 import { attemptTimeoutMs, begin, end } from '../../retry/retry.js';
 import { laneSpanMax, retriesPerSecond, retriesSavedMax, retryPart } from './limits.js';
-import { servingOf } from './route.js';
+import { replicasFor, servingOf } from './route.js';
 import type { Attempt, NodePlace, Pending, ProxyEvent, ProxyNode, ProxyState } from './state.js';
 
 /** The only function that changes the state, including its maps. */
@@ -184,16 +184,22 @@ function viewSeen(state: ProxyState, view: View): ProxyState {
   state.view = view;
   state.stranger = '';
   const gone = new Set(nodes.keys());
-  for (const member of view.members) {
+  // A restarted member is named twice for a while: the one in the chain counts.
+  const replicas = replicasFor(view, state.near.id).filter(
+    (replica) => !view.members.some((m) => m.id === replica.id && m !== replica),
+  );
+  for (const member of [...view.members, ...replicas]) {
     gone.delete(member.id);
     if (nodes.get(member.id)?.address !== member.address) nodes.set(member.id, newNode(member));
   }
   for (const id of gone) nodes.delete(id);
   forgetLate(state, (node) => nodes.get(node.id) !== node);
-  state.serving = servingOf(view).map((member) => {
-    const node = nodes.get(member.id);
+  const nodeOf = ({ id }: NodePlace): ProxyNode => {
+    const node = nodes.get(id);
     assert(node !== undefined, 'every member is a node');
     return node;
-  });
+  };
+  state.serving = servingOf(view).map(nodeOf);
+  state.readers = [...state.serving, ...replicas.map(nodeOf)];
   return state;
 }

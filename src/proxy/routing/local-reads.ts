@@ -8,12 +8,14 @@ import type { Step } from './step.js';
  * @param name the node that the read asks; '': any
  */
 export function routeLocal(turn: Step, pending: Pending, name: string): ProxyNode | undefined {
-  const { serving, near, nodes, nextAttempt } = turn.state;
+  const { serving, readers, near, nodes, nextAttempt } = turn.state;
   const { avoid, history } = pending;
   // Each attempt is another node's turn.
   const place = nextAttempt + history.begun * readRun;
   if (name === '' && history.begun < serving.length) {
-    const node = routeNear(serving, near.id, avoid) ?? routeRead(serving, place, avoid);
+    const node =
+      routeNear(history.begun === 0 ? readers : serving, near.id, avoid) ??
+      routeRead(serving, place, avoid);
     if (node !== undefined) return node;
   }
   if (!nodes.has(name)) dialOthers(turn);
@@ -24,7 +26,7 @@ export function routeLocal(turn: Step, pending: Pending, name: string): ProxyNod
  * Dials all nodes that the view names outside of the chain; without a view, the node in this process. The next view ends the links
  * to nodes outside of the chain.
  */
-function dialOthers(turn: Step): void {
+export function dialOthers(turn: Step): void {
   const { view, near, nodes } = turn.state;
   const known = view?.others ?? [near];
   const others = known.filter(({ id, address }) => address !== '' && !nodes.has(id));

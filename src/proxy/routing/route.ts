@@ -33,13 +33,25 @@ export function isKnown({ members, others }: View, name: string): boolean {
   return name === '' || [...members, ...others].some(({ id }) => id === name);
 }
 
-/** Every SERVING node answers reads. If a read names a node, no other may answer. */
+/** The nodes that are fed and do not serve. They answer strong reads while they are current, and else refuse them at once (R33). */
+export function replicasOf({ members, others }: View): readonly Member[] {
+  const spares = others.filter((m) => m.spare && m.state === MemberState.WAITING && !m.drained);
+  return [...members.filter((m) => !isServing(m)), ...spares];
+}
+
+/**
+ * The replicas that a proxy reads from: the one in its own server. A separate proxy takes the spares, except those in a zone without a
+ * member, which may be far away.
+ */
+export function replicasFor(view: View, near: string): readonly Member[] {
+  const isUseful = ({ id, spare, zone }: Member): boolean =>
+    near === '' ? spare && servingOf(view).some((m) => m.zone === zone) : id === near;
+  return replicasOf(view).filter(isUseful);
+}
+
+/** If a read names a node, no other may answer. */
 export function routeNamed(view: View, id: string): NamedRoute {
-  for (const member of view.members) {
-    if (member.id !== id) continue;
-    if (isServing(member)) return { type: 'node', id };
-    return { type: 'refused', reason: 'NOT_SERVING' };
-  }
+  if ([...view.members, ...replicasOf(view)].some((m) => m.id === id)) return { type: 'node', id };
   const waits = view.others.some((member) => member.id === id);
   return { type: 'refused', reason: waits ? 'NOT_SERVING' : 'MEMBER_NOT_FOUND' };
 }

@@ -72,10 +72,12 @@ export interface ProxyState {
   view: View | undefined;
   /** Says that a process at one of our addresses belongs to another cluster; '' if no such process answered under this view. */
   stranger: string;
-  /** Every member of the view, by id, and the others if a local read has wanted them. */
+  /** By id: every member of the view, the replicas that this proxy reads from, and the others if a read has wanted them. */
   readonly nodes: Map<string, ProxyNode>;
   /** The SERVING ones, head first. */
   serving: readonly ProxyNode[];
+  /** These, and the replicas that this proxy reads from. */
+  readers: readonly ProxyNode[];
   pendings: Set<Pending>;
   pendingBytes: number;
   attempts: Map<number, Attempt>;
@@ -142,7 +144,7 @@ export type ProxyEvent =
   | { readonly type: 'OperationRenamed'; readonly pending: Pending; readonly lane: RequestIds }
   | { readonly type: 'OperationSettled'; readonly pending: Pending }
   | { readonly type: 'ViewSeen'; readonly view: View }
-  /** A local read needs the nodes outside of the chain. */
+  /** A read needs the nodes outside of the chain. */
   | { readonly type: 'OthersWanted'; readonly others: readonly NodePlace[] }
   | { readonly type: 'StrangerSeen'; readonly notice: string }
   | { readonly type: 'NodeLinked'; readonly node: ProxyNode; readonly now: number }
@@ -176,6 +178,7 @@ export function initialState(seed: Uint8Array, near = { id: '', address: '' }): 
     stranger: '',
     nodes: new Map(),
     serving: [],
+    readers: [],
     pendings: new Set(),
     pendingBytes: 0,
     attempts: new Map(),
