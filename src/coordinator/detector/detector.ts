@@ -7,11 +7,12 @@ import {
   type NodeHeartbeat,
   type RegistryCommand,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { whyFull } from '../registry/member-name.js';
+import { isChainFull, whyFull } from '../registry/member-name.js';
 import { highestIncarnation, type RegistryState } from '../registry/registry-state.js';
 import { Complaints } from './complaints.js';
 import { heldForMs } from './flapping.js';
 import { servingMin, stuckMsMax } from './limits.js';
+import { surplusSpare, wantedSpares } from './standby.js';
 import { type DetectorState, isHeard, patientTiming } from './state.js';
 import { isIntact, isOfLineage, lacksRoom, olderCopy, readsRecords } from './stores.js';
 
@@ -39,6 +40,8 @@ export function detect(
     look.fullMember() ??
     look.damagedMember() ??
     look.reported() ??
+    look.strandedMember() ??
+    look.surplusMember() ??
     look.nextToSync()
   );
 }
@@ -86,7 +89,7 @@ class Look {
     const all = [...view.members, ...view.others];
     for (const { beat, at, since } of this.#state.heard.values()) {
       if (this.#now - at >= this.#timing.detectionMs) continue;
-      const { id, incarnation, storeId, address, process } = beat;
+      const { id, incarnation, storeId, address, process, zone } = beat;
       const isKnown = all.some((m) => m.id === id);
       if (isKnown && incarnation > highestIncarnation(this.#registry, id)) {
         if (all.some((m) => m.address === address && m.id !== id)) continue;
@@ -97,15 +100,14 @@ class Look {
         return {
           command: {
             $case: 'register',
-            value: { id, incarnation, storeId, address, keepsPlace, process },
+            value: { id, incarnation, storeId, address, keepsPlace, process, zone },
           },
         };
       }
       const isNew = !isKnown && !incarnations.has(id) && whyFull(view) === '';
       if (beat.join && isNew && !all.some((m) => m.address === address)) {
-        return {
-          command: { $case: 'addMember', value: { id, address, spare: false, expectedEpoch: 0 } },
-        };
+        const spare = beat.spare === true || isChainFull(view);
+        return { command: { $case: 'addMember', value: { id, address, spare, expectedEpoch: 0 } } };
       }
     }
     return undefined;
@@ -119,7 +121,9 @@ class Look {
       return undefined;
     }
     const isFirst = this.#serving.length === 0;
-    const others = view.others.filter((m) => !m.drained && (!m.spare || view.length > 0));
+    const others = view.others.filter(
+      (m) => !m.drained && (!isFirst || !m.spare || view.length > 0),
+    );
     const waiting = others.filter(
       (m) =>
         m.state === MemberState.WAITING &&
@@ -370,10 +374,30 @@ class Look {
     return undefined;
   }
 
+  /** Nobody feeds a SYNCING or JOINING member while no serving one is heard. It goes back to waiting, where `chain recover` can use it. */
+  strandedMember(): RegistryCommand | undefined {
+    const fed = this.#registry.view.members.find((m) => m.state !== MemberState.SERVING);
+    if (this.#isServed || fed === undefined || !this.#hears(fed)) return undefined;
+    // This coordinator may only have been deaf itself, or have just begun to listen.
+    const heardAt = this.#serving.map(({ id }) => this.#state.heard.get(id)?.at ?? 0);
+    const since = Math.max(this.#state.startedAt, this.#state.leaderSince, ...heardAt);
+    if (this.#now - since < 3 * this.#timing.detectionMs) return undefined;
+    return this.#change({ $case: 'evict', value: { id: fed.id, incarnation: fed.incarnation } });
+  }
+
+  /** R32: a spare leaves a chain that is longer than it should be, once all members work in it. */
+  surplusMember(): RegistryCommand | undefined {
+    const { length, epoch } = this.#registry.view;
+    const spare = surplusSpare(this.#serving, length);
+    const works = (m: Member): boolean =>
+      this.#hears(m) && this.#state.heard.get(m.id)?.beat.activeEpoch === epoch;
+    return spare !== undefined && this.#serving.every(works) ? this.#evict(spare) : undefined;
+  }
+
   /**
    * Takes in one member at a time, in the order in which they were added. A store that remembers longer read leases than this
    * cluster's comes last (R5): it keeps the others out until it may serve. A member waits while its old incarnation still has
-   * its place: it may yet have to go on alone (R10). A spare is taken only if the chain is too short and no other member waits.
+   * its place: it may yet have to go on alone (R10). Spares come after all other members.
    */
   nextToSync(): RegistryCommand | undefined {
     const { view } = this.#registry;
@@ -383,8 +407,13 @@ class Look {
     const fed = view.members.find((m) => m.state !== MemberState.SERVING);
     if (fed !== undefined && !this.#isOnProbation(fed)) return undefined;
     const ready = view.others.filter((m) => this.#isReady(m));
-    const isShort = this.#serving.length < view.length;
-    const may = [...ready.filter((m) => !m.spare), ...ready.filter((m) => m.spare && isShort)];
+    const isCurrent = ({ id }: Member): boolean =>
+      this.#state.heard.get(id)?.beat.replica?.current === true;
+    const spares = ready.filter((m) => m.spare);
+    const may = [
+      ...ready.filter((m) => !m.spare),
+      ...wantedSpares(this.#serving, view.length, spares, isCurrent),
+    ];
     const well = may.filter((m) => !this.#isOnProbation(m));
     // A member on probation gives its place to any other one.
     if (fed !== undefined) return well.length > 0 ? this.#evict(fed) : undefined;

@@ -49,6 +49,9 @@ function isLost(before: View, after: View, id: string, heard: number | undefined
   const next = after.others.find(is);
   if (next?.drained === true || heard === undefined) return false;
   if (heard !== was?.incarnation && heard !== next?.incarnation) return false;
+  // A spare that makes room for a member has done nothing wrong.
+  const serving = before.members.filter((m) => m.state === MemberState.SERVING);
+  if (was?.spare === true && before.length > 0 && serving.length > before.length) return false;
   if (was !== undefined) {
     const stays = after.members.some((m) => is(m) && m.incarnation === was.incarnation);
     // The only serving member goes on under its next incarnation (R10).

@@ -33,6 +33,7 @@ export function nodesHeard(state: DetectorState, view: View, now: number): reado
     stuckMs: beat.stuckMs,
     idleMs: isIdle(beat) ? idleMs : 0,
     vitals: beat.vitals,
+    replica: beat.replica,
     slow: state.slow.findingOf(beat.id),
   }));
 }

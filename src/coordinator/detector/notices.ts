@@ -52,7 +52,7 @@ export function noticeFor({ registry, isInformed }: Known, beat: NodeHeartbeat):
   }
   if (isMember(registry, id)) {
     const user = all(registry.view).find((m) => m.address === address && m.id !== id);
-    if (user === undefined) return '';
+    if (user === undefined) return whyNoSpare(registry, beat);
     return `${address} is the address of member ${user.id}: start ${id} with another --listen`;
   }
   const wasRemoved = registry.incarnations.has(id);
@@ -60,6 +60,12 @@ export function noticeFor({ registry, isInformed }: Known, beat: NodeHeartbeat):
   if (full !== '') return `${id} is not admitted: ${full}`;
   if (beat.join && !wasRemoved) return '';
   return `${id} is not a member of the chain: ${commandLine(['chain', 'add'], [id, address])}`;
+}
+
+function whyNoSpare({ view }: RegistryState, { id, address, spare }: NodeHeartbeat): string {
+  if (spare !== true || all(view).some((m) => m.id === id && m.spare)) return '';
+  const add = commandLine(['chain', 'add', '--spare'], [id, address]);
+  return `${id} stays a full member in spite of --spare; to change that: ${commandLine(['chain', 'remove'], [id])}, then ${add}`;
 }
 
 function all({ members, others }: RegistryState['view']): readonly Member[] {

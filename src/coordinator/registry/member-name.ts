@@ -51,6 +51,12 @@ export function checkNamed(field: string, ids: readonly string[], view: View): v
   throw new KeychainError('BAD_REQUEST', message, { field });
 }
 
+/** Would a node that joins now be a spare? Members that are down count: they keep their claim to a place. */
+export function isChainFull({ members, others, length }: View): boolean {
+  const full = new Set([...members, ...others].flatMap(({ id, spare }) => (spare ? [] : id)));
+  return length > 0 && full.size >= length;
+}
+
 /** Why no further member is taken in; '' if there is room. */
 export function whyFull({ members, others }: View): string {
   const count = members.length + others.length;

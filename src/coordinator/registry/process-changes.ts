@@ -31,6 +31,7 @@ export function register(state: RegistryState, command: RegisterIncarnation): Re
     // 0: a node of an earlier version, which does not name its process.
     drained: known.drained && command.process > 0 && command.process <= known.incarnation,
     spare: known.spare,
+    ...(command.zone !== undefined && { zone: command.zone }),
     note: '',
   };
   const isLeft = keepsPlace || isOnlyServing(members, id);

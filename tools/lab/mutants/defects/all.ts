@@ -2,6 +2,7 @@ import { chain } from './chain.js';
 import { coordinator, sickMembers } from './coordinator.js';
 import { type Mutant, one } from './mutant.js';
 import { raft } from './raft.js';
+import { replicas } from './replicas.js';
 import { serving, streams, users, wire } from './serving.js';
 import { log, store } from './storage.js';
 
@@ -15,6 +16,7 @@ export const mutants: readonly Mutant[] = [
   ...store,
   ...users,
   ...sickMembers,
+  ...replicas,
   ...serving,
 ];
 

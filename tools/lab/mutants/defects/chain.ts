@@ -248,10 +248,9 @@ export const chain: readonly Mutant[] = [
     'links and what they said outlive their view',
     'R6, R7: a watermark taken from a dead view',
     'chain/protocol/evolve.ts',
-    `  state.up = undefined;
-  state.down = undefined;
-  state.upHeardAt = now;`,
-    '  state.upHeardAt = now;',
+    `  if (state.up?.isSpare !== true) state.up = undefined;
+  state.down = undefined;`,
+    '',
   ),
   one(
     'a node feeds its successor before it is reconciled itself',
@@ -387,14 +386,14 @@ export const chain: readonly Mutant[] = [
   one(
     'a range does not wait for the entries on their way',
     'R20',
-    'chain/protocol/states.ts',
+    'chain/protocol/replica-reads.ts',
     '(state.authority ? ledger.watermark : ledger.last).index',
     'ledger.watermark.index',
   ),
   one(
     'a range needs no read lease',
     'R20, R4',
-    'chain/protocol/states.ts',
+    'chain/protocol/replica-reads.ts',
     'if (!hasReadLease(state, now)) return undefined;',
     '',
   ),
@@ -805,7 +804,7 @@ export const chain: readonly Mutant[] = [
     'a recovered node serves watches before its first entry is committed',
     'R27',
     'chain/watches/watches.ts',
-    'if (hasReadLease(state, now) && !awaitsLossEntry(state)) this.#leasedAt = now;',
-    'if (hasReadLease(state, now)) this.#leasedAt = now;',
+    'if (isUpToDate(state, now) && !awaitsLossEntry(state)) this.#leasedAt = now;',
+    'if (isUpToDate(state, now)) this.#leasedAt = now;',
   ),
 ];

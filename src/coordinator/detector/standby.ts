@@ -1,0 +1,35 @@
+import type { Member } from '../../gen/keychaindb/v1/coordinator.js';
+
+/* R32: which spares stand in the chain. Full members always do. */
+
+/**
+ * The spares that the chain wants now, the best one first. A current one serves within a second, so it goes before one in a better zone;
+ * the two change places later.
+ * @param length of the chain; 0: spares wait
+ */
+export function wantedSpares(
+  serving: readonly Member[],
+  length: number,
+  ready: readonly Member[],
+  isCurrent: (spare: Member) => boolean,
+): readonly Member[] {
+  const addsZone = ({ zone }: Member): boolean =>
+    zone !== undefined && serving.every((m) => m.zone !== zone);
+  const rank = (spare: Member): number => 2 * Number(isCurrent(spare)) + Number(addsZone(spare));
+  if (serving.length < length) return ready.toSorted((a, b) => rank(b) - rank(a));
+  const mayChange = serving.length === length && crowdedSpare(serving) !== undefined;
+  return mayChange ? ready.filter((spare) => isCurrent(spare) && addsZone(spare)) : [];
+}
+
+/** The serving spare that makes room, if the chain is longer than it should be. */
+export function surplusSpare(serving: readonly Member[], length: number): Member | undefined {
+  if (length === 0 || serving.length <= length) return undefined;
+  return crowdedSpare(serving) ?? serving.findLast(({ spare }) => spare);
+}
+
+/** A serving spare that adds no zone. */
+function crowdedSpare(serving: readonly Member[]): Member | undefined {
+  return serving.findLast(
+    (m) => m.spare && (m.zone === undefined || serving.some((o) => o !== m && o.zone === m.zone)),
+  );
+}

@@ -1,0 +1,88 @@
+import t from 'tap';
+import { detect } from '../../src/coordinator/detector/detector.js';
+import { type Flaps, noteView } from '../../src/coordinator/detector/flapping.js';
+import { decide } from '../../src/coordinator/registry/registry.js';
+import { MemberState, type NodeHeartbeat } from '../../src/gen/keychaindb/v1/coordinator.js';
+import { leader, timing } from '../support/detector.js';
+import { beatOf } from '../support/heartbeats.js';
+import { registryOf, view } from '../support/views.js';
+
+const { detectionMs } = timing;
+
+interface Facts {
+  readonly behind?: string;
+  readonly silent?: string;
+  readonly silentMs?: number;
+  readonly more?: readonly NodeHeartbeat[];
+}
+
+function leaderOf(length: number, members: string, others: string, facts: Facts = {}) {
+  const { behind = '', silent = '', silentMs = 4 * detectionMs, more = [] } = facts;
+  const registry = registryOf({ ...view(5, members, others), length });
+  const beats = [...registry.view.members, ...registry.view.others].map(({ id, storeId }) => {
+    const replica = { current: !behind.includes(id), source: 'a' };
+    return [beatOf(id, { replica, storeId }), silent.includes(id) ? silentMs : 0] as const;
+  });
+  return { registry, ...leader(registry, [...beats, ...more.map((beat) => [beat, 0] as const)]) };
+}
+
+const look = (...all: Parameters<typeof leaderOf>) => leaderOf(...all).look();
+
+t.test('a current spare steps in first, and of these one that adds a zone', async (t) => {
+  const spares = 's~spare@x u~spare@z v~spare@y';
+  t.equal(look(3, 'a@x b@y', spares), 'startSync u at 5');
+  t.equal(look(3, 'a@x b@y', spares, { behind: 'u' }), 'startSync s at 5');
+  t.equal(look(3, 'a@x b@y', spares, { behind: 'suv' }), 'startSync u at 5');
+});
+
+t.test('a spare makes room when the chain is too long; a full member never does', async (t) => {
+  t.equal(look(3, 'a b s~spare c', ''), 'evict s at 5');
+  t.equal(look(3, 'a b s~spare', ''), '');
+  t.equal(look(0, 'a b s~spare c', ''), '', 'no length is set');
+  t.equal(look(2, 'a b c', ''), '');
+  t.equal(look(3, 'a@x s~spare@x b@y u~spare@z', ''), 'evict s at 5', 'the zone of u is needed');
+  const flaps: Flaps = new Map();
+  const before = { ...view(5, 'a b s~spare c'), length: 3 };
+  noteView(flaps, before, { ...view(6, 'a b c', 's~spare'), length: 3 }, () => 1, 0);
+  t.equal(flaps.size, 0, 'and is not held back for that');
+});
+
+t.test('a spare changes places with one in a zone that the chain lacks', async (t) => {
+  t.equal(look(3, 'a@x b@y s~spare@x', 'u~spare@z'), 'startSync u at 5');
+  t.equal(look(3, 'a@x b@y s~spare@x', 'u~spare@z', { behind: 'u' }), '');
+  t.equal(look(3, 'a@x b@y s~spare@z', 'u~spare@w'), '');
+  t.equal(look(3, 'a@x b@x c@x', 'u~spare@z'), '');
+});
+
+t.test('a node that joins a full chain becomes a spare', async (t) => {
+  const added = (length: number, others: string, spare?: boolean) => {
+    const more = [beatOf('n', { join: true, spare })];
+    const { registry, detector } = leaderOf(length, 'a b', others, { more, silent: 'c' });
+    return detect(registry, detector, timing, 100_000)?.command;
+  };
+  t.match(added(2, ''), { $case: 'addMember', value: { id: 'n', spare: true } });
+  t.match(added(3, 'c'), { value: { spare: true } }, 'c is down, and keeps its claim');
+  t.match(added(3, 'c~spare'), { value: { spare: false } });
+  t.match(added(0, ''), { value: { spare: false } });
+  t.match(added(0, '', true), { value: { spare: true } });
+});
+
+t.test('a spare is no survivor, and enters the chain by JOINING', async (t) => {
+  const { look, registry, detector } = leaderOf(2, 'a b', 's~spare', { silent: 'ab' });
+  detector.survivorSince = 0;
+  t.equal(look(), '');
+  const change = ($case: 'reinstate' | 'startJoin', state = registry) => {
+    const value = { expectedEpoch: 5, change: { $case, value: { id: 's', incarnation: 1 } } };
+    return decide(state, { command: { $case: 'changeView', value } });
+  };
+  t.equal(change('reinstate').reason, 'LAST_SERVING');
+  const members = view(5, 'a s~sync').members.map((m) => ({ ...m, spare: m.id === 's' }));
+  const [event] = change('startJoin', registryOf({ ...view(5, ''), members })).events;
+  t.equal(event?.view.members[1]?.state, MemberState.JOINING);
+});
+
+t.test('a member that nobody can feed goes back to waiting, for `chain recover`', async (t) => {
+  t.equal(look(0, 'a b~sync', '', { silent: 'a' }), 'evict b at 5');
+  t.equal(look(0, 'a b~join', '', { silent: 'a' }), 'evict b at 5');
+  t.equal(look(0, 'a b~sync', '', { silent: 'a', silentMs: 2 * detectionMs }), '');
+});

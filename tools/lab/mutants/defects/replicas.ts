@@ -1,0 +1,95 @@
+import { type Mutant, one } from './mutant.js';
+
+const reads = 'chain/protocol/replica-reads.ts';
+
+export const replicas: readonly Mutant[] = [
+  one(
+    'replica: a read joins a query in flight',
+    'R33',
+    reads,
+    'return replica.sent + 1;',
+    'return replica.sent + (awaitsAnswer(replica) ? 0 : 1);',
+  ),
+  one(
+    'replica: staged entries are fed',
+    'R32',
+    'chain/protocol/downstream.ts',
+    '(down?.link === link ? ledger.last : ledger.watermark).index',
+    '(down?.link === link || link > 0 ? ledger.last : ledger.watermark).index',
+  ),
+  {
+    name: 'replica: the wait is by revision',
+    rule: 'R33',
+    edits: [
+      {
+        file: reads,
+        find: "{ $case: 'replicaAnswer', value: { nonce, watermark } }",
+        put: "{ $case: 'replicaAnswer', value: { nonce, watermark: { ...watermark, index: ledger.committedRevision } } }",
+      },
+      {
+        file: reads,
+        find: `watermark.index <= ledger.watermark.index &&
+    holds(ledger.epochRanges, watermark);`,
+        put: 'watermark.index <= ledger.committedRevision && holds !== undefined;',
+      },
+    ],
+  },
+  one(
+    'replica: an answer of another lineage counts',
+    'R33, R1',
+    'chain/protocol/core.ts',
+    'if (!isForMe(state, header)) {',
+    "if (!isForMe(state, message.message?.$case === 'replicaAnswer' ? { ...header, lineage: state.seen?.lineage ?? 0 } : header)) {",
+  ),
+  {
+    name: 'replica: a spare counts as a survivor',
+    rule: 'R32, R10',
+    edits: [
+      {
+        file: 'coordinator/detector/detector.ts',
+        find: 'this.#serving.some((s) => equalBytes(s.storeId, m.storeId)) &&',
+        put: '(m.spare || this.#serving.some((s) => equalBytes(s.storeId, m.storeId))) &&',
+      },
+      {
+        file: 'coordinator/registry/process-changes.ts',
+        find: 'if (serving.length > 0 && !serving.some(',
+        put: 'if (!member.spare && serving.length > 0 && !serving.some(',
+      },
+    ],
+  },
+  one(
+    'replica: a spare serves as a member without JOINING',
+    'R32, R9',
+    'coordinator/registry/process-changes.ts',
+    'members.map((m) => (m === member ? { ...m, state: to } : m)),',
+    'members.map((m) => (m === member ? { ...m, state: m.spare ? MemberState.SERVING : to } : m)),',
+  ),
+  one(
+    'replica: a member answers before its staged entries are committed',
+    'R33',
+    reads,
+    'if (watermark.index < Math.min(through, ledger.last.index)) return',
+    'if (through < 0) return',
+  ),
+  one(
+    'replica: a spare follows while its former incarnation is in the chain',
+    'R32, R10',
+    'chain/protocol/views.ts',
+    '!drained && !members.some((m) => m.id === id),',
+    '!drained && members.length > id.length * 0,',
+  ),
+  one(
+    'replica: a source feeds a spare that is ahead of it',
+    'R32, R6',
+    'chain/protocol/spares.ts',
+    'return index <= ledger.watermark.index || isOtherHistory;',
+    'return index >= 0 || isOtherHistory;',
+  ),
+  one(
+    'replica: it stays current when it is cut off',
+    'R33',
+    reads,
+    'if (replica.isCurrent && replica.confirmedAt < oldest) fallBehind(turn);',
+    '',
+  ),
+];
