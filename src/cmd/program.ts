@@ -18,6 +18,7 @@ import {
   addCompareFlags,
   addLimitFlags,
   addPageFlags,
+  addSpareFlags,
   addTimingFlags,
   addTokenFlags,
   addWatchFlags,
@@ -226,7 +227,7 @@ function server(): Command {
     join: 'servers, at their --peer-listen, of the cluster to join',
     advertise: 'where the other servers reach it, if not at --peer-listen',
   });
-  acceptEtcdFlags(addWatchFlags(addTokenFlags(command)));
+  acceptEtcdFlags(addWatchFlags(addTokenFlags(addSpareFlags(command))));
   addCompareFlags(
     addCacheFlags(addLimitFlags(addTimingFlags(addWorkersFlag(addPageFlags(command))))),
   );
@@ -298,7 +299,7 @@ function node(): Command {
         'ask to join the chain; otherwise the node waits until `chain add` names it',
       ).default(false),
     );
-  addCompareFlags(addTimingFlags(coordinatorsFlag(command)));
+  addCompareFlags(addTimingFlags(coordinatorsFlag(addSpareFlags(command))));
   const withLimits = addTokenFlags(addCacheFlags(addLimitFlags(command)));
   return addTlsFlags(addTelemetryFlags(addCompactionFlags(withLimits))).action(
     async (flags: NodeFlags) => {
@@ -329,7 +330,11 @@ function demo(): Command {
   const port = wholeNumber(0, 65_535);
   const command = new Command('demo')
     .description('run a whole cluster on this machine')
-    .addOption(flag('--servers <count>', 'servers').argParser(wholeNumber(1, 16)).default(3))
+    .addOption(
+      flag('--servers <count>', 'servers; of more than five, all but three are read replicas')
+        .argParser(wholeNumber(1, 16))
+        .default(3),
+    )
     .addOption(
       flag('--coordinators <count>', 'separate coordinators, not servers').argParser(
         wholeNumber(1, 7),
@@ -445,7 +450,11 @@ function chain(): Command {
     change('add', 'add a node')
       .argument('<id>')
       .argument('<address>', 'HOST:PORT of the node', hostPort)
-      .addOption(flag('--spare', 'add it as a spare').default(false))
+      .addOption(
+        flag('--spare', 'add it as a read replica, which enters a chain that is too short').default(
+          false,
+        ),
+      )
       .action(verb(verbs.add)),
   );
   command.addCommand(change('remove', 'remove a node').argument('<id>').action(verb(verbs.remove)));
@@ -465,7 +474,10 @@ function chain(): Command {
       .action(verb(recover)),
   );
   command.addCommand(
-    change('length', 'fill the chain up to this many nodes with spares; 0: spares wait')
+    change(
+      'length',
+      'keep this many nodes in the chain; further ones join as spares; 0: no spare steps in',
+    )
       .argument('<count>', 'of nodes', wholeNumber(0, 64))
       .action(verb(verbs.length)),
   );

@@ -1,4 +1,5 @@
 import { dialedHere } from '../base/address.js';
+import { KeychainError } from '../base/errors.js';
 import { exitCodes } from '../base/exit-codes.js';
 import type {
   CoordinatorConfig,
@@ -37,6 +38,7 @@ import { Workers } from './workers/workers.js';
 /** With --workers other processes serve the clients. Resolves with the exit code. */
 export async function runServer(flags: ServerFlags): Promise<number> {
   const { id, listen, http, peerListen, dataDir } = flags;
+  checkSpare(flags.spare, flags.join !== undefined && flags.initialCluster === undefined);
   const advertise = dialableAddress({
     listen: peerListen,
     advertise: flags.advertise ?? flags.initialCluster?.get(id),
@@ -92,6 +94,7 @@ export async function runCoordinator(flags: CoordinatorFlags): Promise<void> {
 /** @param protocol the protocol version that the node names */
 export async function runNode(flags: NodeFlags, protocol?: ProtocolVersion): Promise<void> {
   const { id, listen, advertise, http, coordinators } = flags;
+  checkSpare(flags.spare, flags.join);
   dialableAddress(flags);
   const peers = { listen, advertise, http };
   const host = await hostForPeers({ role: 'node', flags, protocol }, peers, flags.dataDir);
@@ -141,16 +144,24 @@ async function hostForPeers(
   return host;
 }
 
+function checkSpare(spare: boolean | undefined, joins: boolean): void {
+  if (spare !== true || joins) return;
+  const message = '--spare needs --join, and no --initial-cluster: a spare follows a running chain';
+  throw new KeychainError('BAD_REQUEST', message, { flag: '--spare' });
+}
+
 function coordinatorOf(flags: CoordinatorFlags): CoordinatorConfig {
   const { dataDir, initialCluster, join, snapshotEntries, keptEntries } = flags;
   return { dataDir, initialCluster, join, snapshotEntries, keptEntries };
 }
 
 function nodeOf(flags: Omit<NodeFlags, 'coordinators'>): NodeConfig {
-  const { dataDir, join, objectCacheBytes, authTokenTtl } = flags;
+  const { dataDir, join, spare = false, zone, objectCacheBytes, authTokenTtl } = flags;
   return {
     dataDir,
     join,
+    spare,
+    ...(zone !== undefined && { zone }),
     limits: limitsOf(flags),
     compaction: compactionOf(flags),
     compare: comparePaceOf(flags),

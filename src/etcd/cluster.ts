@@ -24,7 +24,7 @@ import { serializable, stalledWaitMs } from './find-key.js';
 import { memberIdOf } from './header.js';
 import { alarm, hashKeys, spaceOfHead } from './maintenance.js';
 import { chainAnswers, newestRevision, newestState } from './revision.js';
-import { type Describe, membersOf, type ServerDirectory } from './servers.js';
+import { type Describe, membersOf, type ServerDirectory, sparesOf } from './servers.js';
 import { type UnaryCall, unary } from './unary-calls.js';
 import { etcdVersion, storageVersion } from './version.js';
 
@@ -110,6 +110,7 @@ async function listMembers(call: Call, options: ClusterOptions): Promise<MemberL
     name: id,
     peerURLs: [`${scheme}://${peer}`],
     clientURLs: [...urls],
+    // A replica serves all calls, and etcd's clients would skip a learner when they sync their endpoints.
     isLearner: false,
   });
   const servers = membersOf(view).toSorted((a, b) => (a.id < b.id ? -1 : 1));
@@ -152,12 +153,13 @@ async function ownState(call: Call, { node, describe }: ClusterOptions): Promise
   return { ...unknown, revision, watermark, index: watermark };
 }
 
-/** A separate proxy asks each serving node. A node that does not describe itself is gone, or runs 0.2.0, which lacks the call. */
+/** A separate proxy asks each serving node and each replica. A node that does not describe itself is gone, or runs 0.2.0, which lacks the call. */
 async function defragment(call: Call, options: ClusterOptions): Promise<DefragmentResponse> {
   await needRoot(call);
   const { node, describe, reclaim } = options;
   if (node !== undefined) await reclaim(node.address);
-  for (const each of node === undefined ? servingOf(call.server.view) : []) {
+  const { view } = call.server;
+  for (const each of node === undefined ? [...servingOf(view), ...sparesOf(view)] : []) {
     if (await describe(each).catch(() => undefined)) await reclaim(each.address);
   }
   return { header: undefined };

@@ -4,6 +4,7 @@ import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
 import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
 import type { Metrics } from '../telemetry/metrics.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
+import { sparesOf } from './servers.js';
 
 export interface ServerFacts {
   /** The id of the server's node. */
@@ -12,16 +13,20 @@ export interface ServerFacts {
   readonly own: DescribeResponse;
   /** The server's coordinator, if it has one, knows no Raft leader. */
   readonly lacksMajority: boolean;
+  /** The node serves, or is a current replica. */
+  readonly isReady: boolean;
 }
 
 export function headOf(view: View | undefined): string | undefined {
   return view?.members.find(({ state }) => state === MemberState.SERVING)?.id;
 }
 
-/** A serving node knows by its read lease that the head lives. A node that catches up relies on the coordinators. */
-function hasLeader({ id, view, own, lacksMajority }: ServerFacts): boolean {
+/** A serving node knows by its read lease that the head lives. A replica knows it by its feed. A node that catches up relies on the coordinators. */
+function hasLeader({ id, view, own, lacksMajority, isReady }: ServerFacts): boolean {
   const isServing = view?.members.some((m) => m.id === id && m.state === MemberState.SERVING);
-  return isServing ? own.hasReadLease : headOf(view) !== undefined && !lacksMajority;
+  if (isServing) return own.hasReadLease;
+  const isSpare = sparesOf(view).some((m) => m.id === id);
+  return headOf(view) !== undefined && (isSpare ? isReady : !lacksMajority);
 }
 
 type Gauge = readonly [name: string, help: string, read: (facts: ServerFacts) => number];

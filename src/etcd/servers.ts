@@ -1,5 +1,5 @@
 import { isWildcard } from '../base/address.js';
-import type { Member, View } from '../gen/keychaindb/v1/coordinator.js';
+import { type Member, MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
 import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
 
 /** Asks the server of a member to describe itself. Rejects if it is down, runs 0.2.0, or is a separate node. */
@@ -9,6 +9,11 @@ export type Describe = (member: Pick<Member, 'id' | 'address'>) => Promise<Descr
 export function membersOf(view: View | undefined): readonly Member[] {
   const all = [...(view?.members ?? []), ...(view?.others ?? [])];
   return [...new Map(all.map((member) => [member.id, member])).values()];
+}
+
+/** The spares that answer reads without serving in the chain: replicas, and those on their way in. */
+export function sparesOf(view: View | undefined): readonly Member[] {
+  return membersOf(view).filter((m) => m.spare && !m.drained && m.state !== MemberState.SERVING);
 }
 
 /**

@@ -34,6 +34,11 @@ export function isServing({ state }: Member): boolean {
   return state === MemberState.SERVING || state === MemberState.LASTSRV;
 }
 
+/** R32: a spare outside the chain follows the committed log. */
+export function isReplica({ spare, drained, state }: Member): boolean {
+  return spare && !drained && state === MemberState.WAITING;
+}
+
 /** R31: why the head refuses writes that grow the data; '' if it takes them. */
 export function noSpaceOf({ view, nodes }: Pick<ChainStatusResponse, 'view' | 'nodes'>): string {
   const [head] = view?.members ?? [];

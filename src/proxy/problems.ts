@@ -8,7 +8,7 @@ import {
   type NodeStatus,
   type Slowness,
 } from '../gen/keychaindb/v1/coordinator.js';
-import { isServing, noSpaceOf, type Participant } from './participants.js';
+import { isReplica, isServing, noSpaceOf, type Participant } from './participants.js';
 
 /*
  * What is wrong with a cluster, and how to repair it. Three rules hold for all advice:
@@ -35,6 +35,7 @@ export const problemKinds = [
   'node-joining',
   'node-idle',
   'node-slow',
+  'replica-behind',
   'disk-stuck',
   'disk-low',
   'no-space',
@@ -42,6 +43,10 @@ export const problemKinds = [
   'version-unknown',
   'store-damaged',
   'state-differs',
+  // Only in advice.
+  'chain-long',
+  'length-unset',
+  'zone-shared',
 ] as const;
 
 export interface Problem {
@@ -76,6 +81,8 @@ const lagMax = 1_000;
 /** Milliseconds for which a healthy serving node may miss from the newest view, or wait for its disk. */
 const idleMsMax = 500;
 const stuckMsMax = 2_000;
+/** Members above which a chain without a length gets advice: each one adds a hop to every write. */
+const longChain = 5;
 /** Space is low when this part of a disk or quota is left for writes; of a large disk, when so many bytes are. */
 const lowShare = 0.2;
 const lowBytesMax = 2 * 2 ** 30;
@@ -96,6 +103,46 @@ export function problemsIn(situation: Situation): readonly Problem[] {
       lasting('version-unknown', process, message, [step(remedy)]),
     ),
   ];
+}
+
+/** Advice leaves a cluster healthy. */
+export function adviceIn(situation: Situation): readonly Problem[] {
+  const { participants, chain } = situation;
+  if ((chain.view?.length ?? 0) > 0) return zoneAdvice(situation);
+  const all = participants.map(({ member }) => member);
+  const full = new Set(all.flatMap(({ id, spare }) => (spare ? [] : id))).size;
+  const set = (length: number): Step =>
+    step('set a length', clientCommand(situation, ['chain', 'length'], [String(length)]));
+  if (full > longChain) {
+    const message = `every write waits for ${full} members. With a length, further ones join as read replicas; present members stay until they are removed`;
+    return [lasting('chain-long', '', message, [set(longChain)])];
+  }
+  if (full === 0 || !all.some(isReplica)) return [];
+  const message = 'no chain length is set, so no spare steps in when a member fails';
+  return [lasting('length-unset', '', message, [set(full)])];
+}
+
+/** The coordinators never displace a full member for its zone, so the operator has to. */
+function zoneAdvice(situation: Situation): readonly Problem[] {
+  const all = situation.participants.map(({ member }) => member);
+  const serving = all.filter(isServing);
+  const free = all.find((m) => isReplica(m) && m.zone && !serving.some((s) => s.zone === m.zone));
+  const groups = serving.map(({ zone }) => serving.filter((m) => zone && m.zone === zone));
+  const shared = groups.find((group) => group.length > 1) ?? [];
+  const last = shared.findLast(({ spare }) => !spare);
+  if (free?.zone === undefined || last === undefined) return [];
+  const message = `${shared.map(({ id }) => id).join(' and ')} share zone ${last.zone}, and no member is in zone ${free.zone}, where spare ${free.id} is`;
+  // A spare that steps in would not bring the coordinator that leaves with the member.
+  const move = hasServers(situation)
+    ? irreversible(
+        `stop ${last.id}, and start a new server in its place`,
+        processCommand('server', ...option('--zone', free.zone), ...option('--replace', last.id)),
+      )
+    : step(
+        `remove ${last.id}, and a spare steps in`,
+        clientCommand(situation, ['chain', 'remove'], [last.id]),
+      );
+  return [lasting('zone-shared', last.id, message, [move])];
 }
 
 function lasting(kind: Problem['kind'], id: string, message: string, steps: Step[]): Problem {
@@ -168,7 +215,7 @@ function problemsOf(participant: Participant, situation: Situation): readonly Pr
 
 function nodeProblem(participant: Participant, situation: Situation): Problem | undefined {
   const { member, heard, coordinator, isDown } = participant;
-  const { id, state, drained, spare, note } = member;
+  const { id, state, drained, note } = member;
   if (state === MemberState.LASTSRV) return lastServingProblem(participant, situation);
   // A node with a hung disk can't store its eviction, and so counts as offline although its server runs.
   const slow = situation.chain.nodes.find((node) => node.id === id)?.slow;
@@ -182,25 +229,38 @@ function nodeProblem(participant: Participant, situation: Situation): Problem | 
     const steps = [step(`make room on the disk of ${id}, or enlarge it`)];
     return lasting('disk-low', id, `${low}; it does not serve`, steps);
   }
-  if (drained || (spare && state === MemberState.WAITING)) return undefined;
+  if (drained) return undefined;
+  if (isReplica(member)) return replicaProblem(participant, situation);
   if (state === MemberState.WAITING) {
     const message = note === '' ? `${id} waits for its turn to join` : `${id} waits: ${note}`;
     return passing('node-waiting', id, message);
   }
-  if (isFed(member)) {
-    const share = heard?.vitals?.transferShare;
-    const how =
-      share === undefined
-        ? `${heard?.lag ?? 'some'} entries are missing`
-        : `it has copied ${Math.floor(100 * share)} % of the data`;
-    return passing('node-joining', id, `${id} catches up: ${how}`);
-  }
+  if (isFed(member)) return passing('node-joining', id, `${id} catches up: ${progressOf(heard)}`);
   if (heard !== undefined) return servingProblem(heard, situation);
   return passing(
     'node-silent',
     id,
     `${id} serves, and the coordinator that answers has not heard it yet`,
   );
+}
+
+function progressOf(heard: NodeStatus | undefined): string {
+  const share = heard?.vitals?.transferShare;
+  return share === undefined
+    ? `${heard?.lag ?? 'some'} entries are missing`
+    : `it has copied ${Math.floor(100 * share)} % of the data`;
+}
+
+function replicaProblem({ member, heard }: Participant, situation: Situation): Problem | undefined {
+  const { id } = member;
+  const hasSource = situation.participants.some((p) => isServing(p.member) && p.heard);
+  // A spare of a release before 0.3.0 follows nobody.
+  if (!hasSource || heard?.replica?.current || /^0\.[12]\./.test(heard?.version ?? ''))
+    return undefined;
+  const source = heard?.replica?.source;
+  const how = source ? `${source} feeds it, and ${progressOf(heard)}` : 'nobody feeds it';
+  const text = `wait; if this lasts, check the disk of ${id} and its network to the members`;
+  return passing('replica-behind', id, `replica ${id} is not current: ${how}`, text);
 }
 
 const slowCauses: Readonly<Record<string, { readonly what: string; readonly check: string }>> = {
@@ -265,11 +325,12 @@ function mebibytes(bytes: number): string {
 }
 
 function downProblem(participant: Participant, situation: Situation): Problem {
-  const { member, isServer } = participant;
-  const { id } = member;
+  const { member, isServer, coordinator } = participant;
+  const { id, spare } = member;
   const removal = clientCommand(situation, [isServer ? 'member' : 'chain', 'remove'], [id]);
   const steps = [restart(id)];
-  if (hasMajority(situation) && isServer) {
+  // A spare has no vote that could be lost with its disk.
+  if (hasMajority(situation) && isServer && (!spare || coordinator !== undefined)) {
     steps.push(
       irreversible(
         `if its disk is lost, start ${id} with an empty --data-dir and its usual flags`,
@@ -283,7 +344,8 @@ function downProblem(participant: Participant, situation: Situation): Problem {
       step(`if you no longer need ${id}, remove it`, removal),
     );
   }
-  return lasting('node-silent', id, `${isServer ? 'server' : 'node'} ${id} is down`, steps);
+  const what = isServer ? 'server' : 'node';
+  return lasting('node-silent', id, `${spare ? 'spare' : what} ${id} is down`, steps);
 }
 
 function servingProblem(heard: NodeStatus, { participants }: Situation): Problem | undefined {
@@ -436,7 +498,11 @@ function groupProblems(situation: Situation): readonly Problem[] {
   }
   if (coordinators.length !== 2) return [];
   const message = `two ${what} tolerate no failure; three tolerate one`;
-  return [lasting('coordinators-few', '', message, [addition('coordinator', situation)])];
+  const length = situation.chain.view?.length ?? 0;
+  const add = addition('coordinator', situation);
+  const isSpareNext = hasServers(situation) && length > 0 && length <= coordinators.length;
+  const first = isSpareNext ? 'raise `chain length`, since a spare runs no coordinator; then ' : '';
+  return [lasting('coordinators-few', '', message, [{ ...add, text: first + add.text }])];
 }
 
 /** Founds a new group of coordinators from the log of a survivor. A server that served comes first: it has the newest data. */

@@ -5,17 +5,26 @@ import {
   type Member,
   MemberState,
   type NodeVitals,
+  type ReplicaStatus,
   type Slowness,
 } from '../gen/keychaindb/v1/coordinator.js';
 import { stateName } from '../telemetry/view-spans.js';
-import { isServing, noSpaceOf, type Participant, participantsOf } from './participants.js';
-import { type Problem, problemsIn } from './problems.js';
+import {
+  isReplica,
+  isServing,
+  noSpaceOf,
+  type Participant,
+  participantsOf,
+} from './participants.js';
+import { adviceIn, type Problem, problemsIn } from './problems.js';
 
 /** The overview for an operator: `keychaindb status -o json` and GET /v1/status (docs/cli.md). */
 export interface StatusReport {
   readonly healthy: boolean;
   readonly epoch: string;
   readonly lineage: string;
+  /** The number of members that spares fill the chain up to; 0: not set. */
+  readonly length: number;
   /** The coordinators' leader; empty: none. */
   readonly leader: string;
   readonly term: string;
@@ -26,6 +35,8 @@ export interface StatusReport {
   readonly nodes: readonly NodeRow[];
   readonly coordinators: readonly CoordinatorRow[];
   readonly problems: readonly Problem[];
+  /** Improvements, which do not count against `healthy`. */
+  readonly advice: readonly Problem[];
 }
 
 /** uint64 as strings; milliseconds and counts as numbers; `null`: unknown, since the node was not heard. */
@@ -35,11 +46,15 @@ export interface NodeRow {
   readonly state: string;
   /** An operator took the node out: this process is not taken in again. */
   readonly drained: boolean;
-  /** The node is taken in when the chain is shorter than its length. */
+  /** The node is a read replica, and is in the chain only while that is shorter than its length. */
   readonly spare: boolean;
+  /** '' if none is named. */
+  readonly zone: string;
+  /** The node's source, and whether the node answers strong reads; `null` if it serves in the chain, or is not fed. */
+  readonly replica: ReplicaStatus | null;
   /** Why the node isn't taken in; '' if nothing keeps it out. */
   readonly note: string;
-  /** head, middle, tail, only, joining or ''. */
+  /** head, middle, tail, only, joining, replica or ''. */
   readonly role: string;
   readonly incarnation: string;
   /** ISO 8601, UTC; '' if the node was never in a state. */
@@ -105,6 +120,7 @@ export interface ServerRow {
   readonly state: string;
   /** Its role in the chain, as in `NodeRow`. */
   readonly role: string;
+  readonly zone: string;
   /** The id of its coordinator; '' if it runs none. */
   readonly coordinator: string;
   readonly version: string;
@@ -119,7 +135,8 @@ export function statusReport(
   const { view } = chain;
   const members = view?.members ?? [];
   const participants = participantsOf(chain, cluster);
-  const problems = problemsIn({ chain, cluster, participants, connection });
+  const situation = { chain, cluster, participants, connection };
+  const problems = problemsIn(situation);
   // A restarted server is listed twice until its former process is evicted.
   const servers = participants.filter(
     ({ member, isServer }, at) =>
@@ -129,6 +146,7 @@ export function statusReport(
     healthy: problems.length === 0,
     epoch: String(view?.epoch ?? 0),
     lineage: String(view?.lineage ?? 0),
+    length: view?.length ?? 0,
     leader: cluster.leader,
     term: String(cluster.term),
     noSpace: noSpaceOf(chain),
@@ -136,6 +154,7 @@ export function statusReport(
     nodes: participants.map((participant) => nodeRow(participant, chain)),
     coordinators: cluster.coordinators.map(coordinatorRow),
     problems,
+    advice: adviceIn(situation),
   };
 }
 
@@ -146,6 +165,7 @@ function serverRow(server: Participant, members: readonly Member[]): ServerRow {
     address: member.address,
     state: stateOf(server),
     role: roleOf(member, members),
+    zone: member.zone ?? '',
     coordinator: coordinator?.id ?? '',
     version: heard?.version ?? coordinator?.version ?? '',
   };
@@ -163,10 +183,11 @@ function stateOf({ member, isDown, substitute }: Participant): string {
 
 function nodeRow({ member, heard }: Participant, chain: ChainStatusResponse): NodeRow {
   const members = chain.view?.members ?? [];
-  const { id, address, incarnation, since, drained, spare, note } = member;
+  const { id, address, incarnation, since, drained, spare, note, zone = '' } = member;
   return {
     ...{ id, address, state: stateName(member.state), role: roleOf(member, members) },
-    ...{ drained, spare, note },
+    ...{ drained, spare, zone, note },
+    replica: heard?.replica ?? null,
     incarnation: String(incarnation),
     since: since === 0 ? '' : new Date(since).toISOString(),
     revision: heard === undefined ? null : String(heard.revision),
@@ -201,6 +222,7 @@ function vitalsRow(vitals: NodeVitals | undefined) {
 }
 
 function roleOf(member: Member, members: readonly Member[]): string {
+  if (isReplica(member)) return 'replica';
   const serving = members.filter(isServing);
   const at = serving.indexOf(member);
   if (at < 0) return members.includes(member) ? 'joining' : '';

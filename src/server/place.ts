@@ -2,6 +2,8 @@ import { join as joinPath } from 'node:path';
 import { pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { commandLine } from '../base/shell-command.js';
+import { isChainFull } from '../coordinator/registry/member-name.js';
+import type { Member, View } from '../gen/keychaindb/v1/coordinator.js';
 import type { DataFolder, FolderKind } from '../log/data-folder.js';
 import { type ClusterVerbs, retriedVerbs } from '../retry/cluster-verbs.js';
 import { askStatus } from './admission.js';
@@ -23,6 +25,8 @@ export interface Place {
   readonly coordinator: CoordinatorPlan | undefined;
   /** host:port of coordinators. */
   readonly coordinators: readonly string[];
+  /** Its node asks to be a spare. A spare runs no coordinator, so its death never costs the majority. */
+  readonly isSpare?: boolean;
 }
 
 export interface PlaceOptions extends CoordinatorConfig {
@@ -30,6 +34,9 @@ export interface PlaceOptions extends CoordinatorConfig {
   /** host:port at which the others reach this process. */
   readonly address: string;
   readonly host: Host;
+  /** Of a server: it was started with --spare, and the data directory of its node. */
+  readonly spare?: boolean | undefined;
+  readonly nodeDir?: string | undefined;
 }
 
 /**
@@ -98,15 +105,16 @@ export async function placeOfServer(options: PlaceOptions): Promise<Place> {
     if (!first.has(id)) return { coordinator: undefined, coordinators: named };
     return placed(await directories.open('coordinator', dataDir, id, false), true);
   }
-  const { name, coordinators } = await joined(options, others(named));
-  if (name === undefined) return { coordinator: undefined, coordinators };
+  const { name, coordinators, isSpare } = await joined(options, others(named));
+  if (name === undefined) return { coordinator: undefined, coordinators, isSpare };
   return placed(await directories.open('coordinator', dataDir, name, false), false, coordinators);
 }
 
 interface Joined {
-  /** The name of the new coordinator; undefined: there are enough. */
+  /** The name of the new coordinator; undefined: there are enough, or the server is a spare. */
   readonly name: string | undefined;
   readonly coordinators: readonly string[];
+  readonly isSpare: boolean;
 }
 
 /** Asks until the running cluster has given this server its place. */
@@ -115,16 +123,42 @@ async function joined(options: PlaceOptions, addresses: readonly string[]): Prom
   const verbs = retriedVerbs({ addresses, clock, network });
   for (;;) {
     try {
-      if (options.replace !== undefined) await giveUp(options.replace, options, verbs);
-      return await takePlace(options, verbs);
+      return await takePlace(options, verbs, await joinsAsSpare(options, verbs));
     } catch (thrown) {
       const error = KeychainError.from(thrown);
       const isPassing = error.status === 'UNAVAILABLE' || error.status === 'DEADLINE_EXCEEDED';
-      if (!isPassing && error.reason !== 'MEMBER_BEHIND') throw error;
+      if (!isPassing && !['MEMBER_BEHIND', 'STALE_EPOCH'].includes(error.reason)) throw error;
       telemetry.log.warn({ reason: error.reason }, `not admitted yet: ${error.message}`);
       await pause(clock, pauseMs);
     }
   }
+}
+
+function nodeIn({ members, others }: View, id: string): Member | undefined {
+  return [...members, ...others].find((member) => member.id === id);
+}
+
+/** Decides between spare and full member, and removes the server that this one replaces. */
+async function joinsAsSpare(options: PlaceOptions, verbs: ClusterVerbs): Promise<boolean> {
+  const { id, address, replace, spare = false, nodeDir, host } = options;
+  if (spare && replace === undefined) return true;
+  const hasRun = nodeDir !== undefined && (await host.directories.hasStore(nodeDir));
+  // A restart must not need a leader, so it takes the view of any coordinator.
+  let view = await verbs.members(tryMs, hasRun);
+  if (replace === undefined) {
+    if (nodeIn(view, id)?.spare ?? isChainFull(view)) return true;
+  } else {
+    if (hasRun && nodeIn(view, id)?.spare === true) return true;
+    const wasSpare = (nodeIn(view, replace) ?? nodeIn(view, id))?.spare === true;
+    await giveUp(replace, options, verbs);
+    if (wasSpare) return true;
+    view = await verbs.members(tryMs);
+  }
+  // Claim the place before the vote. Else another server might fill the chain first, and this one would be a spare with a coordinator.
+  if ((view.length > 0 || spare) && !hasRun && nodeIn(view, id) === undefined) {
+    await verbs.addMember({ id, address, spare: false, expectedEpoch: view.epoch }, tryMs);
+  }
+  return false;
 }
 
 /** Removes the coordinator, and under another id also the node, of a server with a lost disk. */
@@ -134,8 +168,7 @@ async function giveUp(
   verbs: ClusterVerbs,
 ): Promise<void> {
   const { members } = await verbs.status(tryMs);
-  const view = await verbs.members(tryMs);
-  const node = [...view.members, ...view.others].find(({ id }) => id === lost);
+  const node = nodeIn(await verbs.members(tryMs), lost);
   // After an earlier replacement the coordinator has another name than its server, but the same address as the node.
   const votes = Object.entries(members).filter(([id, at]) => id === lost || at === node?.address);
   if (votes.length === 0 && node === undefined) {
@@ -155,21 +188,26 @@ async function giveUp(
   }
 }
 
-async function takePlace({ id, address }: PlaceOptions, verbs: ClusterVerbs): Promise<Joined> {
+async function takePlace(
+  { id, address }: PlaceOptions,
+  verbs: ClusterVerbs,
+  isSpare: boolean,
+): Promise<Joined> {
   const { members } = await verbs.status(tryMs);
   const coordinators = Object.values(members);
   // A coordinator with an empty log knows no group. With its answer this server would have nobody to ask, and block all later joins.
   if (coordinators.length === 0) throw new KeychainError('NO_LEADER', 'no group is known yet');
   // An earlier try may have ended before the folder was made. A coordinator that has voted is refused when its log is opened.
   const known = Object.entries(members).find(([, at]) => at === address);
-  if (known !== undefined) return { name: known[0], coordinators };
-  if (coordinators.length >= coordinatorsMax) return { name: undefined, coordinators };
+  if (known !== undefined) return { name: known[0], coordinators, isSpare: false };
+  if (isSpare || coordinators.length >= coordinatorsMax)
+    return { name: undefined, coordinators, isSpare };
   for (let count = 1; ; count += 1) {
     // The name of a removed coordinator is never used again.
     const name = count === 1 ? id : `${id}-${count}`;
     try {
       await verbs.joinCluster(name, address, tryMs);
-      return { name, coordinators };
+      return { name, coordinators, isSpare };
     } catch (thrown) {
       if (KeychainError.from(thrown).reason !== 'MEMBER_REMOVED') throw thrown;
     }

@@ -123,6 +123,7 @@ export class ProxyRole {
       views: { addresses$: watched$ ?? addresses$, dialer },
       nodes: network.dialer(KVService.session),
       ...(near && { near }),
+      ...(here && { nearReady$: here.node.serving$ }),
       limits,
       telemetry,
       fatal,
@@ -168,7 +169,7 @@ export class ProxyRole {
     ];
     const rest = restRoutes({
       ...parts,
-      checks: (query) => proxyChecks(proxy, this.#near?.id, query),
+      checks: (query) => proxyChecks(proxy, this.#near?.id, query, this.#plan.here?.node.isReady),
       metrics: siblings ?? metrics,
       traces: {
         find: (request) => getTrace(traced, request),

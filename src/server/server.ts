@@ -76,6 +76,7 @@ class Server {
     const dirs = isServer ? await roleDirectories(node.dataDir, host.directories) : undefined;
     const hostOf: typeof hostOfRole = isServer ? hostOfRole : () => host;
 
+    let spare = node?.spare ?? false;
     if (coordinator !== undefined) {
       const options = {
         ...coordinator,
@@ -83,8 +84,11 @@ class Server {
         id,
         address,
         host,
+        spare,
+        nodeDir: dirs?.node,
       };
       const place = await (isServer ? placeOfServer : placeOfCoordinator)(options);
+      spare ||= place.isSpare ?? false;
       const plan = place.coordinator;
       this.#coordinator =
         plan &&
@@ -97,7 +101,7 @@ class Server {
     if (node !== undefined) {
       const folder = await host.directories.open('node', dirs?.node ?? node.dataDir, id, isServer);
       this.#node = new NodeRole(
-        { ...node, folder, coordinators },
+        { ...node, spare, folder, coordinators },
         config,
         hostOf(host, 'node', folder.id),
       );
@@ -232,7 +236,7 @@ class Server {
       return [
         {
           name: 'chain',
-          failed: this.#node.isServing ? '' : 'this node does not serve in the chain',
+          failed: this.#node.isReady ? '' : 'this node does not serve in the chain',
         },
       ];
     }
@@ -261,7 +265,8 @@ function etcdMetrics(
     metrics.gauge(name, help, () => {
       const lacksMajority =
         coordinator !== undefined && coordinator.raft.status.leader === undefined;
-      return read({ id: node.id, view: proxy.view, own: describe(), lacksMajority });
+      const { id, isReady } = node;
+      return read({ id, view: proxy.view, own: describe(), lacksMajority, isReady });
     });
   }
   metrics.gauge(

@@ -1,12 +1,13 @@
 import t from 'tap';
-import { routes } from '../../src/api/rest/routes.js';
+import { proxyChecks, routes } from '../../src/api/rest/routes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { type Comparison, txnRequestOf } from '../../src/data/transaction.js';
+import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { originForm } from '../../src/net/http/router.js';
 import { listenWith } from '../../tools/lab/base/listener.js';
 import { keyOf } from '../support/operations.js';
 import { refusal } from '../support/refusal.js';
-import { viewOf } from '../support/views.js';
+import { memberOf, viewOf } from '../support/views.js';
 import { ask, limits, startFake } from './fake-gateway.js';
 
 const servedJson = { node: 'node-2', epoch: '3', watermark: '41', askedTail: true, chainId: 1 };
@@ -307,6 +308,17 @@ t.test(
     });
   },
 );
+
+t.test('a spare is ready when it is current, and a member only when it serves', async (t) => {
+  const failureOf = (spare: boolean, isNodeReady: boolean): string | undefined => {
+    const others = [{ ...memberOf('r', MemberState.WAITING), spare }];
+    const proxy = { view: { ...viewOf(3, ['a']), others }, trouble: '' };
+    return proxyChecks(proxy, 'r', new URLSearchParams('node'), isNodeReady).at(-1)?.failed;
+  };
+  t.equal(failureOf(true, true), '');
+  t.match(failureOf(true, false), 'not current');
+  t.match(failureOf(false, true), 'not SERVING');
+});
 
 t.test('readiness follows the view', async (t) => {
   const fake = await startFake(t);

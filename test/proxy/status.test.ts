@@ -35,6 +35,7 @@ function reportOf(
   coordinators: readonly CoordinatorStatus[] = ['c1', 'c2', 'c3'].map((id) => coordinator(id)),
   leader = 'c1',
   refused: readonly RefusedProcess[] = [],
+  length = 0,
 ): StatusReport {
   const inChain: readonly MemberState[] = [
     ...[MemberState.SERVING, MemberState.LASTSRV, MemberState.JOINING, MemberState.SYNCING],
@@ -42,6 +43,7 @@ function reportOf(
   const isMember = ({ state }: Member): boolean => inChain.includes(state);
   const view = {
     ...viewOf(7, []),
+    length,
     members: members.filter(isMember),
     others: members.filter((m) => !isMember(m)),
   };
@@ -255,4 +257,41 @@ t.test('a dead server is one problem, with the harmless remedy first', async (t)
     screen.split('\n').filter((line) => line.length > 80),
     [],
   );
+});
+
+const spare = (id: string): Member => ({ ...memberOf(id, MemberState.WAITING), spare: true });
+const fed = (id: string, current = true): NodeStatus =>
+  node(id, { version: '0.3.0', lag: 4, replica: { current, source: 'a' } });
+
+t.test('a replica is shown with its source, and is a problem unless it is current', async (t) => {
+  const withReplica = (heard: NodeStatus, member = spare('r')): StatusReport =>
+    reportOf([serving('a'), member], [node('a'), heard]);
+  const report = withReplica(fed('r'));
+  t.match(report, { healthy: true, nodes: [{ replica: null }, { role: 'replica' }] });
+  t.match(statusScreen(report), '1 of 1 nodes serve; 1 of 1 replicas are current');
+  t.match(statusScreen(report), /replica of a +12 \(lag 4\)/);
+  t.same(problemsOf(withReplica(fed('r', false))), ['replica-behind r']);
+  t.same(problemsOf(withReplica(node('r', { version: '0.2.0' }))), []);
+  const down = { ...spare('r'), state: MemberState.OFFLINE };
+  t.match(withReplica(fed('r'), down).problems, [{ message: 'spare r is down' }]);
+  const lost = reportOf([memberOf('a', MemberState.LASTSRV), spare('r')], [fed('r', false)]);
+  t.same(problemsOf(lost), ['last-serving a']);
+});
+
+t.test('advice about length and zones leaves a cluster healthy', async (t) => {
+  const adviceOf = (members: readonly Member[], length: number): readonly string[] => {
+    const heard = members.map((m) => (m.spare ? fed(m.id) : node(m.id)));
+    const report = reportOf(members, heard, undefined, 'c1', [], length);
+    t.equal(report.healthy, true);
+    return report.advice.map(({ kind, steps }) => `${kind}: ${steps[0]?.command}`);
+  };
+  const six = [...'abcdef'].map(serving);
+  t.same(adviceOf(six, 0), ['chain-long: keychaindb chain length 5']);
+  t.same(adviceOf(six, 6), []);
+  t.same(adviceOf(six.slice(1), 0), []);
+  t.same(adviceOf([serving('a'), spare('r')], 0), ['length-unset: keychaindb chain length 1']);
+  const inZones = (zones: string): readonly Member[] =>
+    [serving('a'), serving('b'), spare('r')].map((m, at) => ({ ...m, zone: zones[at] }));
+  t.same(adviceOf(inZones('xxy'), 2), ['zone-shared: keychaindb chain remove b']);
+  for (const zones of ['xxx', 'xyz', 'xx', '']) t.same(adviceOf(inZones(zones), 2), [], zones);
 });

@@ -198,7 +198,7 @@ export const apiCalls = {
     answer: nothing,
   },
   'PUT /v1/chain/length': {
-    says: 'Fill the chain up to so many nodes with spares',
+    says: 'Keep so many nodes in the chain, with spares',
     body: closed({ length: number, ...expected }),
     answer: nothing,
   },

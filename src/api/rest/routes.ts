@@ -62,11 +62,13 @@ export function restRoutes(context: RouteContext): readonly Route[] {
  * The conditions for a proxy to serve, in the order in which they are met. A server is ready for clients before its node serves. A restart
  * of one server after the other has to wait for the node, too: `?node`.
  * @param node the id of the node of the same server
+ * @param isNodeReady it serves, or is a current replica. A worker does not know that, and takes every spare for current.
  */
 export function proxyChecks(
   { view, trouble }: Pick<ProxyHandle, 'view' | 'trouble'>,
   node: string | undefined,
   query: URLSearchParams,
+  isNodeReady = true,
 ): readonly HealthCheck[] {
   const serving = view?.members.filter(({ state }) => state === MemberState.SERVING) ?? [];
   const checks = [
@@ -76,5 +78,9 @@ export function proxyChecks(
   ];
   if (!query.has('node')) return checks;
   const serves = node === undefined || serving.some(({ id }) => id === node);
-  return [...checks, { name: 'node', failed: serves ? '' : `${node} is not SERVING in the chain` }];
+  const all = [...(view?.members ?? []), ...(view?.others ?? [])];
+  const isSpare = all.some(({ id, spare, drained }) => id === node && spare && !drained);
+  const why = isSpare ? 'is a replica that is not current' : 'is not SERVING in the chain';
+  const failed = serves || (isSpare && isNodeReady) ? '' : `${node} ${why}`;
+  return [...checks, { name: 'node', failed }];
 }

@@ -15,6 +15,7 @@ import {
 } from '../../gen/keychaindb/v1/coordinator.js';
 import { Connections, dialServerStream } from '../../net/dial/connections.js';
 import { clientConnector } from '../../net/tls/secure-connector.js';
+import { isReplica } from '../../proxy/participants.js';
 import { ownName } from '../terminal/own-name.js';
 import { type ReadyNotice, untilStopped } from '../terminal/process.js';
 import { table } from '../terminal/table.js';
@@ -197,7 +198,11 @@ class Demo {
       this.#awaited = 'the coordinators have a leader';
       await this.#unlessFailed(this.#addNodes(verbs));
       this.#awaited = 'all nodes serve';
-      await this.#unlessFailed(this.#allServe(addresses, connections));
+      const view = await this.#unlessFailed(this.#allServe(addresses, connections));
+      if (view.length === 0 && view.others.some(isReplica)) {
+        const request = { length: view.members.length, expectedEpoch: 0 };
+        await this.#unlessFailed(verbs.setChainLength(request, this.#startTimeoutMs));
+      }
       this.#awaited = 'the proxies answer';
       await this.#unlessFailed(this.#proxiesAnswer());
     } finally {
@@ -242,17 +247,21 @@ class Demo {
     }
   }
 
-  #allServe(addresses: readonly string[], connections: Connections): Promise<void> {
+  /** Resolves with the first view in which each node serves, or is a replica. */
+  #allServe(addresses: readonly string[], connections: Connections): Promise<View> {
     // A node that a server has taken over keeps its name, so nodes are found by their addresses.
     const nodes = this.#processes
       .filter(({ role }) => role === 'node' || role === 'server')
       .map(({ id, peer, grpc }) => ({ id, address: peer ?? grpc }));
     const dialer = dialServerStream(connections, CoordinatorService.watchViews);
-    return new Promise<void>((resolve) => {
+    return new Promise<View>((resolve) => {
       let most = 0;
       let furthest = 0;
       const look = (view: View): void => {
-        const serving = view.members.filter((m) => m.state === MemberState.SERVING);
+        const serving = [
+          ...view.members.filter((m) => m.state === MemberState.SERVING),
+          ...view.others.filter(isReplica),
+        ];
         // A node that is being synced is progress, too.
         const steps = [...view.members, ...view.others].reduce(
           (sum, m) => sum + stepsIn.indexOf(m.state) + 1,
@@ -270,7 +279,7 @@ class Demo {
         }
         if (!nodes.every(({ address }) => isIn(serving, address))) return;
         // Below this level the chain refuses transactions, and counts revisions as release 0.1.0 did.
-        if (view.records >= recordLevelKnown) resolve();
+        if (view.records >= recordLevelKnown) resolve(view);
         else this.#awaited = 'every coordinator runs this version';
       };
       for (const address of addresses) {

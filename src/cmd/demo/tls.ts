@@ -85,5 +85,5 @@ function contentsOf({ ca, cert, key }: DemoTls) {
 }
 
 export async function isReady(at: string, tls: DemoTls | undefined): Promise<boolean> {
-  return (await ask(at, '/readyz', {}, tls))?.status === 200;
+  return (await ask(at, '/readyz?node', {}, tls))?.status === 200;
 }

@@ -316,6 +316,33 @@ export function addWorkersFlag(command: Command): Command {
   );
 }
 
+/** Every view carries the zone of each member. */
+const zoneLengthMax = 63;
+
+function zoneName(text: string): string {
+  if (text.length <= zoneLengthMax && /^[!-~]+$/.test(text)) return text;
+  throw new InvalidArgumentError(
+    `1 to ${zoneLengthMax} printable ASCII characters without spaces are wanted.`,
+  );
+}
+
+/** For processes with a node. */
+export function addSpareFlags(command: Command): Command {
+  return command
+    .addOption(
+      flag(
+        '--spare',
+        'with --join: be a read replica, which enters the chain while that is shorter than `chain length`',
+      ).default(false),
+    )
+    .addOption(
+      flag(
+        '--zone <name>',
+        'failure domain; a spare from a zone that the chain lacks enters it first',
+      ).argParser(zoneName),
+    );
+}
+
 /** For addresses of clients over HTTP. */
 export function addPageFlags(command: Command): Command {
   return command

@@ -41,6 +41,8 @@ export interface NodeFlags
   readonly dataDir: string;
   readonly coordinators: readonly string[];
   readonly join: boolean;
+  readonly spare?: boolean;
+  readonly zone?: string;
 }
 
 export interface ProxyFlags extends TimingFlags, LimitFlags, TelemetryFlags, TlsFlags {

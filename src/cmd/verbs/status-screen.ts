@@ -13,6 +13,7 @@ export function statusScreen(report: StatusReport, details?: string): string {
     wrap(headline(report), ''),
     details ?? overview(report),
     ...report.problems.map((problem) => problemText(problem, report.nodes)),
+    ...report.advice.map((advice) => problemText(advice, [], 'Advice')),
   ];
   return `${blocks.map((block) => block.trimEnd()).join('\n\n')}\n`;
 }
@@ -24,16 +25,33 @@ function headline({ servers, nodes, problems }: StatusReport): string {
       : `${problems.length} problem${problems.length === 1 ? '' : 's'}`;
   const [all, what] = servers.length === 0 ? [nodes, 'nodes'] : [servers, 'servers'];
   const serving = all.filter((each) => each.state.toLowerCase() === 'serving');
-  return `${state}: ${serving.length} of ${all.length} ${what} serve.`;
+  const replicas = nodes.filter(({ role }) => role === 'replica');
+  const current = replicas.filter(({ replica }) => replica?.current);
+  const more =
+    replicas.length > 0 ? `; ${current.length} of ${replicas.length} replicas are current` : '';
+  return `${state}: ${serving.length} of ${all.length - replicas.length} ${what} serve${more}.`;
 }
 
 /** One row for each process. */
 function overview({ servers, nodes, coordinators, leader }: StatusReport): string {
-  const revisionOf = (id: string): string => nodes.find((n) => n.id === id)?.revision ?? '-';
+  const hasZones = nodes.some(({ zone }) => zone !== '');
+  const zoned = (text: string): readonly string[] => (hasZones ? [text || '-'] : []);
   const rows = [
-    ...servers.map(({ id, address, state, role, coordinator, version }) => {
-      const roles = [role, coordinator !== '' && coordinator === leader ? 'leader' : ''];
-      return [id, address, state, roles.filter(Boolean).join(', '), revisionOf(id), version];
+    ...servers.map(({ id, address, state, role, zone, coordinator, version }) => {
+      const node = nodes.find((n) => n.id === id);
+      const roles = [
+        node ? roleText(node) : role,
+        coordinator !== '' && coordinator === leader ? 'leader' : '',
+      ];
+      return [
+        id,
+        address,
+        state,
+        roles.filter(Boolean).join(', '),
+        revisionText(node),
+        version,
+        ...zoned(zone),
+      ];
     }),
     ...nodes
       .filter(({ id }) => !servers.some((server) => server.id === id))
@@ -41,9 +59,10 @@ function overview({ servers, nodes, coordinators, leader }: StatusReport): strin
         n.id,
         n.address,
         n.drained ? 'drained' : n.state.toLowerCase(),
-        n.role,
-        n.revision ?? '-',
+        roleText(n),
+        revisionText(n),
         n.version,
+        ...zoned(n.zone),
       ]),
     ...coordinators
       .filter(({ id }) => !servers.some((server) => server.coordinator === id))
@@ -56,6 +75,7 @@ function overview({ servers, nodes, coordinators, leader }: StatusReport): strin
     'ROLE',
     'REVISION',
     'VERSION',
+    ...zoned('ZONE'),
   ];
   const whole = table(header, rows);
   if (whole.split('\n').every((line) => columnsIn(line) <= width)) return whole;
@@ -63,11 +83,21 @@ function overview({ servers, nodes, coordinators, leader }: StatusReport): strin
   return table(narrow(header), rows.map(narrow));
 }
 
+function roleText({ role, replica }: NodeRow): string {
+  return role === 'replica' && replica?.source ? `replica of ${replica.source}` : role;
+}
+
+function revisionText(node: NodeRow | undefined): string {
+  const lag = node?.role === 'replica' && node.lag ? ` (lag ${node.lag})` : '';
+  return `${node?.revision ?? '-'}${lag}`;
+}
+
 function problemText(
   { kind, id, message, steps, passing }: Problem,
   nodes: readonly NodeRow[],
+  label = passing ? 'Passing' : 'Problem',
 ): string {
-  const lines = [wrap(`${passing ? 'Passing' : 'Problem'}: ${message}.`, '')];
+  const lines = [wrap(`${label}: ${message}.`, '')];
   const joining = nodes.find((node) => kind === 'node-joining' && node.id === id);
   if (joining !== undefined) lines.push(progress(joining));
   for (const { text, command, irreversible } of steps) {

@@ -112,6 +112,7 @@ function print({ report, table: text }: Seen, { watch, wide, output }: StatusFla
   }
   process.stdout.write(`${headline(report)}\n\n${text}`);
   for (const { message, command } of report.problems) say(`problem: ${message}: ${command}`);
+  for (const { message, command } of report.advice) say(`advice: ${message}: ${command}`);
 }
 
 function headline({ epoch, term, leader, healthy, problems }: StatusReport): string {
@@ -134,8 +135,17 @@ function nodesTable({ nodes }: StatusReport): string {
     'STAGED',
   ];
   const shown = (value: string | number | null): string => (value === null ? '-' : String(value));
+  // These columns come last and only if they are used, since scripts count the others.
+  const hasMore = nodes.some(({ zone, spare }) => zone !== '' || spare);
   return table(
-    [...header, 'READ LEASE', 'INCARNATION', 'SINCE', 'VERSION'],
+    [
+      ...header,
+      'READ LEASE',
+      'INCARNATION',
+      'SINCE',
+      'VERSION',
+      ...(hasMore ? ['ZONE', 'SOURCE'] : []),
+    ],
     nodes.map((n) => [
       ...[
         n.id,
@@ -148,6 +158,7 @@ function nodesTable({ nodes }: StatusReport): string {
         shown(n.lag),
       ],
       ...[shown(n.stagedKeys), readLeaseOf(n.readLeaseMs), n.incarnation, n.since, n.version],
+      ...(hasMore ? [n.zone || '-', n.replica?.source || '-'] : []),
     ]),
   );
 }

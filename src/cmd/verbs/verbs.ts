@@ -301,7 +301,7 @@ export function add(
   flags: ChangeFlags & { readonly spare?: boolean },
 ): Promise<number> {
   const { spare = false } = flags;
-  const when = spare ? 'when it runs and the chain is too short' : 'when it runs';
+  const when = spare ? 'when that is too short, and is a read replica until then' : 'when it runs';
   const done = `${id} was added: it joins the chain ${when}`;
   return change(flags, done, (client, options) =>
     client.addMember(id, address, { ...options, spare }),
@@ -309,7 +309,7 @@ export function add(
 }
 
 export function length(length: number, flags: ChangeFlags): Promise<number> {
-  const done = length === 0 ? 'spares wait' : `spares fill the chain up to ${length}`;
+  const done = length === 0 ? 'no spare steps in' : `spares fill the chain up to ${length}`;
   return change(flags, done, (client, options) => client.setChainLength(length, options));
 }
 
