@@ -1,4 +1,5 @@
 import t from 'tap';
+import { replicasBySource } from '../../src/console/model/replicas.js';
 import {
   happeningsOf,
   lanesOf,
@@ -86,4 +87,36 @@ t.test('a lane shows each time in which a node did not change', async (t) => {
       ],
     },
   ]);
+});
+
+function replica(id: string, source: string): Node {
+  return { id, state: 'WAITING', role: 'replica', spare: true, replica: { current: true, source } };
+}
+
+t.test(
+  'a spare has a lane only if it was in the chain, and leaves it without a loss',
+  async (t) => {
+    const samples = [
+      sample(0, '3', head, { id: 'r', role: 'tail', spare: true }, replica('s', 'a')),
+      sample(500, '4', head, replica('r', 'a'), replica('s', 'a')),
+    ];
+    t.same(
+      lanesOf(samples).map(({ id }) => id),
+      ['a', 'r'],
+    );
+    t.same(
+      happeningsOf(samples).map(({ text }) => text),
+      ['r, the tail, is now a read replica'],
+    );
+  },
+);
+
+t.test('replicas hang off the member at which their feed begins', async (t) => {
+  const sources = { r10: 'r9', r9: 'b', x: 'y', y: 'x', z: '' };
+  const spares = Object.entries(sources).map(([id, source]) => replica(id, source));
+  const groups = replicasBySource(sample(0, '3', head, tail, ...spares).report?.nodes ?? []);
+  t.same(
+    [...groups].map(([source, all]) => `${source}: ${all.map(({ id }) => id)}`),
+    ['b: r9,r10', ': x,y,z'],
+  );
 });

@@ -1,4 +1,5 @@
 import type { NodeRow, StatusReport } from '../../proxy/status.js';
+import { isOutsideSpare } from './replicas.js';
 
 /* The last minutes of the chain, from a row of answers to GET /v1/status. */
 
@@ -9,7 +10,7 @@ export interface Sample {
   readonly report: StatusReport | undefined;
 }
 
-export type Phase = 'serves' | 'silent' | 'joins' | 'out' | 'unknown';
+export type Phase = 'serves' | 'silent' | 'joins' | 'replica' | 'out' | 'unknown';
 
 /** A time in which a node did not change. */
 export interface Stretch {
@@ -44,7 +45,8 @@ export interface Happening {
 /** Milliseconds without a heartbeat after which the console calls a node silent. */
 const silentMs = 600;
 
-export function phaseOf({ state, silentMs: silence }: NodeRow): Phase {
+export function phaseOf({ state, role, silentMs: silence }: NodeRow): Phase {
+  if (role === 'replica') return 'replica';
   if (state === 'SERVING') return silence !== null && silence > silentMs ? 'silent' : 'serves';
   return state === 'JOINING' || state === 'SYNCING' ? 'joins' : 'out';
 }
@@ -57,8 +59,10 @@ export function turningPoints(samples: readonly Sample[]): readonly Sample[] {
   return samples.filter((_, at) => shapes[at] !== shapes[at - 1] || shapes[at] !== shapes[at + 1]);
 }
 
+/** A spare that stayed outside the chain has no lane: there may be dozens. */
 export function lanesOf(samples: readonly Sample[]): readonly Lane[] {
-  const ids = new Set(samples.flatMap(({ report }) => report?.nodes.map(({ id }) => id) ?? []));
+  const nodes = samples.flatMap(({ report }) => report?.nodes ?? []);
+  const ids = new Set(nodes.filter((node) => !isOutsideSpare(node)).map(({ id }) => id));
   return [...ids].sort().map((id) => ({ id, stretches: stretchesOf(id, samples) }));
 }
 
@@ -106,7 +110,12 @@ function evictionIn(
 ): WriteGap | undefined {
   const lost = before.report.nodes.find(({ id, state }) => {
     const now = nodes.find((node) => node.id === id);
-    return state === 'SERVING' && now?.state !== 'SERVING' && now?.drained === false;
+    return (
+      state === 'SERVING' &&
+      now?.state !== 'SERVING' &&
+      now?.drained === false &&
+      now.role !== 'replica'
+    );
   });
   return lost && { from: before.at - (lost.silentMs ?? 0), to: undefined, lost: lost.id };
 }
@@ -152,8 +161,13 @@ function changeOf(id: string, before: Stretch, now: Stretch): Happening | undefi
       return { at, id, text: `${id}${was} is silent`, tone: 'bad' };
     case 'joins':
       return { at, id, text: `${id} catches up`, tone: 'plain' };
-    default:
-      return { at, id, text: `${id}${was} was evicted from the chain`, tone: 'bad' };
+    case 'replica':
+      return { at, id, text: `${id}${was} is now a read replica`, tone: 'plain' };
+    default: {
+      const what =
+        before.phase === 'replica' ? 'is no read replica any more' : 'was evicted from the chain';
+      return { at, id, text: `${id}${was} ${what}`, tone: 'bad' };
+    }
   }
 }
 

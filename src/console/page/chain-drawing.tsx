@@ -1,9 +1,11 @@
 import type { CoordinatorRow, NodeRow, StatusReport } from '../../proxy/status.js';
+import { isOutsideSpare, replicasBySource } from '../model/replicas.js';
 import { phaseOf, secondsOf } from '../model/time-line.js';
 import { clockText, numberText } from './numbers.js';
+import { linkTo } from './place.js';
 import { useWidth } from './width.js';
 
-/* The chain, head to tail, with the nodes outside of it and the coordinators. */
+/* The chain, head to tail, with its replicas, the nodes outside of it and the coordinators. */
 
 const card = { height: 118, least: 168, most: 420, gap: 52 };
 const between = 34;
@@ -24,7 +26,9 @@ export function ChainDrawing({
   readonly isBusy: boolean;
 }) {
   const { ref, width } = useWidth<HTMLDivElement>();
-  const { nodes, coordinators } = status;
+  const { coordinators } = status;
+  const nodes = status.nodes.filter((node) => !isOutsideSpare(node));
+  const replicas = replicasBySource(status.nodes);
   const isRow = nodes.length * (card.least + card.gap) - card.gap <= width;
   const size = isRow
     ? (width - (nodes.length - 1) * card.gap) / Math.max(1, nodes.length)
@@ -48,6 +52,16 @@ export function ChainDrawing({
           ))}
         </svg>
       )}
+      <div class={isRow ? 'feeds row' : 'feeds'} style={{ columnGap: `${card.gap}px` }}>
+        {nodes.map(({ id }, index) => (
+          <div key={id}>
+            {nodes.findIndex((node) => node.id === id) === index && (
+              <Replicas source={id} replicas={replicas.get(id)} />
+            )}
+          </div>
+        ))}
+      </div>
+      <Replicas source="" replicas={replicas.get('')} />
       <Coordinators coordinators={coordinators} />
     </div>
   );
@@ -110,6 +124,35 @@ function NodeCard({ node, width }: { readonly node: NodeRow; readonly width: num
   );
 }
 
+function Replicas({
+  source,
+  replicas,
+}: {
+  readonly source: string;
+  readonly replicas: readonly NodeRow[] | undefined;
+}) {
+  if (replicas === undefined) return null;
+  return (
+    <div class="replicas">
+      <h2>{source === '' ? 'Spares without a feed' : `Replicas of ${source}`}</h2>
+      <ul>
+        {replicas.map((node) => (
+          <li key={node.id} class={node.replica?.current ? '' : node.role === '' ? 'out' : 'joins'}>
+            <a href={linkTo('servers', { id: node.id })}>{node.id}</a>{' '}
+            <small>{replicaText(node, source)}</small>
+          </li>
+        ))}
+      </ul>
+    </div>
+  );
+}
+
+function replicaText({ role, drained, replica, lag }: NodeRow, source: string): string {
+  if (role === '') return drained ? 'drained' : 'down';
+  const via = replica?.source && replica.source !== source ? `, via ${replica.source}` : '';
+  return `${replica?.current ? `lag ${numberText(lag ?? 0)}` : 'not current'}${via}`;
+}
+
 function leaseText({ readLeaseMs }: NodeRow): string {
   if (readLeaseMs === null) return '–';
   // A node that is alone needs no promise of others.
@@ -122,7 +165,6 @@ function roleText(node: NodeRow): string {
   if (phase === 'silent') return `silent ${secondsOf(node.silentMs ?? 0)}`;
   if (phase === 'serves') return node.role === 'only' ? 'head and tail' : node.role;
   if (node.drained) return 'drained';
-  if (node.spare) return 'spare';
   return phase === 'joins' ? 'catches up' : node.state.toLowerCase();
 }
 

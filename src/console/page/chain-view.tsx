@@ -18,6 +18,9 @@ export function ChainView() {
   const before = samples.value.at(-2)?.report;
   const isBusy = before !== undefined && newestRevision(before) < newestRevision(status);
   const serving = status.nodes.filter(({ state }) => state === 'SERVING').length;
+  const current = status.nodes.filter(
+    ({ role, replica }) => role === 'replica' && replica?.current,
+  ).length;
   return (
     <>
       {trouble.value !== '' && (
@@ -28,12 +31,14 @@ export function ChainView() {
       <section aria-label="Chain">
         <p class="lead">
           {countText(serving, status.servers.length > 0 ? 'server' : 'node')}{' '}
-          {serving === 1 ? 'serves' : 'serve'} revision <b>{numberText(newestRevision(status))}</b>{' '}
-          in epoch <b>{numberText(status.epoch)}</b>
+          {current > 0 && `and ${countText(current, 'replica')} `}
+          {serving + current === 1 ? 'serves' : 'serve'} revision{' '}
+          <b>{numberText(newestRevision(status))}</b> in epoch <b>{numberText(status.epoch)}</b>
         </p>
         <ChainDrawing status={status} isBusy={isBusy} />
       </section>
       <Problems problems={status.problems} />
+      <Problems problems={status.advice} title="Advice" />
       <TimeLine samples={samples.value} />
       <Traffic rates={rates.value} samples={samples.value} />
     </>

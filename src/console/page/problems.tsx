@@ -2,14 +2,20 @@ import type { Problem } from '../../proxy/problems.js';
 import { CopyButton } from './copy-button.js';
 import { Message } from './message.js';
 
-export function Problems({ problems }: { readonly problems: readonly Problem[] }) {
+export function Problems({
+  problems,
+  title,
+}: {
+  readonly problems: readonly Problem[];
+  readonly title?: string;
+}) {
   if (problems.length === 0) return null;
   return (
     <section class="problems">
-      <h2>What to repair</h2>
+      <h2>{title ?? 'What to repair'}</h2>
       <ul>
         {problems.map(({ kind, id, message, steps, passing }) => (
-          <li key={`${kind} ${id}`} class={passing ? 'passing' : ''}>
+          <li key={`${kind} ${id}`} class={passing || title !== undefined ? 'passing' : ''}>
             <p>
               {id !== '' && message.startsWith(`${id} `) ? message : <Message text={message} />}
             </p>

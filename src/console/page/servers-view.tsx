@@ -43,6 +43,8 @@ function Server({ node, status }: { readonly node: NodeRow; readonly status: Sta
           'In this state for':
             since === '' ? undefined : durationText(Math.max(0, Date.now() - Date.parse(since))),
           'Chain role': node.role || undefined,
+          'Fed by': node.replica?.source || undefined,
+          Zone: node.zone || undefined,
           Coordinator: coordinator && (coordinator.answered ? coordinator.role : 'no answer'),
           'Peer address': node.address,
           Version: node.version || undefined,
