@@ -22,7 +22,8 @@ groups:
           description: "No node is a serving member of the chain: reads and writes are refused."
           runbook: docs/operations.md#noservingnode
       - alert: NodeNotServing
-        expr: "keychaindb_serving != 1"
+        # A member that was evicted for slowness answers reads, too: MemberSlow reports it.
+        expr: "keychaindb_serving != 1 unless keychaindb_replica_current == 1"
         for: 2m
         labels:
           severity: warning
@@ -30,6 +31,15 @@ groups:
           summary: "{{ $labels.id }} does not serve"
           description: "{{ $labels.id }} runs and has not served for 2 minutes."
           runbook: docs/operations.md#nodenotserving
+      - alert: ReplicaLags
+        expr: "keychaindb_replica_lag_seconds > 1"
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "replica {{ $labels.id }} is {{ $value | humanizeDuration }} behind"
+          description: "Strong reads at {{ $labels.id }} wait or go to other nodes, and its watches are late."
+          runbook: docs/operations.md#replicalags
       - alert: ProcessDown
         expr: 'up{job=~"keychaindb.*"} == 0'
         for: 30s

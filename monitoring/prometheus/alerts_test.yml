@@ -54,6 +54,32 @@ tests:
               summary: node-2 does not serve
               description: node-2 runs and has not served for 2 minutes.
               runbook: docs/operations.md#nodenotserving
+  - name: a current replica, and one that lags
+    interval: 5s
+    input_series:
+      - series: 'keychaindb_serving{role="node",id="node-4"}'
+        values: "0x40"
+      - series: 'keychaindb_replica_current{role="node",id="node-4"}'
+        values: "1x40"
+      - series: 'keychaindb_replica_lag_seconds{role="node",id="node-4"}'
+        values: "0x40"
+      - series: 'keychaindb_replica_lag_seconds{role="node",id="node-5"}'
+        values: "3x40"
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: NodeNotServing
+        exp_alerts: []
+      - eval_time: 3m
+        alertname: ReplicaLags
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              role: node
+              id: node-5
+            exp_annotations:
+              summary: replica node-5 is 3s behind
+              description: Strong reads at node-5 wait or go to other nodes, and its watches are late.
+              runbook: docs/operations.md#replicalags
   - name: a read lease that ran out at a member
     interval: 5s
     input_series:
