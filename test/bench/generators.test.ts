@@ -129,7 +129,7 @@ t.test('messages of etcd are those of its .proto', async (t) => {
   t.same([...etcd.put('k', Uint8Array.of(1, 2))], [10, 1, 107, 18, 2, 1, 2]);
   // RangeResponse { header { revision: 5 }, kvs { key: "k", mod_revision: 5, value: "v" }, count: 1 }
   const answer = Uint8Array.of(10, 2, 24, 5, 18, 8, 10, 1, 107, 24, 5, 42, 1, 118, 32, 1);
-  t.same(etcd.found(answer), { value: Uint8Array.of(118), isDirty: false });
-  t.same(etcd.found(Uint8Array.of(10, 2, 24, 5)), { value: undefined, isDirty: false });
-  t.equal(GetRequest.decode(keychaindb.get('k', 'node-3')).node, 'node-3');
+  t.same(etcd.found(answer), Uint8Array.of(118));
+  t.same(etcd.found(Uint8Array.of(10, 2, 24, 5)), undefined);
+  t.same([...GetRequest.decode(keychaindb.get('k')).key], [107]);
 });

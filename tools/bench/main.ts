@@ -27,10 +27,12 @@ const { values, positionals } = parseArgs({
     keys: { type: 'string', default: '20000' },
     workers: { type: 'string', default: '2' },
     node: { type: 'string', default: process.execPath },
-    share: { type: 'string', default: '0.2' },
+    share: { type: 'string', default: '0.15' },
+    'data-mb': { type: 'string', default: '1000' },
+    only: { type: 'string' },
+    chart: { type: 'string' },
     watchers: { type: 'string', default: '10000' },
     leases: { type: 'string', default: '100000' },
-    'soak-minutes': { type: 'string', default: '10' },
     'growth-keys': { type: 'string', default: '1000000' },
     loads: { type: 'string' },
     all: { type: 'boolean', default: false },
@@ -39,6 +41,7 @@ const { values, positionals } = parseArgs({
   },
 });
 
+const stopping = new AbortController();
 const settings: Settings = {
   rounds: Number(values.rounds),
   warmUps: Number(values['warm-ups']),
@@ -50,12 +53,15 @@ const settings: Settings = {
   workers: Number(values.workers),
   node: values.node,
   share: Number(values.share),
+  dataMb: Number(values['data-mb']),
+  only: values.only?.split(','),
+  chart: values.chart,
   watchers: Number(values.watchers),
   leases: Number(values.leases),
-  soakMinutes: Number(values['soak-minutes']),
   growthKeys: Number(values['growth-keys']),
   loads: values.loads?.split(','),
   profiles: values.profiles,
+  signal: stopping.signal,
   say: (text) => {
     process.stderr.write(`${text}\n`);
   },
@@ -63,7 +69,6 @@ const settings: Settings = {
 
 const began = performance.now();
 const found: Found[] = [];
-let isStopping = false;
 process.once('SIGINT', () => void interrupted());
 process.once('SIGTERM', () => void interrupted());
 
@@ -77,10 +82,10 @@ async function run(): Promise<void> {
       process.stdout.write(`${markdown(part)}\n`);
     };
     const parts = chosen(positionals, values.all);
-    const failed = await runParts(parts, settings, show, () => !isStopping);
+    const failed = await runParts(parts, settings, show);
     if (failed.length > 0) process.exitCode = 1;
   } catch (error) {
-    if (!isStopping) {
+    if (!stopping.signal.aborted) {
       process.stderr.write(`${error instanceof Error ? (error.stack ?? error.message) : error}\n`);
       process.exitCode = 1;
     }
@@ -107,7 +112,7 @@ async function ended(): Promise<void> {
 }
 
 async function interrupted(): Promise<void> {
-  isStopping = true;
+  stopping.abort();
   await ended();
   // Operations under way fail now, and remove their folders.
   await Promise.race([running, new Promise((resolve) => setTimeout(resolve, 2_000))]);

@@ -12,8 +12,7 @@ const timeoutMs = 20_000;
 
 /** Runs one operation; rejects with the code of the refusal. */
 interface Asker {
-  /** True if the tail was asked. */
-  read(index: number): Promise<boolean>;
+  read(index: number): Promise<unknown>;
   write(index: number, value: Uint8Array): Promise<unknown>;
   close(): void;
 }
@@ -61,12 +60,7 @@ async function fill({ keys }: DriverPlan, asker: Asker, value: Uint8Array): Prom
 async function measured(plan: DriverPlan, asker: Asker, value: Uint8Array): Promise<DriverReport> {
   const choose = chooser(plan.keys.choice, plan.keys.count, Math.random);
   const all = new Latencies();
-  const [reading, writing, dirty, failing] = Array.from({ length: 4 }, () => new Latencies()) as [
-    Latencies,
-    Latencies,
-    Latencies,
-    Latencies,
-  ];
+  const [reading, writing] = [new Latencies(), new Latencies()];
   const codes: Record<string, number> = {};
   let failed = 0;
   /** @param due time from which the latency counts */
@@ -74,18 +68,14 @@ async function measured(plan: DriverPlan, asker: Asker, value: Uint8Array): Prom
     const reads = plan.readPart >= 1 || Math.random() < plan.readPart;
     const index = choose();
     try {
-      const isDirty = reads
-        ? await asker.read(index)
-        : await asker.write(index, value).then(() => false);
+      await (reads ? asker.read(index) : asker.write(index, value));
       const took = performance.now() - due;
       all.add(took);
-      if (isDirty) dirty.add(took);
       (reads ? reading : writing).add(took);
     } catch (error) {
       const code = error instanceof Refused ? error.code : String(error);
       codes[code] = (codes[code] ?? 0) + 1;
       failed += 1;
-      failing.add(performance.now() - due);
     }
   };
   const cpuBefore = process.cpuUsage();
@@ -108,26 +98,19 @@ async function measured(plan: DriverPlan, asker: Asker, value: Uint8Array): Prom
       latency: all.latency,
       readLatency,
       writeLatency,
-      dirtyLatency: dirty.latency,
-      failedLatency: failing.latency,
       reads: readLatency.count,
       writes: writeLatency.count,
     },
   };
 }
 
-function throughClient({ addresses, node }: DriverPlan): Asker {
+function throughClient({ addresses }: DriverPlan): Asker {
   const client = connect({ endpoints: addresses, timeoutMs, spreadReads: false });
   const refused = (error: unknown): never => {
     throw new Refused(error instanceof KeychainError ? error.reason : String(error));
   };
   return {
-    read: async (index) => {
-      const found = await client
-        .get(keyOf(index), node === undefined ? {} : { node })
-        .catch(refused);
-      return found?.served?.askedTail === true;
-    },
+    read: (index) => client.get(keyOf(index)).catch(refused),
     write: (index, value) => client.put(keyOf(index), value).catch(refused),
     close: () => client.close(),
   };
@@ -137,7 +120,7 @@ function throughClient({ addresses, node }: DriverPlan): Asker {
 type Ask = (path: string, message: Uint8Array) => Promise<Buffer>;
 
 function throughGrpc(plan: DriverPlan): Asker {
-  const { through, addresses, connections, valueBytes, node } = plan;
+  const { through, addresses, connections, valueBytes } = plan;
   const system = through === 'etcd' ? 'etcd' : 'keychaindb';
   const protocol = protocols[system];
   const clients = Array.from(
@@ -173,11 +156,10 @@ function throughGrpc(plan: DriverPlan): Asker {
   };
   return {
     read: async (index) => {
-      const answer = await ask(protocol.getPath, protocol.get(keyOf(index), node));
+      const answer = await ask(protocol.getPath, protocol.get(keyOf(index)));
       // Every key was written with a value of this size, so a read of another size is wrong.
-      const { value, isDirty } = protocol.found(answer);
-      if (value?.byteLength !== valueBytes) throw new Refused('WRONG_VALUE');
-      return isDirty;
+      const found = protocol.found(answer);
+      if (found?.byteLength !== valueBytes) throw new Refused('WRONG_VALUE');
     },
     write: (index, value) => ask(protocol.putPath, protocol.put(keyOf(index), value)),
     close: () => {

@@ -23,8 +23,6 @@ export interface DriverPlan {
   readonly fill?: string;
   /** Writes every key once, before anything else. */
   readonly fills?: boolean;
-  /** Reads ask this node (GetRequest.node). */
-  readonly node?: string;
 }
 
 export type DriverReport =
@@ -65,17 +63,4 @@ export async function drive(
     running.delete(child);
     child.kill('SIGKILL');
   }
-}
-
-/** Runs a client and kills it (SIGKILL) in the middle of its work. */
-export async function vanish(plan: DriverPlan, afterMs: number, execPath: string): Promise<void> {
-  const child = fork(worker, [], { execPath });
-  running.add(child);
-  child.once('message', () => child.send('go'));
-  child.send({ ...plan, warmUpSeconds: 0 });
-  await new Promise((resolve) => setTimeout(resolve, afterMs));
-  const exited = once(child, 'exit');
-  child.kill('SIGKILL');
-  await exited;
-  running.delete(child);
 }

@@ -13,10 +13,6 @@ export interface Generated {
   /** Reads and writes apart, if the generator tells them apart. */
   readonly readLatency?: Latency;
   readonly writeLatency?: Latency;
-  /** Latency of reads for which the tail was asked. */
-  readonly dirtyLatency?: Latency;
-  /** Latency of refusals. */
-  readonly failedLatency?: Latency;
   readonly reads?: number;
   readonly writes?: number;
 }

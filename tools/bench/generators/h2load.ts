@@ -11,7 +11,8 @@ export interface H2loadPlan {
   /** host:port; one h2load for each, side by side. */
   readonly addresses: readonly string[];
   readonly path: string;
-  readonly message: Uint8Array;
+  /** One message, or one for each address. */
+  readonly message: Uint8Array | readonly Uint8Array[];
   /** Total over all addresses. */
   readonly connections: number;
   /** Calls in flight on each connection. */
@@ -24,11 +25,12 @@ export interface H2loadPlan {
 export async function h2load(plan: H2loadPlan): Promise<Generated> {
   const dir = await mkdtemp(join(tmpdir(), 'keychaindb-h2load-'));
   try {
-    const body = join(dir, 'body');
-    await writeFile(body, grpcFrame(plan.message));
+    const messages = plan.message instanceof Uint8Array ? [plan.message] : plan.message;
+    const bodyOf = (i: number): string => join(dir, `${i % messages.length}`);
+    await Promise.all(messages.map((message, i) => writeFile(bodyOf(i), grpcFrame(message))));
     const connections = spread(plan.connections, plan.addresses.length);
     const [outputs, cpuMs] = await runTools(
-      plan.addresses.map((address, i) => h2loadLine(plan, address, connections[i] ?? 1, body)),
+      plan.addresses.map((address, i) => h2loadLine(plan, address, connections[i] ?? 1, bodyOf(i))),
     );
     return { ...together(outputs.map(h2loadReport)), cpuMs };
   } finally {

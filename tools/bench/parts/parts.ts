@@ -36,19 +36,15 @@ export function chosen(names: readonly string[], all: boolean): readonly string[
   return names.length === 0 ? ['etcd'] : partNames.filter((name) => names.includes(name));
 }
 
-/**
- * Runs parts one after the other. A failed part doesn't stop the others: its error is printed, and its name returned.
- * @param goesOn false: no further part begins
- */
+/** Runs parts one after the other. A failed part doesn't stop the others: its error is printed, and its name returned. */
 export async function runParts(
   names: readonly string[],
   settings: Settings,
   show: (found: Found) => void,
-  goesOn: () => boolean,
 ): Promise<readonly string[]> {
   const failed: string[] = [];
   for (const [name, part] of Object.entries(parts)) {
-    if (!names.includes(name) || !goesOn()) continue;
+    if (!names.includes(name) || settings.signal.aborted) continue;
     try {
       const found = part(settings);
       if (found instanceof Promise) show(await found);

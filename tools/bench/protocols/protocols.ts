@@ -6,21 +6,14 @@ import { field } from './fields.js';
 export interface Protocol {
   readonly getPath: string;
   readonly putPath: string;
-  /** `node`: the node that must answer, if the system supports this. */
-  get(key: string, node?: string): Uint8Array;
+  get(key: string): Uint8Array;
   put(key: string, value: Uint8Array): Uint8Array;
-  found(answer: Uint8Array): FoundValue;
+  /** The value in the answer to `get`; undefined if the key is absent. */
+  found(answer: Uint8Array): Uint8Array | undefined;
   readonly http: {
     readonly read: HttpShape;
     readonly write: HttpShape;
   };
-}
-
-export interface FoundValue {
-  /** Undefined if the key is absent. */
-  readonly value: Uint8Array | undefined;
-  /** Whether the tail was asked. */
-  readonly isDirty: boolean;
 }
 
 /** A request over HTTP; `KEY` stands for the key, `VALUE` for the value in base64. */
@@ -37,13 +30,10 @@ export const protocols: Readonly<Record<ProtocolName, Protocol>> = {
   keychaindb: {
     getPath: '/keychaindb.v1.KV/Get',
     putPath: '/keychaindb.v1.KV/Put',
-    get: (key, node = '') => GetRequest.encode({ key: Buffer.from(key), node }).finish(),
+    get: (key) => GetRequest.encode({ key: Buffer.from(key), node: '' }).finish(),
     put: (key, value) =>
       PutRequest.encode({ key: Buffer.from(key), value, request: undefined }).finish(),
-    found: (answer) => {
-      const { value, served } = GetResponse.decode(answer);
-      return { value, isDirty: served?.askedTail === true };
-    },
+    found: (answer) => GetResponse.decode(answer).value,
     http: {
       read: { method: 'GET', path: '/v1/keys/KEY', body: '', isKeyBase64: false },
       write: {
@@ -63,7 +53,7 @@ export const protocols: Readonly<Record<ProtocolName, Protocol>> = {
       new BinaryWriter().uint32(10).bytes(Buffer.from(key)).uint32(18).bytes(value).finish(),
     found: (answer) => {
       const kv = field(answer, 2);
-      return { value: kv === undefined ? undefined : field(kv, 5), isDirty: false };
+      return kv === undefined ? undefined : field(kv, 5);
     },
     http: {
       read: { method: 'POST', path: '/v3/kv/range', body: '{"key":"KEY"}', isKeyBase64: true },

@@ -2,8 +2,11 @@ import { existsSync } from 'node:fs';
 import { mkdir, rmdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** A period short enough that a capped process is never still for as long as a read lease. */
-const periodMicros = 10_000;
+/**
+ * A capped process stands still for the rest of each period, so the period is far below a read lease. A shorter one gains
+ * nothing: the kernel stops a busy process at its next tick, often after 4 ms, and the process then pays for the excess.
+ */
+const periodMicros = 25_000;
 
 /** Functions that release the caps in force. */
 const releases = new Set<() => Promise<void>>();
@@ -13,18 +16,18 @@ export async function endCaps(): Promise<void> {
 }
 
 /**
- * Gives each process the same share of one CPU, by a cgroup (version 2, or the cpu controller of version 1). Returns
- * undefined if this machine allows no cgroups.
+ * Gives each process the same share of one CPU, by a cgroup (version 2, or the cpu controller of version 1). Returns the
+ * function that lifts the caps. Rejects if this process may make no cgroups.
  */
 export async function capEach(
   pids: readonly number[],
   share: number,
-): Promise<(() => Promise<void>) | undefined> {
+): Promise<() => Promise<void>> {
   const root = ['/sys/fs/cgroup/cpu', '/sys/fs/cgroup'].find(
     (dir) =>
       existsSync(join(dir, 'cpu.cfs_quota_us')) || existsSync(join(dir, 'cgroup.controllers')),
   );
-  if (root === undefined) return undefined;
+  if (root === undefined) throw new Error('the cap needs cgroups, and this machine has none');
   const made: { readonly dir: string; readonly pid: number }[] = [];
   const release = async (): Promise<void> => {
     releases.delete(release);
@@ -48,8 +51,8 @@ export async function capEach(
       await writeFile(join(dir, 'cgroup.procs'), `${pid}`);
     }
     return release;
-  } catch {
+  } catch (error) {
     await release();
-    return undefined;
+    throw new Error(`the cap needs the right to make cgroups in ${root}: ${error}`);
   }
 }

@@ -21,7 +21,16 @@ export class Keychaindb implements System {
   }
 
   get proxy(): Door {
-    return this.#door('keychaindb, proxy', 'proxy');
+    const asked = this.lab.of('proxy');
+    const http = asked.map((proxy) => proxy.http);
+    return {
+      name: 'keychaindb, proxy',
+      protocol: 'keychaindb',
+      grpc: asked.map(({ grpc }) => grpc),
+      http,
+      processes: this.processes,
+      counts: () => proxyCounts(http),
+    };
   }
 
   /** The server with the head of the chain: its writes need no hop, as those at the leader of etcd. */
@@ -29,11 +38,6 @@ export class Keychaindb implements System {
     const { members } = await this.lab.serving(this.lab.of('node').map(({ id }) => id));
     const { grpc, http } = this.lab.named(members[0]?.id ?? '');
     return { ...this.proxy, name: 'keychaindb, head', grpc: [grpc], http: [http] };
-  }
-
-  /** Reads at every node in turn: a node's KV answers Get itself. */
-  get nodes(): Door {
-    return this.#door('keychaindb, nodes', 'node');
   }
 
   /** Kills the tail, and resolves when it serves again. */
@@ -53,30 +57,14 @@ export class Keychaindb implements System {
     await lab.until(`${id} serves again`, isBack, restartMs);
   }
 
-  #door(name: string, role: 'proxy' | 'node'): Door {
-    const asked = this.lab.of(role);
-    return {
-      name,
-      protocol: 'keychaindb',
-      grpc: asked.map(({ grpc }) => grpc),
-      http: asked.map(({ http }) => http),
-      processes: this.processes,
-      counts: () => counted(asked, role),
-    };
-  }
-
   stop(): Promise<void> {
     return this.lab.stop();
   }
 }
 
 /** A server counts a request twice: as a proxy, and as a node. */
-async function counted(asked: readonly LabProcess[], role: string): Promise<Counts> {
-  const texts = await Promise.all(asked.map(({ http }) => metricsText(http)));
-  return countsOf(
-    texts,
-    'keychaindb_requests_total',
-    'code',
-    new RegExp(`(?=.*role="${role}").*verb="(get|put|range|txn)"`),
-  );
+export async function proxyCounts(addresses: readonly string[]): Promise<Counts> {
+  const texts = await Promise.all(addresses.map((address) => metricsText(address)));
+  const only = /(?=.*role="proxy").*verb="(get|put|range|txn)"/;
+  return countsOf(texts, 'keychaindb_requests_total', 'code', only);
 }

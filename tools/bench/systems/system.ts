@@ -41,7 +41,7 @@ export async function readBack(door: Door, key: string): Promise<Uint8Array | un
   const protocol = protocolOf(door);
   const [address = ''] = door.grpc;
   const answer = await unary(address, protocol.getPath, protocol.get(key));
-  return protocol.found(answer).value;
+  return protocol.found(answer);
 }
 
 /** One call on a connection of its own. */

@@ -34,7 +34,6 @@ export async function trial(
   const counts = difference(countsAfter, countsBefore);
   const { OK: answers = 0, ...rest } = counts;
   const ok = generated.operations ?? answers;
-  // When a generator ends, it cancels the calls in flight.
   const refused = Object.fromEntries(Object.entries(rest).filter(([code]) => !isCutOff(code)));
   if (ok === 0) throw new Error(`${door.name} answered nothing: ${JSON.stringify(refused)}`);
   const cpu = difference(cpuAfter, cpuBefore);
@@ -56,7 +55,8 @@ export async function trial(
   };
 }
 
-function isCutOff(code: string): boolean {
+/** When a generator ends, it cancels the calls in flight. */
+export function isCutOff(code: string): boolean {
   return /^cancell?ed$/i.test(code);
 }
 

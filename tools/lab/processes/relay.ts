@@ -14,6 +14,8 @@ export class RelayedConnection {
   isEnded = false;
   /** The chance that a packet is lost: it and all after it wait for the retransmission. */
   lossChance = 0;
+  /** Milliseconds for which data waits here, in each direction. Lowering it while data waits would reorder the data. */
+  delayMs = 0;
 
   constructor(dialer: Socket, server: Socket) {
     this.fromPort = dialer.remotePort ?? 0;
@@ -22,7 +24,7 @@ export class RelayedConnection {
       [dialer, server],
       [server, dialer],
     ] as const) {
-      from.on('data', (data: Buffer) => {
+      const pass = (data: Buffer): void => {
         if (Math.random() < this.lossChance) {
           to.cork();
           setTimeout(() => to.uncork(), retransmissionMs);
@@ -32,6 +34,10 @@ export class RelayedConnection {
         to.once('drain', () => {
           if (!this.#isHeld) from.resume();
         });
+      };
+      from.on('data', (data: Buffer) => {
+        if (this.delayMs > 0) setTimeout(pass, this.delayMs, data);
+        else pass(data);
       });
       from.setNoDelay();
       from.on('error', () => undefined);
