@@ -13,7 +13,7 @@ const long = [
   /^integration\/(beside-etcd|beside-etcd-api|import|jaeger|packaging)$/,
   /^integration\/(upgrade|upgrade-to-servers|mixed-versions)$/,
   /^integration\/(compare|coordinator-group|coordinators|failover|log-tools|operator|ranges)$/,
-  /^integration\/(server-workers|tracing|workers)$/,
+  /^integration\/(replicas|server-workers|tracing|workers)$/,
   /^(search\/search|sim\/(sim|new-seeds|failover|users|etcd-streams|recovery))$/,
   /^(integration\/(data|folders|refusals)|cmd\/program|release\/client-package)$/,
 ];

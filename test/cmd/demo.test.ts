@@ -6,6 +6,7 @@ import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
+import { groupFlags } from '../../src/cmd/demo/group.js';
 import { type DemoFlags, plan } from '../../src/cmd/demo/plan.js';
 import { program } from '../../src/cmd/program.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
@@ -209,4 +210,14 @@ t.test('a demo has the HTTP ports of 0.1.0, where they are free', async (t) => {
   t.same(await httpPorts(), [first + 1, first + 2, first + 5, first + 10]);
   await Promise.all(held.map((server) => server && new Promise((done) => server.close(done))));
   t.same(await httpPorts(), [first + 1, first + 3, first + 5, held[0] ? 7480 : first + 10]);
+});
+
+t.test('of more than five servers, all but three are spares', async (t) => {
+  const sparesOf = async (count: number): Promise<readonly number[]> => {
+    const servers = Array.from({ length: count }, (_, at) => ({ id: `s${at}`, peer: `h:${at}` }));
+    const flags = await groupFlags(servers, join(tmpdir(), `no-demo-${process.pid}`));
+    return flags.flatMap((each, at) => (each.includes('--spare') ? at + 1 : []));
+  };
+  t.same(await sparesOf(5), []);
+  t.same(await sparesOf(7), [4, 5, 6, 7]);
 });
