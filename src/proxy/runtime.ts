@@ -60,6 +60,8 @@ export interface ProxyOptions {
   readonly nodes: Dialer<SessionRequest, SessionResponse>;
   /** The node in the same process. */
   readonly near?: NodePlace;
+  /** Does that node serve, or is it a spare that is current? */
+  readonly nearReady$?: Observable<boolean> | undefined;
   readonly limits: OperationLimits;
   readonly telemetry?: ProxyTelemetry;
   fatal(error: unknown): void;
@@ -172,6 +174,11 @@ class RunningProxy implements ProxyHandle {
           this.#loop.give({ type: 'ViewReceived', view, now: this.#clock.monotonic() }),
         error: (error: unknown) => options.fatal(error),
       });
+    this.#watch.add(
+      options.nearReady$?.subscribe((isReady) =>
+        this.#loop.give({ type: 'NearReported', isReady, now: clock.monotonic() }),
+      ),
+    );
   }
 
   get view(): View | undefined {

@@ -202,8 +202,8 @@ export class NodeRole {
     const state = this.#current?.state;
     // A part of a snapshot holds nothing that could be lost, and is left by any failover during the transfer.
     if (state === undefined || state.servedEpoch > 0 || state.incomplete) return;
-    // A spare may never serve.
-    if (isSpare(state)) return;
+    // For a spare, being current is as good as serving.
+    if (isSpare(state) && Number.isFinite(state.replica.confirmedAt)) return;
     const { id, dir } = this.#plan.folder;
     const copies = await this.#host.directories.copiesIn(dir);
     if (copies.length === 0) return;

@@ -210,7 +210,11 @@ t.test('R9: a JOINING member gates the commit, so a report cannot go stale', asy
   c.hold = (p) => p.from === 'c' && p.text === 'ack';
   const w = c.put('a', 'k', 'v3');
   t.equal(c.writeOf(w), 'waits', 'the tail commits only what the JOINING member has');
-  t.equal(c.readOf(c.get('c', 'k')), 'NOT_SERVING');
+  t.equal(
+    c.readOf(c.get('c', 'k')),
+    'v2',
+    'it reads as a replica, and shows nothing that is staged',
+  );
   c.release();
   t.equal(c.writeOf(w), 'committed 3');
   c.show(view(4, 'a b c'), 'a', 'b', 'c');

@@ -214,6 +214,45 @@ t.test(
   },
 );
 
+t.test(
+  'a spare with a hung disk falls behind, and takes no more than one link brings',
+  async (t) => {
+    const cluster = withSpares();
+    cluster.slowDisks.add('s');
+    cluster.put('a', 'k', 'new');
+    cluster.pass(2 * detectionMs + 20);
+    t.equal(isCurrent(cluster), false);
+    cluster.give('s', {
+      type: 'UpLinkClosed',
+      dial: cluster.node('s').state.up?.dial ?? 0,
+      now: cluster.now,
+    });
+    cluster.pass(detectionMs);
+    t.equal(sourceAt(cluster, 's'), undefined);
+    cluster.slowDisks.clear();
+    cluster.sync('s');
+    cluster.pass(detectionMs);
+    t.equal(cluster.readOf(cluster.get('s', 'k')), 'new');
+  },
+);
+
+t.test('a spare leaves a source that only keeps it waiting', async (t) => {
+  const cluster = new PureCluster();
+  cluster.serve(view(1, 'a b c'));
+  cluster.hold = ({ from, text }) => from === 'c' && text === 'reconcile';
+  join(cluster, view(2, 'a b c', 's~spare'));
+  cluster.pass(50);
+  t.equal(sourceAt(cluster, 's'), 'b');
+});
+
+t.test('a replica returns to the nearest member after a late answer', async (t) => {
+  const cluster = withSpares();
+  const asked: string[] = [];
+  cluster.hold = ({ text, to }) => text === 'replicaQuery' && asked.push(to) === 1;
+  cluster.pass(7 * detectionMs);
+  t.match(asked.join(''), /^cb+c+$/);
+});
+
 t.test('spares form a tree in each zone, and the head feeds none', async (t) => {
   const sources = (shown: View, failures = 0) =>
     shown.others.map((spare) => sourceOf(shown, spare, failures)?.id).join('');

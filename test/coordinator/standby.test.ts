@@ -1,11 +1,12 @@
 import t from 'tap';
 import { detect } from '../../src/coordinator/detector/detector.js';
 import { type Flaps, noteView } from '../../src/coordinator/detector/flapping.js';
+import { onHeartbeat } from '../../src/coordinator/detector/state.js';
 import { decide } from '../../src/coordinator/registry/registry.js';
 import { MemberState, type NodeHeartbeat } from '../../src/gen/keychaindb/v1/coordinator.js';
-import { leader, timing } from '../support/detector.js';
+import { leader, say, timing } from '../support/detector.js';
 import { beatOf } from '../support/heartbeats.js';
-import { registryOf, view } from '../support/views.js';
+import { memberOf, registryOf, view } from '../support/views.js';
 
 const { detectionMs } = timing;
 
@@ -54,6 +55,14 @@ t.test('a spare changes places with one in a zone that the chain lacks', async (
   t.equal(look(3, 'a@x b@x c@x', 'u~spare@z'), '');
 });
 
+t.test('a current spare does not wait for the state transfer of a member', async (t) => {
+  t.equal(look(3, 'a b', 'c s~spare'), 'startSync s at 5');
+  t.equal(look(3, 'a b', 'c s~spare', { behind: 's' }), 'startSync c at 5');
+  t.equal(look(3, 'a b c~sync', 's~spare', { behind: 'c' }), 'evict c at 5');
+  t.equal(look(3, 'a b c~sync', 's~spare'), '', 'c is nearly there');
+  t.equal(look(2, 'a b c~sync', 's~spare', { behind: 'c' }), '', 'no copy is missing');
+});
+
 t.test('a node that joins a full chain becomes a spare', async (t) => {
   const added = (length: number, others: string, spare?: boolean) => {
     const more = [beatOf('n', { join: true, spare })];
@@ -85,4 +94,16 @@ t.test('a member that nobody can feed goes back to waiting, for `chain recover`'
   t.equal(look(0, 'a b~sync', '', { silent: 'a' }), 'evict b at 5');
   t.equal(look(0, 'a b~join', '', { silent: 'a' }), 'evict b at 5');
   t.equal(look(0, 'a b~sync', '', { silent: 'a', silentMs: 2 * detectionMs }), '');
+  const empty = beatOf('a', { incarnation: 2, storeId: new Uint8Array(16) });
+  const { detector } = leaderOf(0, 'a b~sync', '', { silent: 'a' });
+  for (const at of [100_000 - 4 * detectionMs, 100_000]) onHeartbeat(detector, empty, at);
+  const registry = registryOf({
+    ...view(5, 'a b~sync'),
+    others: [memberOf('a', MemberState.WAITING, { incarnation: 2, storeId: empty.storeId })],
+  });
+  t.equal(
+    say(detect(registry, detector, timing, 100_000)),
+    'evict b at 5',
+    'a is back without its store',
+  );
 });

@@ -27,7 +27,7 @@ import {
   refusedResult,
   wordOf,
 } from '../support/operations.js';
-import { viewOf } from '../support/views.js';
+import { view, viewOf } from '../support/views.js';
 
 type Unclocked<Input> = Input extends ProxyInput ? Omit<Input, 'now'> : never;
 
@@ -621,4 +621,34 @@ t.test('before the first view the node in the same process answers local reads',
   t.same(bench.other, [{ type: 'dial', node: 'b', address: 'b:1' }], 'the link to a stays');
   bench.results('a', gotResult(bench.last.operation.id, 'v'));
   t.same(bench.answers, ['get 5']);
+});
+
+t.test('a server reads from its own spare, and turns to a member if that refuses', async (t) => {
+  const bench = new Bench({ id: 's', address: 's:1' });
+  bench.do({ type: 'ViewReceived', view: view(1, 'a', 's~spare u~spare') });
+  t.same([...bench.state.nodes.keys()], ['a', 's'], 'it dials no other spare');
+  bench.connect('a', 's');
+  bench.receive(getOf('k'));
+  bench.results('s', refusedResult(bench.sent[0]?.operation.id ?? 0, 'NOT_SERVING'));
+  t.same(
+    bench.sent.map(({ node }) => node),
+    ['s', 'a'],
+  );
+  const local = (): string | undefined => {
+    const value = { key: Buffer.from('k'), node: '', local: true };
+    bench.receive({ ...getOf('k'), operation: { $case: 'get', value } });
+    return bench.sent.at(-1)?.node;
+  };
+  t.equal(local(), 'a', 'a spare that is behind may have old users');
+  bench.do({ type: 'NearReported', isReady: true });
+  t.equal(local(), 's');
+});
+
+t.test('a separate proxy reads from the spares in the zones of the members', async (t) => {
+  const bench = new Bench();
+  bench.do({ type: 'ViewReceived', view: view(1, 'a@x b~sync@x', 's~spare@x u~spare@far n@x') });
+  t.same(
+    bench.state.readers.map(({ id }) => id),
+    ['a', 's'],
+  );
 });

@@ -38,6 +38,7 @@ const roomTests: Readonly<Record<string, readonly string[]>> = {
   coordinator: [
     'coordinator/registry.test.js',
     'coordinator/detector.test.js',
+    'coordinator/standby.test.js',
     'coordinator/patience.test.js',
     'coordinator/name-holder.test.js',
     'coordinator/older-copy.test.js',
@@ -47,6 +48,7 @@ const roomTests: Readonly<Record<string, readonly string[]>> = {
   ],
   chain: [
     'chain/core.test.js',
+    'chain/replicas.test.js',
     'chain/space.test.js',
     'chain/states.test.js',
     'chain/local-reads.test.js',

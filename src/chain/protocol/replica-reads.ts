@@ -17,10 +17,14 @@ import { everyoneIn, type Name, nearestFirst, sameName, servesIn, servingOf } fr
 /** Queries of one replica that may wait at a member. */
 const waitingQueriesMax = 4;
 
-export function newReplica(): Replica {
+/** Detection times after which a replica asks the nearest member again, although that one was late. */
+const missDetections = 5;
+
+export function newReplica(now: number): Replica {
   const never = Number.NEGATIVE_INFINITY;
   return {
-    ...{ queries: [], sent: 0, isWanted: false, misses: 0 },
+    ...{ queries: [], sent: 0, isWanted: false, misses: 0, missedAt: never },
+    disk: { index: 0, at: now },
     ...{ confirmed: 0, confirmedAt: never, isCurrent: false, known: 0 },
   };
 }
@@ -75,14 +79,20 @@ function awaitsAnswer({ queries }: Replica): boolean {
 export function tickReplica(turn: Turn, now: number): void {
   const { state } = turn;
   if (!isReplica(state)) return;
-  const { replica, timing } = state;
+  const { replica, timing, ledger } = state;
   const oldest = now - lagMsMax(state);
-  if (replica.isCurrent && replica.confirmedAt < oldest) fallBehind(turn);
-  replica.queries = replica.queries.filter(({ sentAt }) => sentAt >= oldest);
+  const { index } = ledger.synced;
+  if (index !== replica.disk.index || index >= ledger.watermark.index)
+    replica.disk = { index, at: now };
+  // Watches hear only of entries that are on the disk.
+  const isHung = replica.disk.at < oldest;
+  if (replica.isCurrent && (replica.confirmedAt < oldest || isHung)) fallBehind(turn);
+  replica.queries = replica.queries.filter(({ sentAt }) => sentAt >= oldest && !isHung);
+  if (isHung) return;
   const sentAt = replica.queries.at(-1)?.sentAt ?? replica.confirmedAt;
   const isUnanswered = awaitsAnswer(replica);
   if (now - sentAt < (isUnanswered ? 2 * timing.heartbeatMs : timing.detectionMs / 2)) return;
-  if (isUnanswered) replica.misses += 1;
+  if (isUnanswered) [replica.misses, replica.missedAt] = [replica.misses + 1, now];
   ask(turn, now);
 }
 
@@ -99,12 +109,13 @@ export function fallBehind(turn: Turn): void {
 
 function ask(turn: Turn, now: number): void {
   const { state } = turn;
-  const { active, replica, self, up } = state;
+  const { active, replica, self, up, timing } = state;
   if (active === undefined || !isReplica(state) || state.incomplete) return;
   const members = nearestFirst(servingOf(active), self.zone);
   // The answer of the source comes together with the entries that it names.
   const source = members.filter((member) => up !== undefined && sameName(member, up.to));
   const order = [...new Set([...source, ...members])];
+  if (now - replica.missedAt > missDetections * timing.detectionMs) replica.misses = 0;
   const to = order[replica.misses % order.length];
   if (to === undefined) return;
   const nonce = nextTicket(state);

@@ -25,17 +25,18 @@ export function tickSpares(turn: Turn, now: number): void {
   offerFeeds(turn, now);
 }
 
-/** A spare leaves a source that sends nothing although the chain has committed more: the source may be cut off itself. */
+/** A spare leaves a source that doesn't answer its hello, or sends nothing although the chain has committed more: it may be cut off itself. */
 function watchSource(turn: Turn, now: number): void {
   const { state } = turn;
   const { up, ledger, replica, sparing, timing } = state;
-  const { index } = ledger.watermark;
-  const isFed = up?.isSpare === true && up.reconciled;
-  if (!isFed || index > sparing.progress.index || index >= replica.known) {
-    sparing.progress = { index, at: now };
-  }
   if (up?.isSpare !== true) return;
-  if (isFed && isDamaged(state)) startOver(turn, 'the store of this spare is damaged');
+  const { index } = ledger.watermark;
+  const { dial, heard, reconciled } = up;
+  const waits = !heard || (reconciled && index < replica.known);
+  if (!waits || dial !== sparing.progress.dial || index > sparing.progress.index) {
+    sparing.progress = { dial, index, at: now };
+  }
+  if (reconciled && isDamaged(state)) startOver(turn, 'the store of this spare is damaged');
   else if (isDiskFull(state)) closeUp(turn, 'the disk of this spare is full');
   else if (now - sparing.progress.at > timing.detectionMs) closeUp(turn, 'the feed stands still');
 }

@@ -146,8 +146,8 @@ export type SpareLink = Readonly<Pick<DownLink, 'dial' | 'from' | 'acked' | 'fed
 export interface Sparing {
   /** Links that this spare has dialed since it last began with the source that is meant for it. */
   dials: number;
-  /** When this spare last lacked nothing, or its watermark rose to this index. */
-  progress: { readonly index: number; readonly at: number };
+  /** When this spare last waited for nothing on this link, or its watermark rose to this index. */
+  progress: { readonly dial: number; readonly index: number; readonly at: number };
   offeredAt: number;
 }
 
@@ -166,8 +166,11 @@ export interface Replica {
   sent: number;
   /** A read waits for the next query. */
   isWanted: boolean;
-  /** Queries without a timely answer in this epoch: after each, another member is asked. */
+  /** Queries that lately had no timely answer: after each, another member is asked. */
   misses: number;
+  missedAt: number;
+  /** When the disk last had every committed entry, or had synced on to this index. */
+  disk: { readonly index: number; readonly at: number };
   /** The newest confirmed ticket, and when its query left. */
   confirmed: number;
   confirmedAt: number;

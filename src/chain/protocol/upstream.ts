@@ -29,7 +29,9 @@ export function dialPredecessor(turn: Turn): void {
   const predecessor = isSpare
     ? sourceOf(active, state.self, state.sparing.dials)
     : predecessorOf(active, state.self);
-  if (predecessor === undefined || (isSpare && isDiskFull(state))) return;
+  if (predecessor === undefined) return;
+  // Each link has its own window, so a spare with a hung disk would fill its memory link by link.
+  if (isSpare && (isDiskFull(state) || ledger.synced.index < ledger.watermark.index)) return;
   const dial = state.nextDial;
   turn.emit({ type: 'UpDialed', dial, to: predecessor, isSpare });
   // A spare gives up what it has staged: its source may yet cut the same entries.
@@ -75,6 +77,8 @@ export function onPredecessorSaid(
   const { up, active } = state;
   if (state.removed || active === undefined || up === undefined) return;
   if (message.dial !== up.dial || !isForMe(state, message.header)) return;
+  // For a spare only an answer counts: a source of an earlier release would keep it waiting for ever.
+  if (up.isSpare && message.watermark === undefined) return;
   turn.emit({ type: 'UpHeard', now });
   if (!sameName(message.header.from, up.to)) return;
   if (!up.isSpare && message.header.epoch !== active.epoch) return;

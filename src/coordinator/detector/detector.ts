@@ -311,7 +311,8 @@ class Look {
       state === MemberState.SERVING || state === MemberState.JOINING;
     const member = members.findLast((m) => counts(m) && slow.isConvicted(m.id));
     if (member === undefined || !this.#canSpare(member)) return undefined;
-    const isOut = (m: Member): boolean => !counts(m) && this.#hears(m) && slow.isOnProbation(m.id);
+    const isOut = (m: Member): boolean =>
+      !counts(m) && !m.spare && this.#hears(m) && slow.isOnProbation(m.id);
     return [...members, ...others].some(isOut) ? undefined : this.#evict(member);
   }
 
@@ -379,7 +380,10 @@ class Look {
     const fed = this.#registry.view.members.find((m) => m.state !== MemberState.SERVING);
     if (this.#isServed || fed === undefined || !this.#hears(fed)) return undefined;
     // This coordinator may only have been deaf itself, or have just begun to listen.
-    const heardAt = this.#serving.map(({ id }) => this.#state.heard.get(id)?.at ?? 0);
+    const heardAt = this.#serving.map(({ id, incarnation }) => {
+      const heard = this.#state.heard.get(id);
+      return (heard?.beat.incarnation === incarnation ? heard.at : heard?.since) ?? 0;
+    });
     const since = Math.max(this.#state.startedAt, this.#state.leaderSince, ...heardAt);
     if (this.#now - since < 3 * this.#timing.detectionMs) return undefined;
     return this.#change({ $case: 'evict', value: { id: fed.id, incarnation: fed.incarnation } });
@@ -397,7 +401,7 @@ class Look {
   /**
    * Takes in one member at a time, in the order in which they were added. A store that remembers longer read leases than this
    * cluster's comes last (R5): it keeps the others out until it may serve. A member waits while its old incarnation still has
-   * its place: it may yet have to go on alone (R10). Spares come after all other members.
+   * its place: it may yet have to go on alone (R10).
    */
   nextToSync(): RegistryCommand | undefined {
     const { view } = this.#registry;
@@ -405,22 +409,50 @@ class Look {
     const { readLeaseMs, drift } = this.#timing;
     const usual = Math.ceil(promiseMs(readLeaseMs, drift));
     const fed = view.members.find((m) => m.state !== MemberState.SERVING);
-    if (fed !== undefined && !this.#isOnProbation(fed)) return undefined;
-    const ready = view.others.filter((m) => this.#isReady(m));
-    const isCurrent = ({ id }: Member): boolean =>
-      this.#state.heard.get(id)?.beat.replica?.current === true;
-    const spares = ready.filter((m) => m.spare);
-    const may = [
-      ...ready.filter((m) => !m.spare),
-      ...wantedSpares(this.#serving, view.length, spares, isCurrent),
-    ];
+    const may = this.#candidates();
     const well = may.filter((m) => !this.#isOnProbation(m));
-    // A member on probation gives its place to any other one.
-    if (fed !== undefined) return well.length > 0 ? this.#evict(fed) : undefined;
+    if (fed !== undefined) {
+      // A member on probation gives its place to any other one, and a member that is far behind to a spare that can serve at once.
+      const isFarBehind = fed.state === MemberState.SYNCING && !this.#isCurrent(fed);
+      const isInTheWay = this.#isOnProbation(fed)
+        ? well.length > 0
+        : isFarBehind && well.some((m) => this.#stepsIn(m));
+      return isInTheWay ? this.#evict(fed) : undefined;
+    }
     const next = well.find((m) => this.#bootWaitMs(m) <= usual) ?? well[0] ?? may[0];
     if (next === undefined) return undefined;
     const { id, incarnation } = next;
     return this.#change({ $case: 'startSync', value: { id, incarnation } });
+  }
+
+  /** The nodes that may be fed next, the best one first. */
+  #candidates(): readonly Member[] {
+    const { others, length } = this.#registry.view;
+    const ready = others.filter((m) => this.#isReady(m));
+    const spares = wantedSpares(
+      this.#serving,
+      length,
+      ready.filter((m) => m.spare),
+      {
+        isCurrent: (m) => this.#isCurrent(m),
+        wasSlow: ({ id }) => this.#state.slow.mayRelapse(id, this.#now),
+      },
+    );
+    return [
+      ...spares.filter((m) => this.#stepsIn(m)),
+      ...ready.filter((m) => !m.spare),
+      ...spares.filter((m) => !this.#stepsIn(m)),
+    ];
+  }
+
+  /** Is it a spare that gives the chain a missing copy at once? */
+  #stepsIn(member: Member): boolean {
+    const isShort = this.#serving.length < this.#registry.view.length;
+    return isShort && member.spare && this.#isCurrent(member);
+  }
+
+  #isCurrent({ id }: Member): boolean {
+    return this.#state.heard.get(id)?.beat.replica?.current === true;
   }
 
   #isReady(member: Member): boolean {

@@ -146,6 +146,11 @@ export class SlowMembers {
     return (this.#standings.get(id)?.secondsLeft ?? 0) > 0;
   }
 
+  /** A far member looks well outside the chain, where no write waits for it. */
+  mayRelapse(id: string, now: number): boolean {
+    return now - (this.#standings.get(id)?.convictedAt ?? Number.NEGATIVE_INFINITY) < relapseMs;
+  }
+
   /** Would the member fail to take part in a view in time? */
   isStalling(id: string, now: number): boolean {
     const stalledAt = this.#standings.get(id)?.stalledAt ?? Number.NEGATIVE_INFINITY;

@@ -6,16 +6,18 @@ import type { Member } from '../../gen/keychaindb/v1/coordinator.js';
  * The spares that the chain wants now, the best one first. A current one serves within a second, so it goes before one in a better zone;
  * the two change places later.
  * @param length of the chain; 0: spares wait
+ * @param wasSlow such a spare is not taken for the sake of its zone
  */
 export function wantedSpares(
   serving: readonly Member[],
   length: number,
   ready: readonly Member[],
-  isCurrent: (spare: Member) => boolean,
+  { isCurrent, wasSlow }: Readonly<Record<'isCurrent' | 'wasSlow', (spare: Member) => boolean>>,
 ): readonly Member[] {
-  const addsZone = ({ zone }: Member): boolean =>
-    zone !== undefined && serving.every((m) => m.zone !== zone);
-  const rank = (spare: Member): number => 2 * Number(isCurrent(spare)) + Number(addsZone(spare));
+  const addsZone = (spare: Member): boolean =>
+    spare.zone !== undefined && serving.every((m) => m.zone !== spare.zone) && !wasSlow(spare);
+  const rank = (spare: Member): number =>
+    4 * Number(isCurrent(spare)) + 2 * Number(!wasSlow(spare)) + Number(addsZone(spare));
   if (serving.length < length) return ready.toSorted((a, b) => rank(b) - rank(a));
   const mayChange = serving.length === length && crowdedSpare(serving) !== undefined;
   return mayChange ? ready.filter((spare) => isCurrent(spare) && addsZone(spare)) : [];

@@ -48,6 +48,9 @@ export function step(state: ProxyState, input: ProxyInput): Step {
     case 'ViewReceived':
       see(turn, input.view, input.now);
       return turn;
+    case 'NearReported':
+      turn.emit({ type: 'NearChanged', isReady: input.isReady });
+      return turn;
     case 'StrangerMet':
       turn.emit({ type: 'StrangerSeen', notice: input.notice });
       return turn;

@@ -56,6 +56,9 @@ export function evolve(state: ProxyState, event: ProxyEvent): ProxyState {
     case 'OthersWanted':
       for (const other of event.others) state.nodes.set(other.id, newNode(other));
       return state;
+    case 'NearChanged':
+      state.isNearReady = event.isReady;
+      return state;
     case 'StrangerSeen':
       state.stranger = event.notice;
       return state;
@@ -184,10 +187,7 @@ function viewSeen(state: ProxyState, view: View): ProxyState {
   state.view = view;
   state.stranger = '';
   const gone = new Set(nodes.keys());
-  // A restarted member is named twice for a while: the one in the chain counts.
-  const replicas = replicasFor(view, state.near.id).filter(
-    (replica) => !view.members.some((m) => m.id === replica.id && m !== replica),
-  );
+  const replicas = replicasFor(view, state.near.id);
   for (const member of [...view.members, ...replicas]) {
     gone.delete(member.id);
     if (nodes.get(member.id)?.address !== member.address) nodes.set(member.id, newNode(member));

@@ -3,18 +3,18 @@ import type { Pending, ProxyNode } from './state.js';
 import type { Step } from './step.js';
 
 /**
- * Any node may answer a local read. Serving nodes are asked first, one after the other, because the others are further behind. Nodes
+ * Any node may answer a local read. A current spare in this process and the serving nodes are asked first, one after the other, because the others are further behind. Nodes
  * outside of the chain are dialed only if no serving node answers.
  * @param name the node that the read asks; '': any
  */
 export function routeLocal(turn: Step, pending: Pending, name: string): ProxyNode | undefined {
-  const { serving, readers, near, nodes, nextAttempt } = turn.state;
+  const { serving, readers, near, isNearReady, nodes, nextAttempt } = turn.state;
   const { avoid, history } = pending;
   // Each attempt is another node's turn.
   const place = nextAttempt + history.begun * readRun;
   if (name === '' && history.begun < serving.length) {
     const node =
-      routeNear(history.begun === 0 ? readers : serving, near.id, avoid) ??
+      routeNear(isNearReady && history.begun === 0 ? readers : serving, near.id, avoid) ??
       routeRead(serving, place, avoid);
     if (node !== undefined) return node;
   }

@@ -35,7 +35,10 @@ export function isKnown({ members, others }: View, name: string): boolean {
 
 /** The nodes that are fed and do not serve. They answer strong reads while they are current, and else refuse them at once (R33). */
 export function replicasOf({ members, others }: View): readonly Member[] {
-  const spares = others.filter((m) => m.spare && m.state === MemberState.WAITING && !m.drained);
+  const spares = others.filter(
+    ({ id, spare, state, drained }) =>
+      spare && state === MemberState.WAITING && !drained && !members.some((m) => m.id === id),
+  );
   return [...members.filter((m) => !isServing(m)), ...spares];
 }
 

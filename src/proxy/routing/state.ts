@@ -63,6 +63,8 @@ export interface ProxyState {
   readonly seed: Uint8Array;
   /** The node in the same process, which answers reads while it serves; its id is '' if there is none. */
   readonly near: NodePlace;
+  /** That node serves, or is a spare that is current. */
+  isNearReady: boolean;
   /** Client ids made so far. */
   idsMade: number;
   readonly lanes: RequestIds[];
@@ -99,6 +101,7 @@ export type ProxyInput =
       readonly now: number;
     }
   | { readonly type: 'ViewReceived'; readonly view: View; readonly now: number }
+  | { readonly type: 'NearReported'; readonly isReady: boolean; readonly now: number }
   /** A process of another cluster has answered; `notice` tells an operator what to do. */
   | { readonly type: 'StrangerMet'; readonly notice: string; readonly now: number }
   | {
@@ -146,6 +149,7 @@ export type ProxyEvent =
   | { readonly type: 'ViewSeen'; readonly view: View }
   /** A read needs the nodes outside of the chain. */
   | { readonly type: 'OthersWanted'; readonly others: readonly NodePlace[] }
+  | { readonly type: 'NearChanged'; readonly isReady: boolean }
   | { readonly type: 'StrangerSeen'; readonly notice: string }
   | { readonly type: 'NodeLinked'; readonly node: ProxyNode; readonly now: number }
   | { readonly type: 'NodeUnlinked'; readonly node: ProxyNode }
@@ -171,6 +175,7 @@ export function initialState(seed: Uint8Array, near = { id: '', address: '' }): 
   return {
     seed,
     near,
+    isNearReady: false,
     idsMade: lanesMax,
     lanes: Array.from({ length: lanesMax }, (_, n) => requestIds(clientIdOf(seed, n), laneSpanMax)),
     ownWrites: 0,

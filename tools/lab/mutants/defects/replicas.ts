@@ -89,7 +89,7 @@ export const replicas: readonly Mutant[] = [
     'replica: it stays current when it is cut off',
     'R33',
     reads,
-    'if (replica.isCurrent && replica.confirmedAt < oldest) fallBehind(turn);',
-    '',
+    'if (replica.isCurrent && (replica.confirmedAt < oldest || isHung))',
+    'if (replica.isCurrent && isHung)',
   ),
 ];

@@ -270,7 +270,7 @@ export const serving: readonly Mutant[] = [
     'a replacement keeps the coordinator that was lost',
     '--replace',
     'server/place.ts',
-    'if (options.replace !== undefined) await giveUp(options.replace, options, verbs);',
+    'await giveUp(replace, options, verbs);',
     'void giveUp;',
   ),
   one(
