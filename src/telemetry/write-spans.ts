@@ -52,15 +52,17 @@ export function writeSpans(
   const id = (node: string, part: string): string =>
     spanIdOf(traceId, entry.generation, entry.index, node, part);
   const own = nodeInstance(hop.node);
-  const isHead = hop.predecessor === '';
+  const isSpare = hop.role === 'replica';
+  const isHead = hop.predecessor === '' && !isSpare;
   const whole = id(hop.node, 'hop');
   const arrived = (isHead ? hop.arrivals[entry.index - hop.first] : 0) || hop.arrived;
   return [
     spanOf(own, {
       traceId,
       spanId: whole,
-      parentId: isHead ? parentIdOf(entry.trace) : id(hop.predecessor, 'forward'),
-      name: isHead ? 'chain.write' : 'chain.apply',
+      // No write waits for a spare, so its source has no span for the forwarding.
+      parentId: isHead ? parentIdOf(entry.trace) : id(hop.predecessor, isSpare ? 'hop' : 'forward'),
+      name: isHead ? 'chain.write' : isSpare ? 'chain.replicate' : 'chain.apply',
       kind: isHead ? SpanKind.SERVER : SpanKind.CONSUMER,
       startUs: arrived,
       endUs: hop.acknowledged || hop.committed || hop.acked || hop.synced || hop.appended,

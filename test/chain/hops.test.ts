@@ -1,6 +1,8 @@
 import t from 'tap';
 import { Hops, type Passage, type Place } from '../../src/chain/telemetry/hops.js';
+import { Envelope } from '../../src/gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../src/log/event-log.js';
+import { writeSpans } from '../../src/telemetry/write-spans.js';
 
 const head: Place = { epoch: 3, position: 1, role: 'head', predecessor: '' };
 const middle: Place = { epoch: 3, position: 2, role: 'middle', predecessor: 'node-1' };
@@ -210,3 +212,23 @@ t.test('blocks with a trace are listed, newest first', async (t) => {
   add(3, 3, middle, 3);
   t.strictSame([...hops.tracedSlots()], [2, 0]);
 });
+
+t.test(
+  'the span of a spare is a child of the span of its source, and no second write',
+  async (t) => {
+    const entry = { ...Envelope.decode(new Uint8Array(0)), generation: 3, index: 1 };
+    const spanAt = (node: string, place: Place) => {
+      const { hops, add } = start();
+      add(1, 1, place, 10);
+      const options = { chainId: 1, clusterId: new Uint8Array(16), contentBytes: 0 };
+      return writeSpans(hops.record(0, node, 1_000), entry, options)[0];
+    };
+    const spare = spanAt('spare', {
+      epoch: 3,
+      position: 0,
+      role: 'replica',
+      predecessor: 'node-3',
+    });
+    t.same([spare?.name, spare?.parentId], ['chain.replicate', spanAt('node-3', tail)?.spanId]);
+  },
+);

@@ -10,7 +10,7 @@ export interface Place {
   /** 1 is the head. */
   readonly position: number;
   readonly role: 'head' | 'middle' | 'tail' | 'only' | 'joining' | 'replica';
-  /** Empty at the head. */
+  /** Empty at the head. At a spare: its source. */
   readonly predecessor: string;
 }
 

@@ -90,8 +90,15 @@ export class NodeTracing {
     return this.#telemetry.sink !== undefined;
   }
 
-  /** Where this node stands in the active view. */
+  /** Where this node stands in the active view. A spare may change its source within a view. */
   get place(): Place | undefined {
+    const source = this.#state.up?.to.id;
+    if (
+      this.#place?.role === 'replica' &&
+      source !== undefined &&
+      source !== this.#place.predecessor
+    )
+      this.#place = { ...this.#place, predecessor: source };
     return this.#place;
   }
 
