@@ -69,6 +69,25 @@ for (const [odd, finder] of [
   );
 }
 
+t.test(
+  'a serving spare is told that it is the outlier, since it may never serve again',
+  async (t) => {
+    const c = cluster();
+    c.serve(view(1, 's~spare b c'));
+    c.put('s', 'k', 'v');
+    c.node('s').altered = 'another';
+    c.hold = (p) => p.text === 'outlierFound';
+    c.pass(2 * intervalMs);
+    c.held.splice(0);
+    c.release();
+    t.equal(beatOf(c, 'b').outlier, '', 'it is not evicted before it knows');
+    c.pass(2 * intervalMs);
+    t.equal(beatOf(c, 's').outlier, 's');
+    c.show(view(2, 'b c', 's2~spare'), 's');
+    t.match(c.node('s').stopped, { wipe: true });
+  },
+);
+
 t.test('a view change in the middle of a round ends it without a verdict', async (t) => {
   const c = cluster();
   c.serve(view(1, 'a b'));

@@ -182,7 +182,26 @@ function askNextOrJudge(turn: Turn, at: EntryId, now: number): void {
   const isMost = agree.length + 1 > differ.length;
   const outlier = isMost ? predecessor.id : self.id;
   endRound(turn, now);
+  if (isMost && memberOf(active, predecessor)?.spare === true) {
+    // If this message is lost, the next round finds the same.
+    sayTo(turn, predecessor, { $case: 'outlierFound', value: { index: at.index } });
+    return;
+  }
   turn.emit({ type: 'DamageFound', damage: { what: differenceOf(round, range, at), outlier } });
+  turn.effect({ type: 'beat' });
+}
+
+/**
+ * A serving spare names itself as the outlier, and so empties its store when it is evicted. Another spare may take its place for good:
+ * then it would never be compared again, and would answer reads from a wrong state.
+ */
+export function onOutlierFound(turn: Turn, by: Name, epoch: number, index: number): void {
+  const { active, self, damage } = turn.state;
+  if (active?.epoch !== epoch || damage?.outlier === '' || servingOf(active).length < 3) return;
+  const accused = servesIn(active, by) ? predecessorOf(active, by) : undefined;
+  if (accused?.spare !== true || !sameName(accused, self)) return;
+  const what = `its state at entry ${index} differs from that of most members, as ${by.id} has found`;
+  turn.emit({ type: 'DamageFound', damage: { what, outlier: self.id } });
   turn.effect({ type: 'beat' });
 }
 

@@ -6,6 +6,7 @@ import { onViewPersisted, showView, tryActivate } from './activation.js';
 import {
   compareOnTick,
   onDamageFound,
+  onOutlierFound,
   onRangeHashed,
   onRangeRead,
   onRangeRolled,
@@ -251,6 +252,9 @@ function onPeerSaid(turn: Turn, message: PeerMessage, now: number): void {
       return;
     case 'stateAnswer':
       onStateAnswer(turn, from, header.epoch, message.message.value, now);
+      return;
+    case 'outlierFound':
+      onOutlierFound(turn, from, header.epoch, message.message.value.index);
       return;
     case 'tokensUsed':
       prolongTokens(turn, message.message.value.uses);

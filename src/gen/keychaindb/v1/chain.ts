@@ -129,6 +129,7 @@ export interface PeerMessage {
     { readonly $case: "replicaQuery"; readonly value: WatermarkQuery }
     | { readonly $case: "replicaAnswer"; readonly value: WatermarkAnswer }
     | { readonly $case: "feedOffer"; readonly value: FeedOffer }
+    | { readonly $case: "outlierFound"; readonly value: OutlierFound }
     | undefined;
 }
 
@@ -193,6 +194,12 @@ export interface StateAnswer {
 
 /** To a spare that should follow the sender, and does not (R32). */
 export interface FeedOffer {
+}
+
+/** From the successor to a serving spare whose state differs from that of most members (R18). */
+export interface OutlierFound {
+  /** The entry as of which the states were compared. */
+  readonly index: number;
 }
 
 export interface ViewRequest {
@@ -835,6 +842,9 @@ export const PeerMessage: MessageFns<PeerMessage> = {
       case "feedOffer":
         FeedOffer.encode(message.message.value, writer.uint32(170).fork()).join();
         break;
+      case "outlierFound":
+        OutlierFound.encode(message.message.value, writer.uint32(178).fork()).join();
+        break;
     }
     return writer;
   },
@@ -962,6 +972,14 @@ export const PeerMessage: MessageFns<PeerMessage> = {
             }
 
             message.message = { $case: "feedOffer", value: FeedOffer.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.message = { $case: "outlierFound", value: OutlierFound.decode(reader, reader.uint32()) };
             continue;
           }
         }
@@ -1488,6 +1506,52 @@ export const FeedOffer: MessageFns<FeedOffer> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseOutlierFound(): OutlierFound {
+  return { index: 0 };
+}
+
+export const OutlierFound: MessageFns<OutlierFound> = {
+  encode(message: OutlierFound, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.index !== 0) {
+      writer.uint32(8).uint64(message.index);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): OutlierFound {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOutlierFound() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.index = reader.uint64Number();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
