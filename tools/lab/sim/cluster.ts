@@ -36,12 +36,22 @@ import { Schedule } from './schedule.js';
 import { slowReaders } from './slow-reader.js';
 import { Spans } from './spans.js';
 
+export interface SpareOptions {
+  /** Further nodes or servers, which start with --spare. */
+  readonly count: number;
+  /** The length of the chain, which an operator sets at the start; 0: none. */
+  readonly length: number;
+  /** Of the nodes, in their order. Empty: the cluster has no zones. */
+  readonly zones: readonly string[];
+}
+
 export interface ClusterOptions {
   readonly coordinators: number;
   readonly nodes: number;
   readonly proxies: number;
   /** If set, the cluster consists of this many servers, of which `founders` found it. The numbers of roles don't count then. */
   readonly servers?: { readonly count: number; readonly founders: number } | undefined;
+  readonly spares?: SpareOptions | undefined;
   /** Milliseconds between two notices of progress to a watch of etcd; absent: the default of the product. */
   readonly progressNotifyMs?: number | undefined;
   readonly random: SeededRandom;
@@ -92,6 +102,8 @@ export class SimCluster {
   readonly spans: Spans;
   readonly #programs: Programs;
   readonly places: readonly Place[];
+  /** Some nodes start with --spare. In any cluster a fault may make a spare of a member. */
+  readonly hasSpares: boolean;
   readonly timing: Timing;
   readonly random: SeededRandom;
   readonly #trace: (line: string) => void;
@@ -110,7 +122,7 @@ export class SimCluster {
   constructor(options: ClusterOptions) {
     this.#options = options;
     this.random = options.random;
-    const { servers } = options;
+    const { servers, spares } = options;
     this.timing = options.timing ?? this.random.pick(timings);
     this.#trace = options.trace ?? (() => undefined);
     this.spans = new Spans(options.isTraced ?? false, this.coverage);
@@ -132,20 +144,16 @@ export class SimCluster {
       share: this.random.pick([0.05, 0.5, 1]),
       chunkBytes: this.random.pick([1, 200, 100_000]),
     };
-    const count = (kind: PlaceKind, n: number): Place[] =>
-      Array.from({ length: servers?.count ?? n }, (_, i) => ({
-        kind,
-        id: `${servers === undefined ? kind : 'server'}-${i + 1}`,
-        disk: undefined,
-        process: undefined,
-        endedAt: 0,
-        stalledUntil: 0,
-      }));
+    this.hasSpares = spares !== undefined;
     this.places = [
-      ...count('coordinator', options.coordinators),
-      ...count('node', options.nodes),
-      ...count('proxy', options.proxies),
+      ...placesOf('coordinator', options.coordinators, options),
+      ...placesOf('node', options.nodes, options),
+      ...placesOf('proxy', options.proxies, options),
     ];
+  }
+
+  nodesOf(members: readonly { readonly id: string }[]): readonly Place[] {
+    return this.of('node').filter((place) => members.some(({ id }) => id === place.id));
   }
 
   of(kind: PlaceKind): readonly Place[] {
@@ -164,6 +172,18 @@ export class SimCluster {
 
   startAll(): void {
     for (const place of this.places) if (this.isDown(place)) this.start(place);
+    const length = this.#options.spares?.length ?? 0;
+    if (length > 0) this.#setLength(length);
+  }
+
+  /** Asks until the chain has a length. */
+  #setLength(length: number): void {
+    if ((this.ghost.decided?.length ?? 0) > 0) return;
+    const leader = this.of('coordinator').find(({ raft }) => raft?.status.isCurrent === true);
+    leader?.coordinator?.operator
+      .setChainLength({ length, expectedEpoch: 0 }, 1_000)
+      .catch(() => undefined);
+    this.schedule.after(300, () => this.#setLength(length));
   }
 
   start(place: Place): void {
@@ -205,7 +225,7 @@ export class SimCluster {
   }
 
   #configOf(place: Place, { random }: SimProcess): ServerConfig {
-    const { id, kind } = place;
+    const { id, kind, isSpare, zone } = place;
     const { servers, progressNotifyMs } = this.#options;
     const founders = this.of('coordinator').slice(0, servers?.founders);
     const initialCluster = new Map(founders.map((each) => [each.id, addressOf(each.id)]));
@@ -218,6 +238,8 @@ export class SimCluster {
         ...this.#sessionSilence,
         dataDir: id,
         join: true,
+        spare: isSpare,
+        zone,
         limits,
         // Some nodes keep nothing in memory, some the newest two or three objects, some all.
         objectCacheBytes: random.pick([0, 1_200, 1 << 20]),
@@ -569,6 +591,22 @@ export class SimCluster {
   }
 }
 
+/** @param separate the number of processes with this role, unless the cluster consists of servers */
+function placesOf(kind: PlaceKind, separate: number, { servers, spares }: ClusterOptions): Place[] {
+  const full = servers?.count ?? separate;
+  const hasNode = servers !== undefined || kind === 'node';
+  return Array.from({ length: full + (hasNode ? (spares?.count ?? 0) : 0) }, (_, i) => ({
+    kind,
+    id: `${servers === undefined ? kind : 'server'}-${i + 1}`,
+    isSpare: i >= full,
+    zone: spares?.zones[i],
+    disk: undefined,
+    process: undefined,
+    endedAt: 0,
+    stalledUntil: 0,
+  }));
+}
+
 /** A node's event in the trace of a run; undefined: the trace leaves it out. */
 function textOf(event: ChainEvent): string | undefined {
   switch (event.type) {
@@ -584,6 +622,10 @@ function textOf(event: ChainEvent): string | undefined {
       return `takes a snapshot of ${event.at.index}`;
     case 'SnapshotInstalled':
       return 'has taken the snapshot';
+    case 'SpareReconciled':
+      return `feeds the spare ${event.from.id} after ${event.after.index}`;
+    case 'ReplicaCaughtUp':
+      return 'is a current replica';
     case 'SuffixCut':
       return `cuts back to ${event.after.index}`;
     default:

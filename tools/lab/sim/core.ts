@@ -1,6 +1,6 @@
 import { equalBytes } from '../../../src/base/bytes.js';
-import { servingOf } from '../../../src/chain/protocol/views.js';
-import { type Member, MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
+import { servingOf, sparesOf } from '../../../src/chain/protocol/views.js';
+import { type Member, MemberState, type View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import type { SimCluster } from './cluster.js';
 import { addressOf, type Place } from './place.js';
@@ -74,16 +74,23 @@ export class Core {
     this.#addMissing();
   }
 
-  /** Does the chain consist of exactly the core's nodes, each serving and active in the newest view? */
+  /** Is each node of the core active in the newest view, as a serving member or a current spare, with no other node in the chain? */
   get isWhole(): boolean {
     const view = this.#cluster.ghost.decided;
     const { nodes } = this;
-    if (view === undefined || view.members.length !== nodes.length) return false;
-    if (view.members.some((m) => m.state !== MemberState.SERVING)) return false;
-    return this.#cluster
-      .of('node')
-      .filter((place) => this.#places.has(place))
-      .every(({ node }) => node?.state.active?.epoch === view.epoch && !node.state.space.alarm);
+    if (view === undefined) return false;
+    const { members } = view;
+    if (members.some((m) => m.state !== MemberState.SERVING || !nodes.includes(m.id))) return false;
+    const spares = sparesOf(view).filter(({ id }) => nodes.includes(id));
+    if (members.length + spares.length !== nodes.length || !isSettled(view, spares)) return false;
+    if (!this.#cluster.hasSpares && spares.length > 0) return false;
+    const cluster = this.#cluster;
+    return (
+      cluster.nodesOf(spares).every(({ node }) => node?.state.replica.isCurrent === true) &&
+      cluster
+        .nodesOf([...members, ...spares])
+        .every(({ node }) => node?.state.active?.epoch === view.epoch && !node.state.space.alarm)
+    );
   }
 
   /** Adds a serving member of the newest view, if the core has none. */
@@ -112,7 +119,7 @@ export class Core {
     return node === undefined || equalBytes(node.state.self.storeId, storeId);
   }
 
-  /** Adds nodes that an operator removed or drained and didn't add again; makes the chain long enough for all spares. */
+  /** Adds nodes that an operator removed or drained and didn't add again. Spares that only a fault made all get a place in the chain. */
   #addMissing(): void {
     const leader = this.#cluster
       .of('coordinator')
@@ -120,14 +127,17 @@ export class Core {
     const view = leader?.coordinator?.view;
     if (view === undefined || leader?.coordinator === undefined) return;
     const all = [...view.members, ...view.others];
-    if (view.length !== lengthMost && all.some((m) => m.spare)) {
+    // Without a length no spare begins a chain.
+    const keepsLength = this.#cluster.hasSpares && view.members.length > 0;
+    if (!keepsLength && view.length !== lengthMost && all.some((m) => m.spare)) {
       const length = { length: lengthMost, expectedEpoch: 0 };
       leader.coordinator.operator.setChainLength(length, 1_000).catch(() => undefined);
     }
     for (const id of this.nodes) {
       const known = all.find((m) => m.id === id);
       if (known !== undefined && !known.drained) continue;
-      const added = { id, address: addressOf(id), spare: known?.spare ?? false, expectedEpoch: 0 };
+      const spare = known?.spare ?? this.#cluster.nodesOf([{ id }]).some(({ isSpare }) => isSpare);
+      const added = { id, address: addressOf(id), spare, expectedEpoch: 0 };
       leader.coordinator.operator.addMember(added, 1_000).catch(() => undefined);
     }
   }
@@ -135,6 +145,23 @@ export class Core {
 
 /** A chain length that has a place for every spare. */
 const lengthMost = 64;
+
+/**
+ * R32: is the chain at its length, and spread over as many zones as its spares allow?
+ * @param waiting the live spares outside the chain
+ */
+function isSettled({ members, length }: View, waiting: readonly Member[]): boolean {
+  if (members.length === 0) return false;
+  if (length === 0) return true;
+  if (members.length < length) return waiting.length === 0;
+  const inside = members.filter(({ spare }) => spare);
+  if (members.length > length) return inside.length === 0;
+  const zonesOf = (chain: readonly Member[]): number =>
+    new Set(chain.flatMap(({ zone }) => zone ?? [])).size;
+  const isBetter = (spare: Member): boolean =>
+    inside.some((old) => zonesOf(members.map((m) => (m === old ? spare : m))) > zonesOf(members));
+  return !waiting.some(isBetter);
+}
 
 /** A majority of coordinators, proxies, and of these nodes at least one. */
 function partOf(

@@ -62,6 +62,13 @@ export const mustMeet = [
   'lock held',
   'server stopped in order',
   'server replaced',
+  'strong read answered by a replica',
+  'watch at a replica',
+  'replica fed by a replica',
+  'replica fell behind',
+  'snapshot to a spare',
+  'spare promoted',
+  'spare makes room',
 ] as const;
 
 export type Met = (typeof mustMeet)[number];

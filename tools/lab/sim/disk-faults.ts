@@ -157,6 +157,11 @@ export const damage: Fault = (weather, random) => {
   const place = spare(weather, random);
   if (place === undefined) return;
   weather.cluster.crash(place, true);
+  damageBlock(weather, random, place);
+  hurt(weather, random, place);
+};
+
+export function damageBlock(weather: Weather, random: SeededRandom, place: Place): void {
   const { disk } = place;
   const end = Buffer.from(endOfPrefix(blockPrefix));
   const first = Buffer.from(blockKey(0));
@@ -170,8 +175,7 @@ export const damage: Fault = (weather, random) => {
     if (isHole) disk.lose(key);
     else disk.flipByte(key, random.int(20));
   }
-  hurt(weather, random, place);
-};
+}
 
 /** The records of the newest versions of the keys that exist. */
 function objectKeys(disk: MemoryEngine): readonly Uint8Array[] {
@@ -204,14 +208,18 @@ export const rot: Fault = (weather, random) => {
   const nodes = weather.cluster.of('node');
   // A node that is alone refuses the object for ever, and keeps the rest.
   const place = nodes.length === 1 ? pickUp(weather, random, nodes) : spare(weather, random);
-  const { disk } = place ?? {};
-  if (place === undefined || disk === undefined) return;
+  if (place !== undefined) rotObject(weather, random, place);
+};
+
+export function rotObject(weather: Weather, random: SeededRandom, place: Place): void {
+  const { disk } = place;
+  if (disk === undefined) return;
   const keys = objectKeys(disk);
   if (keys.length === 0) return;
   weather.did('object rots', place.id, 'an object has changed on its disk');
   disk.flipByte(random.pick(keys), random.int(8));
   place.rotten = true;
-};
+}
 
 /** For a while a disk reports syncs that it doesn't do; then the power goes. */
 export const lyingDisk: Fault = (weather, random) => {

@@ -8,7 +8,7 @@ import { type ClusterOptions, SimCluster } from './cluster.js';
 import { Core } from './core.js';
 import { EtcdClient, type EtcdClientOptions, type Habits } from './etcd-client.js';
 import { inject } from './fault-plan.js';
-import { planOf } from './plan.js';
+import { planOf, withSpares } from './plan.js';
 import { wallStart } from './process.js';
 import { Weather } from './weather.js';
 
@@ -35,10 +35,10 @@ type Seen = EtcdClientOptions['seen'];
 
 /**
  * Clients like etcd's Go client watch through the real watch stream of `src/etcd`, while faults, compactions and slow reading happen
- * and their token ages (R29, R30). Throws at the first event that is lost or repeated.
+ * and their token ages (R29, R30). Every second seed has spares. Throws at the first event that is lost or repeated.
  */
 export async function watchUnderFaults(seed: number): Promise<Seen> {
-  const plan = planOf(seed, faultsMs);
+  const plan = seed % 2 === 0 ? withSpares(planOf(seed, faultsMs)) : planOf(seed, faultsMs);
   const habits = { watches: 6, reconnects: true, replays: true, progressNotify: true };
   const run = await Run.begin(seed, plan, { ...habits, progressNotifyMs: 200, keptRevisions: 60 });
   const { cluster } = run;

@@ -40,6 +40,15 @@ import {
 } from './process-faults.js';
 import { serverReplaced, serverStops } from './server-faults.js';
 import { snapshotBreaks } from './snapshot-faults.js';
+import {
+  lengthChanges,
+  memberStaysAway,
+  sourceFails,
+  spareCutOff,
+  spareDamaged,
+  spareDies,
+  sparePaused,
+} from './spare-faults.js';
 import type { Fault, Weather } from './weather.js';
 
 /** One fault of a run's schedule. It draws its chances from its own seed, so that others can be left out around it. */
@@ -96,7 +105,16 @@ const faults = {
 } as const satisfies Readonly<Record<string, Fault>>;
 
 const ofServers = { 'server stops': serverStops, 'server replaced': serverReplaced };
-const allFaults = { ...faults, ...ofServers };
+const ofSpares = {
+  'spare dies': spareDies,
+  'spare paused': sparePaused,
+  'spare cut off': spareCutOff,
+  'spare damaged': spareDamaged,
+  'source fails': sourceFails,
+  'member stays away': memberStaysAway,
+  'length changes': lengthChanges,
+};
+const allFaults = { ...faults, ...ofServers, ...ofSpares };
 
 export type FaultKind = keyof typeof allFaults;
 export const faultKinds = Object.keys(faults) as readonly FaultKind[];
@@ -169,6 +187,19 @@ export function planServerFaults(
 ): readonly PlannedFault[] {
   const mix = forServers.filter(() => random.chance(0.4));
   return mix.length === 0 ? [] : planned(random, mix, random.between(200, 2_000), milliseconds);
+}
+
+/** The other faults hit spares, too, but by chance only, and those that damage a disk never do. */
+export function addSpareFaults(
+  others: readonly PlannedFault[],
+  random: SeededRandom,
+  milliseconds: number,
+): readonly PlannedFault[] {
+  const mix = (Object.keys(ofSpares) as readonly FaultKind[]).filter(() => random.chance(0.5));
+  if (mix.length === 0) return others;
+  const added = planned(random, mix, random.between(500, 2_500), milliseconds);
+  const all = [...others, ...added].sort((a, b) => a.at - b.at);
+  return all.map((fault, index) => ({ ...fault, index }));
 }
 
 function planned(

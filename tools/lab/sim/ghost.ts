@@ -12,6 +12,7 @@ import { check } from '../base/check.js';
 import { type LogEntry, logEntryOf, requestName } from '../revisions/log-entry.js';
 import type { Coverage } from './coverage.js';
 import type { SimProcess } from './process.js';
+import { ReplicaWatch } from './replica-watch.js';
 
 /** An entry, without regard to the node that holds it. */
 export interface GhostEntry {
@@ -40,6 +41,7 @@ export interface Watched {
   isAsked: boolean;
   /** The turns of its process at the last check of its own invariants. */
   checkedTurns: number;
+  readonly asReplica: ReplicaWatch;
 }
 
 function sameGhost(a: GhostEntry | undefined, b: GhostEntry | undefined): boolean {
@@ -58,6 +60,8 @@ const comparedAgain = 64;
  */
 export class Ghost {
   readonly committed: GhostEntry[] = [];
+  /** The simulated time of each commit. */
+  readonly committedAt: number[] = [];
   readonly #log: LogEntry[] = [];
   /** The keys that exist after `#log`. */
   readonly #keys = new Set<string>();
@@ -105,6 +109,7 @@ export class Ghost {
       owes: 0,
       isAsked: false,
       checkedTurns: -1,
+      asReplica: new ReplicaWatch(this, this.#coverage),
     };
     this.nodes.set(id, watched);
     handle.events$.subscribe((event) => {
@@ -137,6 +142,7 @@ export class Ghost {
 
   #follow(id: string, watched: Watched, event: ChainEvent): void {
     const { handle, entries } = watched;
+    watched.asReplica.follow(watched, event);
     switch (event.type) {
       case 'BlockAppended':
         this.#append(id, watched, event.block, event.stored);
@@ -241,6 +247,7 @@ export class Ghost {
       check(entry !== undefined, 'log', 'a committed entry is there', { id, index: index + 1 });
       const isChange = entry.revision > this.revision;
       committed.push(entry);
+      this.committedAt.push(this.#now(watched));
       if (entry.request === '') continue;
       const before = this.requests.get(entry.request);
       check(before === undefined, 'invariant 13', 'a request is committed at most once', {
@@ -327,7 +334,10 @@ export class Ghost {
       const { process, handle, entries } = watched;
       if (process.isDead) continue;
       const { state } = handle;
-      if (watched.checkedTurns !== process.turns) checkNode(state);
+      if (watched.checkedTurns !== process.turns) {
+        checkNode(state);
+        watched.asReplica.check(watched);
+      }
       watched.checkedTurns = process.turns;
       const { ledger, active } = state;
       check(entries.length === ledger.last.index, 'log', 'a node knows its log', {
@@ -475,9 +485,12 @@ export class Ghost {
         { epoch: after.epoch, member: nameKey(member) },
       );
       this.#coverage.count('promotion');
+      if (member.spare) this.#coverage.count('spare promoted');
     }
     for (const member of gone) {
       const index = was.indexOf(member);
+      const isSurplus = member.spare && before.length > 0 && was.length > before.length;
+      if (isSurplus) this.#coverage.count('spare makes room');
       if (was.length > 1 && index === 0) this.#coverage.count('head removed');
       else if (was.length > 1 && index === was.length - 1) this.#coverage.count('tail removed');
       else if (was.length > 2) this.#coverage.count('middle removed');

@@ -37,7 +37,7 @@ export const split: Fault = (weather, random) => {
   cutBetween('split', weather, random, left, right);
 };
 
-function cutBetween(
+export function cutBetween(
   kind: string,
   weather: Weather,
   random: SeededRandom,

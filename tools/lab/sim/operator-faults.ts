@@ -12,13 +12,13 @@ export const removeAndAdd: Fault = (weather, random) => {
   const up = cluster.of('coordinator').filter((place) => place.coordinator !== undefined);
   if (up.length === 0) return;
   const { coordinator } = random.pick(up);
-  const { id } = random.pick(cluster.of('node'));
+  const { id, isSpare } = random.pick(cluster.of('node'));
   weather.did('operator removes and adds', 'operator', `removes ${id}`);
   const ignore = (): void => undefined;
   const after = random.between(0, 2_000);
   coordinator?.operator.removeMember({ id, expectedEpoch: 0 }, 1_000).then(() => {
     cluster.schedule.after(after, () => {
-      const added = { id, address: addressOf(id), spare: false, expectedEpoch: 0 };
+      const added = { id, address: addressOf(id), spare: isSpare, expectedEpoch: 0 };
       coordinator.operator.addMember(added, 1_000).catch(ignore);
     });
   }, ignore);
@@ -35,14 +35,14 @@ const refused = (): void => undefined;
 /** An operator drains a node, and adds it again later, or doesn't. */
 export const drain: Fault = (weather, random) => {
   const { cluster } = weather;
-  const { id } = random.pick(cluster.of('node'));
+  const { id, isSpare } = random.pick(cluster.of('node'));
   weather.did('operator drains', 'operator', `drains ${id}`);
   const coordinator = asked(weather, random);
   const after = random.chance(0.7) ? random.between(0, 2_000) : undefined;
   coordinator?.operator.drainMember({ id, expectedEpoch: 0 }, 1_000).then(() => {
     if (after === undefined) return;
     cluster.schedule.after(after, () => {
-      const added = { id, address: addressOf(id), spare: false, expectedEpoch: 0 };
+      const added = { id, address: addressOf(id), spare: isSpare, expectedEpoch: 0 };
       coordinator.operator.addMember(added, 1_000).catch(refused);
     });
   }, refused);

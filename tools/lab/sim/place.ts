@@ -13,6 +13,9 @@ export type PlaceKind = 'coordinator' | 'node' | 'proxy';
 export interface Place {
   readonly kind: PlaceKind;
   readonly id: string;
+  /** Its node starts with --spare. */
+  readonly isSpare: boolean;
+  readonly zone: string | undefined;
   disk: MemoryEngine | undefined;
   process: SimProcess | undefined;
   coordinator?: CoordinatorHandle | undefined;

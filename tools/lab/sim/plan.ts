@@ -1,5 +1,6 @@
 import { SeededRandom } from '../base/seeded-random.js';
-import { type PlannedFault, planFaults, planServerFaults } from './fault-plan.js';
+import type { SpareOptions } from './cluster.js';
+import { addSpareFaults, type PlannedFault, planFaults, planServerFaults } from './fault-plan.js';
 
 export type Ending = 'all heal' | 'a core heals' | 'blackout';
 
@@ -37,19 +38,50 @@ export interface Plan {
   readonly servers?: { readonly count: number; readonly founders: number };
   /** The cluster needs users, and all clients are root. */
   readonly hasUsers?: boolean;
+  readonly spares?: SpareOptions;
 }
 
-/** The plan of `npm run sim`: every third seed runs servers, and half of these need users. */
+/** Gives the choice of spares a random stream of its own. */
+const sparesSalt = 0x5ba20175;
+/** Full members beside spares. Longer chains cost time, and leave nothing for a spare to feed. */
+const membersMax = 3;
+
+/** The plan of `npm run sim`: every third seed runs servers, and half of these need users. A third of all seeds have spares. */
 export function mixedPlanOf(seed: number, faultsMs: number): Plan {
-  const plan = planOf(seed, faultsMs);
-  if (seed % 3 !== 0) return plan;
+  const separate = planOf(seed, faultsMs);
+  const plan = seed % 3 === 0 ? withServers(separate) : separate;
+  return new SeededRandom(seed ^ sparesSalt).chance(1 / 3) ? withSpares(plan) : plan;
+}
+
+/** Adds 1 to 4 spares, and faults for them. */
+export function withSpares(plan: Plan): Plan {
+  const random = new SeededRandom(plan.clusterSeed ^ sparesSalt);
+  const { servers, faults, faultsMs } = plan;
+  const members = Math.min(servers?.count ?? plan.nodes, membersMax);
+  const count = random.pick([1, 2, 2, 3, 4, 4]);
+  const length = random.pick([0, members, members, members, members + 1]);
+  const names = random.pick([[], [], ['a', 'b'], ['a', 'b', 'c']]);
+  const zones = Array.from({ length: names.length > 0 ? members + count : 0 }, () =>
+    random.pick(names),
+  );
+  return {
+    ...plan,
+    nodes: members,
+    ...(servers && { servers: { count: members, founders: Math.min(servers.founders, members) } }),
+    spares: { count, length, zones },
+    watchers: Math.max(1, plan.watchers),
+    faults: addSpareFaults(faults, random.fork(), faultsMs),
+  };
+}
+
+function withServers(plan: Plan): Plan {
   const random = new SeededRandom(plan.coreSeed);
   const count = random.pick([1, 2, 3, 3, 3, 4, 5, 6]);
   return {
     ...plan,
     servers: { count, founders: random.chance(0.5) ? count : 1 + random.int(count) },
-    hasUsers: seed % 2 === 0,
-    faults: planServerFaults(random.fork(), faultsMs),
+    hasUsers: plan.seed % 2 === 0,
+    faults: planServerFaults(random.fork(), plan.faultsMs),
     ending: 'all heal',
   };
 }

@@ -1,6 +1,7 @@
+import type { SeededRandom } from '../base/seeded-random.js';
 import { asked } from './operator-faults.js';
 import type { Place } from './place.js';
-import { type Fault, pickUp } from './weather.js';
+import { type Fault, pickUp, type Weather } from './weather.js';
 
 export function crash(kind: Place['kind']): Fault {
   return (weather, random) => {
@@ -81,7 +82,14 @@ export const twoDie: Fault = (weather, random) => {
 };
 
 export const pause: Fault = (weather, random) => {
-  const place = pickUp(weather, random, weather.cluster.places);
+  pauseProcess(weather, random, pickUp(weather, random, weather.cluster.places));
+};
+
+export function pauseProcess(
+  weather: Weather,
+  random: SeededRandom,
+  place: Place | undefined,
+): void {
   const process = place?.process;
   if (process === undefined || process.isPaused) return;
   weather.did('pause', process.name, 'is paused');
@@ -90,7 +98,7 @@ export const pause: Fault = (weather, random) => {
     weather.cluster.trace(process.name, 'goes on');
     process.resume();
   });
-};
+}
 
 /** A process gets a tenth of its processor time for a while; or all of them do, as on one busy machine. */
 export const starve: Fault = (weather, random) => {

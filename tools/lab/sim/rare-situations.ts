@@ -22,6 +22,17 @@ const provokedBy: Partial<Record<Met, readonly FaultKind[]>> = {
   'server replaced': ['server replaced'],
 };
 
+/** The same for the situations that need spares. */
+const ofSpares: Partial<Record<Met, readonly FaultKind[]>> = {
+  'strong read answered by a replica': [],
+  'watch at a replica': [],
+  'replica fed by a replica': [],
+  'replica fell behind': ['spare cut off'],
+  'snapshot to a spare': ['spare damaged'],
+  'spare promoted': ['member stays away'],
+  'spare makes room': ['member stays away'],
+};
+
 /** Situations that need many clients at few keys. */
 const ofContention: ReadonlySet<Met> = new Set([
   'dirty read',
@@ -31,10 +42,11 @@ const ofContention: ReadonlySet<Met> = new Set([
 
 /** Seeds of small clusters that are likely to meet a situation. Only their plans are looked at, which costs next to nothing. */
 export function* promisingSeeds(situation: Met): Iterable<number> {
-  const kinds = provokedBy[situation] ?? [];
+  const kinds = provokedBy[situation] ?? ofSpares[situation] ?? [];
   const mayBeServers = situation.startsWith('server');
   for (let seed = 1; ; seed += 1) {
     const plan = mixedPlanOf(seed, 8_000);
+    if ((plan.spares !== undefined) !== situation in ofSpares) continue;
     const { servers, nodes, coordinators, clients, keys, pauseMs, faults } = plan;
     const hasThree =
       servers === undefined

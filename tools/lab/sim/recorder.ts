@@ -126,6 +126,9 @@ export class Recorder {
       if (revision === 0 && !local) this.#isFresh(key, answer.value.revision, floor);
       if (withRevision) this.#isNewest(served?.revision, newest);
       if (served?.askedTail === true) this.#cluster.coverage.count('dirty read');
+      const [place] = this.#cluster.nodesOf([{ id: served?.node ?? '' }]);
+      if (revision === 0 && !local && place?.node?.state.replica.isCurrent === true)
+        this.#cluster.coverage.count('strong read answered by a replica');
       const found = foundObject(answer.value);
       const { watermark = 0 } = served ?? {};
       const state = served?.revision === undefined ? {} : { revision: served.revision };

@@ -1,5 +1,6 @@
 import { KeychainError } from '../../../src/base/errors.js';
 import { logBoundsDefault } from '../../../src/chain/protocol/limits.js';
+import { sparesOf } from '../../../src/chain/protocol/views.js';
 import { watchStartOf } from '../../../src/client/read-requests.js';
 import { MemberState, type View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { check } from '../base/check.js';
@@ -18,8 +19,15 @@ const stepMsMax = 30_000;
  * client may take a new revision for a lost one. The ghost checks nothing here: it knows of no loss.
  */
 export async function recoverOlder(seed: number): Promise<void> {
-  const scenario = new Recovery(seed);
-  await scenario.run();
+  await new Recovery(seed, 0).run();
+}
+
+/**
+ * R32: the same with three spares, of which one is recovered. It has died before the members, or follows them to the end. The other
+ * spares may be ahead of it, and must give up their stores.
+ */
+export async function recoverWithSpare(seed: number): Promise<void> {
+  await new Recovery(seed, 3).run();
 }
 
 class Recovery {
@@ -37,12 +45,21 @@ class Recovery {
   #refusal = '';
   #failure: unknown;
 
-  constructor(seed: number) {
+  constructor(seed: number, spareCount: number) {
     this.#random = new SeededRandom(seed);
     const random = this.#random.fork();
     // No head compacts history by itself: only the recovery ends watches.
     const compaction = { bounds: logBoundsDefault, share: 0.5, chunkBytes: 200 };
-    this.#cluster = new SimCluster({ coordinators: 3, nodes: 3, proxies: 2, random, compaction });
+    const spares = spareCount > 0 ? { count: spareCount, length: 0, zones: [] } : undefined;
+    const nodes = spares === undefined ? 3 : 1 + random.int(2);
+    this.#cluster = new SimCluster({
+      coordinators: 3,
+      nodes,
+      proxies: 2,
+      spares,
+      random,
+      compaction,
+    });
   }
 
   async run(): Promise<void> {
@@ -51,23 +68,25 @@ class Recovery {
     const nodes = cluster.of('node');
     cluster.ghost.mayLose = true;
     cluster.startAll();
-    await this.#until('every node serves', () => this.#serving.length === nodes.length);
+    await this.#until('every node serves', () => this.#isWhole);
     await this.#until('programs are new', () => this.#upgrade());
-    await this.#until('every node serves', () => this.#serving.length === nodes.length);
+    await this.#until('every node serves', () => this.#isWhole);
     for (let i = 0; i < 3; i += 1) void this.#write(`writer-${i}`);
     const watches = 4;
     for (let i = 0; i < watches; i += 1) this.#watch(`watcher-${i}`);
     await this.#pass(random.between(200, 1_500));
-    const older = random.pick(nodes);
-    cluster.crash(older, random.chance(0.5));
-    await this.#until('the others go on', () => this.#serving.length === nodes.length - 1);
+    const older = random.pick(nodes.filter(({ isSpare }) => isSpare === cluster.hasSpares));
+    if (!older.isSpare || random.chance(0.7)) cluster.crash(older, random.chance(0.5));
+    await this.#until('the others go on', () => !this.#serving.includes(older.id));
     await this.#pass(random.between(0, 1_500));
     const lostIds = this.#serving;
     const lost = nodes.filter(({ id }) => lostIds.includes(id));
     for (const place of lost) cluster.crash(place, true);
     // Else the coordinators would let the dead ones feed it.
     await this.#pass(2 * cluster.timing.detectionMs);
-    cluster.start(older);
+    if (cluster.isDown(older)) cluster.start(older);
+    if (older.isSpare) await this.#pass(random.between(0, 3_000));
+    check(!this.#serving.includes(older.id), 'recovery', 'only an operator gives up data');
     const known = this.#known;
     await this.#recover(older, lostIds);
     await this.#until('writes go on', () => this.#writtenSince > 5);
@@ -77,7 +96,7 @@ class Recovery {
     check(/^COMPACTED(,COMPACTED)*$/.test(reasons), 'recovery', 'they are told why', { reasons });
     // The others return without their data.
     for (const place of lost) cluster.start(place);
-    await this.#until('every node serves', () => this.#serving.length === nodes.length);
+    await this.#until('every node serves', () => this.#isWhole);
     this.#isOver = true;
     await this.#pass(10_000);
     const compared = compareWithReplay(cluster);
@@ -98,12 +117,22 @@ class Recovery {
     return members.filter(({ state }) => state === MemberState.SERVING).map(({ id }) => id);
   }
 
+  /** Each node serves, or is a current spare. */
+  get #isWhole(): boolean {
+    const view = this.#view;
+    if (view === undefined) return false;
+    const spares = this.#cluster.nodesOf(sparesOf(view));
+    const current = spares.filter(
+      ({ node }) => node?.state.replica.isCurrent && node.state.active?.epoch === view.epoch,
+    );
+    return this.#serving.length + current.length === this.#cluster.of('node').length;
+  }
+
   /** Some clusters begin with the former release, which keeps no history. */
   #upgrade(): boolean {
     const cluster = this.#cluster;
     if ((this.#view?.records ?? 0) > 0) return true;
-    const isWhole = this.#serving.length === cluster.of('node').length;
-    if (!isWhole) return false;
+    if (!this.#isWhole) return false;
     const old = cluster.places.find((place) => cluster.isOld(place));
     if (old !== undefined) {
       cluster.crash(old, false);
@@ -148,10 +177,21 @@ class Recovery {
           () => undefined,
         );
         if (answer.$case === 'put') this.#written(answer.value.revision, before, isSince);
+        if (this.#cluster.hasSpares) await this.#read(client, value.key);
       } catch (error) {
         if (!(error instanceof KeychainError)) this.#failure ??= error;
       }
     }
+  }
+
+  /** A spare of the former lineage must not answer. */
+  async #read(client: SimClient, key: Uint8Array): Promise<void> {
+    const current = this.#cluster.of('node').filter(({ node }) => node?.state.replica.isCurrent);
+    const node = current.length > 0 ? client.random.pick(current).id : '';
+    const known = this.#known;
+    const answer = await client.read({ $case: 'get', value: { key, node, withRevision: true } });
+    const revision = answer.$case === 'get' ? (answer.value.served?.revision ?? 0) : 0;
+    check(revision >= known, 'recovery', 'no strong read goes back', { node, revision, known });
   }
 
   #written(revision: number, before: number, isSince: boolean): void {

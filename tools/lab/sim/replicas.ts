@@ -1,4 +1,4 @@
-import { servingOf } from '../../../src/chain/protocol/views.js';
+import { servingOf, sparesOf } from '../../../src/chain/protocol/views.js';
 import { replay } from '../../../src/chain/store/replay.js';
 import { decodeRegistry } from '../../../src/coordinator/registry/snapshot.js';
 import { replayEntries } from '../../../src/coordinator/replay.js';
@@ -15,11 +15,12 @@ import { KeptOutput } from '../base/kept-output.js';
 import type { SimCluster } from './cluster.js';
 import type { Place } from './place.js';
 
-/** Checks that the state of every live node and coordinator is the fold of its log, and that serving nodes are equal. */
+/** Checks that the state of every live node and coordinator is the fold of its log, and that serving nodes and spares are equal. */
 export async function compareWithReplay(cluster: SimCluster): Promise<void> {
   const hashes = new Set<string>();
-  // Only serving nodes are compared: a node that has just lost its place has only the commits until then.
-  const serving = servingOf(cluster.ghost.decided ?? { members: [] }).map(({ id }) => id);
+  // No other nodes are compared: a node that has just lost its place has only the commits until then.
+  const view = cluster.ghost.decided;
+  const compared = cluster.nodesOf(view ? [...servingOf(view), ...sparesOf(view)] : []);
   for (const place of cluster.of('node')) {
     const { node } = place;
     // A node may refuse a rotten object, so its state can't be read.
@@ -32,9 +33,9 @@ export async function compareWithReplay(cluster: SimCluster): Promise<void> {
       id: place.id,
       watermark,
     });
-    if (serving.includes(place.id)) hashes.add(`${watermark.index} ${stateHash}`);
+    if (compared.includes(place)) hashes.add(`${watermark.index} ${stateHash}`);
   }
-  check(hashes.size <= 1, 'replicas', 'nodes that serve are equal', {
+  check(hashes.size <= 1, 'replicas', 'serving nodes and spares are equal', {
     hashes: [...hashes],
   });
   for (const place of cluster.of('coordinator')) await compareCoordinator(place);

@@ -1,12 +1,14 @@
+import { createHash } from 'node:crypto';
 import { tokenOf } from '../../../src/auth/token.js';
 import { KeychainError } from '../../../src/base/errors.js';
 import { Access, type AuthChange } from '../../../src/gen/keychaindb/v1/auth.js';
 import { check } from '../base/check.js';
 import { SeededRandom } from '../base/seeded-random.js';
-import { SimClient } from './client.js';
+import { type Asked, SimClient } from './client.js';
 import { SimCluster } from './cluster.js';
 import { inject } from './fault-plan.js';
-import { planOf } from './plan.js';
+import type { Place } from './place.js';
+import { planOf, withSpares } from './plan.js';
 import { wallStart } from './process.js';
 import { Weather } from './weather.js';
 
@@ -18,11 +20,19 @@ export interface Revocations {
   /** Reads that nodes answered with the right, and those that they refused without it. */
   readonly served: number;
   readonly refused: number;
+  /** Logins that replicas granted. */
+  readonly replicaLogins: number;
 }
 
 const tokenKey = new Uint8Array(32).fill(7);
 const key = Buffer.from('k');
 const role = { user: 'ann', role: 'reader' };
+/** The key of bob. This user exists only while ann has the right. */
+const loginKey = new Uint8Array(32).fill(9);
+const hash = {
+  salt: { salt: new Uint8Array(16), cost: 2, blockSize: 1, parallel: 1 },
+  keyHash: createHash('sha256').update(loginKey).digest(),
+};
 const faultsMs = 15_000;
 const stepMs = 20;
 
@@ -35,10 +45,11 @@ function tokenFor(name: string, since: number): string {
 
 /**
  * An operator gives a user a right and takes it away, again and again, while faults happen. The user reads at every node that runs, also at
- * nodes that are cut off. After the end of the right was acknowledged, no node may serve the user (R28).
+ * nodes that are cut off. After the end of the right was acknowledged, no node may serve the user (R28). Nor may a node refuse a right, or
+ * a login, whose beginning was acknowledged. Every second seed has spares (R33).
  */
 export async function revokeUnderFaults(seed: number): Promise<Revocations> {
-  const plan = planOf(seed, faultsMs);
+  const plan = seed % 2 === 0 ? withSpares(planOf(seed, faultsMs)) : planOf(seed, faultsMs);
   const cluster = new SimCluster({ ...plan, random: new SeededRandom(plan.clusterSeed) });
   const run = new Run(cluster, new SeededRandom(plan.workloadSeed));
   cluster.startAll();
@@ -59,15 +70,16 @@ class Run implements Revocations {
   readonly #cluster: SimCluster;
   readonly #random: SeededRandom;
   readonly #operator: SimClient;
-  /** Grows when the operator begins to give the right back. */
+  /** Grows when the operator begins a change. */
   #round = 0;
-  /** The end of the right was acknowledged, and the operator has not begun to give it back. */
-  #isRevoked = false;
+  /** What was acknowledged; undefined during a change. */
+  #right: 'granted' | 'revoked' | undefined;
   #isStopped = false;
   #failure: unknown;
   revoked = 0;
   served = 0;
   refused = 0;
+  replicaLogins = 0;
 
   constructor(cluster: SimCluster, random: SeededRandom) {
     this.#cluster = cluster;
@@ -106,18 +118,28 @@ class Run implements Revocations {
         await this.#change(change);
       }
       while (!this.#isStopped) {
-        this.#round += 1;
-        this.#isRevoked = false;
-        await this.#change({ $case: 'grantRole', value: role });
-        await this.#pause();
-        await this.#change({ $case: 'revokeRole', value: role });
-        this.#isRevoked = true;
+        await this.#turnTo('granted', [
+          { $case: 'addUser', value: { name: 'bob', password: { text: '', hash } } },
+          { $case: 'grantRole', value: role },
+        ]);
+        await this.#turnTo('revoked', [
+          { $case: 'revokeRole', value: role },
+          { $case: 'removeUser', value: { name: 'bob' } },
+        ]);
         this.revoked += 1;
-        await this.#pause();
       }
     } catch (error) {
       this.#failure ??= error;
     }
+  }
+
+  async #turnTo(right: 'granted' | 'revoked', changes: readonly Change[]): Promise<void> {
+    this.#round += 1;
+    this.#right = undefined;
+    for (const change of this.#random.chance(0.5) ? changes : changes.toReversed())
+      await this.#change(change);
+    this.#right = right;
+    await this.#pause();
   }
 
   #pause(): Promise<void> {
@@ -137,7 +159,7 @@ class Run implements Revocations {
         return;
       } catch (thrown) {
         if (!(thrown instanceof KeychainError)) throw thrown;
-        const isDone = ['USER_EXISTS', 'ROLE_EXISTS', 'ROLE_NOT_FOUND'].includes(thrown.reason);
+        const isDone = /^(USER|ROLE)_(EXISTS|NOT_FOUND)$/.test(thrown.reason);
         if (isDone) return;
         await this.#pause();
       }
@@ -145,25 +167,32 @@ class Run implements Revocations {
   }
 
   #readEverywhere(): void {
-    const token = tokenFor('ann', sinceOfAnn);
-    const value = { key, node: '' };
-    const asked = { id: 0, timeoutMs: 2_000, trace: new Uint8Array(0), token };
-    for (const { id, node, process } of this.#cluster.of('node')) {
-      if (node === undefined || process?.isDead !== false) continue;
-      const [round, isRevoked] = [this.#round, this.#isRevoked];
-      void node.execute({ ...asked, operation: { $case: 'get', value } }).then(({ result }) => {
-        const reason = result?.$case === 'error' ? result.value.reason : '';
-        const isServed = reason === '' || reason === 'KEY_NOT_FOUND';
-        if (isServed) this.served += 1;
-        if (reason === 'NOT_PERMITTED') this.refused += 1;
-        if (!isServed || !isRevoked || round !== this.#round) return;
-        const facts = { node: id, revoked: this.revoked, now: this.#cluster.schedule.now };
-        try {
-          check(false, 'users', 'no node serves a user after the right was taken away', facts);
-        } catch (error) {
-          this.#failure ??= error;
-        }
-      });
+    const login = { user: 'bob', password: '', key: loginKey, local: false };
+    for (const place of this.#cluster.of('node')) {
+      this.#ask(place, { $case: 'get', value: { key, node: '' } }, tokenFor('ann', sinceOfAnn));
+      this.#ask(place, { $case: 'login', value: login }, undefined);
     }
+  }
+
+  #ask({ id, node, process }: Place, operation: Asked, token: string | undefined): void {
+    if (node === undefined || process?.isDead !== false) return;
+    const [round, right] = [this.#round, this.#right];
+    const asked = { id: 0, timeoutMs: 2_000, trace: new Uint8Array(0), token, operation };
+    void node.execute(asked).then(({ result }) => {
+      const reason = result?.$case === 'error' ? result.value.reason : '';
+      const isServed = reason === '' || reason === 'KEY_NOT_FOUND';
+      const isRefused = reason === 'NOT_PERMITTED' || reason === 'LOGIN_FAILED';
+      if (operation.$case === 'get' && isServed) this.served += 1;
+      if (operation.$case === 'get' && isRefused) this.refused += 1;
+      if (result?.$case === 'login' && node.state.replica.isCurrent) this.replicaLogins += 1;
+      if (right === undefined || round !== this.#round) return;
+      const facts = { node: id, verb: operation.$case, right, now: this.#cluster.schedule.now };
+      try {
+        const isWrong = right === 'granted' ? isRefused : isServed;
+        check(!isWrong, 'users', 'every node follows an acknowledged change of users', facts);
+      } catch (error) {
+        this.#failure ??= error;
+      }
+    });
   }
 }

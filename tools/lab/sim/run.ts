@@ -144,6 +144,7 @@ class Run {
     await this.#heal(core);
     await this.#alter(core, new SeededRandom(plan.coreSeed));
     await this.#done(workload.readAll(core.nodes), 'every key is read at every node');
+    if (this.#cluster.hasSpares) await this.#while(() => !core.isWhole, 'every spare is current');
     await this.#until(schedule.now + 500);
     await this.#done(compareWithReplay(this.#cluster), 'every log is replayed');
     if (this.#options.drift === undefined) workload.recorder.check();
@@ -322,6 +323,8 @@ function situation(cluster: SimCluster): Readonly<Record<string, unknown>> {
       given: node && [...node.state.given.keys()],
       up: node?.state.up,
       down: node?.state.down,
+      replica: node?.state.replica,
+      fedSpares: node && [...node.state.spares.values()].map(({ from }) => from.id),
       parked: node?.state.hellos.length,
     })),
     streams: cluster.network.describe(),

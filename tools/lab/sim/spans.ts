@@ -36,7 +36,7 @@ export class Spans implements SpanSink {
       spanId !== parentId &&
       startUs >= 1e15 &&
       endUs >= startUs &&
-      (name !== 'chain.apply' || parentId !== '') &&
+      (!['chain.apply', 'chain.replicate'].includes(name) || parentId !== '') &&
       (!isHop || Number(attributes?.['keychaindb.position']) >= 1);
     if (!isRight) {
       this.failure ??= new CheckFailure('spans', `a span makes no sense: ${JSON.stringify(span)}`);

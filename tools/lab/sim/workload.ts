@@ -4,7 +4,7 @@ import type { SeededRandom } from '../base/seeded-random.js';
 import { SimClient } from './client.js';
 import type { SimCluster } from './cluster.js';
 import { EtcdCaller } from './etcd-calls.js';
-import { Recorder } from './recorder.js';
+import { type AskedRead, Recorder } from './recorder.js';
 
 /** Of the keys that all clients share. */
 const prefix = 'key-';
@@ -86,12 +86,19 @@ export class Workload {
     if (random.chance(0.1) && !isRefused) return this.#increment(client);
     if (random.chance(0.005) && !isRefused)
       return recorder.compact(client, this.#pastRevision(random, -2));
-    if (random.chance(0.06)) return recorder.range(client, prefix, {});
+    if (random.chance(0.06)) return recorder.range(client, prefix, this.#nodeToAsk(random));
     if (random.chance(0.03)) return this.#readPast(client, key);
-    if (random.chance(0.5)) await recorder.get(client, key, {});
+    if (random.chance(0.5)) await recorder.get(client, key, this.#nodeToAsk(random));
     else if (random.chance(0.25) && !isRefused)
       await this.#transact(client, this.#transaction(key, random));
     else await this.#write(client, key);
+  }
+
+  /** A proxy passes over far spares, so some reads name a replica that takes itself for current. */
+  #nodeToAsk(random: SeededRandom): AskedRead {
+    if (!this.#cluster.hasSpares || !random.chance(0.3)) return {};
+    const current = this.#cluster.of('node').filter(({ node }) => node?.state.replica.isCurrent);
+    return current.length === 0 ? {} : { node: random.pick(current).id };
   }
 
   #pastRevision(random: SeededRandom, least: number): number {
