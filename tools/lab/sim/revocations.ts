@@ -45,8 +45,8 @@ function tokenFor(name: string, since: number): string {
 
 /**
  * An operator gives a user a right and takes it away, again and again, while faults happen. The user reads at every node that runs, also at
- * nodes that are cut off. After the end of the right was acknowledged, no node may serve the user (R28). Nor may a node refuse a right, or
- * a login, whose beginning was acknowledged. Every second seed has spares (R33).
+ * nodes that are cut off. After the end of the right was acknowledged, no node may serve the user (R28). No node may refuse a right or
+ * a login after its grant was acknowledged. Every second seed has spares (R33).
  */
 export async function revokeUnderFaults(seed: number): Promise<Revocations> {
   const plan = seed % 2 === 0 ? withSpares(planOf(seed, faultsMs)) : planOf(seed, faultsMs);
