@@ -106,7 +106,11 @@ export async function placeOfServer(options: PlaceOptions): Promise<Place> {
     return placed(await directories.open('coordinator', dataDir, id, false), true);
   }
   const { name, coordinators, isSpare } = await joined(options, others(named));
-  if (name === undefined) return { coordinator: undefined, coordinators, isSpare };
+  if (name === undefined) {
+    // The group may still list the former addresses of coordinators that have just moved.
+    const all = new Set([...coordinators, ...others(named)]);
+    return { coordinator: undefined, coordinators: [...all], isSpare };
+  }
   return placed(await directories.open('coordinator', dataDir, name, false), false, coordinators);
 }
 
