@@ -162,6 +162,8 @@ tap.test('a spare waits until the chain is too short', async (t) => {
   await lab.kill('node-1');
   await lab.serving(['node-2', 'node-3']);
   lab.start('node-1');
+  await lab.serving(['node-1', 'node-2']);
+  await client.setChainLength(3);
   await lab.serving(all);
   t.same(await differencesFromReplay(lab), []);
 });
