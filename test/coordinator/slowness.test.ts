@@ -72,6 +72,7 @@ t.test('a member that is much slower than its peers is named, and then evicted',
     ['disk', slowDisk],
     ['network', seenByAll(200)],
     ['network', { ...seenByAll(400), busy: true }],
+    ['network', { ...seenByAll(200), busy: true, tickGapMs: 60 }],
     ['process', { ...seenByAll(95), tickGapMs: 100 }],
   ];
   for (const [cause, b] of cases) {

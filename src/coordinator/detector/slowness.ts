@@ -205,7 +205,8 @@ function compare(
   const turnMs = busy ? tickGapMs : 0;
   const isComparable = !isServing || haveSynced(peers);
   const diskMs = own.vitals.syncIsRecent && isComparable && !throttled ? syncMs - turnMs : 0;
-  const answerMs = answerMsOf(own) - 3 * turnMs;
+  // Ticks are a quarter of a heartbeat interval apart without any work. Counted three times, that would hide a retransmission.
+  const answerMs = answerMsOf(own) - 3 * Math.max(0, turnMs - heartbeatMs / 4);
   const delayMs = Math.max(diskMs, answerMs);
   if (!isFarAbove(delayMs, othersMs, timing)) return;
   // Ticks are at most half a heartbeat interval apart.

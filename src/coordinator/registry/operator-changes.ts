@@ -151,10 +151,15 @@ export function recoverChain(state: RegistryState, command: RecoverChainRequest)
   if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
   const member = others.find((m) => m.id === id);
   if (member === undefined || member.state !== MemberState.WAITING) {
-    const isMember = member !== undefined || members.some((m) => m.id === id);
-    const message = isMember
-      ? `${id} does not wait to join: start it, or start it again`
-      : `${id} is not a member of the chain: add it first`;
+    const inChain = members.find((m) => m.id === id);
+    const isFed = inChain !== undefined && inChain.state !== MemberState.SERVING;
+    const remedy = isFed
+      ? 'it has begun to sync, so try again in a few seconds'
+      : 'start it, or start it again';
+    const message =
+      (member ?? inChain) !== undefined
+        ? `${id} does not wait to join: ${remedy}`
+        : `${id} is not a member of the chain: add it first`;
     return refused('MEMBER_NOT_FOUND', message);
   }
   if (serving.length === 0) {
