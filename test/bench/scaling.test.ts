@@ -6,7 +6,7 @@ import { type Figures, goalRows, seriesOf } from '../../tools/bench/parts/scalin
 import { chartOf } from '../../tools/bench/trials/chart.js';
 
 function rate(perSecond: number): Rate {
-  return { perSecond, least: perSecond, most: perSecond, usedShare: 1, generatorCpus: 0.1 };
+  return { perSecond, usedShares: [1], generatorCpus: 0.1 };
 }
 
 function longest(max: number): Latency {

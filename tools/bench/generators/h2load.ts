@@ -18,6 +18,8 @@ export interface H2loadPlan {
   /** Calls in flight on each connection. */
   readonly streams: number;
   readonly seconds: number;
+  /** The load begins so many seconds earlier, and the answers of that time are not counted. */
+  readonly leadSeconds?: number;
   /** The addresses have TLS, and want no certificate. */
   readonly isSecure?: boolean;
 }
@@ -39,7 +41,7 @@ export async function h2load(plan: H2loadPlan): Promise<Generated> {
 }
 
 export function h2loadLine(
-  { path, streams, seconds, isSecure = false }: H2loadPlan,
+  { path, streams, seconds, leadSeconds, isSecure = false }: H2loadPlan,
   address: string,
   connections: number,
   body: string,
@@ -56,6 +58,7 @@ export function h2loadLine(
       '-D',
       wholeSeconds(seconds),
     ],
+    ...(leadSeconds === undefined ? [] : [`--warm-up-time=${wholeSeconds(leadSeconds)}`]),
     ...['-d', body, '-H', 'content-type: application/grpc', '-H', 'te: trailers'],
     // Otherwise a server that has HTTP/1.1, too, takes that.
     ...(isSecure ? ['--npn-list=h2'] : []),

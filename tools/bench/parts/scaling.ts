@@ -55,7 +55,8 @@ export async function* scaling(settings: Settings): AsyncGenerator<Found> {
     }
     if (signal.aborted) return;
   }
-  yield ratesOf(figures, settings);
+  const rates = ratesOf(figures, settings);
+  if (rates.rows.length > 0) yield rates;
   yield {
     title: 'Scaling',
     header: ['', 'figure', 'goal', 'met'],
@@ -77,21 +78,15 @@ function ratesOf(figures: Figures, { share, valueBytes }: Settings): Found {
     const times = name.startsWith('writes') ? Number.NaN : ratioOf(rate, one);
     return [
       name,
-      `${Math.round(rate.perSecond)} (${Math.round(rate.least)}, ${Math.round(rate.most)})`,
+      `${Math.round(rate.perSecond)}`,
       Number.isNaN(times) ? '' : times.toFixed(2),
-      `${Math.round(100 * rate.usedShare)} %`,
+      rate.usedShares.map((part) => Math.round(100 * part)).join(' '),
       rate.generatorCpus.toFixed(2),
     ];
   });
   return {
     title: `Each server capped at ${share} of a CPU, beside etcd ${etcdVersion() ?? '(absent)'}`,
-    header: [
-      '',
-      'a second (slowest, fastest round)',
-      'to one server',
-      'cap used',
-      'CPUs of h2load',
-    ],
+    header: ['', 'a second', 'to one server', '% of each cap used', 'CPUs of h2load'],
     rows,
     notes: [
       `Reads: ${capped.readsInFlight} strong Range calls in flight at each server, for one of ${capped.keys.length} keys of ${valueBytes} bytes. One writer puts these keys in turn, ${capped.writesPerSecond} puts a second.`,

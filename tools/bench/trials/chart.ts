@@ -7,7 +7,7 @@ export interface Series {
 }
 
 /** Pixels. The names of the lines stand to the right of the plot. */
-const size = { width: 720, height: 340 };
+const size = { width: 750, height: 340 };
 const plot = { left: 64, right: 480, top: 44, bottom: 292 };
 const lineHeight = 16;
 
