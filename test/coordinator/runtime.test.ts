@@ -348,3 +348,28 @@ t.test('nor what a snapshot says, where the log goes on after it', async (t) => 
   status$.next({ ...status$.value, commit: 41, applied: 41 });
   t.equal(coordinator.members().members.length, 1, 'a leader has told what is committed');
 });
+
+t.test(
+  'an incarnation that was heard and never registered does not keep a lower one out',
+  async (t) => {
+    const clock = new ManualClock();
+    const { coordinator, registry, hear, status$ } = coordinatorOf(['a'], {
+      clock,
+      timing: timingDefault,
+    });
+    t.teardown(() => coordinator.close());
+    const added = { id: 'b', address: 'b:1', spare: false, expectedEpoch: 0 };
+    await coordinator.operator.addMember(added, 5_000);
+    hear('b', { incarnation: 9 });
+    await clock.pass(timingDefault.detectionMs);
+    status$.next({ ...status$.value, role: 'leader', isCurrent: true });
+    for (let beats = 0; beats < 20; beats += 1) {
+      hear('a');
+      hear('b', { incarnation: 8 });
+      await clock.pass(timingDefault.heartbeatMs);
+      await new Promise(setImmediate);
+    }
+    const { members, others } = registry.state.view;
+    t.equal([...members, ...others].find(({ id }) => id === 'b')?.incarnation, 8);
+  },
+);

@@ -240,6 +240,12 @@ function hear(turn: Turn, from: number, beat: NodeHeartbeat): void {
   const isLate = beat.seenEpoch < (state.view?.epoch ?? 0);
   if (isLate && now - stream.shownAt > 2 * timing.heartbeatMs) show(turn, from);
   const before = detector.heard.get(beat.id);
+  // A store that was lost or set back may get a lower incarnation from its clock. The silent higher one was never registered.
+  const isLower =
+    before !== undefined &&
+    beat.incarnation < before.beat.incarnation &&
+    beat.incarnation > highestIncarnation(registry, beat.id);
+  if (isLower && now - before.at >= timing.detectionMs) detector.heard.delete(beat.id);
   onHeartbeat(detector, beat, now);
   hearProgress(detector.progress, registry.view, beat);
   stream.beat = beat;
