@@ -336,7 +336,10 @@ export class SimCluster {
     if (process.isDead) return;
     this.trace(place.id, text.replace(/:.*/, ''));
     if (text.includes('part of a snapshot only')) this.coverage.count('snapshot broken off');
-    else if (/^the store in .* is damaged/.test(text)) {
+    else if (text.includes('part below its watermark') && place.isSpare && !this.ghost.mayLose) {
+      const failure = new CheckFailure('spares', `a spare gives up committed entries: ${text}`);
+      this.#failed(place, process, failure);
+    } else if (/^the store in .* is damaged/.test(text)) {
       this.coverage.count('damaged record');
       if (place.hurt !== undefined || place.rotten === true) return;
       this.#failed(place, process, new CheckFailure('store', `a whole store is given up: ${text}`));

@@ -55,6 +55,11 @@ export class ReplicaWatch {
       const what = 'a replica has all that was committed before a confirmed query';
       check(missedAt > askedAt - roundingMs, 'replica reads', what, facts);
     }
+    if (event.type === 'UpDialed' && event.isSpare) {
+      const isInChain = active?.members.some(({ id }) => id === self.id) === true;
+      const what = 'a store that may have to go on alone keeps its staged entries';
+      check(!isInChain, 'spares', what, { id: self.id, epoch: active?.epoch });
+    }
     if (event.type === 'ReplicaFellBehind') this.#coverage.count('replica fell behind');
     if (!isSpare) return;
     if (event.type === 'SpareReconciled') this.#coverage.count('replica fed by a replica');

@@ -39,6 +39,22 @@ export const spareCutOff: Fault = (weather, random) => {
   cutBetween('spare cut off', weather, random, others, [place]);
 };
 
+/** Answers and entries reach a spare late, again and again, while reads still arrive. It stays current. */
+export const spareClogged: Fault = (weather, random) => {
+  const { cluster } = weather;
+  const place = pickSpare(weather, random);
+  if (place === undefined) return;
+  weather.did('spare clogged', place.id, 'hears other nodes late');
+  const others = cluster.of('node').filter((other) => other !== place);
+  const clog = (): void => {
+    for (const { id } of others) {
+      cluster.network.clog(id, place.id);
+      weather.undo(random.between(20, 200), () => cluster.network.unclog(id, place.id));
+    }
+  };
+  for (let round = 0; round < 8; round += 1) weather.later(round * 210, clog);
+};
+
 /** The source of a spare is killed or paused. It may be a spare itself. */
 export const sourceFails: Fault = (weather, random) => {
   const source = pickSpare(weather, random)?.node?.state.up?.to;
