@@ -70,8 +70,12 @@ export interface Caller {
   readonly user?: string | undefined;
 }
 
-/** At most this many failed or slow writes are logged each second, and kept if they weren't sampled. */
+/**
+ * This many failed or slow writes are logged at once, and kept if they weren't sampled; after them, one in so many milliseconds. Keeping
+ * one costs a call to every member: more would keep an overloaded cluster slow.
+ */
 const notedMax = 10;
+const noteEveryMs = 1_000;
 
 /** The spans of operations at a proxy. */
 export class ProxyTracing {
@@ -80,8 +84,8 @@ export class ProxyTracing {
   readonly #ids: FreshIds;
   /** The attempt that each sampled operation waits for. */
   readonly #open = new Map<Pending, { readonly attempt: Attempt; readonly number: number }>();
-  #notedSince = 0;
-  #noted = 0;
+  /** When the reports so far are paid for. */
+  #notedUntil = Number.NEGATIVE_INFINITY;
   #unsaid = 0;
 
   constructor(telemetry: ProxyTelemetry, random: Random) {
@@ -190,13 +194,11 @@ export class ProxyTracing {
 
   /** May this write be reported? If everything is slow at once, a few reports are enough. */
   #mayNote(now: number): boolean {
-    if (now - this.#notedSince >= 1_000) {
-      this.#notedSince = now;
-      this.#noted = 0;
-    }
-    this.#noted += 1;
-    if (this.#noted > notedMax) this.#unsaid += 1;
-    return this.#noted <= notedMax;
+    const until = Math.max(this.#notedUntil, now) + noteEveryMs;
+    const may = until - now <= notedMax * noteEveryMs;
+    if (may) this.#notedUntil = until;
+    else this.#unsaid += 1;
+    return may;
   }
 
   #span(caller: Caller, result: OperationResult['result'], now: number, context: Uint8Array): Span {

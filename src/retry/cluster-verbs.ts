@@ -26,7 +26,8 @@ export interface ClusterVerbs {
    * of the coordinator that answers, which may be older, but comes even while there is no leader.
    */
   members(timeoutMs: number, stale?: boolean): Promise<View>;
-  status(timeoutMs: number): Promise<ClusterStatusResponse>;
+  /** @param local only what the coordinator that answers knows itself */
+  status(timeoutMs: number, local?: boolean): Promise<ClusterStatusResponse>;
   /** The status that the nodes report of themselves. */
   chainStatus(timeoutMs: number): Promise<ChainStatusResponse>;
   /** Changes. A change that has succeeded succeeds again if it is repeated. */
@@ -96,7 +97,7 @@ export function retriedVerbs(options: ClusterVerbsOptions): ClusterVerbs {
       if (view !== undefined) return view;
       throw new KeychainError('NO_CHAIN', 'no chain was created yet');
     },
-    status: (ms) => call(service.clusterStatus, { local: false }, ms),
+    status: (ms, local = false) => call(service.clusterStatus, { local }, ms),
     chainStatus: (ms) => call(service.chainStatus, {}, ms),
     addMember: change(service.addMember),
     removeMember: change(service.removeMember),

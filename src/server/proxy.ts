@@ -113,7 +113,11 @@ export class ProxyRole {
     );
 
     const timing = calmer(ofNodes);
-    const telemetry = operationTelemetry(host.telemetry, this.#meter, this.#peers);
+    const telemetry = operationTelemetry(
+      host.telemetry,
+      this.#meter,
+      new TelemetryPeers(network, async () => this.#elsewhere(this.proxy.view?.members ?? [])),
+    );
     const dialer = watchedViews(network.dialer(CoordinatorService.watchViews), clock, timing);
     this.proxy = startProxy({
       id,
@@ -266,14 +270,19 @@ export class ProxyRole {
 
   /** host:port of the coordinators by id; undefined if none answers. */
   async #group(): Promise<Readonly<Record<string, string>> | undefined> {
-    return (await this.cluster.status(coordinatorsMs).catch(() => undefined))?.members;
+    return (await this.cluster.status(coordinatorsMs, true).catch(() => undefined))?.members;
   }
 
   /** host:port of every other node and coordinator, by id. */
   async #processes(): Promise<ReadonlyMap<string, string>> {
-    const nodes = membersOf(this.proxy.view).map(({ id, address }) => [id, address] as const);
-    const all = [...nodes, ...Object.entries((await this.#group()) ?? {})];
-    return new Map(all.filter(([, address]) => address !== this.#plan.here?.address));
+    const group = Object.entries((await this.#group()) ?? {});
+    const coordinators = group.map(([id, address]) => ({ id, address }));
+    return this.#elsewhere([...membersOf(this.proxy.view), ...coordinators]);
+  }
+
+  #elsewhere(processes: readonly NodePlace[]): ReadonlyMap<string, string> {
+    const others = processes.filter(({ address }) => address !== this.#plan.here?.address);
+    return new Map(others.map(({ id, address }) => [id, address]));
   }
 }
 

@@ -210,6 +210,8 @@ t.test('when everything is slow a few say it, with the count of the others', asy
   bench.now += 1_500;
   slow();
   t.equal(bench.noted.at(-1)?.unsaid, 15);
+  slow();
+  t.equal(bench.noted.length, 11, 'from then on, one a second');
 });
 
 t.test('requests are counted by verb, status and reason, traced or not', async (t) => {

@@ -25,7 +25,7 @@ import { freshValue, kept, mustHold, released } from './contenders.js';
 export const keys: readonly string[] = Array.from({ length: 10 }, (_, i) => keyOf(i));
 export const writesPerSecond = 10;
 export const readsInFlight = 256;
-export const writesInFlight = 256;
+export const writesInFlight = 128;
 /** Requests that each server gets without the cap, for each of `warmUps`. After fewer, the compiler takes much of the cap. */
 const warmUpRequests = { reads: 25_000, writes: 8_000 };
 const silenceMsMax = 20_000;
