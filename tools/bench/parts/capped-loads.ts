@@ -98,7 +98,8 @@ export async function ownWrites(replicas: number, settings: Settings): Promise<R
     load(freshValue(settings.valueBytes), span),
   );
   const value = freshValue(settings.valueBytes);
-  const rate = await capped(door, settings, (span) => load(value, span));
+  // One full garbage collection or one compaction takes seconds of a capped server, so writes are counted for longer.
+  const rate = await capped(door, settings, (span) => load(value, span), 4 * settings.seconds);
   for (const address of door.grpc) await mustHold({ ...door, grpc: [address] }, key, value);
   await mustServe(servers, 3);
   await released(servers);
@@ -167,10 +168,15 @@ async function reads({ door, heads }: Target, settings: Settings): Promise<Rate>
  * Runs a load under the cap, without a break: a new connection or a scrape of the metrics takes other paths through a server, and
  * the compiler then takes much of the cap. Rejects unless the servers have counted every answer as OK.
  */
-async function capped(door: Door, settings: Settings, load: Load): Promise<Rate> {
+async function capped(
+  door: Door,
+  settings: Settings,
+  load: Load,
+  unitSeconds = settings.seconds,
+): Promise<Rate> {
   const { share } = settings;
   const leadSeconds = Math.ceil(3 * settings.seconds);
-  const seconds = Math.ceil(4 * settings.seconds);
+  const seconds = Math.ceil(4 * unitSeconds);
   const pids = door.processes.map(({ pid }) => pid);
   const usedShares = async (): Promise<readonly number[]> => {
     await sleep(1_000 * leadSeconds);
