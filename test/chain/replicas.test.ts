@@ -1,4 +1,5 @@
 import t from 'tap';
+import { recordLevelKnown } from '../../src/base/record-level.js';
 import { heartbeatOf } from '../../src/chain/protocol/report.js';
 import { everyoneIn, sourceOf } from '../../src/chain/protocol/views.js';
 import type { View } from '../../src/gen/keychaindb/v1/coordinator.js';
@@ -252,6 +253,15 @@ t.test('a replica returns to the nearest member after a late answer', async (t) 
   cluster.pass(7 * detectionMs);
   t.match(asked.join(''), /^cb+c+$/);
 });
+
+t.test(
+  'a spare stops following when the chain may hold records that it would misread',
+  async (t) => {
+    const cluster = withSpares();
+    cluster.show({ ...view(3, 'a b c', 's~spare'), records: recordLevelKnown + 1 }, 's');
+    t.match(cluster.node('s').stopped, { wipe: false });
+  },
+);
 
 t.test('spares form a tree in each zone, and the head feeds none', async (t) => {
   const sources = (shown: View, failures = 0) =>

@@ -1,4 +1,5 @@
 import { equalBytes } from '../../base/bytes.js';
+import { recordLevelKnown } from '../../base/record-level.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import { isDamaged } from './compare.js';
 import { closeHellos, reconcileFollowers } from './downstream.js';
@@ -61,8 +62,10 @@ export function onViewPersisted(turn: Turn, view: View, now: number): void {
   afterReadLeaseChange(turn, now);
 }
 
+/** A spare with an older program would misread the chain's records. The coordinators admit no such member. */
 function takesPartIn(view: View, self: Name): boolean {
-  return memberOf(view, self) !== undefined || isSpareIn(view, self);
+  if (memberOf(view, self) !== undefined) return true;
+  return isSpareIn(view, self) && view.records <= recordLevelKnown;
 }
 
 /** Is this very process and store a serving member of the view? */
