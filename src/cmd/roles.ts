@@ -54,9 +54,10 @@ export async function runServer(flags: ServerFlags): Promise<number> {
   await warnIfReadable(dataDir, log);
 
   let exitCode: number = exitCodes.ok;
-  const workers = ({ node, coordinators }: WorkersPlan): ClientWorkers => {
+  const workers = ({ node, nodeReady$, coordinators }: WorkersPlan): ClientWorkers => {
     const server = { ...node, localAddress: dialedHere(peerListen) };
     const all = new Workers({ flags: { ...flags, coordinators }, server }, log);
+    nodeReady$.subscribe((isReady) => all.nodeIsReady(isReady));
     return {
       siblings: all.answerWith(host.telemetry),
       start: () =>
@@ -113,7 +114,8 @@ export async function runProxy(
     const clients = { '--listen': listen, '--http': http };
     checkOpenAddress({ clients, processes: {} }, flags, host.telemetry);
   }
-  const proxy = { ...proxyOf(flags), near: server && { id: server.id, address: server.address } };
+  const near = server && { id: server.id, address: server.address };
+  const proxy = { ...proxyOf(flags), near, nearReady$: link?.nodeReady$ };
   const config = { id, timing: timingOf(flags), coordinators, proxy };
   if (link === undefined) return serve(config, host);
 

@@ -225,9 +225,12 @@ function nodeProblem(participant: Participant, situation: Situation): Problem | 
   if (isDown && (!drained || coordinator !== undefined)) return downProblem(participant, situation);
   const low = isServing(member) || drained ? undefined : lowDisk(heard);
   if (low !== undefined) {
-    // Deletions and compactions do not reach a member outside the chain.
+    // Deletions and compactions do not reach a member that is not fed.
     const steps = [step(`make room on the disk of ${id}, or enlarge it`)];
-    return lasting('disk-low', id, `${low}; it does not serve`, steps);
+    const state = heard?.replica?.current
+      ? 'it stops following before the disk is full'
+      : 'it does not serve';
+    return lasting('disk-low', id, `${low}; ${state}`, steps);
   }
   if (drained) return undefined;
   if (isReplica(member)) return replicaProblem(participant, situation);
@@ -388,8 +391,14 @@ function damageProblem(
   // An empty member is no help: it would need the damaged record from this one.
   const down = situation.participants.filter((each) => each.isDown && !each.member.drained);
   const restarts = down.map((each) => restart(each.member.id));
-  const backup = step(`${down.length > 0 ? 'if no other copy is left, ' : ''}restore a backup`);
-  return lasting('store-damaged', id, message, [...restarts, backup]);
+  const spare = situation.participants.find((p) => p.member.spare && p.heard?.replica?.current);
+  const longer = clientCommand(situation, ['chain', 'length'], ['2']);
+  const copies = [
+    ...(spare ? [step(`let ${spare.member.id}, which has a copy, step in`, longer)] : []),
+    ...restarts,
+  ];
+  const backup = step(`${copies.length > 0 ? 'if no other copy is left, ' : ''}restore a backup`);
+  return lasting('store-damaged', id, message, [...copies, backup]);
 }
 
 /** The chain waits for the store of one of the members that served last. */
@@ -496,8 +505,15 @@ function groupProblems(situation: Situation): readonly Problem[] {
       lasting('no-leader', '', `the ${what} have no leader: the chain cannot change`, [step(text)]),
     ];
   }
-  if (coordinators.length !== 2) return [];
-  const message = `two ${what} tolerate no failure; three tolerate one`;
+  // Serving spares look like a cluster that tolerates a failure, but they have no vote.
+  const looksSafe =
+    hasServers(situation) &&
+    situation.participants.some(({ member }) => member.spare && isServing(member));
+  if (coordinators.length !== 2 && !(coordinators.length === 1 && looksSafe)) return [];
+  const message =
+    coordinators.length === 2
+      ? `two ${what} tolerate no failure; three tolerate one`
+      : 'only one server has a vote: if it fails, no spare can take its place';
   const length = situation.chain.view?.length ?? 0;
   const add = addition('coordinator', situation);
   const isSpareNext = hasServers(situation) && length > 0 && length <= coordinators.length;

@@ -1,3 +1,4 @@
+import type { BehaviorSubject } from 'rxjs';
 import type { Timing } from '../base/timing.js';
 import type { NodeOptions } from '../chain/node.js';
 import type { OperationLimits } from '../data/limits.js';
@@ -68,4 +69,6 @@ export interface ProxyConfig {
   readonly clientUrls?: readonly string[] | undefined;
   /** Set for a worker: the node of its server, which runs in another process. */
   readonly near?: NodePlace | undefined;
+  /** Does that node serve, or is it a spare that is current? */
+  readonly nearReady$?: BehaviorSubject<boolean> | undefined;
 }

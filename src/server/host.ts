@@ -1,3 +1,4 @@
+import type { Observable } from 'rxjs';
 import type { Cancel, Clock } from '../base/clock.js';
 import type { ProcessUsage } from '../base/process-usage.js';
 import type { Random } from '../base/random.js';
@@ -97,6 +98,7 @@ export interface Addresses {
 export interface WorkersPlan {
   /** The node of the server, and host:port at which other servers reach it. */
   readonly node: NodePlace;
+  readonly nodeReady$: Observable<boolean>;
   readonly coordinators: readonly string[];
 }
 

@@ -108,7 +108,7 @@ export async function placeOfServer(options: PlaceOptions): Promise<Place> {
   const { name, coordinators, isSpare } = await joined(options, others(named));
   if (name === undefined) {
     // The group may still list the former addresses of coordinators that have just moved.
-    const all = new Set([...coordinators, ...others(named)]);
+    const all = new Set([...coordinators, ...(isSpare ? others(named) : [])]);
     return { coordinator: undefined, coordinators: [...all], isSpare };
   }
   return placed(await directories.open('coordinator', dataDir, name, false), false, coordinators);
@@ -147,13 +147,23 @@ async function joinsAsSpare(options: PlaceOptions, verbs: ClusterVerbs): Promise
   const { id, address, replace, spare = false, nodeDir, host } = options;
   if (spare && replace === undefined) return true;
   const hasRun = nodeDir !== undefined && (await host.directories.hasStore(nodeDir));
+  if (hasRun && replace === undefined) {
+    const { members } = await verbs.status(tryMs, true);
+    if (Object.keys(members).length >= coordinatorsMax) return false;
+  }
   // A restart must not need a leader, so it takes the view of any coordinator.
   let view = await verbs.members(tryMs, hasRun);
+  const own = nodeIn(view, id);
   if (replace === undefined) {
-    if (nodeIn(view, id)?.spare ?? isChainFull(view)) return true;
+    // A node with data that the view lacks was removed, or is of a cluster before a restore: it gets no vote.
+    if (own?.spare ?? (hasRun || isChainFull(view))) return true;
   } else {
-    if (hasRun && nodeIn(view, id)?.spare === true) return true;
-    const wasSpare = (nodeIn(view, replace) ?? nodeIn(view, id))?.spare === true;
+    if (own?.spare === true && replace !== id && nodeIn(view, replace)?.spare === false) {
+      const message = `${id} is a spare, and can't take the place of the full member ${replace}: start the replacement under a new --id, with an empty --data-dir`;
+      throw new KeychainError('BAD_REQUEST', message);
+    }
+    if (hasRun && own?.spare === true) return true;
+    const wasSpare = (nodeIn(view, replace) ?? own)?.spare === true;
     await giveUp(replace, options, verbs);
     if (wasSpare) return true;
     view = await verbs.members(tryMs);

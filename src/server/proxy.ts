@@ -82,6 +82,7 @@ export class ProxyRole {
   readonly #host: Host;
   /** The node of the same server. */
   readonly #near: NodePlace | undefined;
+  readonly #nearReady$: BehaviorSubject<boolean> | undefined;
   readonly #meter = new RequestMeter();
   /** The other processes of the cluster, for traces. */
   readonly #peers: TelemetryPeers;
@@ -96,6 +97,7 @@ export class ProxyRole {
     this.#plan = plan;
     this.#host = host;
     this.#near = near;
+    this.#nearReady$ = here?.node.serving$ ?? plan.nearReady$;
     this.cluster = retriedVerbs({
       addresses: coordinators,
       clock,
@@ -127,7 +129,7 @@ export class ProxyRole {
       views: { addresses$: watched$ ?? addresses$, dialer },
       nodes: network.dialer(KVService.session),
       ...(near && { near }),
-      ...(here && { nearReady$: here.node.serving$ }),
+      nearReady$: this.#nearReady$,
       limits,
       telemetry,
       fatal,
@@ -147,7 +149,7 @@ export class ProxyRole {
       random,
       telemetry,
       ...(near && { near: near.id }),
-      nearReady$: plan.here?.node.serving$,
+      nearReady$: this.#nearReady$,
     };
     this.watches = new ProxyWatches(this.#watching);
   }
@@ -173,7 +175,7 @@ export class ProxyRole {
     ];
     const rest = restRoutes({
       ...parts,
-      checks: (query) => proxyChecks(proxy, this.#near?.id, query, this.#plan.here?.node.isReady),
+      checks: (query) => proxyChecks(proxy, this.#near?.id, query, this.#nearReady$?.value),
       metrics: siblings ?? metrics,
       traces: {
         find: (request) => getTrace(traced, request),
@@ -261,8 +263,11 @@ export class ProxyRole {
         // Before the first view, a coordinator of another cluster might answer.
         if (this.proxy.view === undefined) return;
         // If nobody answers, keep the known addresses: the coordinators named at the start may be gone for good.
+        // `--join` may name spares. They would pass each other's questions on in a circle.
+        const spares = membersOf(this.proxy.view).filter(({ spare }) => spare);
+        const kept = named.filter((at) => !spares.some(({ address }) => address === at));
         void this.#group().then(
-          (group) => group && subscriber.next([...new Set([...named, ...Object.values(group)])]),
+          (group) => group && subscriber.next([...new Set([...kept, ...Object.values(group)])]),
         );
       }),
     );

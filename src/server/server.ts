@@ -129,7 +129,12 @@ class Server {
     // The address of this server answers for the coordinators, too: it always knows the present ones.
     const coordinators = [...new Set([this.#address, ...this.#coordinators])];
     const workers =
-      node && this.#host.workers?.({ node: { id: node.id, address: this.#address }, coordinators });
+      node &&
+      this.#host.workers?.({
+        node: { id: node.id, address: this.#address },
+        nodeReady$: node.serving$,
+        coordinators,
+      });
     const own: TelemetryServiceOptions = {
       id: this.#config.id,
       names: [node, this.#coordinator].flatMap((role) => role?.id ?? []),

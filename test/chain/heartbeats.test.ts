@@ -4,6 +4,33 @@ import type { CoordinatorPush, NodeHeartbeat } from '../../src/gen/keychaindb/v1
 import { FakeDialer } from '../support/fake-channel.js';
 import { beatOf } from '../support/heartbeats.js';
 import { ManualClock } from '../support/manual-clock.js';
+import { view } from '../support/views.js';
+
+t.test('a node stops beating to a spare that was named as a coordinator', async (t) => {
+  const dialer = new FakeDialer<NodeHeartbeat, CoordinatorPush>();
+  const beat = (): NodeHeartbeat => beatOf('a');
+  const heartbeats = new Heartbeats(
+    ['c', 's:1'],
+    dialer,
+    new ManualClock(),
+    100,
+    beat,
+    () => undefined,
+  );
+  const toSpare = dialer.to('s:1');
+  dialer
+    .to('c')
+    .handler.message({
+      view: view(1, 'a', 's~spare'),
+      coordinators: ['c'],
+      clusterId: new Uint8Array(0),
+      notice: '',
+      gone: false,
+      newestIncarnation: 0,
+    });
+  t.ok(toSpare.isClosed);
+  heartbeats.close();
+});
 
 t.test('heartbeats out of turn do not hide that the timer is late', async (t) => {
   const clock = new ManualClock();

@@ -70,7 +70,7 @@ t.test('a server is a spare if it asks for that, or if the chain is full', async
   await answers('spare-1', '/readyz?node');
   t.match((await healthy()).advice, [{ kind: 'length-unset' }]);
   await client.setChainLength(3);
-  await start('spare-2');
+  await start('spare-2', '--workers', '2');
   await answers('spare-2', '/readyz?node');
   const { nodes, coordinators, advice } = await healthy();
   t.match(nodes.slice(3), [
@@ -150,6 +150,15 @@ t.test('a spare restarts with its command while the coordinators have no leader'
   await healthy();
 });
 
+t.test('a spare is refused as the replacement of a full member', async (t) => {
+  const place = ['--listen', '127.0.0.1:0', '--peer-listen', lab.named('spare-2').peer ?? ''];
+  const flags = [...place, '--data-dir', join(lab.dir, 'new'), '--join', first];
+  await t.rejects(
+    run('server', '--id', 'spare-2', ...flags, '--replace', 'server-3'),
+    /is a spare.*new --id/,
+  );
+});
+
 t.test('a spare is removed like any server', async (t) => {
   await run('member', 'remove', 'spare-2', '--endpoints', endpoint);
   await lab.kill('spare-2');
@@ -157,6 +166,16 @@ t.test('a spare is removed like any server', async (t) => {
     (await client.members()).others.map(({ id }) => id),
     ['spare-1'],
   );
+  await client.setChainLength(0);
+  startLogged(lab, 'spare-2');
+  await answers('spare-2', '/livez');
+  t.notOk(
+    existsSync(join(lab.dir, 'spare-2', 'coordinator')),
+    'and takes no vote when it runs again',
+  );
+  t.equal((await ask('spare-2', '/readyz?node')).status, 503);
+  await lab.kill('spare-2');
+  await client.setChainLength(3);
 });
 
 t.test('when no member is left, a spare serves only after `chain recover`', async (t) => {

@@ -278,6 +278,19 @@ t.test('a replica is shown with its source, and is a problem unless it is curren
   t.same(problemsOf(lost), ['last-serving a']);
 });
 
+t.test('status knows what spares can replace: a damaged store, and no vote', async (t) => {
+  const damaged = reportOf(
+    [serving('a'), spare('r')],
+    [node('a', { damage: 'a checksum' }), fed('r')],
+  );
+  t.match(damaged.problems, [{ kind: 'store-damaged', command: 'keychaindb chain length 2' }]);
+  const alone = [{ ...coordinator('a'), address: 'a:1' }];
+  const stepsIn = [serving('a'), { ...serving('r'), spare: true }];
+  t.same(problemsOf(reportOf(stepsIn, [node('a'), node('r')], alone, 'a', [], 2)), [
+    'coordinators-few',
+  ]);
+});
+
 t.test('advice about length and zones leaves a cluster healthy', async (t) => {
   const adviceOf = (members: readonly Member[], length: number): readonly string[] => {
     const heard = members.map((m) => (m.spare ? fed(m.id) : node(m.id)));

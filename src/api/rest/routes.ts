@@ -62,13 +62,13 @@ export function restRoutes(context: RouteContext): readonly Route[] {
  * The conditions for a proxy to serve, in the order in which they are met. A server is ready for clients before its node serves. A restart
  * of one server after the other has to wait for the node, too: `?node`.
  * @param node the id of the node of the same server
- * @param isNodeReady it serves, or is a current replica. A worker does not know that, and takes every spare for current.
+ * @param isNodeReady it serves, or is a current replica.
  */
 export function proxyChecks(
   { view, trouble }: Pick<ProxyHandle, 'view' | 'trouble'>,
   node: string | undefined,
   query: URLSearchParams,
-  isNodeReady = true,
+  isNodeReady = false,
 ): readonly HealthCheck[] {
   const serving = view?.members.filter(({ state }) => state === MemberState.SERVING) ?? [];
   const checks = [

@@ -8,7 +8,7 @@ import type { Channel, Dialer } from '../../wire/channel.js';
  * heartbeat is skipped while earlier ones haven't left. Views come back on the same streams.
  */
 export class Heartbeats {
-  readonly #named: readonly string[];
+  #named: readonly string[];
   /** The coordinators that were named at the start, and those that the group says it has. */
   #addresses: readonly string[];
   readonly #dialer: Dialer<NodeHeartbeat, CoordinatorPush>;
@@ -51,7 +51,10 @@ export class Heartbeats {
     }
   }
 
-  #follow(coordinators: readonly string[]): void {
+  /** `--join` may name spares, which run no coordinator. */
+  #follow({ coordinators, view }: CoordinatorPush): void {
+    const spares = view?.others.filter(({ spare }) => spare).map(({ address }) => address);
+    this.#named = this.#named.filter((address) => spares?.includes(address) !== true);
     this.#addresses = [...new Set([...this.#named, ...coordinators])];
     for (const [address, channel] of this.#channels) {
       if (!this.#addresses.includes(address)) channel.close('no coordinator any more');
@@ -64,7 +67,7 @@ export class Heartbeats {
     const channel: Channel<NodeHeartbeat> = this.#dialer.dial(address, {
       message: (push) => {
         if (this.#closed) return;
-        if (push.coordinators.length > 0) this.#follow(push.coordinators);
+        if (push.coordinators.length > 0) this.#follow(push);
         this.#onPush(push);
       },
       closed: () => {

@@ -1,10 +1,12 @@
 import cluster from 'node:cluster';
+import { BehaviorSubject } from 'rxjs';
 import type { WorkerPlan } from '../flags/role-flags.js';
 import { Siblings } from './siblings.js';
 import type { FromPrimary, FromWorker } from './worker-messages.js';
 
 /** A worker's side of its channel to the primary, and through it to the other workers. */
 export class WorkerLink extends Siblings {
+  readonly nodeReady$ = new BehaviorSubject(false);
   readonly #stop: Promise<void>;
 
   private constructor() {
@@ -12,6 +14,7 @@ export class WorkerLink extends Siblings {
     this.#stop = new Promise((resolve) => {
       process.on('message', (message: FromPrimary) => {
         if (message.type === 'stop') resolve();
+        else if (message.type === 'node') this.nodeReady$.next(message.isReady);
         else this.heard(message);
       });
     });

@@ -39,6 +39,8 @@ export type Telling =
 
 export type FromPrimary =
   | { readonly type: 'run'; readonly plan: WorkerPlan }
+  /** The node of the server serves, or is a spare that is current. */
+  | { readonly type: 'node'; readonly isReady: boolean }
   | { readonly type: 'question'; readonly id: number; readonly question: Question }
   | { readonly type: 'gathered'; readonly id: number; readonly gathered: Gathered }
   | { readonly type: 'stop' };

@@ -65,6 +65,7 @@ export class Workers {
    */
   #told: Pick<ProxyFlags, 'listen' | 'http'>;
   #phase: 'starting' | 'serving' | 'stopping' = 'starting';
+  #isNodeReady = false;
   #exitCode: number = exitCodes.ok;
   #changed: () => void = () => undefined;
   /** Set if this process answers questions, too. */
@@ -90,6 +91,11 @@ export class Workers {
     this.#own.answersFor(telemetry);
     this.#gatherings.joined(primary);
     return this.#own;
+  }
+
+  nodeIsReady(isReady: boolean): void {
+    this.#isNodeReady = isReady;
+    for (const worker of this.#running.values()) tell(worker, { type: 'node', isReady });
   }
 
   /** Returns the addresses of all workers, or the exit code of the first worker that ended before. */
@@ -191,6 +197,7 @@ export class Workers {
           type: 'run',
           plan: { ...this.#plan, worker: index, flags: { ...this.#flags, ...this.#told } },
         });
+        tell(worker, { type: 'node', isReady: this.#isNodeReady });
         return;
       case 'leaves':
         void this.#handoffs.settled().then(() => {

@@ -43,7 +43,8 @@ export function whyUnnamed({ view }: RegistryState, { id, address }: NodeHeartbe
   return wrong === undefined ? '' : `this node is not admitted: ${wrong.message}`;
 }
 
-export function noticeFor({ registry, isInformed }: Known, beat: NodeHeartbeat): string {
+export function noticeFor(known: Known, beat: NodeHeartbeat): string {
+  const { registry, isInformed } = known;
   const { id, address, clusterId } = beat;
   // This coordinator has just started and doesn't know yet which entries are committed.
   if (registry.clusterId.byteLength === 0 || !isInformed) return '';
@@ -52,7 +53,7 @@ export function noticeFor({ registry, isInformed }: Known, beat: NodeHeartbeat):
   }
   if (isMember(registry, id)) {
     const user = all(registry.view).find((m) => m.address === address && m.id !== id);
-    if (user === undefined) return whyNoSpare(registry, beat);
+    if (user === undefined) return whyNoSpare(known, beat);
     return `${address} is the address of member ${user.id}: start ${id} with another --listen`;
   }
   const wasRemoved = registry.incarnations.has(id);
@@ -62,10 +63,16 @@ export function noticeFor({ registry, isInformed }: Known, beat: NodeHeartbeat):
   return `${id} is not a member of the chain: ${commandLine(['chain', 'add'], [id, address])}`;
 }
 
-function whyNoSpare({ view }: RegistryState, { id, address, spare }: NodeHeartbeat): string {
+function whyNoSpare(
+  { registry: { view }, coordinators }: Known,
+  { id, address, spare }: NodeHeartbeat,
+): string {
   if (spare !== true || all(view).some((m) => m.id === id && m.spare)) return '';
-  const add = commandLine(['chain', 'add', '--spare'], [id, address]);
-  return `${id} stays a full member in spite of --spare; to change that: ${commandLine(['chain', 'remove'], [id])}, then ${add}`;
+  // A spare must not keep the vote of its server.
+  const remedy = coordinators.some((coordinator) => coordinator.address === address)
+    ? `${commandLine(['member', 'remove'], [id])}, then join under a new --id, with an empty --data-dir`
+    : `${commandLine(['chain', 'remove'], [id])}, then ${commandLine(['chain', 'add', '--spare'], [id, address])}`;
+  return `${id} stays a full member in spite of --spare; to change that: ${remedy}`;
 }
 
 function all({ members, others }: RegistryState['view']): readonly Member[] {
