@@ -18,16 +18,14 @@ t.test('a node stops beating to a spare that was named as a coordinator', async 
     () => undefined,
   );
   const toSpare = dialer.to('s:1');
-  dialer
-    .to('c')
-    .handler.message({
-      view: view(1, 'a', 's~spare'),
-      coordinators: ['c'],
-      clusterId: new Uint8Array(0),
-      notice: '',
-      gone: false,
-      newestIncarnation: 0,
-    });
+  dialer.to('c').handler.message({
+    view: view(1, 'a', 's~spare'),
+    coordinators: ['c'],
+    clusterId: new Uint8Array(0),
+    notice: '',
+    gone: false,
+    newestIncarnation: 0,
+  });
   t.ok(toSpare.isClosed);
   heartbeats.close();
 });
