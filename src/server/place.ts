@@ -105,6 +105,10 @@ export async function placeOfServer(options: PlaceOptions): Promise<Place> {
     if (!first.has(id)) return { coordinator: undefined, coordinators: named };
     return placed(await directories.open('coordinator', dataDir, id, false), true);
   }
+  if (replace !== undefined && others(named).length === 0) {
+    const message = `--replace needs a running server to ask, and no other one is named: start ${id} with --join and the other servers, without --initial-cluster`;
+    throw new KeychainError('BAD_REQUEST', message);
+  }
   const { name, coordinators, isSpare } = await joined(options, others(named));
   if (name === undefined) {
     // The group may still list the former addresses of coordinators that have just moved.

@@ -60,6 +60,10 @@ t.test('--spare needs a cluster to join, and --zone a short name', async (t) => 
   const founder = ['--peer-listen', '127.0.0.1:0', '--initial-cluster', 'x=127.0.0.1:0'];
   const node = ['node', ...place, '--coordinators', first];
   await t.rejects(run('server', ...place, ...founder, '--spare'), /--spare needs --join/);
+  await t.rejects(
+    run('server', ...place, ...founder, '--replace', 'x'),
+    /no other one is named.*--join/,
+  );
   await t.rejects(run(...node, '--spare'), /--spare needs --join/);
   await t.rejects(run(...node, '--zone', 'a b'), /--zone.*printable/);
 });

@@ -230,8 +230,11 @@ export class SimCluster {
     const founders = this.of('coordinator').slice(0, servers?.founders);
     const initialCluster = new Map(founders.map((each) => [each.id, addressOf(each.id)]));
     const addresses = [...initialCluster.values()];
-    const origin = initialCluster.has(id) ? { initialCluster } : { join: addresses };
     const replace = place.replaces === true ? id : undefined;
+    // The command of a sole founder names nobody whom its replacement could ask.
+    const isAlone = replace !== undefined && founders.every((each) => each.id === id);
+    const join = isAlone ? this.of('coordinator').map((each) => addressOf(each.id)) : addresses;
+    const origin = initialCluster.has(id) && !isAlone ? { initialCluster } : { join };
     const roles = {
       coordinator: { ...this.#raftLimits, ...origin, dataDir: id, replace },
       node: {
