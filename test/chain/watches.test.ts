@@ -405,3 +405,22 @@ t.test('a mark that finds the stream full is sent when there is room', async (t)
   await quiet();
   t.equal(client.through(1), 7);
 });
+
+t.test(
+  'R33: watches of the past begin while a replica has committed more than it has synced',
+  async (t) => {
+    const node = await openNode();
+    node.write('a', '1');
+    await node.commit();
+    node.write('a', '2');
+    commitThrough(node.state.ledger, node.state.ledger.last);
+    const client = streamAt(node);
+    await client.start({ id: 1 }, { id: 2, revision: 2 });
+    t.same([client.told(2), client.error(2)], [['2 a=1'], undefined]);
+    node.write('a', '3');
+    await node.commit();
+    await node.clock.pass(10);
+    await quiet();
+    t.same([client.told(1), client.told(2)], [['4 a=3'], ['2 a=1', '3 a=2', '4 a=3']]);
+  },
+);

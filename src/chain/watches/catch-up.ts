@@ -11,6 +11,8 @@ export interface CatchUpOptions {
   feedFrom(after: EntryId, revision: number): Feed;
   /** Tells the watches of a feed of the next blocks. */
   advance(feed: Feed): Promise<void>;
+  /** At a replica the live feed may begin at an entry that the disk does not have yet. */
+  isBehindLive(feed: Feed): boolean;
   /** The feed has told of everything that is committed: its watches need no feed of their own any more. */
   caughtUp(feed: Feed): void;
   /** The log begins later by now: watches that need older changes end. */
@@ -64,7 +66,7 @@ export class CatchUp {
           feed.watches.add(watch);
         }
         await this.#options.advance(feed);
-      } while (feed.watches.all.size > 0 && feed.isBehind);
+      } while (feed.watches.all.size > 0 && (feed.isBehind || this.#options.isBehindLive(feed)));
       this.#feed = undefined;
       this.#options.caughtUp(feed);
     }
@@ -78,7 +80,10 @@ export class CatchUp {
     let next = Number.POSITIVE_INFINITY;
     for (const watch of this.#late) next = Math.min(next, watch.next);
     try {
-      const entry = await firstEntryFrom(log, state.ledger.watermark.index, next);
+      const { watermark, synced } = state.ledger;
+      // A replica commits before it syncs, and the search reads the disk.
+      if (synced.index < watermark.index) await log.settled();
+      const entry = await firstEntryFrom(log, watermark.index, next);
       const block = entry && (await log.blockOf(entry.index));
       if (block !== undefined) return feedFrom(block.previous, next - 1);
       if (log.start.index === start.index)

@@ -25,7 +25,7 @@ import { keepTokensMsMax, markMs, nearRevisions, watchesMax } from './limits.js'
 import { ProgressRequests } from './progress.js';
 import { WatchStream } from './watch-stream.js';
 
-/** Milliseconds after which a node without a read lease looks again. */
+/** Milliseconds after which a feed looks again that waits for the read lease, or for the disk. */
 const pauseMs = 10;
 
 export interface WatchesOptions extends Omit<FeedOptions, 'meter'> {
@@ -95,6 +95,7 @@ export class Watches {
       ...{ state, log },
       feedFrom: (after, revision) => this.#feed(after, revision),
       advance: (feed) => this.#advance(feed),
+      isBehindLive: (feed) => feed.revision < (this.#live?.revision ?? 0),
       caughtUp: (feed) => this.#caughtUp(feed),
       beginAgain: (watches) => this.#beginAgain(watches),
       failed: (error) => this.#failed(error),
@@ -407,7 +408,7 @@ export class Watches {
   }
 
   async #advance(feed: Feed): Promise<void> {
-    if (!this.#knowsUsers) {
+    if (!this.#knowsUsers || !feed.isBehind) {
       await new Promise<void>((resolve) => this.#options.clock.after(pauseMs, resolve));
       return;
     }
