@@ -1,4 +1,4 @@
-import { fromMapKey, noBytes } from '../../../src/base/bytes.js';
+import { fromMapKey } from '../../../src/base/bytes.js';
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { KeyValue } from '../../../src/gen/mvccpb/kv.js';
 import {
@@ -181,7 +181,9 @@ export function damageBlock(weather: Weather, random: SeededRandom, place: Place
 function objectKeys(disk: MemoryEngine): readonly Uint8Array[] {
   const entries = new Map<string, number>();
   for (const key of disk.durableKeys.filter(([first]) => first === versionPrefix[0])) {
-    foldVersion(entries, key, disk.peek(key) ?? noBytes);
+    // The deletion of a record may not be durable yet.
+    const sealed = disk.peek(key);
+    if (sealed !== undefined) foldVersion(entries, key, sealed);
   }
   return [...entries].map(([name, entry]) => versionKey(entry, fromMapKey(name), false));
 }
