@@ -76,6 +76,15 @@ t.test(
   },
 );
 
+t.test('a spread read leaves half of a short timeout to its second attempt', async (t) => {
+  const script = new Script();
+  const done = script.run({ kind: 'read', isSpread: true, timeoutMs: 400 });
+  await script.clock.pass(200);
+  t.equal(script.results.length, 2);
+  await script.give(1, answered);
+  t.equal(await done, 'done');
+});
+
 t.test('with one endpoint an attempt is waited for', async (t) => {
   const script = new Script();
   const done = script.run({ kind: 'read', isPatient: true });

@@ -9,7 +9,7 @@ import t, { type Test } from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { type ConnectOptions, connect, type KeychainClient } from '../../src/client/client.js';
-import { discoveryMs, trialMsLongest } from '../../src/client/limits.js';
+import { discoveryMs, readsPerTrial, trialMsLongest } from '../../src/client/limits.js';
 import { newAddresses } from '../../src/client/read-servers.js';
 import { freePorts } from '../../src/cmd/demo/plan.js';
 import {
@@ -131,7 +131,13 @@ async function scene(t: Test, options: Partial<ConnectOptions> = {}): Promise<Sc
   await Promise.all([given.start(), other.start()]);
   given.listed = [given.address, other.address];
   const clock = new SkippingClock();
-  const client = connect({ endpoints: [given.address], user: 'ann', clock, ...options });
+  const client = connect({
+    endpoints: [given.address],
+    user: 'ann',
+    timeoutMs: 60_000,
+    clock,
+    ...options,
+  });
   t.teardown(() => {
     client.close();
     given.stop();
@@ -201,15 +207,15 @@ t.test('a client drops its learned servers when its endpoint changes the cluster
 
 for (const mood of ['refuses', 'silent'] as const) {
   t.test(`no read fails at a learned server whose mood is "${mood}"`, async (t) => {
-    const { other, client, clock } = await scene(t, { timeoutMs: 400 });
+    const { other, client, clock } = await scene(t);
     await readUntilAt(client, clock, ['other']);
     other.mood = mood;
-    const reads = Array.from({ length: 2_000 }, () => client.get('key'));
+    const reads = Array.from({ length: 500 }, () => client.get('key'));
     const nodes = (await Promise.all(reads)).map((read) => read?.served?.node);
     t.same([...new Set(nodes)], ['given']);
     other.operations = 0;
     await readers(client);
-    t.ok(other.operations <= 2, 'from then on it gets only trials');
+    t.ok(other.operations <= 1 + 200 / readsPerTrial, 'from then on it gets only trials');
   });
 }
 

@@ -231,7 +231,7 @@ export class SimCluster {
     const initialCluster = new Map(founders.map((each) => [each.id, addressOf(each.id)]));
     const addresses = [...initialCluster.values()];
     const replace = place.replaces === true ? id : undefined;
-    // The command of a sole founder names nobody whom its replacement could ask.
+    // The command of a sole founder names no other server, so its replacement needs --join.
     const isAlone = replace !== undefined && founders.every((each) => each.id === id);
     const join = isAlone ? this.of('coordinator').map((each) => addressOf(each.id)) : addresses;
     const origin = initialCluster.has(id) && !isAlone ? { initialCluster } : { join };
