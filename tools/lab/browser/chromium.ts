@@ -26,7 +26,10 @@ export function errorsOf(page: Page): readonly string[] {
   page.on('pageerror', ({ message }) => errors.push(message));
   page.on('console', (message) => {
     const isElection = message.text().includes('status of 503');
-    if (message.type() === 'error' && !isElection)
+    // A page that shows a lease may ask for it once more just after it has ended.
+    const isLeaseOver =
+      message.text().includes('status of 404') && message.location().url.includes('/v1/leases/');
+    if (message.type() === 'error' && !isElection && !isLeaseOver)
       errors.push(`${message.text()} ${message.location().url}`);
   });
   return errors;
