@@ -201,6 +201,13 @@ t.test('a member that is short of space leaves only if two others have clearly m
   const sick = { a: disk(600), b: disk(0), c: disk(600) };
   t.equal(new Leader('a b c').run(1, sick), 'evict b after 1 s');
   t.equal(new Leader('a c', 'b').run(1, sick), '', 'and it is not fed');
+  const compacted = new Leader('a b c');
+  t.equal(compacted.run(1, { a: disk(0), b: disk(0), c: disk(0) }), '');
+  t.equal(
+    compacted.run(20, sick),
+    'evict b after 10 s',
+    'it may only be the last to free its disk',
+  );
   t.equal(new Leader('a b c').run(1, { ...sick, c: disk(300) }), '');
   t.equal(new Leader('a b c').run(1, { ...sick, c: { isOld: true } }), '');
   t.equal(new Leader('a b').run(1, sick), '');

@@ -11,10 +11,17 @@ import { isChainFull, whyFull } from '../registry/member-name.js';
 import { highestIncarnation, type RegistryState } from '../registry/registry-state.js';
 import { Complaints } from './complaints.js';
 import { heldForMs } from './flapping.js';
-import { servingMin, stuckMsMax } from './limits.js';
+import { freeingMs, servingMin, stuckMsMax } from './limits.js';
 import { surplusSpare, wantedSpares } from './standby.js';
 import { type DetectorState, isHeard, patientTiming } from './state.js';
-import { isIntact, isOfLineage, lacksRoom, olderCopy, readsRecords } from './stores.js';
+import {
+  fillTogether,
+  isIntact,
+  isOfLineage,
+  lacksRoom,
+  olderCopy,
+  readsRecords,
+} from './stores.js';
 
 /**
  * The command that the leader proposes now, if any. One command at a time: the next one is decided after the outcome is known.
@@ -319,6 +326,8 @@ class Look {
   /** R31: evicts a member that alone is short of space, so that the head need not refuse writes. */
   fullMember(): RegistryCommand | undefined {
     const { view } = this.#registry;
+    if (fillTogether(this.#state, this.#serving)) this.#state.filledAt = this.#now;
+    if (this.#now - this.#state.filledAt < freeingMs) return undefined;
     const member = view.members.findLast((m) => this.#hears(m) && lacksRoom(this.#state, m, view));
     return member !== undefined && this.#canSpare(member) ? this.#evict(member) : undefined;
   }

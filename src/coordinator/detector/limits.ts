@@ -7,6 +7,8 @@ export const servedMs = 300_000;
 export const servingMin = 2;
 /** Milliseconds for which a node's oldest write may wait for its disk before the node is taken out. */
 export const stuckMsMax = 10_000;
+/** Milliseconds that a member gets to free its disk after the others have: all free space after the same compaction, but not at once. */
+export const freeingMs = 10_000;
 /** Milliseconds between two attempts of a leader in a slow server to hand over. */
 export const handOverAgainMs = 5_000;
 /** Milliseconds between two notes of the chain's progress in one view: each note costs every coordinator a sync. */

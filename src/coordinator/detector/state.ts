@@ -39,6 +39,8 @@ export interface DetectorState {
   >;
   /** Since when a survivor has waited to be reinstated. */
   survivorSince: number | undefined;
+  /** When the disks of the serving members were last seen to fill together. */
+  filledAt: number;
   /** How often nodes have lost their places. */
   readonly flaps: Flaps;
   readonly slow: SlowMembers;
@@ -56,6 +58,7 @@ export function emptyDetector(now: number): DetectorState {
     viewSince: now,
     suspected: new Map(),
     survivorSince: undefined,
+    filledAt: Number.NEGATIVE_INFINITY,
     flaps: new Map(),
     slow: new SlowMembers(),
     progress: nothingHeard(),

@@ -21,14 +21,24 @@ export function olderCopy(registry: RegistryState, state: DetectorState, { id }:
  * R31: is the member's disk nearly full, while enough other serving members have clearly more room? Equal disks fill together, and
  * then an eviction would gain nothing.
  */
-export function lacksRoom({ heard }: DetectorState, { id }: Member, { members }: View): boolean {
-  const shareOf = (node: string): number => {
-    const { diskRoomBytes = Number.NaN, diskFreeBytes = 0 } = heard.get(node)?.beat.vitals ?? {};
-    return diskRoomBytes / Math.max(1, diskFreeBytes);
-  };
+export function lacksRoom(state: DetectorState, member: Member, { members }: View): boolean {
   const hasPlenty = (m: Member): boolean =>
-    m.state === MemberState.SERVING && shareOf(m.id) >= 1 / 3;
-  return shareOf(id) < 1 / 8 && members.filter(hasPlenty).length >= servingMin;
+    m.state === MemberState.SERVING && roomShareOf(state, m) >= plenty;
+  return roomShareOf(state, member) < 1 / 8 && members.filter(hasPlenty).length >= servingMin;
+}
+
+/** Do the disks of the serving members fill together? */
+export function fillTogether(state: DetectorState, serving: readonly Member[]): boolean {
+  const filling = serving.filter((m) => roomShareOf(state, m) < plenty);
+  return filling.length > 0 && serving.length - filling.length < servingMin;
+}
+
+const plenty = 1 / 3;
+
+/** The part of a member's free space that is room; NaN: not known. */
+function roomShareOf({ heard }: DetectorState, { id }: Member): number {
+  const { diskRoomBytes = Number.NaN, diskFreeBytes = 0 } = heard.get(id)?.beat.vitals ?? {};
+  return diskRoomBytes / Math.max(1, diskFreeBytes);
 }
 
 /** Is the member's store whole, and of this lineage? */

@@ -212,8 +212,8 @@ export const sickMembers: readonly Mutant[] = [
     'space: a member leaves although the others are nearly as full',
     'R31',
     'coordinator/detector/stores.ts',
-    'shareOf(m.id) >= 1 / 3',
-    'shareOf(m.id) > 0',
+    'roomShareOf(state, m) >= plenty',
+    'roomShareOf(state, m) > 0',
   ),
   one(
     'space: the head knows only its own disk',
