@@ -14,6 +14,8 @@ export class Core {
   readonly #places: Set<Place>;
   /** The core may need another node, because the serving members have changed since it was drawn. */
   readonly #mayGrow: boolean;
+  /** Nodes that a coordinator has had on probation. */
+  readonly #wereSlow = new Set<string>();
 
   private constructor(cluster: SimCluster, places: readonly Place[], mayGrow: boolean) {
     this.#cluster = cluster;
@@ -82,7 +84,8 @@ export class Core {
     const { members } = view;
     if (members.some((m) => m.state !== MemberState.SERVING || !nodes.includes(m.id))) return false;
     const spares = sparesOf(view).filter(({ id }) => nodes.includes(id));
-    if (members.length + spares.length !== nodes.length || !isSettled(view, spares)) return false;
+    if (members.length + spares.length !== nodes.length || !this.#isSettled(view, spares))
+      return false;
     if (!this.#cluster.hasSpares && spares.length > 0) return false;
     const cluster = this.#cluster;
     return (
@@ -91,6 +94,19 @@ export class Core {
         .nodesOf([...members, ...spares])
         .every(({ node }) => node?.state.active?.epoch === view.epoch && !node.state.space.alarm)
     );
+  }
+
+  /** A spare that was slow does not enter a full chain for the sake of its zone (R32). */
+  #isSettled(view: View, spares: readonly Member[]): boolean {
+    if (isSettled(view, spares)) return true;
+    if (view.members.length !== view.length) return false;
+    for (const { coordinator } of this.#cluster.of('coordinator')) {
+      for (const { id, slow } of coordinator?.nodes() ?? []) {
+        if (slow?.probationSeconds) this.#wereSlow.add(id);
+      }
+    }
+    const well = spares.filter(({ id }) => !this.#wereSlow.has(id));
+    return isSettled(view, well);
   }
 
   /** Adds a serving member of the newest view, if the core has none. */
