@@ -1,7 +1,7 @@
 import type { TSchema } from '@sinclair/typebox';
 import t from 'tap';
 import { Txn } from '../../src/api/json/schemas.js';
-import { callsByName } from '../../src/api/rest/api-calls.js';
+import { routes } from '../../src/api/rest/routes.js';
 import { encodeRequest } from '../../src/etcd/http/json-messages.js';
 import { ask, startFake } from './fake-gateway.js';
 
@@ -27,10 +27,10 @@ t.test(
   async (t) => {
     const fake = await startFake(t);
     const paths: string[] = [];
-    for (const [call, { rest = '', body }] of Object.entries(callsByName)) {
-      const [method = '', path = ''] = call.split(' ');
-      if (!path.startsWith('/v1/')) continue;
-      const url = path + rest.replace(/\{\w+\}/, '1');
+    for (const { method, template, body } of routes) {
+      if (!template.startsWith('/v1/')) continue;
+      const call = `${method} ${template}`;
+      const url = template.replace(/\{\w+\}/, '1');
       t.match(
         (await ask(fake, method, `${url}?zz=1`)).body,
         { message: /^zz: unknown param/ },

@@ -2,7 +2,6 @@ import type { TSchema } from '@sinclair/typebox';
 import { Value } from '@sinclair/typebox/value';
 import t from 'tap';
 import { Failure, Written } from '../../src/api/json/schemas.js';
-import { callsByName } from '../../src/api/rest/api-calls.js';
 import { openapi } from '../../src/api/rest/openapi.js';
 import { routes } from '../../src/api/rest/routes.js';
 import { ask, startFake } from './fake-gateway.js';
@@ -16,9 +15,8 @@ function fault(value: unknown, schema: TSchema): string | undefined {
   return isOpen ? undefined : extra?.path;
 }
 
-t.test('every route is described, and nothing else', async (t) => {
-  const known = routes.map(({ method, path }) => `${method} ${path}`);
-  t.same(Object.keys(callsByName).sort(), known.sort());
+t.test('every route is described', async (t) => {
+  for (const { says, path } of routes) t.not(says, '', path);
   const text = JSON.stringify(openapi(routes));
   const { schemas } = JSON.parse(text).components;
   t.notMatch(text, /"\$id"|"\$ref":"[^#]/);
@@ -45,7 +43,8 @@ t.test('answers are as described', async (t) => {
     const sent = body === undefined ? {} : { body: JSON.stringify(body) };
     const reply = await ask(fake, method, `${path}${rest}`, sent);
     t.equal(reply.status, 200, call);
-    t.equal(fault(reply.body, callsByName[call]?.answer ?? Failure), undefined, call);
+    const route = routes.find((each) => each.method === method && each.path === path);
+    t.equal(fault(reply.body, route?.answer ?? Failure), undefined, call);
   }
   const refused = await ask(fake, 'GET', '/v1/keys/');
   t.equal(fault(refused.body, Failure), undefined);

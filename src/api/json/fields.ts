@@ -1,6 +1,7 @@
 import { fromHex } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { leaseIdOf } from '../../data/lease.js';
+import type { Keys } from '../../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
 import { fromBase64 } from './json.js';
 
@@ -38,6 +39,10 @@ export function percentDecoded(text: string, field: string): Uint8Array {
 export function keyIn(query: string, name: string): Uint8Array {
   const field = query.split('&').find((part) => part.startsWith(`${name}=`)) ?? '';
   return percentDecoded(field.slice(name.length + 1).replaceAll('+', ' '), name);
+}
+
+export function keysIn(query: string): Keys {
+  return { from: keyIn(query, 'from'), to: keyIn(query, 'to'), prefix: keyIn(query, 'prefix') };
 }
 
 /** `x-keychaindb-request-id: <hex>:<seq>[:<answeredBelow>]`; its values are checked with the operation. */

@@ -49,7 +49,6 @@ const rangeFields = {
 const putFields = { ...keyFields, ...valueFields, lease: number };
 
 export const Value = partial({ ...valueFields, lease: number }, { $id: 'Value' });
-export type ValueJson = Static<typeof Value>;
 export const Put = partial(putFields, { $id: 'Put' });
 
 const Keys = partial(rangeFields);

@@ -1,146 +1,194 @@
 import { TLSSocket } from 'node:tls';
 import { endpointOf } from '../../base/address.js';
+import { fromHex, noBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { uint32Max } from '../../base/limits.js';
-import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
+import { CoordinatorService as verbs } from '../../gen/keychaindb/v1/coordinator.js';
+import { type GetTraceResponse, TelemetryService } from '../../gen/keychaindb/v1/telemetry.js';
 import { readJsonBody } from '../../net/http/body.js';
-import { type HttpReply, type HttpRequest, json } from '../../net/http/route.js';
+import { type HttpReply, json } from '../../net/http/route.js';
 import { statusReport } from '../../proxy/status.js';
+import { parseTraceId } from '../../wire/trace-context.js';
 import { badRequest, percentDecoded, textOf, wholeOf } from '../json/fields.js';
 import { membersJson, statusJson } from '../json/json.js';
-import { bodyOf, queryOf } from './request-input.js';
-import type { ApiRoute, RouteContext } from './route.js';
+import * as schema from '../json/schemas.js';
+import { type ApiRoute, route } from './route.js';
 
-const verbs = CoordinatorService;
+const { answer, anyObject, closed, flag, listOf, long, optional, orNull, partial, text } = schema;
+const expected = { expectedEpoch: optional(orNull(schema.number)) };
+const nothing = answer({});
+const done = json('{}');
+const members = listOf(schema.Member);
 
-/** The chain, its members and the coordinators. */
+/** The routes of operators: the chain, its members, the coordinators, and traces (docs/monitoring.md). */
 export const clusterRoutes: readonly ApiRoute[] = [
-  { method: 'GET', path: '/v1/chain/members', run: getMembers },
-  { method: 'POST', path: '/v1/chain/members', call: verbs.addMember, run: addMember },
-  { method: 'DELETE', path: '/v1/chain/members/', call: verbs.removeMember, run: removeMember },
-  { method: 'GET', path: '/v1/status', run: getReport },
-  { method: 'POST', path: '/v1/chain/members/', call: verbs.drainMember, run: drainMember },
-  { method: 'PUT', path: '/v1/chain/order', call: verbs.reorderChain, run: putOrder },
-  { method: 'POST', path: '/v1/chain/recover', call: verbs.recoverChain, run: recover },
-  { method: 'PUT', path: '/v1/chain/length', call: verbs.setChainLength, run: putLength },
-  { method: 'GET', path: '/v1/cluster/status', run: getStatus },
-  { method: 'POST', path: '/v1/cluster/members', call: verbs.joinCluster, run: joinCluster },
-  {
-    method: 'DELETE',
-    path: '/v1/cluster/members/',
+  route('GET', '/v1/chain/members', {
+    says: 'Show the chain, head to tail',
+    query: partial({ stale: flag }),
+    answer: answer({
+      configuration: answer({ version: long, length: schema.whole, members, others: members }),
+    }),
+    async run({ cluster, timeoutMs, query }) {
+      return json(membersJson(await cluster.members(timeoutMs, query.stale)));
+    },
+  }),
+  route('POST', '/v1/chain/members', {
+    says: 'Add a node',
+    call: verbs.addMember,
+    body: closed({ id: text, address: text, spare: optional(orNull(flag)), ...expected }),
+    answer: nothing,
+    async run(request) {
+      const body = await request.body();
+      const { address } = endpointOf(body.address);
+      const member = { id: body.id, address, spare: body.spare === true, ...epochIn(body) };
+      await request.cluster.addMember(member, request.timeoutMs);
+      return done;
+    },
+  }),
+  route('DELETE', '/v1/chain/members/{id}', {
+    says: 'Remove a node',
+    call: verbs.removeMember,
+    query: partial({ expectedEpoch: long }),
+    answer: nothing,
+    async run({ cluster, timeoutMs, parameter, query }) {
+      await cluster.removeMember({ id: idIn(parameter), ...epochIn(query) }, timeoutMs);
+      return done;
+    },
+  }),
+  route('GET', '/v1/status', {
+    says: 'Show all that `keychaindb status` shows (docs/cli.md)',
+    answer: anyObject,
+    async run({ cluster, timeoutMs, call }) {
+      const both = [cluster.chainStatus(timeoutMs), cluster.status(timeoutMs)] as const;
+      // A command that is copied from the console must reach this cluster, not one on the reader's machine.
+      const scheme = call.message.socket instanceof TLSSocket ? 'https' : 'http';
+      const connection = call.authority === '' ? [] : [`--endpoints=${scheme}://${call.authority}`];
+      return json(JSON.stringify(statusReport(...(await Promise.all(both)), connection)));
+    },
+  }),
+  route('POST', '/v1/chain/members/{id}/drain', {
+    says: 'Take a node out until it is restarted, or added again',
+    call: verbs.drainMember,
+    body: closed(expected),
+    answer: nothing,
+    async run(request) {
+      const id = idIn(request.parameter);
+      const bytes = await readJsonBody(request.call, request.context.limits);
+      const body = bytes.byteLength === 0 ? {} : request.bodyIn(bytes);
+      await request.cluster.drainMember({ id, ...epochIn(body) }, request.timeoutMs);
+      return done;
+    },
+  }),
+  route('PUT', '/v1/chain/order', {
+    says: 'Give the serving nodes another order',
+    call: verbs.reorderChain,
+    body: closed({ ids: listOf(text), ...expected }),
+    answer: nothing,
+    async run(request) {
+      const body = await request.body();
+      await request.cluster.reorderChain({ ...body, ...epochIn(body) }, request.timeoutMs);
+      return done;
+    },
+  }),
+  route('POST', '/v1/chain/recover', {
+    says: 'Lossy: go on with the data of one waiting node',
+    call: verbs.recoverChain,
+    body: closed({ id: text, lostIds: listOf(text), ...expected }),
+    answer: nothing,
+    async run(request) {
+      const body = await request.body();
+      await request.cluster.recoverChain({ ...body, ...epochIn(body) }, request.timeoutMs);
+      return done;
+    },
+  }),
+  route('PUT', '/v1/chain/length', {
+    says: 'Keep so many nodes in the chain, with spares',
+    call: verbs.setChainLength,
+    body: closed({ length: schema.number, ...expected }),
+    answer: nothing,
+    async run(request) {
+      const body = await request.body();
+      const length = wholeOf(body.length, 'length');
+      if (length > uint32Max) throw badRequest('length', `at most ${uint32Max}`);
+      await request.cluster.setChainLength({ length, ...epochIn(body) }, request.timeoutMs);
+      return done;
+    },
+  }),
+  route('GET', '/v1/cluster/status', {
+    says: 'Show the coordinators',
+    answer: answer({
+      members: schema.textMap,
+      leader: text,
+      term: long,
+      coordinators: listOf(anyObject),
+    }),
+    run: async ({ cluster, timeoutMs }) => json(statusJson(await cluster.status(timeoutMs))),
+  }),
+  route('POST', '/v1/cluster/members', {
+    says: 'Add a coordinator',
+    call: verbs.joinCluster,
+    body: closed({ id: text, address: text }),
+    answer: nothing,
+    async run(request) {
+      const { id, address } = await request.body();
+      await request.cluster.joinCluster(id, endpointOf(address).address, request.timeoutMs);
+      return done;
+    },
+  }),
+  route('DELETE', '/v1/cluster/members/{id}', {
+    says: 'Remove a coordinator',
     call: verbs.removeFromCluster,
-    run: removeFromCluster,
-  },
-  {
-    method: 'POST',
-    path: '/v1/cluster/leader',
+    answer: nothing,
+    async run({ cluster, timeoutMs, parameter }) {
+      await cluster.removeFromCluster(idIn(parameter), timeoutMs);
+      return done;
+    },
+  }),
+  route('POST', '/v1/cluster/leader', {
+    says: 'Hand the leadership over',
     call: verbs.transferLeadership,
-    run: transferLeadership,
-  },
+    body: partial({ id: text }),
+    answer: answer({ leader: text }),
+    async run(request) {
+      // Without an id it goes to the coordinator with the longest log.
+      const { id = '' } = await request.body();
+      const leader = await request.cluster.transferLeadership(id, request.timeoutMs);
+      return json(JSON.stringify({ leader }));
+    },
+  }),
+  route('GET', '/v1/traces', {
+    says: 'List the requests that failed, or were slow',
+    call: TelemetryService.getTrace,
+    answer: anyObject,
+    run: async ({ context }) => tracesReply({ spans: await context.traces.noted(), silent: [] }),
+  }),
+  route('GET', '/v1/traces/{id}', {
+    says: 'Show a trace, or the trace of the write that made a revision',
+    call: TelemetryService.getTrace,
+    answer: anyObject,
+    async run({ context, parameter: id }) {
+      const revision = /^\d{1,16}$/.test(id) ? Number(id) : undefined;
+      const traceId = revision === undefined ? fromHex(parseTraceId(id) ?? 'none') : noBytes;
+      if (traceId === undefined) {
+        throw badRequest('id', 'a trace has 32 hexadecimal digits, and a revision is a number');
+      }
+      const entry = revision === undefined ? undefined : { generation: 0, index: revision };
+      const found = await context.traces.find({ traceId, entry, request: undefined, keep: false });
+      if (found.spans.length > 0) return tracesReply(found);
+      throw new KeychainError('TRACE_NOT_FOUND', `no process remembers ${id}`);
+    },
+  }),
 ];
 
-async function getMembers({ cluster }: RouteContext, request: HttpRequest): Promise<HttpReply> {
-  const { stale = false } = queryOf('GET /v1/chain/members', request.query);
-  return json(membersJson(await cluster.members(request.call.timeoutMs, stale)));
+function idIn(parameter: string): string {
+  return textOf(percentDecoded(parameter, 'id'), 'id');
 }
 
-async function addMember(context: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
-  const body = bodyOf('POST /v1/chain/members', await readJsonBody(call, context.limits));
-  const { id } = body;
-  const { address } = endpointOf(body.address);
-  const expectedEpoch = wholeOf(body.expectedEpoch, 'expectedEpoch');
-  const spare = body.spare === true;
-  await context.cluster.addMember({ id, address, spare, expectedEpoch }, call.timeoutMs);
-  return json('{}');
+function epochIn(input: { expectedEpoch?: number | string | null }): { expectedEpoch: number } {
+  return { expectedEpoch: wholeOf(input.expectedEpoch, 'expectedEpoch') };
 }
 
-async function removeMember(
-  { cluster }: RouteContext,
-  { call, rest, query }: HttpRequest,
-): Promise<HttpReply> {
-  const id = textOf(percentDecoded(rest, 'id'), 'id');
-  const asked = queryOf('DELETE /v1/chain/members/', query);
-  const expectedEpoch = wholeOf(asked.expectedEpoch, 'expectedEpoch');
-  await cluster.removeMember({ id, expectedEpoch }, call.timeoutMs);
-  return json('{}');
-}
-
-/** `{id}/drain` */
-async function drainMember(context: RouteContext, { call, rest }: HttpRequest): Promise<HttpReply> {
-  const end = rest.length - drainSuffix.length;
-  if (end <= 0 || !rest.endsWith(drainSuffix)) {
-    throw new KeychainError('ROUTE_NOT_FOUND', `there is no POST /v1/chain/members/${rest}`);
-  }
-  const id = textOf(percentDecoded(rest.slice(0, end), 'id'), 'id');
-  const bytes = await readJsonBody(call, context.limits);
-  const body = bytes.byteLength === 0 ? {} : bodyOf('POST /v1/chain/members/', bytes);
-  const expectedEpoch = wholeOf(body.expectedEpoch, 'expectedEpoch');
-  await context.cluster.drainMember({ id, expectedEpoch }, call.timeoutMs);
-  return json('{}');
-}
-
-async function putOrder(context: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
-  const body = bodyOf('PUT /v1/chain/order', await readJsonBody(call, context.limits));
-  const order = { ids: body.ids, expectedEpoch: wholeOf(body.expectedEpoch, 'expectedEpoch') };
-  await context.cluster.reorderChain(order, call.timeoutMs);
-  return json('{}');
-}
-
-async function recover(context: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
-  const body = bodyOf('POST /v1/chain/recover', await readJsonBody(call, context.limits));
-  const { id, lostIds } = body;
-  const expectedEpoch = wholeOf(body.expectedEpoch, 'expectedEpoch');
-  await context.cluster.recoverChain({ id, lostIds, expectedEpoch }, call.timeoutMs);
-  return json('{}');
-}
-
-async function putLength(context: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
-  const body = bodyOf('PUT /v1/chain/length', await readJsonBody(call, context.limits));
-  const length = wholeOf(body.length, 'length');
-  if (length > uint32Max) throw badRequest('length', `at most ${uint32Max}`);
-  const expectedEpoch = wholeOf(body.expectedEpoch, 'expectedEpoch');
-  await context.cluster.setChainLength({ length, expectedEpoch }, call.timeoutMs);
-  return json('{}');
-}
-
-const drainSuffix = '/drain';
-
-async function getStatus({ cluster }: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
-  return json(statusJson(await cluster.status(call.timeoutMs)));
-}
-
-/** The same content as `keychaindb status`. */
-async function getReport({ cluster }: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
-  const timeoutMs = call.timeoutMs;
-  const both = [cluster.chainStatus(timeoutMs), cluster.status(timeoutMs)] as const;
-  // A command that is copied from the console must reach this cluster, not one on the reader's machine.
-  const scheme = call.message.socket instanceof TLSSocket ? 'https' : 'http';
-  const connection = call.authority === '' ? [] : [`--endpoints=${scheme}://${call.authority}`];
-  return json(JSON.stringify(statusReport(...(await Promise.all(both)), connection)));
-}
-
-async function joinCluster(context: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
-  const body = bodyOf('POST /v1/cluster/members', await readJsonBody(call, context.limits));
-  await context.cluster.joinCluster(body.id, endpointOf(body.address).address, call.timeoutMs);
-  return json('{}');
-}
-
-async function removeFromCluster(
-  { cluster }: RouteContext,
-  { call, rest }: HttpRequest,
-): Promise<HttpReply> {
-  const id = textOf(percentDecoded(rest, 'id'), 'id');
-  await cluster.removeFromCluster(id, call.timeoutMs);
-  return json('{}');
-}
-
-/** Transfers to the coordinator with the longest log if the body names none. */
-async function transferLeadership(
-  context: RouteContext,
-  { call }: HttpRequest,
-): Promise<HttpReply> {
-  const body = bodyOf('POST /v1/cluster/leader', await readJsonBody(call, context.limits));
-  const { id = '' } = body;
-  const leader = await context.cluster.transferLeadership(id, call.timeoutMs);
-  return json(JSON.stringify({ leader }));
+function tracesReply({ spans, silent }: GetTraceResponse): HttpReply {
+  // The kind of a span is a number of protobuf, and follows from its name.
+  return json(JSON.stringify({ spans: spans.map(({ kind: _, ...span }) => span), silent }));
 }

@@ -1,14 +1,20 @@
+import type { IncomingHttpHeaders } from 'node:http';
+import type { Static, TObject } from '@sinclair/typebox';
 import { KeychainError } from '../../base/errors.js';
-import { leaseIdOf } from '../../data/lease.js';
 import type { ResponseOf } from '../../data/operation.js';
 import { txnRequestOf } from '../../data/transaction.js';
-import type { Compare, GetResponse, TxnOperation, TxnPut } from '../../gen/keychaindb/v1/kv.js';
+import {
+  type Compare,
+  type GetResponse,
+  Relation,
+  type TxnOperation,
+} from '../../gen/keychaindb/v1/kv.js';
 import { readJsonBody, readValueBody, txnSlackBytes } from '../../net/http/body.js';
-import { type HttpCall, type HttpReply, type HttpRequest, json } from '../../net/http/route.js';
+import { type HttpReply, json } from '../../net/http/route.js';
 import {
   badRequest,
   keyField,
-  keyIn,
+  keysIn,
   leaseOf,
   percentDecoded,
   valueField,
@@ -23,83 +29,134 @@ import {
   putJson,
   rangeJson,
 } from '../json/json.js';
-import type { ValueJson } from '../json/schemas.js';
+import * as schema from '../json/schemas.js';
 import { transactionOf, txnJson } from '../json/txn-json.js';
-import { conditionOf, etagOf } from './condition.js';
-import { bodyOf, queryOf } from './request-input.js';
-import { type ApiRoute, type RouteContext, requestIn, run } from './route.js';
+import { type ApiRequest, type ApiRoute, route } from './route.js';
+
+const { answer, closed, flag, long, partial, text, whole } = schema;
+const where = { node: text, local: flag };
+const octets = 'application/octet-stream';
 
 /** Reads and writes of keys. */
 export const keyRoutes: readonly ApiRoute[] = [
-  { method: 'GET', path: '/v1/keys/', run: getKey },
-  { method: 'PUT', path: '/v1/keys/', run: putKey },
-  { method: 'DELETE', path: '/v1/keys/', run: deleteKey },
-  { method: 'GET', path: '/v1/keys', run: getRange },
-  { method: 'POST', path: '/v1/keys', run: postKey },
-  { method: 'GET', path: '/v1/history/', run: getHistory },
-  { method: 'POST', path: '/v1/txn', run: postTxn },
-  { method: 'POST', path: '/v1/compact', run: postCompact },
+  route('GET', '/v1/keys/{key}', {
+    says: 'Read a key',
+    query: partial({ revision: long, ...where }),
+    answer: schema.Stored,
+    isRaw: true,
+    async run(request) {
+      const { call, query } = request;
+      const result = await request.execute('get', {
+        key: percentDecoded(request.parameter, 'key'),
+        node: query.node ?? '',
+        revision: wholeOf(query.revision, 'revision') || undefined,
+        local: query.local || undefined,
+      });
+      const response = request.responseIn('get', result);
+      if (call.message.headers.accept?.toLowerCase().includes(octets)) return rawReply(response);
+      return json(getJson(response), etagOf(response));
+    },
+  }),
+  route('PUT', '/v1/keys/{key}', {
+    says: 'Store a value',
+    query: partial({ lease: long }),
+    body: schema.Value,
+    answer: schema.Written,
+    isRaw: true,
+    run: (request) => put(request, percentDecoded(request.parameter, 'key'), request.query.lease),
+  }),
+  route('DELETE', '/v1/keys/{key}', {
+    says: 'Delete a key',
+    answer: schema.Deleted,
+    async run(request) {
+      const key = percentDecoded(request.parameter, 'key');
+      const condition = conditionOf(request.call.message.headers, key);
+      if (condition === undefined) {
+        return json(deleteJson(await request.run('delete', { key, request: request.requestId })));
+      }
+      const response = await writeIf(request, condition, { $case: 'delete', value: { key } });
+      return json(deleteJson({ ...response, existed: response.results[0]?.existed === true }));
+    },
+  }),
+  route('GET', '/v1/keys', {
+    says: 'List keys in order',
+    query: partial({
+      prefix: text,
+      from: text,
+      to: text,
+      limit: whole,
+      order: schema.oneOf('asc', 'desc'),
+      keysOnly: flag,
+      count: flag,
+      revision: long,
+      page: schema.bytes,
+      ...where,
+    }),
+    answer: schema.Range,
+    async run(request) {
+      const { query, encodedQuery } = request;
+      const page = fromBase64(query.page ?? '');
+      if (page === undefined) throw badRequest('page', 'it is not base64');
+      const response = await request.run('range', {
+        ...keysIn(encodedQuery),
+        page,
+        limit: query.limit ?? 0,
+        revision: wholeOf(query.revision, 'revision'),
+        descending: query.order === 'desc',
+        keysOnly: query.keysOnly === true,
+        count: query.count === true,
+        node: query.node ?? '',
+        local: query.local === true,
+      });
+      return json(rangeJson(response));
+    },
+  }),
+  route('POST', '/v1/keys', {
+    says: 'Store a value',
+    body: schema.Put,
+    answer: schema.Written,
+    run: (request) => put(request),
+  }),
+  route('GET', '/v1/history/{key}', {
+    says: 'List the versions of a key, newest first',
+    query: partial({ limit: whole, before: long, ...where }),
+    answer: schema.History,
+    async run(request) {
+      const { limit = 0, before, node = '', local = false } = request.query;
+      const key = percentDecoded(request.parameter, 'key');
+      const asked = { key, limit, before: wholeOf(before, 'before'), node, local };
+      return json(historyJson(await request.run('history', asked)));
+    },
+  }),
+  route('POST', '/v1/txn', {
+    says: 'Compare keys, then read and write keys, all at once',
+    body: schema.Txn,
+    answer: schema.TxnAnswer,
+    async run(request) {
+      const txn = txnRequestOf(transactionOf(await request.body(txnSlackBytes)));
+      return json(txnJson(await request.run('txn', { ...txn, request: request.requestId })));
+    },
+  }),
+  route('POST', '/v1/compact', {
+    says: 'Forget the states before a revision',
+    body: closed({ revision: schema.number }),
+    answer: answer({ revision: long, changed: flag, served: schema.served }),
+    async run(request) {
+      const { revision } = await request.body();
+      const asked = { revision: wholeOf(revision, 'revision'), request: request.requestId };
+      return json(compactJson(await request.run('compact', asked)));
+    },
+  }),
 ];
 
-async function getKey(
-  context: RouteContext,
-  { call, rest, query }: HttpRequest,
-): Promise<HttpReply> {
-  const key = percentDecoded(rest, 'key');
-  const asked = query === '' ? undefined : queryOf('GET /v1/keys/', query);
-  const revision = wholeOf(asked?.revision, 'revision') || undefined;
-  const local = asked?.local || undefined;
-  const request = { key, node: asked?.node ?? '', revision, local };
-  const response = await run(context, call, 'get', request);
-  const etag = etagOf(response.revision);
-  if (call.message.headers.accept?.toLowerCase().includes('application/octet-stream') !== true) {
-    return json(getJson(response), { etag });
-  }
-  return {
-    status: 200,
-    contentType: 'application/octet-stream',
-    body: response.value,
-    headers: { ...rawHeaders(response), etag },
-  };
+/** The revision of a value, as HTTP names it. */
+function etagOf({ revision }: { readonly revision: number }): { readonly etag: string } {
+  return { etag: `"${revision}"` };
 }
 
-/** Keys and pages stand in the query as they stand in JSON: a key percent-encoded, a page as base64. */
-async function getRange(context: RouteContext, { call, query }: HttpRequest): Promise<HttpReply> {
-  const asked = queryOf('GET /v1/keys', query);
-  const page = fromBase64(asked.page ?? '');
-  if (page === undefined) throw badRequest('page', 'it is not base64');
-  const request = {
-    ...{ from: keyIn(query, 'from'), to: keyIn(query, 'to'), prefix: keyIn(query, 'prefix'), page },
-    ...{ limit: asked.limit ?? 0, revision: wholeOf(asked.revision, 'revision') },
-    descending: asked.order === 'desc',
-    keysOnly: asked.keysOnly === true,
-    count: asked.count === true,
-    node: asked.node ?? '',
-    local: asked.local === true,
-  };
-  const response = await run(context, call, 'range', request);
-  return json(rangeJson(response));
-}
-
-async function getHistory(
-  context: RouteContext,
-  { call, rest, query }: HttpRequest,
-): Promise<HttpReply> {
-  const asked = queryOf('GET /v1/history/', query);
-  const request = {
-    key: percentDecoded(rest, 'key'),
-    limit: asked.limit ?? 0,
-    before: wholeOf(asked.before, 'before'),
-    node: asked.node ?? '',
-    local: asked.local === true,
-  };
-  const response = await run(context, call, 'history', request);
-  return json(historyJson(response));
-}
-
-function rawHeaders(response: GetResponse): Readonly<Record<string, string>> {
+function rawReply(response: GetResponse): HttpReply {
   const { served } = response;
-  return {
+  const headers = {
     'x-keychaindb-revision': String(response.revision),
     'x-keychaindb-create-revision': String(response.createRevision),
     'x-keychaindb-version': String(response.version),
@@ -108,82 +165,73 @@ function rawHeaders(response: GetResponse): Readonly<Record<string, string>> {
     'x-keychaindb-watermark': String(served?.watermark ?? 0),
     'x-keychaindb-asked-tail': String(served?.askedTail ?? false),
     'x-keychaindb-chain-id': String(served?.chainId ?? 0),
+    ...etagOf(response),
   };
+  return { status: 200, contentType: octets, body: response.value, headers };
 }
 
-async function putKey(context: RouteContext, request: HttpRequest): Promise<HttpReply> {
-  const { call } = request;
-  const key = percentDecoded(request.rest, 'key');
+/** PUT has the key in its path, and may have the bare value as its body. POST has everything in its JSON. */
+async function put(
+  request: ApiRequest<TObject, typeof schema.Value | typeof schema.Put>,
+  keyInPath?: Uint8Array,
+  leaseInQuery?: string,
+): Promise<HttpReply> {
+  const { call, context } = request;
+  const { headers } = call.message;
   const isRaw =
-    call.message.headers['content-type']?.toLowerCase().startsWith('application/octet-stream') ===
-    true;
-  const body = await (isRaw ? readValueBody : readJsonBody)(call, context.limits);
-  const { query } = request;
-  const lease = query === '' ? undefined : queryOf('PUT /v1/keys/', query).lease;
-  if (isRaw) return put(context, call, { key, value: body, lease: leaseIdOf(lease) });
-  if (lease !== undefined) throw badRequest('lease', 'beside a JSON body it belongs in the body');
-  return put(context, call, entryIn(bodyOf('PUT /v1/keys/', body), key));
-}
-
-async function postKey(context: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
-  const body = bodyOf('POST /v1/keys', await readJsonBody(call, context.limits));
-  return put(context, call, entryIn(body, keyField(body)));
-}
-
-function entryIn(body: ValueJson, key: Uint8Array): TxnPut {
-  return { key, value: valueField(body), lease: leaseOf(body.lease) };
-}
-
-async function postTxn(context: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
-  const body = bodyOf('POST /v1/txn', await readJsonBody(call, context.limits, txnSlackBytes));
-  const request = { ...txnRequestOf(transactionOf(body)), request: requestIn(call) };
-  const response = await run(context, call, 'txn', request);
-  return json(txnJson(response));
-}
-
-async function postCompact(context: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
-  const body = bodyOf('POST /v1/compact', await readJsonBody(call, context.limits));
-  const request = { revision: wholeOf(body.revision, 'revision'), request: requestIn(call) };
-  const response = await run(context, call, 'compact', request);
-  return json(compactJson(response));
+    keyInPath !== undefined && headers['content-type']?.toLowerCase().startsWith(octets);
+  const bytes = await (isRaw ? readValueBody : readJsonBody)(call, context.limits);
+  if (!isRaw && leaseInQuery !== undefined) {
+    throw badRequest('lease', 'beside a JSON body it belongs in the body');
+  }
+  const body: Static<typeof schema.Put> = isRaw ? {} : request.bodyIn(bytes);
+  const key = keyInPath ?? keyField(body);
+  const value = isRaw ? bytes : valueField(body);
+  const lease = leaseOf(leaseInQuery ?? body.lease);
+  const condition = conditionOf(headers, key);
+  const entry = { key, value, lease, request: request.requestId };
+  const response =
+    condition === undefined
+      ? request.responseIn('put', await request.execute('put', entry))
+      : await writeIf(request, condition, { $case: 'put', value: { key, value, lease } });
+  return json(putJson(response), etagOf(response));
 }
 
 /** Runs a write under the condition that its headers state. Throws CONDITION_FAILED if it does not hold. */
 async function writeIf(
-  context: RouteContext,
-  call: HttpCall,
+  request: ApiRequest,
   condition: Compare,
-  operation: NonNullable<TxnOperation['operation']>,
+  operation: TxnOperation['operation'],
 ): Promise<ResponseOf<'txn'>> {
-  const request = requestIn(call);
-  const txn = { compare: [condition], success: [{ operation }], failure: [], request };
-  const ran = await run(context, call, 'txn', txn);
-  if (ran.succeeded) return ran;
-  const text =
+  const txn = { compare: [condition], success: [{ operation }], failure: [] };
+  const response = await request.run('txn', { ...txn, request: request.requestId });
+  if (response.succeeded) return response;
+  const message =
     'the revision of the key is not as if-match or if-none-match says; nothing was applied';
-  throw new KeychainError('CONDITION_FAILED', text);
+  throw new KeychainError('CONDITION_FAILED', message);
 }
 
-async function put(context: RouteContext, call: HttpCall, entry: TxnPut): Promise<HttpReply> {
-  const { key, value, lease } = entry;
-  const condition = conditionOf(call.message.headers, key);
-  const response =
-    condition === undefined
-      ? await run(context, call, 'put', { key, value, lease, request: requestIn(call) })
-      : await writeIf(context, call, condition, { $case: 'put', value: entry });
-  return json(putJson(response), { etag: etagOf(response.revision) });
-}
-
-async function deleteKey(context: RouteContext, { call, rest }: HttpRequest): Promise<HttpReply> {
-  const key = percentDecoded(rest, 'key');
-  const condition = conditionOf(call.message.headers, key);
-  if (condition === undefined) {
-    const request = { key, request: requestIn(call) };
-    const response = await run(context, call, 'delete', request);
-    return json(deleteJson(response));
+/** The condition that the headers of a write state: `If-Match: "<revision>"` or `If-None-Match: *`. Throws BAD_REQUEST. */
+function conditionOf(headers: IncomingHttpHeaders, key: Uint8Array): Compare | undefined {
+  const { 'if-match': match, 'if-none-match': noneMatch } = headers;
+  if (match === undefined && noneMatch === undefined) return undefined;
+  if (match !== undefined && noneMatch !== undefined) {
+    throw badRequest('if-match', 'it stands beside if-none-match: send one of them');
   }
-  const deletion = { $case: 'delete', value: { key } } as const;
-  const response = await writeIf(context, call, condition, deletion);
-  const existed = response.results[0]?.existed === true;
-  return json(deleteJson({ ...response, existed }));
+  const revision = revisionIn(
+    match ?? noneMatch ?? '',
+    match === undefined ? 'if-none-match' : 'if-match',
+  );
+  const isExisting = match === undefined ? Relation.EQUAL : Relation.GREATER;
+  const isThis = match === undefined ? Relation.NOT_EQUAL : Relation.EQUAL;
+  const relation = revision === 0 ? isExisting : isThis;
+  return { key, keys: undefined, relation, target: { $case: 'revision', value: revision } };
+}
+
+/** 0: `*`, any value. */
+function revisionIn(header: string, name: string): number {
+  if (header.trim() === '*') return 0;
+  const revision = Number(/^"([1-9]\d{0,15})"$/.exec(header.trim())?.[1]);
+  if (Number.isSafeInteger(revision)) return revision;
+  throw badRequest(name, 'it is neither * nor one ETag, which is a revision in quotes');
 }

@@ -1,7 +1,5 @@
-import { KeychainError } from '../../base/errors.js';
 import { leaseIdOf } from '../../data/lease.js';
-import { readJsonBody } from '../../net/http/body.js';
-import { type HttpReply, type HttpRequest, json } from '../../net/http/route.js';
+import { json } from '../../net/http/route.js';
 import { leaseOf, wholeOf } from '../json/fields.js';
 import {
   getLeaseJson,
@@ -10,57 +8,53 @@ import {
   listLeasesJson,
   putJson,
 } from '../json/json.js';
-import { bodyOf, queryOf } from './request-input.js';
-import { type ApiRoute, type RouteContext, requestIn, run } from './route.js';
+import * as schema from '../json/schemas.js';
+import { type ApiRoute, route } from './route.js';
+
+const { answer, listOf, long, number, served } = schema;
 
 /** Leases of clients (R25). */
 export const leaseRoutes: readonly ApiRoute[] = [
-  { method: 'GET', path: '/v1/leases', run: listLeases },
-  { method: 'POST', path: '/v1/leases', run: grantLease },
-  { method: 'GET', path: '/v1/leases/', run: getLease },
-  { method: 'POST', path: '/v1/leases/', run: keepAlive },
-  { method: 'DELETE', path: '/v1/leases/', run: revokeLease },
+  route('GET', '/v1/leases', {
+    says: 'List the leases',
+    answer: answer({ leases: listOf(schema.Lease), served }),
+    run: async (request) => json(listLeasesJson(await request.run('listLeases', {}))),
+  }),
+  route('POST', '/v1/leases', {
+    says: 'Grant a lease',
+    body: schema.closed({ ttlSeconds: number, id: schema.optional(number) }),
+    answer: answer({ id: long, revision: long, served }),
+    async run(request) {
+      const body = await request.body();
+      const ttlSeconds = wholeOf(body.ttlSeconds, 'ttlSeconds');
+      const asked = { ttlSeconds, id: leaseOf(body.id, 'id'), request: request.requestId };
+      return json(grantLeaseJson(await request.run('grantLease', asked)));
+    },
+  }),
+  route('GET', '/v1/leases/{id}', {
+    says: 'Show a lease',
+    query: schema.partial({ keys: schema.flag }),
+    answer: answer({ lease: schema.Lease, keys: listOf(schema.bytes), served }),
+    async run(request) {
+      const id = leaseIdOf(request.parameter, 'id');
+      const withKeys = request.query.keys === true;
+      return json(getLeaseJson(await request.run('getLease', { id, withKeys })));
+    },
+  }),
+  route('POST', '/v1/leases/{id}/keep-alive', {
+    says: 'Prolong a lease',
+    answer: answer({ ttlSeconds: long, served }),
+    async run(request) {
+      const id = leaseIdOf(request.parameter, 'id');
+      return json(keepAliveJson(await request.run('keepLeaseAlive', { id })));
+    },
+  }),
+  route('DELETE', '/v1/leases/{id}', {
+    says: 'End a lease, and delete its keys',
+    answer: schema.Written,
+    async run(request) {
+      const asked = { id: leaseIdOf(request.parameter, 'id'), request: request.requestId };
+      return json(putJson(await request.run('revokeLease', asked)));
+    },
+  }),
 ];
-
-async function listLeases(context: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
-  const response = await run(context, call, 'listLeases', {});
-  return json(listLeasesJson(response));
-}
-
-async function grantLease(context: RouteContext, { call }: HttpRequest): Promise<HttpReply> {
-  const body = bodyOf('POST /v1/leases', await readJsonBody(call, context.limits));
-  const ttlSeconds = wholeOf(body.ttlSeconds, 'ttlSeconds');
-  const asked = { ttlSeconds, id: leaseOf(body.id, 'id'), request: requestIn(call) };
-  const response = await run(context, call, 'grantLease', asked);
-  return json(grantLeaseJson(response));
-}
-
-async function getLease(
-  context: RouteContext,
-  { call, rest, query }: HttpRequest,
-): Promise<HttpReply> {
-  const withKeys = queryOf('GET /v1/leases/', query).keys ?? false;
-  const response = await run(context, call, 'getLease', {
-    id: leaseIdOf(rest, 'id'),
-    withKeys,
-  });
-  return json(getLeaseJson(response));
-}
-
-const keepAliveSuffix = '/keep-alive';
-
-/** `{id}/keep-alive` */
-async function keepAlive(context: RouteContext, { call, rest }: HttpRequest): Promise<HttpReply> {
-  if (!rest.endsWith(keepAliveSuffix)) {
-    throw new KeychainError('ROUTE_NOT_FOUND', `there is no POST /v1/leases/${rest}`);
-  }
-  const id = leaseIdOf(rest.slice(0, -keepAliveSuffix.length), 'id');
-  const response = await run(context, call, 'keepLeaseAlive', { id });
-  return json(keepAliveJson(response));
-}
-
-async function revokeLease(context: RouteContext, { call, rest }: HttpRequest): Promise<HttpReply> {
-  const asked = { id: leaseIdOf(rest, 'id'), request: requestIn(call) };
-  const response = await run(context, call, 'revokeLease', asked);
-  return json(putJson(response));
-}

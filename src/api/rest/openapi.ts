@@ -1,31 +1,15 @@
 import { version } from '../../base/version.js';
-import { json } from '../../net/http/route.js';
 import { Failure } from '../json/schemas.js';
-import { type ApiCall, callsByName } from './api-calls.js';
 import type { ApiRoute } from './route.js';
 
 const octets = { 'application/octet-stream': {} };
 
-/** Serves the description of these routes, and of itself. */
-export function openapiRoute(routes: readonly ApiRoute[]): ApiRoute {
-  const route: ApiRoute = { method: 'GET', path: '/v1/openapi.json', run: () => json(made()) };
-  let document: string | undefined;
-  const made = (): string => {
-    document ??= JSON.stringify(openapi([...routes, route]));
-    return document;
-  };
-  return route;
-}
-
 /** OpenAPI 3.1. */
 export function openapi(routes: readonly ApiRoute[]): object {
   const paths: Record<string, Record<string, object>> = {};
-  for (const { method, path, isHealth } of routes) {
-    const call = callsByName[`${method} ${path}`];
-    if (call === undefined) continue;
-    const whole = `${path}${call.rest ?? ''}`;
-    const operation = { ...operationOf(method, whole, call), ...(isHealth && { security: [] }) };
-    paths[whole] = { ...paths[whole], [method.toLowerCase()]: operation };
+  for (const route of routes) {
+    const { method, template } = route;
+    paths[template] = { ...paths[template], [method.toLowerCase()]: operationOf(route) };
   }
   const schemas: Record<string, unknown> = {};
   return {
@@ -57,11 +41,11 @@ function withReferences(part: unknown, named: Record<string, unknown>): unknown 
   return $ref === undefined ? copy : { $ref: `#/components/schemas/${$ref}` };
 }
 
-function operationOf(method: string, path: string, call: ApiCall): object {
-  const { says, query, body, answer, isRaw } = call;
-  const inPath = [...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => ({
-    ...{ name, in: 'path', required: true, schema: { type: 'string' } },
-  }));
+function operationOf(route: ApiRoute): object {
+  const { method, template: path, says, query, body, answer, isRaw, isHealth } = route;
+  const inPath = [...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => {
+    return { name, in: 'path', required: true, schema: { type: 'string' } };
+  });
   const inQuery = Object.entries(query?.properties ?? {}).map(([name, schema]) => ({
     name,
     in: 'query',
@@ -80,5 +64,6 @@ function operationOf(method: string, path: string, call: ApiCall): object {
       200: { description: 'Done', content: { ...content, ...(body ? {} : raw) } },
       default: { description: 'Refused, or failed', content: failure },
     },
+    ...(isHealth && { security: [] }),
   };
 }

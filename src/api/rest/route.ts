@@ -1,20 +1,26 @@
+import { unescape as percentDecode } from 'node:querystring';
+import type { Static, TObject, TSchema } from '@sinclair/typebox';
 import type { Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
+import { checked, parseJson } from '../../base/json-input.js';
+import { switchIn } from '../../base/typed-values.js';
 import type { OperationLimits } from '../../data/limits.js';
 import { askedOf, responseTo } from '../../data/lookup.js';
 import type { RequestOf, ResponseOf, Verb } from '../../data/operation.js';
+import type { OperationResult } from '../../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
 import type { GetTraceRequest, GetTraceResponse } from '../../gen/keychaindb/v1/telemetry.js';
+import { readJsonBody } from '../../net/http/body.js';
 import type { HealthParts } from '../../net/http/health.js';
-import type { Route } from '../../net/http/route.js';
+import type { HttpCall, HttpReply, Route } from '../../net/http/route.js';
 import type { ClusterVerbs } from '../../retry/cluster-verbs.js';
 import type { ListedWatch, Watching } from '../../retry/watches.js';
-import type { Call } from '../../rpc/call.js';
 import { traceAskedHeader } from '../../rpc/guard.js';
 import { type Executor, execute, failureOf } from '../../rpc/operations.js';
 import type { Span } from '../../telemetry/span.js';
 import { traceIdOf } from '../../wire/trace-context.js';
-import { requestIdOf } from '../json/fields.js';
+import { badRequest, requestIdOf, textOf } from '../json/fields.js';
+import { closed, Put, Value } from '../json/schemas.js';
 
 /** The parts of a proxy that the routes of our API use. */
 export interface RouteContext extends HealthParts {
@@ -26,8 +32,6 @@ export interface RouteContext extends HealthParts {
   readonly traces: TraceReader;
 }
 
-export type ApiRoute = Route<RouteContext>;
-
 /** Finds what the processes of the cluster remember of requests. */
 export interface TraceReader {
   find(request: GetTraceRequest): Promise<GetTraceResponse>;
@@ -35,22 +39,166 @@ export interface TraceReader {
   noted(): Promise<readonly Span[]>;
 }
 
-/** Runs an operation. Throws the error in its answer. */
-export async function run<V extends Verb>(
-  { proxy }: RouteContext,
-  call: Call,
-  verb: V,
-  request: RequestOf<V>,
-): Promise<ResponseOf<V>> {
-  const { result } = await execute(proxy, call, askedOf(verb, request));
-  const response = responseTo(verb, result);
-  if (response !== undefined) return response;
-  const error = failureOf(result);
-  if (call.header(traceAskedHeader) !== '1') throw error;
-  const metadata = { ...error.metadata, trace_id: traceIdOf(call.trace) };
-  throw new KeychainError(error.reason, error.message, metadata);
+/** The description of a route. Its schemas check and type each request, and make the OpenAPI document. */
+export interface Description<Query extends TObject = TObject, Body extends TSchema = TSchema> {
+  readonly says: string;
+  readonly query?: Query;
+  readonly body?: Body;
+  /** Undefined: text. */
+  readonly answer?: TSchema;
+  /** The value alone can be sent, or read, as bytes. */
+  readonly isRaw?: true;
 }
 
-export function requestIn(call: Call): RequestId | undefined {
-  return requestIdOf(call.header('x-keychaindb-request-id'));
+export interface ApiRoute extends Route<RouteContext>, Description {
+  /** The path with its parameter, e.g. `/v1/leases/{id}/keep-alive`. */
+  readonly template: string;
+}
+
+interface Definition<Query extends TObject, Body extends TSchema>
+  extends Description<Query, Body>,
+    Pick<Route, 'call'> {
+  run(request: ApiRequest<Query, Body>): ReturnType<Route['run']>;
+}
+
+/** So many bytes of JSON can hold no field. */
+const emptyBodyBytes = 4;
+const noFields = closed({});
+
+/** A route below `/v1`. One that takes no query, or no body, refuses one. */
+export function route<Query extends TObject, Body extends TSchema>(
+  method: Route['method'],
+  template: string,
+  definition: Definition<Query, Body>,
+): ApiRoute {
+  const [path = '', suffix = ''] = template.split(/\{\w+\}/);
+  const run: ApiRoute['run'] = (context, { call, rest, query }) => {
+    if (suffix !== '' && (rest === suffix || !rest.endsWith(suffix))) {
+      throw new KeychainError('ROUTE_NOT_FOUND', `there is no ${method} ${path}${rest}`);
+    }
+    const parameter = rest.slice(0, rest.length - suffix.length);
+    const request = new ApiRequest(definition, context, call, parameter, query);
+    if (definition.body !== undefined) return definition.run(request);
+    const { 'content-length': length = 0, 'transfer-encoding': chunked } = call.message.headers;
+    if (Number(length) <= emptyBodyBytes && (chunked === undefined || method === 'GET')) {
+      return definition.run(request);
+    }
+    if (method === 'GET') throw badRequest('body', 'a GET has none: send its fields in the query');
+    return readJsonBody(call, context.limits).then((bytes) => {
+      // Clients may still send `{}` or `null`.
+      const text = textOf(bytes, 'body');
+      if (text.trim() !== '') checked(noFields, parseJson(text, ofBody) ?? {}, ofBody);
+      // Only a GET may answer with a stream.
+      return definition.run(request) as HttpReply;
+    });
+  };
+  return { ...definition, method, path, template, run };
+}
+
+const ofQuery = { member: 'parameter' };
+const ofBody = { name: 'body' };
+const ofValue = {
+  name: 'body',
+  hint: '; to store the bytes as they are, send content-type: application/octet-stream to PUT /v1/keys/KEY',
+};
+
+/** A request to a route. Input that does not fit the route's description throws BAD_REQUEST. */
+export class ApiRequest<Query extends TObject = TObject, Body extends TSchema = TSchema> {
+  readonly context: RouteContext;
+  readonly call: HttpCall;
+  /** The part of the path that stands for `{key}` or `{id}`, still encoded. */
+  readonly parameter: string;
+  readonly query: Static<Query>;
+  /** Keys may have any bytes, which the strings in `query` cannot hold: read them from here with `keyIn`. */
+  readonly encodedQuery: string;
+  readonly #bodySchema: Body;
+
+  constructor(
+    { query, body }: Description<Query, Body>,
+    context: RouteContext,
+    call: HttpCall,
+    parameter: string,
+    encodedQuery: string,
+  ) {
+    this.context = context;
+    this.call = call;
+    this.parameter = parameter;
+    // Every parameter is optional, so an empty query needs no check.
+    this.query = encodedQuery === '' ? {} : parametersOf(query ?? noFields, encodedQuery);
+    this.encodedQuery = encodedQuery;
+    this.#bodySchema = (body ?? noFields) as Body;
+  }
+
+  get cluster(): ClusterVerbs {
+    return this.context.cluster;
+  }
+
+  get timeoutMs(): number {
+    return this.call.timeoutMs;
+  }
+
+  /** The id under which a write runs at most once; undefined: the proxy chooses one. */
+  get requestId(): RequestId | undefined {
+    return requestIdOf(this.call.header('x-keychaindb-request-id'));
+  }
+
+  /** @param slackBytes bytes that the body may have besides a key and a value */
+  async body(slackBytes?: number): Promise<Static<Body>> {
+    return this.bodyIn(await readJsonBody(this.call, this.context.limits, slackBytes));
+  }
+
+  bodyIn(bytes: Uint8Array): Static<Body> {
+    const schema = this.#bodySchema;
+    const text = textOf(bytes, 'body', ': send a key of other bytes as keyBase64');
+    const holdsValue = schema.$id === Value.$id || schema.$id === Put.$id;
+    return checked(schema, parseJson(text, holdsValue ? ofValue : ofBody), ofBody);
+  }
+
+  /** Runs an operation. Rejects with the error in its answer. */
+  async run<V extends Verb>(verb: V, request: RequestOf<V>): Promise<ResponseOf<V>> {
+    return this.responseIn(verb, await this.execute(verb, request));
+  }
+
+  /** The first half of `run`. The routes that carry the load call the halves, which saves a promise. */
+  execute<V extends Verb>(verb: V, request: RequestOf<V>): Promise<OperationResult> {
+    return execute(this.context.proxy, this.call, askedOf(verb, request));
+  }
+
+  responseIn<V extends Verb>(verb: V, { result }: OperationResult): ResponseOf<V> {
+    const response = responseTo(verb, result);
+    if (response !== undefined) return response;
+    const error = failureOf(result);
+    if (this.call.header(traceAskedHeader) !== '1') throw error;
+    const metadata = { ...error.metadata, trace_id: traceIdOf(this.call.trace) };
+    throw new KeychainError(error.reason, error.message, metadata);
+  }
+}
+
+function parametersOf<S extends TObject>(schema: S, query: string): Static<S> {
+  const values: Record<string, unknown> = {};
+  for (let from = 0, to = 0; from < query.length; from = to + 1) {
+    to = query.indexOf('&', from);
+    if (to < 0) to = query.length;
+    const mark = query.indexOf('=', from);
+    const hasValue = mark >= 0 && mark < to;
+    const name = query.slice(from, hasValue ? mark : to);
+    // Browsers and libraries add `_` to get past caches.
+    if (from === to || name === '_') continue;
+    const known = Object.hasOwn(schema.properties, name) ? schema.properties[name] : undefined;
+    // The check refuses the name, and suggests a known one.
+    if (known === undefined) return checked(schema, { [name]: '' }, ofQuery);
+    if (Object.hasOwn(values, name)) throw badRequest(name, 'it is given twice: send it once');
+    if (!hasValue) throw badRequest(name, `it has no value: write ${name}=VALUE`);
+    values[name] = typedValue(known, query.slice(mark + 1, to));
+  }
+  return checked(schema, values, ofQuery);
+}
+
+/** Text that is not of the parameter's type stays text, for the check to refuse. */
+function typedValue({ type, enum: words }: TSchema, encoded: string): unknown {
+  const text = /[%+]/.test(encoded) ? percentDecode(encoded.replaceAll('+', ' ')) : encoded;
+  // An empty switch or choice stands for its default.
+  if (text === '' && (type === 'boolean' || words !== undefined)) return undefined;
+  if (type === 'boolean') return switchIn(text) ?? text;
+  return type === 'integer' && /^\d+$/.test(text) ? Number(text) : text;
 }

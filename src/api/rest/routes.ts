@@ -1,61 +1,55 @@
 import { MemberState } from '../../gen/keychaindb/v1/coordinator.js';
-import { readJsonBody } from '../../net/http/body.js';
 import { type HealthCheck, healthRoutes } from '../../net/http/health.js';
-import type { HttpReply, Route } from '../../net/http/route.js';
+import { bindRoutes, json, type Route } from '../../net/http/route.js';
 import type { ProxyHandle } from '../../proxy/runtime.js';
-import { badRequest } from '../json/fields.js';
-import { callsByName } from './api-calls.js';
+import { answer, anyObject, flag, oneOf, partial } from '../json/schemas.js';
 import { authRoutes } from './auth-routes.js';
 import { clusterRoutes } from './cluster-routes.js';
 import { keyRoutes } from './key-routes.js';
 import { leaseRoutes } from './lease-routes.js';
-import { openapiRoute } from './openapi.js';
-import { refuseBody, refuseQuery } from './request-input.js';
-import type { ApiRoute, RouteContext } from './route.js';
-import { traceRoutes } from './trace-routes.js';
+import { openapi } from './openapi.js';
+import { type ApiRoute, type Description, type RouteContext, route } from './route.js';
 import { watchRoutes } from './watch-routes.js';
 
-const described: readonly ApiRoute[] = [
+/** Every process serves these routes, and they check no input. */
+const ofHealth: Readonly<Record<string, Description>> = {
+  '/livez': { says: 'Does the process run?' },
+  '/readyz': { says: 'Can it serve?', query: partial({ verbose: flag, node: flag }) },
+  '/healthz': {
+    says: 'The same as JSON',
+    answer: answer({ status: oneOf('SERVING', 'NOT_SERVING') }),
+  },
+  '/metrics': { says: 'Metrics for Prometheus' },
+};
+
+let document: string | undefined;
+
+/** Every route that there is (docs/reference/http.md). */
+export const routes: readonly ApiRoute[] = [
   ...keyRoutes,
   ...watchRoutes,
   ...leaseRoutes,
   ...authRoutes,
   ...clusterRoutes,
-  ...traceRoutes,
-  ...healthRoutes,
+  ...healthRoutes.map((each) => ({
+    ...each,
+    template: each.path,
+    says: '',
+    ...ofHealth[each.path],
+  })),
+  route('GET', '/v1/openapi.json', {
+    says: 'This document',
+    answer: anyObject,
+    run() {
+      document ??= JSON.stringify(openapi(routes));
+      return json(document);
+    },
+  }),
 ];
 
-/** Every route that there is (docs/reference/http.md). */
-export const routes: readonly ApiRoute[] = [...described, openapiRoute(described)];
-
-/** So many bytes of JSON can hold no field. */
-const emptyBodyBytes = 4;
-
-/** The routes of one proxy. A route of `/v1/` that takes no query, or no body, refuses one. */
+/** The routes of one proxy. */
 export function restRoutes(context: RouteContext): readonly Route[] {
-  return routes.map((route) => {
-    const { method, path } = route;
-    if (!path.startsWith('/v1/'))
-      return { ...route, run: (_, request) => route.run(context, request) };
-    const { query, body } = callsByName[`${method} ${path}`] ?? {};
-    return {
-      ...route,
-      run: (_, request) => {
-        if (query === undefined && request.query !== '') refuseQuery(request.query);
-        if (body !== undefined) return route.run(context, request);
-        const { 'content-length': length = 0, 'transfer-encoding': chunked } =
-          request.call.message.headers;
-        if (Number(length) <= emptyBodyBytes && (chunked === undefined || method === 'GET'))
-          return route.run(context, request);
-        if (method === 'GET')
-          throw badRequest('body', 'a GET has none: send its fields in the query');
-        // Only a GET may answer with a stream.
-        return readJsonBody(request.call, context.limits)
-          .then(refuseBody)
-          .then(() => route.run(context, request) as HttpReply);
-      },
-    };
-  });
+  return bindRoutes(routes, context);
 }
 
 /**

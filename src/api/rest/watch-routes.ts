@@ -7,7 +7,6 @@ import { TelemetryService } from '../../gen/keychaindb/v1/telemetry.js';
 import {
   errorJson,
   type HttpReply,
-  type HttpRequest,
   type HttpStream,
   httpStatusOf,
   json,
@@ -15,23 +14,49 @@ import {
 import { beginStream, sendHeartbeats } from '../../net/http/streamed-answer.js';
 import type { WatchReader } from '../../retry/watches.js';
 import { byRevision } from '../../wire/watch-parts.js';
-import { keyIn, wholeOf } from '../json/fields.js';
+import { keyIn, keysIn, wholeOf } from '../json/fields.js';
 import { changesJson } from '../json/json.js';
-import { queryOf } from './request-input.js';
-import type { ApiRoute, RouteContext } from './route.js';
+import { answer, Changes, flag, listOf, long, number, partial, text } from '../json/schemas.js';
+import { type ApiRequest, type ApiRoute, route } from './route.js';
+
+const watchQuery = partial({
+  key: text,
+  prefix: text,
+  from: text,
+  to: text,
+  revision: long,
+  previous: flag,
+  puts: flag,
+  deletions: flag,
+});
 
 export const watchRoutes: readonly ApiRoute[] = [
-  { method: 'GET', path: '/v1/watch', run: watch },
-  // Like a trace, the list shows the keys of other users.
-  { method: 'GET', path: '/v1/watches', call: TelemetryService.getTrace, run: listWatches },
+  route('GET', '/v1/watch', {
+    says: 'Follow the changes of a key or a range: a line, or a server-sent event, for each revision',
+    query: watchQuery,
+    answer: Changes,
+    run: watch,
+  }),
+  route('GET', '/v1/watches', {
+    says: 'List the keys that are watched at this process: paused watches first, then the most watched',
+    // Like a trace, the list shows the keys of other users.
+    call: TelemetryService.getTrace,
+    answer: answer({
+      watched: listOf(
+        answer({ type: text, from: text, to: text, watches: number, paused: number }),
+      ),
+      more: number,
+    }),
+    run: listWatches,
+  }),
 ];
 
 /** Rows in the list of watched keys. Further ones are only counted. */
 const listedMax = 1_000;
 
-async function listWatches({ watches }: RouteContext): Promise<HttpReply> {
+function listWatches({ context }: ApiRequest): HttpReply {
   const rows = new Map<string, { keys: WatchedKeys; watches: number; paused: number }>();
-  for (const { start, isPaused } of watches.list()) {
+  for (const { start, isPaused } of context.watches.list()) {
     const keys = watchedKeys(start);
     const name = JSON.stringify(keys);
     const row = rows.get(name) ?? { keys, watches: 0, paused: 0 };
@@ -60,11 +85,21 @@ const unsentBytesMaxOfAll = 64 << 20;
 /** Responses that wait for their clients. */
 const waiting = new Set<ServerResponse>();
 
-function watch({ watches, limits, clock }: RouteContext, { call, query }: HttpRequest): HttpStream {
+function watch({ context, call, query, encodedQuery }: ApiRequest<typeof watchQuery>): HttpStream {
+  const { watches, limits, clock } = context;
   // A browser that connects again names the last revision that it has.
   const last = call.header('last-event-id') ?? '';
-  const next = /^\d{1,15}$/.test(last) ? Number(last) + 1 : undefined;
-  const start = { ...startOf(query, next), token: call.token };
+  const range = keysIn(encodedQuery);
+  const start: WatchStart = {
+    id: 0,
+    key: keyIn(encodedQuery, 'key'),
+    keys: 'key' in query ? undefined : range,
+    revision: /^\d{1,15}$/.test(last) ? Number(last) + 1 : wholeOf(query.revision, 'revision'),
+    previous: query.previous === true,
+    noPuts: query.puts === false,
+    noDeletions: query.deletions === false,
+    token: call.token,
+  };
   const error = checkWatch(start, limits);
   if (error !== undefined) throw error;
   const isEvents = call.message.headers.accept?.includes('text/event-stream') === true;
@@ -87,21 +122,6 @@ function watch({ watches, limits, clock }: RouteContext, { call, query }: HttpRe
         open.close();
       });
     },
-  };
-}
-
-function startOf(query: string, next: number | undefined): WatchStart {
-  const asked = queryOf('GET /v1/watch', query);
-  const [from, to] = [keyIn(query, 'from'), keyIn(query, 'to')];
-  const range = { from, to, prefix: keyIn(query, 'prefix') };
-  return {
-    id: 0,
-    key: keyIn(query, 'key'),
-    keys: 'key' in asked ? undefined : range,
-    revision: next ?? wholeOf(asked.revision, 'revision'),
-    previous: asked.previous === true,
-    noPuts: asked.puts === false,
-    noDeletions: asked.deletions === false,
   };
 }
 
