@@ -1,57 +1,108 @@
 import { status } from '@grpc/grpc-js';
+import { equalBytes, noBytes } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
-import type {
-  AuthDisableResponse,
-  AuthEnableResponse,
-  AuthenticateRequest,
-  AuthenticateResponse,
-  AuthStatusResponse,
+import { type Permission as Shown, Permission_Type as Type } from '../gen/authpb/auth.js';
+import {
+  type AuthEnableResponse,
+  type AuthenticateRequest,
+  type AuthenticateResponse,
+  AuthService,
 } from '../gen/etcdserverpb/auth.js';
-import type { AuthChange } from '../gen/keychaindb/v1/auth.js';
+import { Access, type AuthChange, type Permission } from '../gen/keychaindb/v1/auth.js';
 import type { GetAuthResponse } from '../gen/keychaindb/v1/kv.js';
-import type { Call } from './call.js';
-import { noRoot } from './callers.js';
-import { EtcdError, etcdError } from './errors.js';
+import type { Definition } from '../rpc/method.js';
+import { type Call, type Translation, translation } from './call.js';
+import { EtcdError, etcdError, isUnanswered } from './errors.js';
+import { type AskedKeys, isEmptyRange, rangeOf } from './keys.js';
+import { serializable, type Way } from './revision.js';
 
-/** All answers to changes have a header, and nothing else. */
-type Changed = AuthEnableResponse;
+export const authTranslations: readonly Translation[] = [
+  translation(AuthService.authenticate, authenticate),
+  translation(AuthService.authStatus, async (call) => {
+    const { revision, enabled, authRevision } = await readAll(call);
+    return { header: call.header(revision), enabled, authRevision };
+  }),
+  change(AuthService.authEnable, () => ({ $case: 'enable', value: { tokenKey: noBytes } })),
+  change(AuthService.authDisable, () => ({ $case: 'disable', value: {} })),
 
-export async function changeAuth(
-  call: Call,
-  change: NonNullable<AuthChange['change']>,
-): Promise<Changed> {
-  const { revision } = await call.run('changeAuth', { change: { change }, request: undefined });
-  return { header: call.header(revision) };
+  translation(AuthService.userGet, async (call, { name }) => {
+    const { revision, users } = await read(call, { user: name });
+    return { header: call.header(revision), roles: users[0]?.roles ?? [] };
+  }),
+  translation(AuthService.userList, async (call) => {
+    const { revision, users } = await readAll(call);
+    return { header: call.header(revision), users: users.map(({ name }) => name) };
+  }),
+  change(AuthService.userAdd, ({ name, password: text, options }) => {
+    if (name === '') throw etcdError('userEmpty');
+    const password = options?.noPassword ? undefined : { text, hash: undefined };
+    return { $case: 'addUser', value: { name, password } };
+  }),
+  change(AuthService.userDelete, ({ name }) => ({ $case: 'removeUser', value: { name } })),
+  change(AuthService.userChangePassword, ({ name, password: text }) => ({
+    $case: 'setPassword',
+    value: { name, password: { text, hash: undefined } },
+  })),
+  change(AuthService.userGrantRole, (value) => ({ $case: 'grantRole', value })),
+  change(AuthService.userRevokeRole, ({ name: user, role }) => ({
+    $case: 'revokeRole',
+    value: { user, role },
+  })),
+
+  translation(AuthService.roleGet, async (call, { role }) => {
+    const { revision, roles } = await read(call, { role });
+    return { header: call.header(revision), perm: (roles[0]?.permissions ?? []).map(shown) };
+  }),
+  translation(AuthService.roleList, async (call) => {
+    const { revision, roles } = await readAll(call);
+    return { header: call.header(revision), roles: roles.map(({ name }) => name) };
+  }),
+  change(AuthService.roleAdd, ({ name }) => {
+    if (name === '') throw etcdError('roleEmpty');
+    return { $case: 'addRole', value: { name } };
+  }),
+  change(AuthService.roleDelete, ({ role: name }) => ({ $case: 'removeRole', value: { name } })),
+  change(AuthService.roleGrantPermission, ({ name: role, perm }) => {
+    if (perm === undefined) throw etcdError('permissionMissing');
+    return { $case: 'grantPermission', value: { role, permission: permissionOf(perm) } };
+  }),
+  change(AuthService.roleRevokePermission, ({ role, ...keys }) => ({
+    $case: 'revokePermission',
+    value: { role, ...keysOf(keys) },
+  })),
+];
+
+/** The answers to all changes have a header, and nothing else. */
+function change<Request>(
+  definition: Definition<Request, AuthEnableResponse>,
+  changeOf: (request: Request) => AuthChange['change'],
+): Translation {
+  return translation(definition, async (call, request) => {
+    const asked = { change: { change: changeOf(request) }, request: undefined };
+    const { revision } = await call.run('changeAuth', asked);
+    return { header: call.header(revision) };
+  });
 }
 
 /** The users and roles that the caller may see; one user or role if the request names it. */
-export function readAuth(
-  call: Call,
-  named: { readonly user?: string; readonly role?: string } = {},
-): Promise<GetAuthResponse> {
+function read(call: Call, named: { user?: string; role?: string } = {}): Promise<GetAuthResponse> {
   return call.run('getAuth', { ...named, local: false, summary: false });
 }
 
 /** etcd lists users and roles for operators alone. */
-export async function readAllAuth(call: Call): Promise<GetAuthResponse> {
-  const found = await readAuth(call);
+async function readAll(call: Call): Promise<GetAuthResponse> {
+  const found = await read(call);
   if (found.isRoot) return found;
   throw noRoot(found);
 }
 
-export async function authStatus(call: Call): Promise<AuthStatusResponse> {
-  const { revision, enabled, authRevision } = await readAllAuth(call);
-  return { header: call.header(revision), enabled, authRevision };
-}
-
-export async function authenticate(
+async function authenticate(
   call: Call,
   { name: user, password }: AuthenticateRequest,
 ): Promise<AuthenticateResponse> {
   // A login without a password would ask a node for a key.
   if (user === '' || password === '') throw await whyNoLogin(call);
-  const key = new Uint8Array(0);
-  const login = call.run('login', { user, password, key, local: false });
+  const login = call.run('login', { user, password, key: noBytes, local: false });
   const { token, revision } = await login.catch(retryIfOverloaded);
   return { header: call.header(revision), token };
 }
@@ -73,10 +124,61 @@ async function whyNoLogin(call: Call): Promise<Error> {
   return etcdError(enabled ? 'loginFailed' : 'authOff');
 }
 
-export function enableAuth(call: Call): Promise<AuthEnableResponse> {
-  return changeAuth(call, { $case: 'enable', value: { tokenKey: new Uint8Array(0) } });
+const accesses = new Map([
+  [Type.READ, Access.READ],
+  [Type.WRITE, Access.WRITE],
+  [Type.READWRITE, Access.READ_WRITE],
+] as const);
+
+export function permissionOf(perm: Shown): Permission {
+  return { access: accesses.get(perm.permType) ?? Access.UNSPECIFIED, ...keysOf(perm) };
 }
 
-export function disableAuth(call: Call): Promise<AuthDisableResponse> {
-  return changeAuth(call, { $case: 'disable', value: {} });
+/** etcd refuses permissions without a key. */
+function keysOf(asked: AskedKeys): Pick<Permission, 'from' | 'to'> {
+  if (isEmptyRange(asked)) throw etcdError('authMisuse');
+  const { from, to } = rangeOf(asked);
+  return { from, to: to.byteLength === 0 ? undefined : to };
+}
+
+function shown({ access, from: key, to }: Permission): Shown {
+  const [permType = Type.READ] = [...accesses].find(([, each]) => each === access) ?? [];
+  if (to === undefined) return { permType, key, rangeEnd: Uint8Array.of(0) };
+  const isOneKey = equalBytes(to, rangeOf({ key, rangeEnd: noBytes }).to);
+  return { permType, key, rangeEnd: isOneKey ? noBytes : to };
+}
+
+/** Milliseconds that the chain may take to identify the caller, and then any node. */
+const identifyMs = 500;
+
+/** Without the chain, any node answers from its own copy of the users. Undefined: no node answers. */
+function callerOf(call: Call): Promise<GetAuthResponse | undefined> {
+  const ask = ({ local = false, withinMs = identifyMs }: Way) =>
+    call.run('getAuth', { local, summary: true }, withinMs);
+  return serializable(call, ask, identifyMs).catch((thrown: unknown) => {
+    if (!isUnanswered(thrown)) throw thrown;
+    return undefined;
+  });
+}
+
+/** Throws if the cluster needs users, and the caller is none. */
+export async function needUser(call: Call): Promise<void> {
+  const known = await callerOf(call);
+  if (known?.isRoot === false && known.caller === '') throw etcdError('userEmpty');
+}
+
+/** Throws if the caller is no operator. */
+export async function needRoot(call: Call): Promise<void> {
+  const known = await callerOf(call);
+  if (known?.isRoot === false) throw noRoot(known);
+}
+
+/** For changes of the cluster: also throws if the chain cannot identify the caller. */
+export async function needConfirmedRoot(call: Call): Promise<void> {
+  const known = await call.run('getAuth', { local: false, summary: true });
+  if (!known.isRoot) throw noRoot(known);
+}
+
+function noRoot({ caller }: Pick<GetAuthResponse, 'caller'>): EtcdError {
+  return etcdError(caller === '' ? 'userEmpty' : 'denied');
 }

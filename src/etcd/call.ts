@@ -1,28 +1,154 @@
-import type { Cancel } from '../base/clock.js';
+import { createHash } from 'node:crypto';
+import { noBytes } from '../base/bytes.js';
+import type { Cancel, Clock } from '../base/clock.js';
 import type { OperationLimits } from '../data/limits.js';
+import { askedOf, responseTo } from '../data/lookup.js';
 import type { RequestOf, ResponseOf, Verb } from '../data/operation.js';
 import type { ResponseHeader } from '../gen/etcdserverpb/header.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
+import { type Call as RpcCall, timeoutOf } from '../rpc/call.js';
+import type { Definition } from '../rpc/method.js';
+import { type Executor, failureOf } from '../rpc/operations.js';
+import type { Piece } from './encoded.js';
 
-/** One call of a client, as the translations need it. */
-export interface Call {
+/** The version of etcd that this API follows. Clients decide by it what a server can do. */
+export const etcdVersion = '3.6.17';
+export const clusterVersion = '3.6.0';
+export const storageVersion = '3.6.0';
+
+/** The translation of a method with one request and one response. */
+export interface Translation {
+  readonly definition: Definition;
+  /** Throws, or rejects with, EtcdError and KeychainError. */
+  run(call: Call, request: unknown): Promise<object>;
+}
+
+/** @param run may answer with the pieces of an encoded response */
+export function translation<Request, Response extends object>(
+  definition: Definition<Request, Response>,
+  run: (call: Call, request: Request) => Promise<NoInfer<Response> | readonly Piece[]>,
+): Translation {
+  return { definition: definition as Definition, run };
+}
+
+export interface CallsOptions {
+  readonly handler: Executor & { readonly isStalled?: boolean };
+  readonly limits: OperationLimits;
+  /** The name of this process. */
+  readonly name: string;
+  readonly clock: Clock;
+  readonly view: () => View | undefined;
+}
+
+/** What the calls of all clients share. */
+export class Calls {
+  readonly options: CallsOptions;
+  readonly #memberId: string;
+  /** The id of the cluster as bytes and as a number. */
+  #cluster = { bytes: noBytes as Uint8Array, number: '0' };
+
+  constructor(options: CallsOptions) {
+    this.options = options;
+    this.#memberId = memberIdOf(options.name);
+  }
+
+  /** A call with the token, the trace and the deadline that a transport has brought. */
+  of(origin: RpcCall): Call {
+    return new Call(this, origin.token, origin.leftMs, origin);
+  }
+
+  /** A call for one request of a stream. It has a deadline of its own. */
+  readonly begin = (token?: string): Call => new Call(this, token);
+
+  header(revision: number): ResponseHeader {
+    const view = this.options.view();
+    const bytes = view?.clusterId ?? noBytes;
+    if (this.#cluster.bytes !== bytes) this.#cluster = { bytes, number: numberOf(bytes) };
+    const raftTerm = view?.epoch ?? 0;
+    return { clusterId: this.#cluster.number, memberId: this.#memberId, revision, raftTerm };
+  }
+}
+
+/** One call of a client. It is the port of all translations. */
+export class Call {
+  /** Of the user; undefined: none has logged in. */
+  readonly token: string | undefined;
+  readonly #calls: Calls;
+  readonly #origin: RpcCall | undefined;
+  /** Monotonic milliseconds: the client's own deadline, and the end of the time for operations. */
+  readonly #deadline: number | undefined;
+  readonly #until: number;
+
+  /** @param leftMs milliseconds that the client waits; undefined: it names no deadline */
+  constructor(calls: Calls, token: string | undefined, leftMs?: number, origin?: RpcCall) {
+    const now = calls.options.clock.monotonic();
+    this.token = token;
+    this.#calls = calls;
+    this.#origin = origin;
+    this.#deadline = leftMs === undefined ? undefined : now + leftMs;
+    this.#until = now + timeoutOf(leftMs);
+  }
+
+  /** The chain is unlikely to answer, so a call that can do without it waits only briefly. */
+  get isStalled(): boolean {
+    return this.#calls.options.handler.isStalled === true;
+  }
+
+  get limits(): OperationLimits {
+    return this.#calls.options.limits;
+  }
+
+  get server(): AskedServer {
+    const { name, view } = this.#calls.options;
+    const hasTls = this.#origin?.connection.peer.hasTls === true;
+    return { name, address: this.#origin?.authority ?? '', hasTls, view: view() };
+  }
+
   /**
    * Runs one of our operations. Rejects with KeychainError.
    * @param withinMs at most this much of the time that the call has left
    */
-  run<V extends Verb>(verb: V, request: RequestOf<V>, withinMs?: number): Promise<ResponseOf<V>>;
+  async run<V extends Verb>(
+    verb: V,
+    request: RequestOf<V>,
+    withinMs = Number.POSITIVE_INFINITY,
+  ): Promise<ResponseOf<V>> {
+    const { handler, clock } = this.#calls.options;
+    const now = clock.monotonic();
+    // Each page of a list has its own time, so only the client's deadline ends a read that makes progress.
+    const isPage = verb === 'range';
+    const ownMs = isPage ? timeoutOf(this.#deadline && this.#deadline - now) : this.#until - now;
+    const { result } = await handler.execute({
+      id: 0,
+      timeoutMs: Math.max(1, Math.round(Math.min(ownMs, withinMs))),
+      trace: this.#origin?.trace ?? noBytes,
+      token: this.token,
+      operation: askedOf(verb, request),
+    });
+    const response = responseTo(verb, result);
+    if (response === undefined) throw failureOf(result);
+    return response;
+  }
+
   /** The header of an answer. @param revision of the data */
-  header(revision: number): ResponseHeader;
-  readonly server: AskedServer;
-  /** The chain is unlikely to answer, so a call that can do without it waits only briefly. */
-  readonly isStalled: boolean;
-  readonly limits: OperationLimits;
-  /** Calls the listener if the client goes away before it has an answer. Returns a function that forgets the listener. */
-  whenGone(listener: () => void): Cancel;
-  /** Another call of the same client, which may outlast this one. @param leftMs as in CallPlace */
-  renewed(leftMs?: number): Call;
-  /** Of the user; undefined: none has logged in. */
-  readonly token: string | undefined;
+  header(revision: number): ResponseHeader {
+    return this.#calls.header(revision);
+  }
+
+  /** Another call of the same client, which may outlast this one. */
+  renewed(leftMs?: number): Call {
+    return new Call(this.#calls, this.token, leftMs, this.#origin);
+  }
+
+  /** The client has gone away. */
+  get isGone(): boolean {
+    return this.#origin?.isGone === true;
+  }
+
+  /** Calls the listener as soon as `isGone` holds. Returns a function that forgets the listener. */
+  whenGone(listener: () => void): Cancel {
+    return this.#origin?.whenGone(listener) ?? (() => undefined);
+  }
 }
 
 /** The process that a client has asked. */
@@ -31,6 +157,18 @@ export interface AskedServer {
   /** host:port at which the client reaches it. */
   readonly address: string;
   /** The client has connected with TLS. */
-  readonly hasTls?: boolean | undefined;
+  readonly hasTls: boolean;
   readonly view: View | undefined;
+}
+
+/** etcd's ids are numbers. These have 63 bits, because some clients read them with a sign, and are never 0. */
+function numberOf(bytes: Uint8Array): string {
+  const first = Buffer.alloc(8);
+  first.set(bytes.subarray(0, 8));
+  return String(BigInt.asUintN(63, first.readBigUInt64BE()) || 1n);
+}
+
+/** The number of the member with this name. */
+export function memberIdOf(name: string): string {
+  return numberOf(createHash('sha256').update(name).digest());
 }

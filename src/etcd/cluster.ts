@@ -1,4 +1,4 @@
-import { status as grpcStatus, type MethodDefinition } from '@grpc/grpc-js';
+import { status as grpcStatus } from '@grpc/grpc-js';
 import { type Clock, pause } from '../base/clock.js';
 import {
   ClusterService,
@@ -17,16 +17,26 @@ import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
 import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
 import type { ClusterVerbs } from '../retry/cluster-verbs.js';
 import { removeServer } from '../retry/remove-server.js';
-import type { Call } from './call.js';
-import { needConfirmedRoot, needRoot, needUser } from './callers.js';
+import type { Definition } from '../rpc/method.js';
+import { needConfirmedRoot, needRoot, needUser } from './auth.js';
+import {
+  type Call,
+  etcdVersion,
+  memberIdOf,
+  storageVersion,
+  type Translation,
+  translation,
+} from './call.js';
 import { EtcdError, etcdError } from './errors.js';
-import { serializable, stalledWaitMs } from './find-key.js';
-import { memberIdOf } from './header.js';
 import { alarm, hashKeys, spaceOfHead } from './maintenance.js';
-import { chainAnswers, newestRevision, newestState } from './revision.js';
+import {
+  chainAnswers,
+  newestRevision,
+  newestState,
+  serializable,
+  stalledWaitMs,
+} from './revision.js';
 import { type Describe, membersOf, type ServerDirectory, sparesOf } from './servers.js';
-import { type UnaryCall, unary } from './unary-calls.js';
-import { etcdVersion, storageVersion } from './version.js';
 
 /* The calls that describe the cluster and the asked server. Only MoveLeader and MemberRemove need the chain or a coordinator. */
 
@@ -48,21 +58,23 @@ const waitMs = 500;
 /** Milliseconds that the coordinators may take for a change. */
 const changeMs = 5_000;
 
-export function clusterCalls(options: ClusterOptions): readonly UnaryCall[] {
+export function clusterTranslations(options: ClusterOptions): readonly Translation[] {
   return [
-    unary(ClusterService.memberList, (call) => listMembers(call, options)),
-    unary(MaintenanceService.status, (call) => status(call, options)),
-    unary(MaintenanceService.alarm, (call, request) => alarm(call, request, options)),
-    unary(MaintenanceService.hashKv, (call, { revision }) => hashOwnKeys(call, revision, options)),
-    unary(MaintenanceService.hash, async (call) => {
+    translation(ClusterService.memberList, (call) => listMembers(call, options)),
+    translation(MaintenanceService.status, (call) => status(call, options)),
+    translation(MaintenanceService.alarm, (call, request) => alarm(call, request, options)),
+    translation(MaintenanceService.hashKv, (call, { revision }) =>
+      hashOwnKeys(call, revision, options),
+    ),
+    translation(MaintenanceService.hash, async (call) => {
       const { header, hash } = await hashOwnKeys(call, 0, options);
       return { header, hash };
     }),
-    unary(MaintenanceService.defragment, (call) => defragment(call, options)),
-    unary(MaintenanceService.moveLeader, (call, { targetID }) =>
+    translation(MaintenanceService.defragment, (call) => defragment(call, options)),
+    translation(MaintenanceService.moveLeader, (call, { targetID }) =>
       moveLeader(call, targetID, options),
     ),
-    unary(ClusterService.memberRemove, (call, { ID }) => removeMember(call, ID, options)),
+    translation(ClusterService.memberRemove, (call, { ID }) => removeMember(call, ID, options)),
     refused(
       ClusterService.memberAdd,
       'a server adds itself: start it with `keychaindb server --join PEER_ADDRESS`',
@@ -84,10 +96,10 @@ export function clusterCalls(options: ClusterOptions): readonly UnaryCall[] {
 
 /** A call for a task that KeychainDB does in another way. */
 function refused<Request, Response extends object>(
-  method: MethodDefinition<Request, Response>,
+  method: Definition<Request, Response>,
   advice: string,
-): UnaryCall {
-  return unary(method, () => {
+): Translation {
+  return translation(method, () => {
     const name = method.path.slice(method.path.lastIndexOf('/') + 1);
     throw new EtcdError(grpcStatus.UNIMPLEMENTED, `etcdserver: ${name} is not served; ${advice}`);
   });
@@ -103,7 +115,7 @@ async function listMembers(call: Call, options: ClusterOptions): Promise<MemberL
   const { name, address, hasTls, view } = call.server;
   // A server that has just started knows no other one yet. With a list of itself alone, clients would forget the others.
   if (node !== undefined && view === undefined) throw etcdError('noLeader');
-  const scheme = hasTls === true ? 'https' : 'http';
+  const scheme = hasTls ? 'https' : 'http';
   const used = `${scheme}://${address}`;
   const member = (id: string, peer: string, urls: readonly string[]): Member => ({
     ID: memberIdOf(id),

@@ -1,6 +1,7 @@
 import { status } from '@grpc/grpc-js';
 import { KeychainError, type Reason, reasonStatus, statusNumber } from '../base/errors.js';
 import { StatusError } from '../rpc/method.js';
+import type { Channel } from '../wire/channel.js';
 
 /** Clients of etcd recognize an error by its text, so these texts are part of the API. Each begins with `etcdserver: `. */
 const errors = {
@@ -111,15 +112,37 @@ function nameOfMissing({ reason, metadata }: KeychainError): EtcdErrorName | und
   return lacks === 'user' ? 'noRootUser' : 'rootWithoutRole';
 }
 
-/** The same for the end of a stream, which takes only errors of ours. gRPC sends the status of the cause. */
-export function toStreamError(thrown: unknown): KeychainError {
+/** Ends a stream with the same error. A channel takes only errors of ours, and gRPC sends the status of their cause. */
+export function failStream(channel: Pick<Channel<never>, 'close'>, thrown: unknown): void {
   const error = toEtcdError(thrown);
-  const reason =
-    error.code === status.UNAVAILABLE ? 'NOT_SERVING' : KeychainError.from(thrown).reason;
-  return new KeychainError(reason, error.message, {}, error);
+  const reason = error.code === status.UNAVAILABLE ? 'NOT_SERVING' : reasonOf(thrown);
+  channel.close(error.message, new KeychainError(reason, error.message, {}, error));
 }
 
-/** Is it an error of this name? */
-export function isEtcdError(thrown: unknown, name: EtcdErrorName): boolean {
-  return thrown instanceof EtcdError && thrown.message === etcdError(name).message;
+export function reasonOf(thrown: unknown): Reason {
+  return KeychainError.from(thrown).reason;
+}
+
+/** The chain has given no answer. Another server may do better. */
+export function isUnanswered(thrown: unknown): boolean {
+  const kind = KeychainError.from(thrown).status;
+  return kind === 'UNAVAILABLE' || kind === 'DEADLINE_EXCEEDED';
+}
+
+export function isAboutUser(thrown: unknown): boolean {
+  const kind = KeychainError.from(thrown).status;
+  return kind === 'PERMISSION_DENIED' || kind === 'UNAUTHENTICATED';
+}
+
+/** The name of a code in Go: DeadlineExceeded. */
+export function goName(code: status): string {
+  if (code === status.OK) return 'OK';
+  if (code === status.CANCELLED) return 'Canceled';
+  return status[code].replace(/([A-Z])([A-Z]*)_?/g, (_, first, rest) => first + rest.toLowerCase());
+}
+
+/** The reason that clients read when they may not watch. They compare the whole text. */
+export function refusalText(thrown: unknown): string {
+  const { code, message } = toEtcdError(thrown);
+  return `rpc error: code = ${goName(code)} desc = ${message}`;
 }

@@ -1,5 +1,11 @@
 import { noBytes } from '../base/bytes.js';
-import type { Keys } from '../gen/keychaindb/v1/kv.js';
+import type {
+  Keys,
+  RangeRequest as PageRequest,
+  RangeEntry,
+  TxnObject,
+} from '../gen/keychaindb/v1/kv.js';
+import type { KeyValue } from '../gen/mvccpb/kv.js';
 import { etcdError } from './errors.js';
 
 /** A key, or a range of keys, as requests of etcd name it. */
@@ -46,3 +52,44 @@ function after(key: Uint8Array): Uint8Array {
   next.set(key);
   return next;
 }
+
+/** A key with its object, as clients of etcd see it. */
+export function keyValueOf(
+  key: Uint8Array,
+  { value, revision: modRevision, createRevision, version, lease }: TxnObject | RangeEntry,
+): KeyValue {
+  return { key, createRevision, modRevision, version, value, lease: etcdLease(lease) };
+}
+
+/*
+ * etcd's lease ids have 64 bits and a sign, and 0 means "no lease". Ours have no sign. Both are decimal text.
+ */
+
+/** Undefined: no lease. */
+export function ownLease(id: string): string | undefined {
+  if (id === '0') return undefined;
+  return id.startsWith('-') ? String(BigInt.asUintN(64, BigInt(id))) : id;
+}
+
+/** Ids of fewer digits have less than 63 bits. */
+const longIdDigits = 19;
+
+export function etcdLease(id: string | undefined): string {
+  if (id === undefined) return '0';
+  return id.length < longIdDigits ? id : String(BigInt.asIntN(64, BigInt(id)));
+}
+
+/** The first page of all keys, as of the newest revision. */
+export const plainPage: PageRequest = {
+  from: noBytes,
+  to: noBytes,
+  prefix: noBytes,
+  page: noBytes,
+  limit: 0,
+  revision: 0,
+  descending: false,
+  keysOnly: false,
+  count: false,
+  node: '',
+  local: false,
+};

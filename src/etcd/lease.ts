@@ -1,23 +1,51 @@
-import { KeychainError } from '../base/errors.js';
 import { ttlSecondsMax } from '../data/lease.js';
-import type {
-  LeaseGrantRequest,
-  LeaseGrantResponse,
-  LeaseKeepAliveRequest,
-  LeaseKeepAliveResponse,
-  LeaseLeasesResponse,
-  LeaseRevokeRequest,
-  LeaseRevokeResponse,
-  LeaseTimeToLiveRequest,
-  LeaseTimeToLiveResponse,
+import {
+  type LeaseGrantRequest,
+  type LeaseGrantResponse,
+  type LeaseKeepAliveRequest,
+  type LeaseKeepAliveResponse,
+  LeaseService,
 } from '../gen/etcdserverpb/lease.js';
-import type { Call } from './call.js';
-import { etcdError } from './errors.js';
-import { etcdLease, ownLease } from './lease-id.js';
+import type { Acceptor } from '../wire/channel.js';
+import { type Call, type Translation, translation } from './call.js';
+import { etcdError, failStream, reasonOf } from './errors.js';
+import { etcdLease, ownLease } from './keys.js';
 import { newestRevision } from './revision.js';
+import { inBatches } from './streams.js';
 
 /** The shortest time of a lease, in seconds: with etcd's own settings, this is one and a half election time-outs. */
 const ttlSecondsMin = 2;
+
+export const leaseTranslations: readonly Translation[] = [
+  translation(LeaseService.leaseGrant, grantLease),
+  translation(LeaseService.leaseRevoke, async (call, { ID }) => {
+    const id = ownLease(ID);
+    if (id === undefined) throw etcdError('leaseNotFound');
+    const { revision } = await call.run('revokeLease', { id, request: undefined });
+    return { header: call.header(revision) };
+  }),
+  // A lease that has ended is no error: its time is -1.
+  translation(LeaseService.leaseTimeToLive, async (call, { ID, keys: withKeys }) => {
+    const id = ownLease(ID);
+    const [revision, answer] = await Promise.all([
+      newestRevision(call),
+      id === undefined ? id : call.run('getLease', { id, withKeys }).catch(noLease),
+    ]);
+    const header = call.header(revision);
+    if (answer?.lease === undefined) return { header, ID, TTL: -1, grantedTTL: 0, keys: [] };
+    const { ttlSeconds: grantedTTL, leftMs } = answer.lease;
+    return { header, ID, TTL: Math.floor(leftMs / 1_000), grantedTTL, keys: answer.keys };
+  }),
+  // The lease that ends first comes first.
+  translation(LeaseService.leaseLeases, async (call) => {
+    const [revision, all] = await Promise.all([newestRevision(call), call.run('listLeases', {})]);
+    const leases = all.leases.toSorted((a, b) => a.leftMs - b.leftMs);
+    return {
+      header: call.header(revision),
+      leases: leases.map(({ id }) => ({ ID: etcdLease(id) })),
+    };
+  }),
+];
 
 export async function grantLease(
   call: Call,
@@ -30,64 +58,44 @@ export async function grantLease(
   return { header: call.header(revision), ID: etcdLease(id), TTL: ttlSeconds, error: '' };
 }
 
-export async function revokeLease(
-  call: Call,
-  { ID }: LeaseRevokeRequest,
-): Promise<LeaseRevokeResponse> {
-  const id = ownLease(ID);
-  if (id === undefined) throw etcdError('leaseNotFound');
-  const { revision } = await call.run('revokeLease', { id, request: undefined });
-  return { header: call.header(revision) };
-}
-
 /** A lease that has ended is no error: its time is 0. */
-export async function keepLeaseAlive(
+async function keepAlive(
   call: Call,
   { ID }: LeaseKeepAliveRequest,
 ): Promise<LeaseKeepAliveResponse> {
   const id = ownLease(ID);
-  const lease = id === undefined ? undefined : await found(call.run('keepLeaseAlive', { id }));
+  const lease = id === undefined ? id : await call.run('keepLeaseAlive', { id }).catch(noLease);
   // A head of 0.2.0 names no revision.
   const revision = lease?.served?.revision ?? (await newestRevision(call));
   return { header: call.header(revision), ID, TTL: lease?.ttlSeconds ?? 0 };
 }
 
-/** A lease that has ended is no error: its time is -1. */
-export async function leaseTimeToLive(
-  call: Call,
-  { ID, keys: withKeys }: LeaseTimeToLiveRequest,
-): Promise<LeaseTimeToLiveResponse> {
-  const id = ownLease(ID);
-  const [revision, answer] = await Promise.all([
-    newestRevision(call),
-    id && found(call.run('getLease', { id, withKeys })),
-  ]);
-  const header = call.header(revision);
-  const { lease, keys } = answer || { lease: undefined, keys: [] };
-  if (lease === undefined) return { header, ID, TTL: -1, grantedTTL: 0, keys: [] };
-  const { ttlSeconds: grantedTTL, leftMs } = lease;
-  return { header, ID, TTL: Math.floor(leftMs / 1_000), grantedTTL, keys };
+function noLease(thrown: unknown): undefined {
+  if (reasonOf(thrown) !== 'LEASE_NOT_FOUND') throw thrown;
 }
 
-/** The lease that ends first comes first. */
-export async function listLeases(call: Call): Promise<LeaseLeasesResponse> {
-  const [revision, { leases }] = await Promise.all([
-    newestRevision(call),
-    call.run('listLeases', {}),
-  ]);
-  const inOrder = [...leases].sort((a, b) => a.leftMs - b.leftMs);
-  return {
-    header: call.header(revision),
-    leases: inOrder.map(({ id }) => ({ ID: etcdLease(id) })),
+const end = Symbol('end');
+
+/** Answers keepalives in their order. The stream ends after the last answer to a client that sends nothing more. */
+export function acceptKeepAlives(
+  begin: (token: string | undefined) => Call,
+): Acceptor<LeaseKeepAliveResponse, LeaseKeepAliveRequest> {
+  return (channel) => {
+    const add = inBatches<LeaseKeepAliveRequest | typeof end>(channel, async (messages) => {
+      const requests = messages.filter((message) => message !== end);
+      try {
+        const call = begin(channel.token);
+        const answers = requests.map((request) => keepAlive(call, request));
+        for (const answer of await Promise.all(answers)) {
+          if (!channel.send(answer)) channel.close('the client does not read its answers');
+        }
+        // A client sends the keepalives of all its leases at once: thousands of answers need more than one queue.
+        await channel.drained();
+        if (requests.length < messages.length) channel.close('ended by the client');
+      } catch (thrown) {
+        failStream(channel, thrown);
+      }
+    });
+    return { message: add, finished: () => add(end), closed: () => undefined };
   };
-}
-
-/** Undefined: there is no such lease. */
-async function found<Answer>(asked: Promise<Answer>): Promise<Answer | undefined> {
-  try {
-    return await asked;
-  } catch (thrown) {
-    if (KeychainError.from(thrown).reason === 'LEASE_NOT_FOUND') return undefined;
-    throw thrown;
-  }
 }

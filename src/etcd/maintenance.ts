@@ -2,18 +2,21 @@ import { createHash } from 'node:crypto';
 import { status as grpcStatus } from '@grpc/grpc-js';
 import { noBytes } from '../base/bytes.js';
 import { type Clock, pause } from '../base/clock.js';
+import { KeychainError } from '../base/errors.js';
 import {
   type AlarmMember,
   type AlarmRequest,
   AlarmRequest_AlarmAction,
   type AlarmResponse,
   AlarmType,
+  type SnapshotRequest,
+  type SnapshotResponse,
 } from '../gen/etcdserverpb/maintenance.js';
-import type { RangeRequest } from '../gen/keychaindb/v1/kv.js';
 import type { ClusterVerbs } from '../retry/cluster-verbs.js';
-import type { Call } from './call.js';
-import { EtcdError, etcdError } from './errors.js';
-import { memberIdOf } from './header.js';
+import type { Acceptor, Channel } from '../wire/channel.js';
+import { type Call, memberIdOf, storageVersion } from './call.js';
+import { EtcdError, etcdError, failStream } from './errors.js';
+import { plainPage } from './keys.js';
 import { newestRevision } from './revision.js';
 
 interface AlarmOptions {
@@ -69,37 +72,63 @@ export async function alarm(
  * @param node '': any node
  */
 export async function hashKeys(call: Call, revision: number, node: string): Promise<number> {
-  const first: RangeRequest = {
-    from: noBytes,
-    to: noBytes,
-    prefix: noBytes,
-    limit: 10_000,
-    descending: false,
-    keysOnly: false,
-    count: false,
-    revision,
-    page: noBytes,
-    node,
-    local: node !== '',
-  };
+  const first = { ...plainPage, limit: 10_000, revision, node, local: node !== '' };
   const sum = createHash('sha256');
-  let isGone = false;
-  const forget = call.whenGone(() => {
-    isGone = true;
-  });
-  try {
-    let page: Uint8Array = noBytes;
-    do {
-      // Each page has its own deadline: a large store takes as long as the client waits.
-      const part = await call.renewed().run('range', { ...first, page });
-      for (const { key, value, revision: modified } of part.entries) {
-        sum.update(`${key.byteLength} ${value.byteLength} ${modified} `).update(key).update(value);
-      }
-      page = part.page;
-      if (isGone) throw etcdError('timedOut');
-    } while (page.byteLength > 0);
-  } finally {
-    forget();
-  }
+  let page: Uint8Array = noBytes;
+  do {
+    // Each page has its own deadline: a large store takes as long as the client waits.
+    const part = await call.renewed().run('range', { ...first, page });
+    for (const { key, value, revision: modified } of part.entries) {
+      sum.update(`${key.byteLength} ${value.byteLength} ${modified} `).update(key).update(value);
+    }
+    page = part.page;
+    if (call.isGone) throw etcdError('timedOut');
+  } while (page.byteLength > 0);
   return sum.digest().readUInt32BE();
+}
+
+/** Writes a backup with the rights of the caller. Rejects if `send` does. */
+export type SaveBackup = (call: Call, send: (bytes: Uint8Array) => Promise<void>) => Promise<void>;
+
+/** Bytes in one message: far below the 4 MiB that gRPC clients accept by default. */
+const blobBytes = 256 << 10;
+/** Backups that one process sends at a time. Each may hold 16 MiB of changes. */
+const backupsMax = 4;
+
+/** Maintenance.Snapshot sends a backup in our own format, as fast as the client takes it. */
+export function acceptSnapshots(
+  begin: (token: string | undefined) => Call,
+  save: SaveBackup,
+): Acceptor<SnapshotResponse, SnapshotRequest> {
+  let running = 0;
+  const serve = async (channel: Channel<SnapshotResponse>): Promise<void> => {
+    running += 1;
+    try {
+      if (running > backupsMax) {
+        throw new KeychainError('OVERLOADED', `${backupsMax} backups are running already`);
+      }
+      await save(begin(channel.token), (bytes) => send(channel, bytes));
+      channel.close('the backup is complete');
+    } catch (thrown) {
+      failStream(channel, thrown);
+    } finally {
+      running -= 1;
+    }
+  };
+  return (channel) => {
+    void serve(channel);
+    const ignore = (): void => undefined;
+    return { message: ignore, finished: ignore, drain: ignore, closed: ignore };
+  };
+}
+
+async function send(channel: Channel<SnapshotResponse>, bytes: Uint8Array): Promise<void> {
+  for (let at = 0; at < bytes.byteLength; at += blobBytes) {
+    const blob = bytes.subarray(at, at + blobBytes);
+    // The size of a backup is unknown until its end. Clients read until the stream ends.
+    if (!channel.send({ header: undefined, remainingBytes: 0, blob, version: storageVersion })) {
+      throw new KeychainError('SHUTTING_DOWN', 'the client of the backup is gone');
+    }
+    await channel.drained();
+  }
 }

@@ -1,9 +1,7 @@
 import { status } from '@grpc/grpc-js';
-import { noBytes } from '../base/bytes.js';
-import type { Clock } from '../base/clock.js';
-import { KeychainError } from '../base/errors.js';
+import { valueBytesMaxDefault } from '../base/limits.js';
 import { type OperationLimits, pageBytesMax } from '../data/limits.js';
-import { KVService, type RangeRequest, type RangeStreamResponse } from '../gen/etcdserverpb/kv.js';
+import { KVService } from '../gen/etcdserverpb/kv.js';
 import { LeaseService } from '../gen/etcdserverpb/lease.js';
 import { MaintenanceService } from '../gen/etcdserverpb/maintenance.js';
 import { WatchService } from '../gen/etcdserverpb/watch.js';
@@ -11,97 +9,158 @@ import { ElectionService } from '../gen/v3electionpb/election.js';
 import type { Watching } from '../retry/watches.js';
 import type { Call } from '../rpc/call.js';
 import { type Definition, EncodedMessage, type Method, stream, unary } from '../rpc/method.js';
+import type { Metrics } from '../telemetry/metrics.js';
 import type { Acceptor, Channel, ChannelHandler } from '../wire/channel.js';
-import type { Call as EtcdCall } from './call.js';
-import type { Calls } from './client-call.js';
-import { type ClusterOptions, clusterCalls } from './cluster.js';
-import { acceptObservers } from './election.js';
+import { authTranslations } from './auth.js';
+import { type Calls, type Translation, translation } from './call.js';
+import { type ClusterOptions, clusterTranslations } from './cluster.js';
 import { lengthOf, type Piece, partsOf } from './encoded.js';
-import { EtcdError, etcdError, toEtcdError, toStreamError } from './errors.js';
-import { acceptKeepAlives } from './keep-alive-stream.js';
-import { LeaderCheck } from './leader-check.js';
-import { lockCalls } from './lock-calls.js';
-import { rangeStream } from './range-stream.js';
-import { sizeFault } from './request-size.js';
+import { EtcdError, etcdError, toEtcdError } from './errors.js';
+import { acceptKeepAlives, leaseTranslations } from './lease.js';
+import { acceptObservers, lockTranslations } from './locks.js';
+import { acceptSnapshots, type SaveBackup } from './maintenance.js';
+import { callMetrics, MethodCounts } from './metrics.js';
+import { range } from './range.js';
+import { acceptRange } from './range-stream.js';
 import { lacksLeader } from './revision.js';
-import { acceptSnapshots, type SaveBackup } from './snapshot.js';
-import { type UnaryCall, unaryCalls } from './unary-calls.js';
+import { LeaderCheck } from './streams.js';
+import { txn } from './txn.js';
 import { acceptWatches } from './watch-stream.js';
+import { compact, deleteRange, put } from './writes.js';
 
 export interface EtcdOptions {
-  readonly clock: Clock;
-  readonly limits: OperationLimits;
   readonly cluster: ClusterOptions;
   readonly watches: Watching;
   readonly save: SaveBackup;
+  readonly metrics: Metrics;
   readonly progressNotifyMs?: number | undefined;
 }
 
 /** The methods of etcd's API that have a translation. gRPC and HTTP serve the same ones. */
 export function etcdMethods(calls: Calls, options: EtcdOptions): readonly Method[] {
-  const { clock, watches, progressNotifyMs, save } = options;
-  /** For the requests of a stream: each has a deadline of its own. */
-  const begin = (token: string | undefined): EtcdCall =>
-    calls.begin({ leftMs: undefined, trace: noBytes, token, address: '' });
-  const leader = new LeaderCheck(clock, () => begin(undefined));
-  /** Clients say in a header whether a stream is to end without a leader. */
-  const led = <Request, Response>(
-    definition: Definition<Request, Response>,
-    accept: Acceptor<Response, Request>,
-  ): Method =>
-    stream(definition, (call, channel) =>
-      (call.header('hasleader') === 'true' ? leader.required(accept) : accept)(channel),
-    );
-  const translations = [...unaryCalls, ...clusterCalls(options.cluster), ...lockCalls(watches)];
-  return [
-    ...translations.map((translation) => unaryMethod(calls, translation, options.limits)),
-    stream(KVService.rangeStream, (call, channel) => acceptRange(beginCall(calls, call), channel)),
-    led(WatchService.watch, acceptWatches({ watches, clock, begin, progressNotifyMs })),
-    led(LeaseService.leaseKeepAlive, acceptKeepAlives(begin)),
-    led(MaintenanceService.snapshot, acceptSnapshots(begin, save)),
-    led(ElectionService.observe, acceptObservers({ watches, begin })),
+  const { cluster, watches, save, metrics, progressNotifyMs } = options;
+  const { begin } = calls;
+  const { clock } = calls.options;
+  const leader = new LeaderCheck(clock, begin);
+  const led =
+    <Response, Request>(accept: Acceptor<Response, Request>) =>
+    (call: Call, channel: Channel<Response>) =>
+      (requiresLeader(call) ? leader.required(accept) : accept)(channel);
+  const translations = [
+    translation(KVService.range, range),
+    translation(KVService.put, put),
+    translation(KVService.deleteRange, deleteRange),
+    translation(KVService.txn, txn),
+    translation(KVService.compact, compact),
+    ...leaseTranslations,
+    ...authTranslations,
+    ...clusterTranslations(cluster),
+    ...lockTranslations(watches),
   ];
+  const counted = [
+    ...translations.map((each) => unaryMethod(calls, each)),
+    streamMethod(KVService.rangeStream, (call, channel) => acceptRange(calls.of(call), channel)),
+    streamMethod(
+      WatchService.watch,
+      led(acceptWatches({ watches, clock, begin, progressNotifyMs })),
+    ),
+    streamMethod(LeaseService.leaseKeepAlive, led(acceptKeepAlives(begin))),
+    streamMethod(MaintenanceService.snapshot, led(acceptSnapshots(begin, save))),
+    streamMethod(ElectionService.observe, led(acceptObservers(begin, watches))),
+  ];
+  callMetrics(
+    metrics,
+    counted.map(({ counts }) => counts),
+  );
+  return counted.map(({ method }) => method);
 }
 
-function beginCall(calls: Calls, call: Call): EtcdCall {
-  return calls.begin({
-    leftMs: call.leftMs,
-    trace: call.trace,
-    token: call.token,
-    address: call.authority,
-    hasTls: call.connection.peer.hasTls,
-    whenGone: (listener) => call.whenGone(listener),
-  });
+interface Counted {
+  readonly method: Method;
+  readonly counts: MethodCounts;
+}
+
+/** Clients say in a header whether a call is to end without a leader. */
+function requiresLeader(call: Call): boolean {
+  return call.header('hasleader') === 'true';
 }
 
 /** A request that is too large is not decoded. A response is encoded here, so that the budget of the connection can count it. */
-function unaryMethod(calls: Calls, { method, run }: UnaryCall, limits: OperationLimits): Method {
+function unaryMethod(calls: Calls, { definition, run }: Translation): Counted {
+  const { clock, limits, handler } = calls.options;
+  const counts = new MethodCounts(definition);
   const requestDeserialize = (bytes: Buffer): unknown => {
-    const fault = sizeFault(bytes.byteLength, limits);
-    if (fault !== undefined) throw fault;
-    return method.requestDeserialize(bytes);
+    counts.receivedBytes += bytes.byteLength;
+    checkSize(bytes.byteLength, limits);
+    return definition.requestDeserialize(bytes);
   };
+  const encode = (response: object): EncodedMessage => messageOf(definition, response);
   // Only a range may run again, if its response finds no memory.
-  const isRange = method.path === KVService.range.path;
-  return unary({ ...method, requestDeserialize }, async (call, request) => {
+  const isRange = definition.path === KVService.range.path;
+  const method = unary({ ...definition, requestDeserialize }, async (call, request) => {
     const { budget } = call.connection;
-    const answer = async (): Promise<EncodedMessage> =>
-      messageOf(method, await run(beginCall(calls, call), request));
+    const startedAt = clock.monotonic();
+    counts.started += 1;
     try {
-      if (call.header('hasleader') === 'true' && (await lacksLeader(beginCall(calls, call)))) {
+      if (requiresLeader(call) && handler.isStalled && (await lacksLeader(calls.of(call)))) {
         throw etcdError('noLeader');
       }
-      if (isRange) return await budget.load(call, answer);
-      const response = await answer();
-      if (budget.charge(call, response)) return response;
-      throw new KeychainError(
-        'OUTCOME_UNKNOWN',
-        'the call has run, and its response finds no memory',
-      );
+      const response = isRange
+        ? await budget.load(call, () => run(calls.of(call), request), encode)
+        : budget.charge(call, encode(await run(calls.of(call), request)));
+      counts.sentBytes += response.bytes;
+      counts.ended(status.OK);
+      return response;
     } catch (thrown) {
-      throw toEtcdError(thrown);
+      const error = toEtcdError(thrown);
+      counts.ended(error.code);
+      throw error;
+    } finally {
+      counts.seconds.observe((clock.monotonic() - startedAt) / 1_000);
     }
   });
+  return { method, counts };
+}
+
+function streamMethod<Request, Response>(
+  definition: Definition<Request, Response>,
+  accept: (call: Call, channel: Channel<Response>) => ChannelHandler<Request>,
+): Counted {
+  const counts = new MethodCounts(definition as Definition);
+  const requestDeserialize = (bytes: Buffer): Request => {
+    counts.receivedBytes += bytes.byteLength;
+    return definition.requestDeserialize(bytes);
+  };
+  const responseSerialize = (response: Response): Buffer => {
+    const bytes = definition.responseSerialize(response);
+    counts.sentBytes += bytes.byteLength;
+    return bytes;
+  };
+  const sized = { ...definition, requestDeserialize, responseSerialize };
+  const method = stream(sized, (call, channel) => {
+    counts.started += 1;
+    call.whenGone(() => counts.ended(statusOf(call)));
+    return accept(call, channel);
+  });
+  return { method, counts };
+}
+
+function statusOf({ ending }: Call): status {
+  if (ending === undefined) return status.CANCELLED;
+  return ending === 'complete' ? status.OK : toEtcdError(ending).code;
+}
+
+/** Bytes that etcd takes from the network beyond its largest request. */
+const overheadBytes = 512 << 10;
+
+/** Throws for a request with so many bytes. A request may be as large as a value, and never less than etcd's default. */
+function checkSize(bytes: number, { valueBytesMax }: OperationLimits): void {
+  const requestBytesMax = Math.max(valueBytesMax, valueBytesMaxDefault);
+  if (bytes <= requestBytesMax) return;
+  const receivedBytesMax = requestBytesMax + overheadBytes;
+  if (bytes <= receivedBytesMax) throw etcdError('tooLarge');
+  const message = `grpc: received message larger than max (${bytes} vs. ${receivedBytesMax})`;
+  throw new EtcdError(status.RESOURCE_EXHAUSTED, message);
 }
 
 /** gRPC's limit for one message. */
@@ -111,45 +170,20 @@ const joinedBytesMax = 64 << 10;
 
 /** The length of a list leaves first, then each page when the client has taken the one before. */
 function messageOf({ responseSerialize }: Definition, response: object): EncodedMessage {
-  const pieces: readonly Piece[] = Array.isArray(response)
-    ? response
-    : [responseSerialize(response)];
+  if (!Array.isArray(response)) {
+    const whole = responseSerialize(response);
+    return new EncodedMessage(whole.length, whole);
+  }
+  const pieces: readonly Piece[] = response;
   const bytes = lengthOf(pieces);
   if (bytes > messageBytesMax) {
     const message = `the answer has ${bytes} bytes, and gRPC takes ${messageBytesMax}: set a limit`;
     throw new EtcdError(status.RESOURCE_EXHAUSTED, message);
   }
   const loaded = pieces.filter((piece) => piece instanceof Uint8Array);
-  if (loaded.length < pieces.length || (pieces.length > 1 && bytes > joinedBytesMax)) {
-    const heldBytes = Math.min(bytes, lengthOf(loaded) + 2 * pageBytesMax);
-    return new EncodedMessage(bytes, partsOf(pieces), heldBytes);
+  if (loaded.length === pieces.length && bytes <= joinedBytesMax) {
+    return new EncodedMessage(bytes, Buffer.concat(loaded));
   }
-  return new EncodedMessage(
-    bytes,
-    loaded.length === 1 && loaded[0] ? loaded[0] : Buffer.concat(loaded),
-  );
-}
-
-/** Reads the next part of a range when the client has taken the one before. */
-function acceptRange(
-  call: EtcdCall,
-  channel: Channel<RangeStreamResponse>,
-): ChannelHandler<RangeRequest> {
-  const send = async (request: RangeRequest): Promise<void> => {
-    for await (const part of rangeStream(call, request)) {
-      if (!channel.send(part)) return;
-      await channel.drained();
-    }
-    channel.close('the range is complete');
-  };
-  const ignore = (): void => undefined;
-  return {
-    message: (request) =>
-      void send(request).catch((thrown: unknown) =>
-        channel.close('the range failed', toStreamError(thrown)),
-      ),
-    finished: ignore,
-    drain: ignore,
-    closed: ignore,
-  };
+  const heldBytes = Math.min(bytes, lengthOf(loaded) + 2 * pageBytesMax);
+  return new EncodedMessage(bytes, partsOf(pieces), heldBytes);
 }

@@ -1,9 +1,13 @@
+import { status } from '@grpc/grpc-js';
 import { operationNamed } from '../data/lookup.js';
 import type { Verb } from '../data/operation.js';
 import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
 import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
+import type { Definition } from '../rpc/method.js';
+import { Histogram } from '../telemetry/histogram.js';
 import type { Metrics } from '../telemetry/metrics.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
+import { goName } from './errors.js';
 import { sparesOf } from './servers.js';
 
 export interface ServerFacts {
@@ -91,5 +95,59 @@ export function failedProposals(metrics: Metrics, meter: RequestMeter): void {
         .filter(({ code }) => code === 'UNAVAILABLE' || code === 'DEADLINE_EXCEEDED')
         .filter(({ verb }) => !operationNamed(verb as Verb).isRead)
         .reduce((sum, { count }) => sum + count, 0),
+  );
+}
+
+/** The calls of one method. */
+export class MethodCounts {
+  readonly labels: Readonly<Record<string, string>>;
+  readonly handled = new Map<status, number>([[status.OK, 0]]);
+  readonly seconds = new Histogram();
+  started = 0;
+  receivedBytes = 0;
+  sentBytes = 0;
+
+  constructor({ path, requestStream, responseStream }: Definition) {
+    const [, service = '', method = ''] = path.split('/');
+    const streamType = requestStream ? 'bidi_stream' : 'server_stream';
+    const type = responseStream ? streamType : 'unary';
+    this.labels = { grpc_type: type, grpc_service: service, grpc_method: method };
+  }
+
+  ended(code: status): void {
+    this.handled.set(code, (this.handled.get(code) ?? 0) + 1);
+  }
+}
+
+/** Counts the calls of etcd's API, over gRPC and HTTP, under the names and labels that etcd's alerts and dashboard read. */
+export function callMetrics(metrics: Metrics, rows: readonly MethodCounts[]): void {
+  metrics.counter('grpc_server_started_total', 'Calls of etcd’s API that have begun.', () =>
+    rows.map(({ labels, started }) => ({ labels, value: started })),
+  );
+  metrics.counter('grpc_server_handled_total', 'Calls of etcd’s API that have ended.', () =>
+    rows.flatMap(({ labels, handled }) =>
+      [...handled].map(([code, value]) => ({
+        labels: { ...labels, grpc_code: goName(code) },
+        value,
+      })),
+    ),
+  );
+  metrics.histogram(
+    'grpc_server_handling_seconds',
+    'The duration of unary calls of etcd’s API.',
+    () =>
+      rows.flatMap(({ labels, seconds: histogram }) =>
+        histogram.count > 0 ? [{ labels, histogram }] : [],
+      ),
+  );
+  metrics.counter(
+    'etcd_network_client_grpc_received_bytes_total',
+    'Bytes of the requests to etcd’s API.',
+    () => rows.reduce((sum, { receivedBytes }) => sum + receivedBytes, 0),
+  );
+  metrics.counter(
+    'etcd_network_client_grpc_sent_bytes_total',
+    'Bytes of the responses of etcd’s API.',
+    () => rows.reduce((sum, { sentBytes }) => sum + sentBytes, 0),
   );
 }

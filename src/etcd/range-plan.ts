@@ -1,14 +1,22 @@
+import { assert } from '../base/assert.js';
 import { noBytes } from '../base/bytes.js';
+import { KeychainError } from '../base/errors.js';
 import {
   RangeRequest_SortOrder as Order,
   type RangeRequest,
   type RangeResponse,
   RangeRequest_SortTarget as Target,
 } from '../gen/etcdserverpb/kv.js';
-import type { RangeEntry } from '../gen/keychaindb/v1/kv.js';
+import type {
+  RangeResponse as Page,
+  RangeRequest as PageRequest,
+  RangeEntry,
+  TxnObject,
+} from '../gen/keychaindb/v1/kv.js';
+import type { Call } from './call.js';
 import { etcdError } from './errors.js';
-import { keyValueOf } from './key-value.js';
-import { checkKey } from './keys.js';
+import { checkKey, keyValueOf, plainPage, rangeOf } from './keys.js';
+import type { Way } from './revision.js';
 
 /** The objects that a request needs. Ours are in the order of their keys; `shown` puts them into every other order. */
 export interface RangePlan {
@@ -49,11 +57,11 @@ export function shown(
   if (request.countOnly) return { kvs: [], more: false, count };
   const { limit, keysOnly } = request;
   const found = entries.filter((entry) => passes(request, entry));
+  const more = hasMore(request, found.length, count);
   sort(request, found);
-  const kvs = found
-    .slice(0, limit > 0 ? limit : undefined)
-    .map((entry) => keyValueOf(entry.key, keysOnly ? { ...entry, value: noBytes } : entry));
-  return { kvs, more: hasMore(request, found.length, count), count };
+  if (limit > 0) found.splice(limit);
+  const kvs = found.map((each) => keyValueOf(each.key, keysOnly ? withoutValue(each) : each));
+  return { kvs, more, count };
 }
 
 /** @param passing keys that pass the filters, as far as they were looked for */
@@ -95,3 +103,80 @@ const comparisons: Readonly<
   [Target.MOD]: (a, b) => a.revision - b.revision,
   [Target.VALUE]: (a, b) => Buffer.compare(a.value, b.value),
 };
+
+export function withoutValue(entry: RangeEntry): RangeEntry {
+  return entry.value.length === 0 && entry.valueBytes === undefined
+    ? entry
+    : { ...entry, value: noBytes, valueBytes: undefined };
+}
+
+export function entryOf(key: Uint8Array, object: TxnObject): RangeEntry {
+  const { value, revision, createRevision, version, lease } = object;
+  return { key, value, revision, createRevision, version, lease };
+}
+
+/** Keys that one of our answers has at most. */
+const pageMax = 10_000;
+
+/** Reads a range in pages, all as of one revision. The node of the first page holds that state, so no compaction ends the list. */
+export class Pages {
+  isDone = false;
+  readonly #call: Call;
+  readonly #request: RangeRequest;
+  readonly #way: Way;
+  #first: { readonly revision: number; readonly node: string } | undefined;
+  #next: Uint8Array = noBytes;
+  #keys = 0;
+
+  constructor(call: Call, request: RangeRequest, way: Way) {
+    this.#call = call;
+    this.#request = request;
+    this.#way = way;
+  }
+
+  /** The first page has the number of all keys. */
+  async next(plan: RangePlan & { readonly isEncoded?: boolean }, keysMax = pageMax): Promise<Page> {
+    const { descending, keysOnly, isEncoded = false } = plan;
+    const isFirst = this.#first === undefined;
+    const left = (plan.limit || Number.MAX_SAFE_INTEGER) - this.#keys;
+    const encodedLimit = isFirst ? left : 0;
+    const page = await this.#read({
+      ...rangeOf(this.#request),
+      limit: Math.min(left, keysMax),
+      descending,
+      keysOnly,
+      count: isFirst,
+      page: this.#next,
+      encodedLimit: isEncoded ? encodedLimit : undefined,
+    });
+    const keys = page.encoded?.keys ?? page.entries.length;
+    this.#first ??= { revision: page.revision, node: page.served?.node ?? '' };
+    this.#next = page.page;
+    this.#keys += keys;
+    this.isDone = keys >= left || page.page.length === 0;
+    return page;
+  }
+
+  /** The value of a key that a page has listed. */
+  async valueOf(key: Uint8Array): Promise<Uint8Array> {
+    const keys = rangeOf({ key, rangeEnd: noBytes });
+    const [entry] = (await this.#read({ ...plainPage, ...keys, limit: 1 })).entries;
+    assert(entry !== undefined, 'the state of a revision never changes');
+    return entry.value;
+  }
+
+  async #read(part: Omit<PageRequest, 'revision' | 'node' | 'local'>): Promise<Page> {
+    const first = this.#first;
+    const { withinMs, local = false, isHeld = false } = this.#way;
+    const revision = first?.revision ?? Math.max(0, this.#request.revision);
+    const hold = !this.#request.countOnly;
+    const asked = { ...part, revision, node: '', local, hold, held: isHeld || first !== undefined };
+    if (first === undefined) return this.#call.run('range', asked, withinMs);
+    try {
+      return await this.#call.run('range', asked);
+    } catch (thrown) {
+      if (KeychainError.from(thrown).reason !== 'COMPACTED') throw thrown;
+      return this.#call.run('range', { ...asked, node: first.node });
+    }
+  }
+}

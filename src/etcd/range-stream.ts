@@ -5,14 +5,13 @@ import {
   type RangeStreamResponse,
   RangeRequest_SortTarget as Target,
 } from '../gen/etcdserverpb/kv.js';
+import type { Channel, ChannelHandler } from '../wire/channel.js';
 import type { Call } from './call.js';
-import { EtcdError } from './errors.js';
-import { serializable, type Way } from './find-key.js';
+import { EtcdError, failStream } from './errors.js';
 import { isOneKey } from './keys.js';
 import { smallRange } from './range.js';
-import { Pages } from './range-pages.js';
-import { checkRange, hasFilters, planOf, shown } from './range-plan.js';
-import { newestRevision } from './revision.js';
+import { checkRange, hasFilters, Pages, planOf, shown } from './range-plan.js';
+import { newestRevision, serializable, type Way } from './revision.js';
 
 /** Keys in the first part: the client can begin early. */
 const firstMax = 10;
@@ -56,4 +55,25 @@ function checkStream(request: RangeRequest): void {
 
 function notOffered(message: string): EtcdError {
   return new EtcdError(status.UNIMPLEMENTED, message);
+}
+
+/** Reads the next part of a range when the client has taken the one before. */
+export function acceptRange(
+  call: Call,
+  channel: Channel<RangeStreamResponse>,
+): ChannelHandler<RangeRequest> {
+  const send = async (request: RangeRequest): Promise<void> => {
+    for await (const part of rangeStream(call, request)) {
+      if (!channel.send(part)) return;
+      await channel.drained();
+    }
+    channel.close('the range is complete');
+  };
+  const ignore = (): void => undefined;
+  return {
+    message: (request) => void send(request).catch((thrown) => failStream(channel, thrown)),
+    finished: ignore,
+    drain: ignore,
+    closed: ignore,
+  };
 }

@@ -1,21 +1,37 @@
 import { noBytes } from '../base/bytes.js';
+import { KeychainError } from '../base/errors.js';
+import { uint32Max } from '../base/limits.js';
 import { encoded } from '../base/message-writer.js';
 import { pageBytesMax } from '../data/limits.js';
 import {
-  type RangeRequest,
+  RangeRequest,
   RangeResponse,
   RangeRequest_SortTarget as Target,
 } from '../gen/etcdserverpb/kv.js';
-import type { RangeResponse as Page, RangeEntry } from '../gen/keychaindb/v1/kv.js';
+import type {
+  RangeResponse as Page,
+  RangeEntry,
+  TxnOperation,
+  TxnResult,
+} from '../gen/keychaindb/v1/kv.js';
 import type { Call } from './call.js';
 import { fieldBytes, numberBytes, type Piece } from './encoded.js';
 import { etcdError } from './errors.js';
-import { findKey, serializable, type Way } from './find-key.js';
-import { keyValueOf } from './key-value.js';
-import { isOneKey } from './keys.js';
-import { Pages } from './range-pages.js';
-import { checkRange, hasFilters, hasMore, passes, planOf, shown, sort } from './range-plan.js';
-import { newestRevision } from './revision.js';
+import { type AskedKeys, isOneKey, keyValueOf, rangeOf } from './keys.js';
+import {
+  checkRange,
+  entryOf,
+  hasFilters,
+  hasMore,
+  Pages,
+  passes,
+  planOf,
+  type RangePlan,
+  shown,
+  sort,
+  withoutValue,
+} from './range-plan.js';
+import { findKey, newestRevision, serializable, type Way } from './revision.js';
 
 /*
  * A node's records are the bytes of etcd's answer, and its index knows their total length. So a list in the order of its keys is never
@@ -37,7 +53,7 @@ export interface List extends Pick<RangeResponse, 'count' | 'more'> {
   readonly kvs: Piece;
 }
 
-export async function range(
+export function range(
   call: Call,
   request: RangeRequest,
 ): Promise<RangeResponse | readonly Piece[]> {
@@ -79,11 +95,6 @@ export async function smallRange(
   return { header: call.header(revision), kvs, more, count };
 }
 
-function entryOf(key: Uint8Array, object: Omit<RangeEntry, 'key'>): RangeEntry {
-  const { value, revision, createRevision, version, lease } = object;
-  return { key, value, revision, createRevision, version, lease };
-}
-
 /** The header names the newest revision, also if the state is older. */
 async function withNewest<Found extends { readonly revision: number }>(
   call: Call,
@@ -97,7 +108,7 @@ async function withNewest<Found extends { readonly revision: number }>(
 }
 
 /** The answer to a range of any size. Transactions use it for the reads that a node has deferred. */
-export async function listOf(call: Call, request: RangeRequest, way: Way): Promise<List> {
+async function listOf(call: Call, request: RangeRequest, way: Way): Promise<List> {
   const { countOnly, keysOnly, sortTarget, limit } = request;
   const isPlain = !(countOnly || keysOnly || hasFilters(request)) && sortTarget === Target.KEY;
   if (!isPlain) return selection(call, request, way, sortTarget === Target.VALUE);
@@ -157,12 +168,6 @@ async function selection(
   return { revision, count, more, kvs: await pieceOf(kvs, (key) => pages.valueOf(key)) };
 }
 
-function withoutValue(entry: RangeEntry): RangeEntry {
-  return entry.value.length === 0 && entry.valueBytes === undefined
-    ? entry
-    : { ...entry, value: noBytes, valueBytes: undefined };
-}
-
 function valueBytesOf(entries: readonly RangeEntry[]): number {
   return entries.reduce((sum, { value }) => sum + value.length, 0);
 }
@@ -205,4 +210,54 @@ function encodedBytes(entry: RangeEntry): number {
 function kvsOf(entries: readonly RangeEntry[]): Uint8Array {
   const kvs = entries.map((entry) => keyValueOf(entry.key, entry));
   return encoded(RangeResponse, { header: undefined, kvs, more: false, count: 0 });
+}
+
+const all: RangePlan = { limit: 0, descending: false, keysOnly: false };
+const plainRange = RangeRequest.decode(noBytes);
+
+/** Reads keys within a transaction. A get costs much less than the range of one key. */
+export function readOperation(asked: AskedKeys, plan = all): TxnOperation {
+  if (isOneKey(asked)) return { operation: { $case: 'get', value: { key: asked.key } } };
+  const limit = Math.min(plan.limit, uint32Max);
+  return { operation: { $case: 'range', value: { keys: rangeOf(asked), ...plan, limit } } };
+}
+
+/** The node checks the revision, and reads nothing. A head of 0.2.0 ignores the revision, and reads one key of the present. */
+export function pastReadOperation(request: RangeRequest): TxnOperation {
+  const { revision } = request;
+  const value = { keys: rangeOf(request), limit: 1, descending: false, keysOnly: true, revision };
+  return { operation: { $case: 'range', value } };
+}
+
+export interface ReadEntries {
+  readonly entries: readonly RangeEntry[];
+  /** All keys in the range. */
+  readonly count: number;
+}
+
+const none: ReadEntries = { entries: [], count: 0 };
+
+/** The objects that such an operation has found. */
+export function entriesIn({ key }: AskedKeys, result: TxnResult | undefined): ReadEntries {
+  if (result?.object === undefined) return result?.range ?? none;
+  return { entries: [entryOf(key, result.object)], count: 1 };
+}
+
+/** Does a read that a transaction has deferred to a revision. @param isApplied the transaction has changed keys */
+export async function deferredRead(
+  call: Call,
+  asked: AskedKeys | RangeRequest,
+  { revision, isApplied }: { readonly revision: number; readonly isApplied: boolean },
+  way: Way = {},
+): Promise<List> {
+  try {
+    return await listOf(call, { ...plainRange, ...asked, revision }, { ...way, isHeld: true });
+  } catch (thrown) {
+    if (!isApplied) throw thrown;
+    const { message } = KeychainError.from(thrown);
+    throw new KeychainError(
+      'OUTCOME_UNKNOWN',
+      `the write was applied, but a read failed: ${message}`,
+    );
+  }
 }

@@ -1,6 +1,67 @@
 import { KeychainError } from '../base/errors.js';
+import type { GetResponse } from '../gen/keychaindb/v1/kv.js';
 import type { Call } from './call.js';
-import { type FoundKey, findKey, isUnanswered, stalledWaitMs, type Way } from './find-key.js';
+import { isUnanswered, reasonOf } from './errors.js';
+
+export interface FoundKey {
+  /** Undefined: there is no such key. */
+  readonly object: GetResponse | undefined;
+  /** The newest revision of the data, also if the object is older; of a local read, that of the state that was read. */
+  readonly revision: number;
+  /** Log index of the newest entry that the node knows to be committed. */
+  readonly watermark: number;
+}
+
+/** How a read is done. */
+export interface Way {
+  readonly withinMs?: number;
+  /** Any node answers from the state that it has. */
+  readonly local?: boolean;
+  /** A transaction has found the revision in history: a later compaction does not count while a node has the state. */
+  readonly isHeld?: boolean;
+}
+
+/** Milliseconds that a stalled chain gets to show that it answers after all. */
+export const stalledWaitMs = 100;
+
+/**
+ * A serializable read may be old. Ours are still new if the chain answers: the states of two nodes may differ, and a client of etcd
+ * never sees an older state after a newer one at the same address.
+ * @param strongMs after this time the read takes any state that a node has
+ */
+export async function serializable<Result>(
+  { isStalled }: Call,
+  read: (way: Way) => Promise<Result>,
+  strongMs = 1_000,
+): Promise<Result> {
+  try {
+    return await read({ withinMs: isStalled ? stalledWaitMs : strongMs });
+  } catch (thrown) {
+    if (!isUnanswered(thrown)) throw thrown;
+    return read({ local: true });
+  }
+}
+
+/** @param revision of the state to read; 0: the newest one */
+export async function findKey(
+  call: Call,
+  key: Uint8Array,
+  revision = 0,
+  { withinMs, local = false }: Way = {},
+): Promise<FoundKey> {
+  const at = revision > 0 ? revision : undefined;
+  const asked = { key, node: '', revision: at, local, withRevision: !local };
+  try {
+    const object = await call.run('get', asked, withinMs);
+    const { revision: newest = 0, watermark = 0 } = object.served ?? {};
+    return { object, revision: newest, watermark };
+  } catch (thrown) {
+    const { reason, metadata } = KeychainError.from(thrown);
+    if (reason !== 'KEY_NOT_FOUND') throw thrown;
+    const { revision: newest = 0, watermark = 0 } = metadata;
+    return { object: undefined, revision: Number(newest), watermark: Number(watermark) };
+  }
+}
 
 /** Hardly anybody has this key, so no value is sent. */
 const anyKey = Uint8Array.of(0);
@@ -10,7 +71,7 @@ export async function newestState(call: Call, way: Way = {}): Promise<Omit<Found
   try {
     return await findKey(call, anyKey, 0, way);
   } catch (thrown) {
-    const { reason } = KeychainError.from(thrown);
+    const reason = reasonOf(thrown);
     if (reason !== 'NOT_PERMITTED' && reason !== 'LOGIN_NEEDED') throw thrown;
     // Everybody may know the revision. But this read takes longer.
     const { revision, served } = await call.run(

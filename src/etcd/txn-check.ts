@@ -3,50 +3,38 @@ import { txnOperationsMax, txnPartsMax } from '../data/txn-check.js';
 import type { DeleteRangeRequest, RequestOp, TxnRequest } from '../gen/etcdserverpb/kv.js';
 import { etcdError } from './errors.js';
 import { checkKey } from './keys.js';
-import { checkPut } from './put.js';
 import { checkRange } from './range-plan.js';
+import { checkPut } from './writes.js';
 
 /** Throws the error in a transaction, with all that it nests. */
 export function checkTxn(request: TxnRequest, operationsMax = txnOperationsMax): void {
-  checkParts(request, operationsMax);
-  if (partsIn(request) > txnPartsMax) throw etcdError('tooManyOperations');
-  collectWrites(request.success);
-  collectWrites(request.failure);
+  if (checkParts(request, operationsMax) > txnPartsMax) throw etcdError('tooManyOperations');
+  if (mayConflict(request.success)) collectWrites(request.success);
+  if (mayConflict(request.failure)) collectWrites(request.failure);
 }
 
-/** @param partsMax conditions, or operations in a branch. A nested transaction may have those that the outer one has left. */
-function checkParts({ compare, success, failure }: TxnRequest, partsMax: number): void {
-  const parts = Math.max(compare.length, success.length, failure.length);
-  if (parts > partsMax) throw etcdError('tooManyOperations');
+/**
+ * Returns the number of all conditions and operations, with the nested ones.
+ * @param partsMax conditions, or operations in a branch. A nested transaction may have those that the outer one has left.
+ */
+function checkParts({ compare, success, failure }: TxnRequest, partsMax: number): number {
+  const longest = Math.max(compare.length, success.length, failure.length);
+  if (longest > partsMax) throw etcdError('tooManyOperations');
   for (const { key } of compare) checkKey(key);
-  for (const { request } of [...success, ...failure]) checkOperation(request, partsMax - parts);
-}
-
-function partsIn({ compare, success, failure }: TxnRequest): number {
   let parts = compare.length + success.length + failure.length;
-  for (const { request } of [...success, ...failure]) {
-    if (request?.$case === 'requestTxn') parts += partsIn(request.value);
+  for (const { request } of success.concat(failure)) {
+    if (request === undefined) throw etcdError('keyNotFound');
+    if (request.$case === 'requestRange') checkRange(request.value);
+    else if (request.$case === 'requestPut') checkPut(request.value);
+    else if (request.$case === 'requestDeleteRange') checkKey(request.value.key);
+    else parts += checkParts(request.value, partsMax - longest);
   }
   return parts;
 }
 
-function checkOperation(request: RequestOp['request'], partsMax: number): void {
-  switch (request?.$case) {
-    case 'requestRange':
-      checkRange(request.value);
-      return;
-    case 'requestPut':
-      checkPut(request.value);
-      return;
-    case 'requestDeleteRange':
-      checkKey(request.value.key);
-      return;
-    case 'requestTxn':
-      checkParts(request.value, partsMax);
-      return;
-    case undefined:
-      throw etcdError('keyNotFound');
-  }
+/** Most branches have one operation, which writes no key twice. */
+function mayConflict(branch: readonly RequestOp[]): boolean {
+  return branch.length > 1 || branch[0]?.request?.$case === 'requestTxn';
 }
 
 type IsDeleted = (name: string) => boolean;

@@ -1,43 +1,50 @@
 import { noBytes } from '../base/bytes.js';
-import { KeychainError } from '../base/errors.js';
 import { encoded } from '../base/message-writer.js';
 import { isReadOnly } from '../data/read-txn.js';
+import type { ResponseHeader } from '../gen/etcdserverpb/header.js';
 import {
+  type Compare,
   DeleteRangeResponse,
   PutResponse,
   RangeResponse,
   type RequestOp,
   ResponseOp,
+  Compare_CompareResult as Result,
+  Compare_CompareTarget as Target,
   type TxnRequest,
   TxnResponse,
 } from '../gen/etcdserverpb/kv.js';
-import type {
-  TxnResponse as Answer,
-  TxnNested,
-  TxnOperation,
-  TxnResult,
+import {
+  type TxnResponse as Answer,
+  type Compare as Condition,
+  Relation,
+  type TxnNested,
+  type TxnOperation,
+  type TxnResult,
 } from '../gen/keychaindb/v1/kv.js';
 import type { Call } from './call.js';
-import { conditionOf } from './conditions.js';
-import { deletedBy, deletionAnswer, deletionOperations, prevKvsField } from './delete-range.js';
 import { asField, type Piece, renumbered } from './encoded.js';
-import { serializable, type Way } from './find-key.js';
-import type { AskedKeys } from './keys.js';
-import { putAnswer, putOperations } from './put.js';
-import type { List } from './range.js';
+import { reasonOf } from './errors.js';
+import { type AskedKeys, isOneKey, ownLease, rangeOf } from './keys.js';
+import { deferredRead, entriesIn, type List, pastReadOperation, readOperation } from './range.js';
 import { planOf, shown } from './range-plan.js';
+import { serializable, type Way } from './revision.js';
 import { checkTxn } from './txn-check.js';
-import { deferredRead, entriesIn, pastReadOperation, readOperation } from './txn-reads.js';
+import {
+  deletedBy,
+  deletionAnswer,
+  deletionOperations,
+  prevKvsField,
+  putAnswer,
+  putOperations,
+} from './writes.js';
 
 /*
  * A transaction of etcd is one of ours. The node defers a read that is large, or that names a past revision: its result says in which
  * state the keys are. They are then read like a Range, and spliced into the encoded answer.
  */
 
-export async function txn(
-  call: Call,
-  request: TxnRequest,
-): Promise<TxnResponse | readonly Piece[]> {
+export function txn(call: Call, request: TxnRequest): Promise<TxnResponse | readonly Piece[]> {
   checkTxn(request, call.limits.txnOperationsMax);
   if (!request.success.every(isSerializable) || !request.failure.every(isSerializable)) {
     return answer(call, request, {});
@@ -55,14 +62,13 @@ async function answer(
   way: Way,
 ): Promise<TxnResponse | readonly Piece[]> {
   const { succeeded, revision, results } = await run(call, transactionOf(request), way);
-  const branch = succeeded ? request.success : request.failure;
-  const isApplied = isChange(branch, results);
-  const answers = new Answers(revision - (isApplied ? 1 : 0));
-  const responses = answers.responses(branch, results);
+  const answers = new Answers(revision);
+  const responses = answers.responses(succeeded ? request.success : request.failure, results);
   const response = { header: call.header(revision), succeeded, responses };
-  if (answers.deferred.size === 0) return response;
+  const { deferred, isApplied } = answers;
+  if (deferred.length === 0) return response;
   const lists = new Map<ResponseOp, List>();
-  for (const [op, { asked, revision: at }] of answers.deferred) {
+  for (const { op, asked, revision: at } of deferred) {
     lists.set(op, await deferredRead(call, asked, { revision: at, isApplied }, way));
   }
   return piecesOf(response, lists);
@@ -70,28 +76,28 @@ async function answer(
 
 function run(call: Call, transaction: TxnNested, { local, withinMs }: Way): Promise<Answer> {
   const { compare, success, failure } = transaction;
-  const atHead = (): Promise<Answer> =>
-    call.run('txn', { compare, success, failure, deferLargeReads: true, request: undefined });
-  if (!isReadOnly(transaction)) return atHead();
-  return call.run('readTxn', { ...transaction, local }, withinMs).catch((thrown: unknown) => {
+  const atHead = { compare, success, failure, deferLargeReads: true, request: undefined };
+  if (!isReadOnly(transaction)) return call.run('txn', atHead);
+  return call.run('readTxn', { compare, success, failure, local }, withinMs).catch((thrown) => {
     // A node of 0.2.0 does not know this operation. And no compaction can overtake the head, as it may a node that loads values.
-    const { reason } = KeychainError.from(thrown);
-    if (reason === 'BAD_REQUEST' || reason === 'COMPACTED') return atHead();
+    const reason = reasonOf(thrown);
+    if (reason === 'BAD_REQUEST' || reason === 'COMPACTED') return call.run('txn', atHead);
     throw thrown;
   });
 }
 
 /** @param isNested it is part of another transaction, which may delete keys, too */
 function transactionOf(request: TxnRequest, isNested = false): TxnNested {
-  const translated = (branch: readonly RequestOp[]): readonly TxnOperation[] => {
-    const isAlone = !isNested && hasOneDeletion(branch);
-    return branch.map((operation) => operationOf(operation, isAlone));
-  };
   return {
     compare: request.compare.map(conditionOf),
-    success: translated(request.success),
-    failure: translated(request.failure),
+    success: operationsOf(request.success, isNested),
+    failure: operationsOf(request.failure, isNested),
   };
+}
+
+function operationsOf(branch: readonly RequestOp[], isNested: boolean): readonly TxnOperation[] {
+  const isAlone = !isNested && hasOneDeletion(branch);
+  return branch.map((operation) => operationOf(operation, isAlone));
 }
 
 function hasOneDeletion(branch: readonly RequestOp[]): boolean {
@@ -132,98 +138,87 @@ function resultsOf(result: TxnResult | undefined): readonly TxnResult[] {
   return result.txn?.results ?? [result];
 }
 
-function branchOf({ success, failure }: TxnRequest, result: TxnResult | undefined) {
-  return result?.txn?.succeeded ? success : failure;
-}
-
-/** Did the operations change a key? */
-function isChange(branch: readonly RequestOp[], results: readonly TxnResult[]): boolean {
-  return branch.some(({ request }, i) => {
-    const result = results[i];
-    switch (request?.$case) {
-      case 'requestPut':
-        return true;
-      case 'requestDeleteRange':
-        return deletedBy(resultsOf(result)) > 0;
-      case 'requestTxn':
-        return isChange(branchOf(request.value, result), resultsOf(result));
-      default:
-        return false;
-    }
-  });
+/** An answer that lacks its keys, and the read that gives them. */
+interface Deferred {
+  readonly op: ResponseOp;
+  readonly asked: AskedKeys;
+  readonly revision: number;
 }
 
 /** Makes the answers of the operations, in order. Each names the revision of the data after it. */
 class Answers {
-  /** The answers that lack their keys, and the read that gives them. */
-  readonly deferred = new Map<
-    ResponseOp,
-    { readonly asked: AskedKeys; readonly revision: number }
-  >();
-  #revision: number;
-  #hasChanged = false;
+  readonly deferred: Deferred[] = [];
+  /** An operation has changed a key. */
+  isApplied = false;
+  /** The answers before the first change share one header, and so do those from it on. */
+  #header: ReturnType<typeof headerOf>;
 
-  /** @param revision of the data before the transaction */
+  /** @param revision of the data after the transaction */
   constructor(revision: number) {
-    this.#revision = revision;
+    this.#header = headerOf(revision);
   }
 
   responses(branch: readonly RequestOp[], results: readonly TxnResult[]): readonly ResponseOp[] {
-    return branch.map(({ request }, i) => {
-      const op = { response: this.#response(request, results[i]) };
-      if (request === undefined || request.$case === 'requestTxn') return op;
-      const isPast = request.$case === 'requestRange' && request.value.revision > 0;
-      const revision = isPast ? request.value.revision : resultsOf(results[i])[0]?.readAt;
-      if (revision === undefined) return op;
-      const { key, rangeEnd = noBytes }: Partial<AskedKeys> & Pick<AskedKeys, 'key'> =
-        request.value;
-      const asked = request.$case === 'requestRange' ? request.value : { key, rangeEnd };
-      this.deferred.set(op, { asked, revision });
-      return op;
-    });
+    return branch.map(({ request }, i) => this.#response(request, results[i]));
   }
 
-  #response(request: RequestOp['request'], result: TxnResult | undefined): ResponseOp['response'] {
+  #response(request: RequestOp['request'], result: TxnResult | undefined): ResponseOp {
+    const results = resultsOf(result);
+    const readAt = results[0]?.readAt;
     switch (request?.$case) {
       case 'requestRange': {
-        const { entries, count } = entriesIn(request.value, result);
-        const value = { header: this.#header(), ...shown(request.value, entries, count) };
-        return { $case: 'responseRange', value };
+        const asked = request.value;
+        const { entries, count } = entriesIn(asked, result);
+        const { kvs, more, count: all } = shown(asked, entries, count);
+        const value = { header: this.#header, kvs, more, count: all };
+        const at = asked.revision > 0 ? asked.revision : readAt;
+        return this.#op({ $case: 'responseRange', value }, asked, at);
       }
       case 'requestPut': {
-        const header = this.#header(true);
-        const value = putAnswer(request.value, resultsOf(result), header);
-        return { $case: 'responsePut', value };
+        const value = putAnswer(request.value, results, this.#changed());
+        const asked = { key: request.value.key, rangeEnd: noBytes };
+        return this.#op({ $case: 'responsePut', value }, asked, readAt);
       }
       case 'requestDeleteRange': {
-        const results = resultsOf(result);
-        const header = this.#header(deletedBy(results) > 0);
-        return {
-          $case: 'responseDeleteRange',
-          value: deletionAnswer(request.value, results, header),
-        };
+        const header = deletedBy(results) > 0 ? this.#changed() : this.#header;
+        const value = deletionAnswer(request.value, results, header);
+        return this.#op({ $case: 'responseDeleteRange', value }, request.value, readAt);
       }
       case 'requestTxn': {
-        const responses = this.responses(branchOf(request.value, result), resultsOf(result));
         const succeeded = result?.txn?.succeeded === true;
-        return { $case: 'responseTxn', value: { header: headerOf(0), succeeded, responses } };
+        const responses = this.responses(request.value[succeeded ? 'success' : 'failure'], results);
+        const value = { header: headerOf(0), succeeded, responses };
+        return { response: { $case: 'responseTxn', value } };
       }
       case undefined:
-        return undefined;
+        return { response: undefined };
     }
   }
 
-  #header(isChange = false) {
-    if (isChange && !this.#hasChanged) {
-      this.#hasChanged = true;
-      this.#revision += 1;
-    }
-    return headerOf(this.#revision);
+  /** @param revision at which the keys are still to be read; undefined: the response has them */
+  #op(
+    response: ResponseOp['response'],
+    asked: AskedKeys,
+    revision: number | undefined,
+  ): ResponseOp {
+    const op = { response };
+    if (revision !== undefined) this.deferred.push({ op, asked, revision });
+    return op;
+  }
+
+  /** The first change shows that the answers before it are of the previous revision. */
+  #changed(): ResponseHeader {
+    if (this.isApplied) return this.#header;
+    const before = this.#header;
+    this.isApplied = true;
+    this.#header = headerOf(before.revision);
+    before.revision -= 1;
+    return this.#header;
   }
 }
 
 /** Headers within the answer of a transaction tell the revision alone. */
-function headerOf(revision: number) {
+function headerOf(revision: number): ResponseHeader & { revision: number } {
   return { clusterId: '0', memberId: '0', revision, raftTerm: 0 };
 }
 
@@ -254,5 +249,44 @@ function piecesOfOp(op: ResponseOp, lists: ReadonlyMap<ResponseOp, List>): reado
       const head = encoded(DeleteRangeResponse, response.value);
       return asField(fields.deleteRange, [head, renumbered(prevKvsField, kvs)]);
     }
+  }
+}
+
+const relations: Readonly<Record<Result, Relation>> = {
+  [Result.EQUAL]: Relation.EQUAL,
+  [Result.GREATER]: Relation.GREATER,
+  [Result.LESS]: Relation.LESS,
+  [Result.NOT_EQUAL]: Relation.NOT_EQUAL,
+};
+
+/** A condition of a transaction as one of ours. */
+export function conditionOf(compare: Compare): Condition {
+  const keys = isOneKey(compare) ? undefined : rangeOf(compare);
+  const key = keys === undefined ? compare.key : noBytes;
+  const target = targetOf(compare);
+  const relation = relations[compare.result] ?? Relation.UNSPECIFIED;
+  const isNegative = typeof target?.value === 'number' && target.value < 0;
+  if (!isNegative) return { key, keys, relation, target };
+  // Our numbers have no sign, and none of them is as small.
+  const isSo = relation === Relation.NOT_EQUAL || relation === Relation.GREATER;
+  const always = { $case: 'version', value: Number.MAX_SAFE_INTEGER } as const;
+  return { key, keys, relation: isSo ? Relation.LESS : Relation.GREATER, target: always };
+}
+
+/** A comparison without a value, or with one of another kind, compares with 0, or with no bytes. */
+function targetOf({ target, targetUnion: given }: Compare): Condition['target'] {
+  switch (target) {
+    case Target.VERSION:
+      return given?.$case === 'version' ? given : { $case: 'version', value: 0 };
+    case Target.CREATE:
+      return given?.$case === 'createRevision' ? given : { $case: 'createRevision', value: 0 };
+    case Target.MOD:
+      return { $case: 'revision', value: given?.$case === 'modRevision' ? given.value : 0 };
+    case Target.VALUE:
+      return given?.$case === 'value' ? given : { $case: 'value', value: noBytes };
+    case Target.LEASE:
+      return { $case: 'lease', value: (given?.$case === 'lease' && ownLease(given.value)) || '0' };
+    default:
+      return undefined;
   }
 }

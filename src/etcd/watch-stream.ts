@@ -6,26 +6,30 @@ import {
   type WatchRequest,
   type WatchResponse,
 } from '../gen/etcdserverpb/watch.js';
-import type { WatchStart } from '../gen/keychaindb/v1/kv.js';
+import type { Keys, WatchStart } from '../gen/keychaindb/v1/kv.js';
 import type { Watching } from '../retry/watches.js';
 import type { Acceptor, Channel, ChannelHandler } from '../wire/channel.js';
 import type { Call } from './call.js';
-import { etcdError, toStreamError } from './errors.js';
-import { inBatches } from './in-batches.js';
-import { type AskedKeys, isEmptyRange, isOneKey, rangeOf } from './keys.js';
+import {
+  etcdError,
+  failStream,
+  isAboutUser,
+  isUnanswered,
+  reasonOf,
+  refusalText,
+} from './errors.js';
+import { type AskedKeys, isEmptyRange, isOneKey, plainPage, rangeOf } from './keys.js';
 import { lacksLeader, newestRevision } from './revision.js';
 import { StreamProgress } from './stream-progress.js';
-import { plainAnswer } from './watch-events.js';
-import { WatchIds } from './watch-ids.js';
-import { isAboutUser, whyNoWatch } from './watch-permission.js';
+import { inBatches } from './streams.js';
 import { type Pausable, WatchSender } from './watch-sender.js';
-import { Watcher } from './watcher.js';
+import { answerOf, Watcher } from './watcher.js';
 
 /** The id in answers that are for no watch, or for all of them. */
 const noWatch = '-1';
 const firstKey = Uint8Array.of(0);
 /** The interval that kubeadm gives etcd. */
-export const progressNotifyMsDefault = 5_000;
+const progressNotifyMsDefault = 5_000;
 
 export interface WatchStreamOptions {
   readonly watches: Watching;
@@ -47,7 +51,6 @@ class WatchStream implements ChannelHandler<WatchRequest> {
   readonly #options: WatchStreamOptions;
   readonly #channel: Channel<WatchResponse>;
   readonly #sender: WatchSender;
-  readonly #ids = new WatchIds();
   readonly #open = new Map<string, Watcher>();
   readonly #progress: StreamProgress;
   /** The watches that ask for notifications of progress, and their timer. */
@@ -55,6 +58,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
   #stopNotifying: Cancel | undefined;
   /** The newest revision that the stream has heard of. */
   #newest = 0;
+  #nextId = 0;
 
   constructor(options: WatchStreamOptions, channel: Channel<WatchResponse>) {
     this.#options = options;
@@ -62,8 +66,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
     this.#sender = new WatchSender(channel);
     this.#progress = new StreamProgress(this.#open, (revision) => {
       this.#newest = Math.max(this.#newest, revision);
-      const header = this.#begin().header(revision);
-      this.#sender.send({ ...plainAnswer, header, watchId: noWatch });
+      this.#sender.send(answerOf(this.#begin().header(revision), noWatch));
     });
     this.message = inBatches(channel, (requests) => this.#handle(requests));
   }
@@ -136,22 +139,25 @@ class WatchStream implements ChannelHandler<WatchRequest> {
   /** The client goes on at another server. */
   #end(thrown: unknown): void {
     // The Go client takes RESOURCE_EXHAUSTED as the end of all its watches.
-    const isBusy = KeychainError.from(thrown).reason === 'OVERLOADED';
-    const error = toStreamError(isBusy ? new KeychainError('NOT_SERVING', 'overloaded') : thrown);
-    this.#channel.close(error.message, error);
+    const isBusy = reasonOf(thrown) === 'OVERLOADED';
+    failStream(this.#channel, isBusy ? new KeychainError('NOT_SERVING', 'overloaded') : thrown);
   }
 
   #create(request: WatchCreateRequest, call: Call, refusal: string | undefined): void {
     const newest = this.#newest;
     const header = call.header(newest);
-    const taken = refusal === undefined ? this.#take(request) : { refusal };
-    if ('refusal' in taken) {
-      const refused = { watchId: noWatch, canceled: true, cancelReason: taken.refusal };
-      this.#sender.send({ ...plainAnswer, header, created: true, ...refused });
+    const cancelReason = refusal ?? this.#whyInvalid(request);
+    if (cancelReason !== undefined) {
+      this.#sender.send({
+        ...answerOf(header, noWatch),
+        created: true,
+        canceled: true,
+        cancelReason,
+      });
       return;
     }
-    const { id } = taken;
-    this.#sender.send({ ...plainAnswer, header, created: true, watchId: id });
+    const id = this.#idFor(request);
+    this.#sender.send({ ...answerOf(header, id), created: true });
     const watcher = new Watcher({
       id,
       request,
@@ -182,12 +188,19 @@ class WatchStream implements ChannelHandler<WatchRequest> {
     },
   };
 
-  #take(request: WatchCreateRequest): { readonly id: string } | { readonly refusal: string } {
-    if (isEmptyRange(keysOf(request))) return { refusal: 'mvcc: watcher range is empty' };
-    if (request.startRevision < 0) return { refusal: etcdError('compacted').message };
-    const id = this.#ids.take(request.watchId);
-    if (id !== undefined) return { id };
-    return { refusal: 'mvcc: duplicate watch ID provided on the WatchStream' };
+  /** The client chooses the id of a watch, or the server: 0 stands for "any". */
+  #idFor({ watchId }: WatchCreateRequest): string {
+    if (watchId !== '0') return watchId;
+    while (this.#open.has(String(this.#nextId))) this.#nextId += 1;
+    this.#nextId += 1;
+    return String(this.#nextId - 1);
+  }
+
+  #whyInvalid(request: WatchCreateRequest): string | undefined {
+    if (isEmptyRange(keysOf(request))) return 'mvcc: watcher range is empty';
+    if (request.startRevision < 0) return etcdError('compacted').message;
+    const isTaken = request.watchId !== '0' && this.#open.has(request.watchId);
+    return isTaken ? 'mvcc: duplicate watch ID provided on the WatchStream' : undefined;
   }
 
   #cancel(id: string): void {
@@ -195,7 +208,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
     if (open === undefined) return;
     open.watch.close();
     const header = this.#begin().header(this.#newest);
-    this.#sender.send({ ...plainAnswer, header, watchId: id, canceled: true });
+    this.#sender.send({ ...answerOf(header, id), canceled: true });
     // Only now: until the client hears of the end, progress of the stream counts for this watch, too.
     this.#forget(id);
   }
@@ -205,7 +218,6 @@ class WatchStream implements ChannelHandler<WatchRequest> {
     if (watcher === undefined) return;
     this.#open.delete(id);
     this.#notified.delete(watcher);
-    this.#ids.release(id);
     this.#progress.ended(watcher);
   }
 }
@@ -230,4 +242,20 @@ function startOf(
 
 function keysOf({ key, rangeEnd }: WatchCreateRequest): AskedKeys {
   return { key: key.byteLength === 0 ? firstKey : key, rangeEnd };
+}
+
+/**
+ * Why the user may not watch these keys; undefined: nothing speaks against it. The first answer to a watch has to say so. Therefore a read
+ * of the same keys is tried before.
+ */
+async function whyNoWatch(call: Call, keys: Keys): Promise<string | undefined> {
+  if (call.token === undefined) return undefined;
+  try {
+    await call.run('range', { ...plainPage, ...keys, limit: 1, keysOnly: true });
+  } catch (thrown) {
+    if (isAboutUser(thrown)) return refusalText(thrown);
+    // Any other error is about these keys alone, and must not end the stream: the node decides.
+    if (isUnanswered(thrown)) throw thrown;
+  }
+  return undefined;
 }

@@ -1,14 +1,14 @@
+import { noBytes } from '../base/bytes.js';
 import type { KeychainError } from '../base/errors.js';
 import type { ResponseHeader } from '../gen/etcdserverpb/header.js';
 import type { WatchCreateRequest, WatchResponse } from '../gen/etcdserverpb/watch.js';
 import type { KeyChange, WatchStart } from '../gen/keychaindb/v1/kv.js';
+import { type Event, Event_EventType as Type } from '../gen/mvccpb/kv.js';
 import type { OpenWatch, Watching, WatchReader } from '../retry/watches.js';
 import { byRevision, bytesOfChange } from '../wire/watch-parts.js';
-import { toEtcdError } from './errors.js';
-import { PastChanges } from './past-changes.js';
+import { isAboutUser, refusalText, toEtcdError } from './errors.js';
+import { keyValueOf } from './keys.js';
 import type { Positioned } from './stream-progress.js';
-import { eventOf, fragmentsOf, plainAnswer } from './watch-events.js';
-import { isAboutUser, refusalText } from './watch-permission.js';
 import type { WatchSender } from './watch-sender.js';
 
 /** If more revisions come at once, they go out in few answers, as etcd sends them to a client that lags behind. */
@@ -30,10 +30,6 @@ export interface WatcherOptions {
   ended(): void;
   /** This process serves no watches any more. */
   lost(error: KeychainError): void;
-}
-
-function reasonOf(error: KeychainError): string {
-  return isAboutUser(error) ? refusalText(error) : toEtcdError(error).message;
 }
 
 /** Tells a client of the changes for one watch. */
@@ -70,9 +66,9 @@ export class Watcher implements WatchReader, Positioned {
 
   /** A message without changes only moves the position, so it never pauses the watch. */
   isFull(changes?: readonly KeyChange[]): boolean {
-    if (changes === undefined || changes.length === 0) return false;
-    const bytes = changes.reduce((sum, change) => sum + bytesOfChange(change), 0);
-    return !this.#options.sender.admits(this, bytes);
+    const { sender } = this.#options;
+    if (!sender.isFull || changes === undefined || changes.length === 0) return false;
+    return !sender.admits(this, bytesOfChanges(changes));
   }
 
   /** The client has caught up. */
@@ -82,19 +78,21 @@ export class Watcher implements WatchReader, Positioned {
 
   /** Changes from before the watch come together; after them, each revision has an answer of its own, unless very many come at once. */
   tell(changes: readonly KeyChange[], revision: number): void {
-    const { newest, sender } = this.#options;
-    const live = changes.findIndex((change) => change.revision > newest);
-    const { bytes } = this.#past;
-    for (const past of this.#past.add(live < 0 ? changes : changes.slice(0, live))) {
-      this.#send(past, newest);
-    }
-    if (!sender.gather(this.#past.bytes - bytes)) this.#sendPast();
-    if (revision < newest) {
+    const live = changes.findIndex((change) => change.revision > this.#options.newest);
+    if (live !== 0) this.#gather(live < 0 ? changes : changes.slice(0, live));
+    if (revision < this.#options.newest) {
       if (!this.#past.isEmpty) this.#awaitPresent();
       return;
     }
     this.#reach(revision);
-    if (live >= 0) this.#sendLive(changes.slice(live));
+    if (live >= 0) this.#sendLive(live === 0 ? changes : changes.slice(live));
+  }
+
+  #gather(changes: readonly KeyChange[]): void {
+    const { newest, sender } = this.#options;
+    const { bytes } = this.#past;
+    for (const past of this.#past.add(changes)) this.#send(past, newest);
+    if (!sender.gather(this.#past.bytes - bytes)) this.#sendPast();
   }
 
   /** The changes of the past wait for the end of the replay. A node skips its marks on a full stream, but never an answer. */
@@ -105,11 +103,15 @@ export class Watcher implements WatchReader, Positioned {
   }
 
   #sendLive(changes: readonly KeyChange[]): void {
-    const revisions = byRevision(changes).map((revision) => revision.changes);
+    const revisions = byRevision(changes);
+    if (revisions.length <= revisionsAloneMax) {
+      for (const each of revisions) this.#send(each.changes, each.revision);
+      return;
+    }
     const many = new PastChanges();
-    const answers =
-      revisions.length > revisionsAloneMax ? [...many.add(changes), many.take()] : revisions;
-    for (const answer of answers) this.#send(answer, answer.at(-1)?.revision ?? 0);
+    for (const answer of [...many.add(changes), many.take()]) {
+      this.#send(answer, answer.at(-1)?.revision ?? 0);
+    }
   }
 
   /** No more changes through this revision will come, so none waits for others any longer. */
@@ -137,12 +139,13 @@ export class Watcher implements WatchReader, Positioned {
       return;
     }
     this.#takePast();
-    const isCompacted = error.reason === 'COMPACTED';
-    sender.send({
-      ...{ ...plainAnswer, header: header(0), watchId: id, canceled: true },
-      compactRevision: isCompacted ? Number(error.metadata['historyFrom'] ?? 0) : 0,
-      cancelReason: isCompacted ? '' : reasonOf(error),
-    });
+    const canceled = { ...answerOf(header(0), id), canceled: true };
+    if (error.reason === 'COMPACTED') {
+      sender.send({ ...canceled, compactRevision: Number(error.metadata['historyFrom'] ?? 0) });
+    } else {
+      const cancelReason = isAboutUser(error) ? refusalText(error) : toEtcdError(error).message;
+      sender.send({ ...canceled, cancelReason });
+    }
     ended();
   }
 
@@ -156,7 +159,7 @@ export class Watcher implements WatchReader, Positioned {
     this.watch.askProgress((revision) => {
       this.#isNotifying = false;
       sent(revision);
-      sender.send({ ...plainAnswer, header: header(revision), watchId: id });
+      sender.send(answerOf(header(revision), id));
     });
   }
 
@@ -164,9 +167,111 @@ export class Watcher implements WatchReader, Positioned {
     const { id, request, header, sender, sent } = this.#options;
     this.#isBusy = true;
     sent(changes.at(-1)?.revision ?? 0);
-    const answer: WatchResponse = { ...plainAnswer, header: header(revision), watchId: id };
-    const bytes = changes.reduce((sum, change) => sum + bytesOfChange(change), 0);
-    if (!request.fragment) sender.send({ ...answer, events: changes.map(eventOf) }, bytes);
-    else for (const part of fragmentsOf(answer, changes)) sender.send(part, bytes);
+    const bytes = bytesOfChanges(changes);
+    if (!request.fragment || bytes <= fragmentBytesMax) {
+      sender.send(answerOf(header(revision), id, changes.map(eventOf)), bytes);
+      return;
+    }
+    for (const part of fragmentsOf(answerOf(header(revision), id), changes))
+      sender.send(part, bytes);
   }
+}
+
+/** Revisions in one answer, as in etcd. */
+const revisionsMax = 1_000;
+/** Bytes of changes in one answer; one revision may exceed this. Many clients take at most 4 MiB. */
+const bytesMax = 3 << 20;
+
+/** Gathers the changes from before a watch began, so that they go out in few answers. */
+export class PastChanges {
+  #changes: KeyChange[] = [];
+  #revisions = 0;
+  #bytes = 0;
+
+  get isEmpty(): boolean {
+    return this.#changes.length === 0;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Adds whole revisions. Returns the answers that are full now. */
+  add(changes: readonly KeyChange[]): readonly (readonly KeyChange[])[] {
+    const full: (readonly KeyChange[])[] = [];
+    for (const group of byRevision(changes)) {
+      const bytes = bytesOfChanges(group.changes);
+      const isFull = this.#revisions === revisionsMax || this.#bytes + bytes > bytesMax;
+      if (isFull && !this.isEmpty) full.push(this.take());
+      for (const change of group.changes) this.#changes.push(change);
+      this.#revisions += 1;
+      this.#bytes += bytes;
+    }
+    return full;
+  }
+
+  take(): readonly KeyChange[] {
+    const changes = this.#changes;
+    [this.#changes, this.#revisions, this.#bytes] = [[], 0, 0];
+    return changes;
+  }
+}
+
+/** Bytes of changes in a message, if the client takes answers in parts. */
+const fragmentBytesMax = 3 << 19;
+
+export function answerOf(
+  header: ResponseHeader | undefined,
+  watchId: string,
+  events: readonly Event[] = [],
+): WatchResponse {
+  return {
+    header,
+    watchId,
+    created: false,
+    canceled: false,
+    compactRevision: 0,
+    cancelReason: '',
+    fragment: false,
+    events,
+  };
+}
+
+function bytesOfChanges(changes: readonly KeyChange[]): number {
+  return changes.reduce((sum, change) => sum + bytesOfChange(change), 0);
+}
+
+function eventOf(change: KeyChange): Event {
+  const { key, revision, deleted, previous } = change;
+  const prevKv = previous && keyValueOf(key, previous);
+  if (!deleted) return { type: Type.PUT, kv: keyValueOf(key, change), prevKv };
+  const kv = {
+    key,
+    createRevision: 0,
+    modRevision: revision,
+    version: 0,
+    value: noBytes,
+    lease: '0',
+  };
+  return { type: Type.DELETE, kv, prevKv };
+}
+
+/** Cuts an answer between its events. All parts but the last say that another one follows. */
+export function fragmentsOf(
+  answer: Omit<WatchResponse, 'events'>,
+  changes: readonly KeyChange[],
+): readonly WatchResponse[] {
+  const fragments: WatchResponse[] = [];
+  let events: Event[] = [];
+  let bytes = 0;
+  for (const change of changes) {
+    const size = bytesOfChange(change);
+    if (events.length > 0 && bytes + size > fragmentBytesMax) {
+      fragments.push({ ...answer, events, fragment: true });
+      [events, bytes] = [[], 0];
+    }
+    events.push(eventOf(change));
+    bytes += size;
+  }
+  return [...fragments, { ...answer, events }];
 }

@@ -2,9 +2,8 @@ import { type ClientDuplexStream, type ServiceError, status } from '@grpc/grpc-j
 import { rootName } from '../auth/users.js';
 import { noBytes } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
-import { isEmptyRange } from '../etcd/keys.js';
-import { etcdLease, ownLease } from '../etcd/lease-id.js';
-import { permissionOf } from '../etcd/roles.js';
+import { permissionOf } from '../etcd/auth.js';
+import { etcdLease, isEmptyRange, ownLease } from '../etcd/keys.js';
 import { AuthService } from '../gen/etcdserverpb/auth.js';
 import { KVService, RangeRequest, type RangeResponse } from '../gen/etcdserverpb/kv.js';
 import { LeaseService } from '../gen/etcdserverpb/lease.js';

@@ -1,4 +1,4 @@
-import { ownLease } from '../etcd/lease-id.js';
+import { ownLease } from '../etcd/keys.js';
 import type { KeyValue } from '../gen/mvccpb/kv.js';
 import type { Stored } from './source.js';
 

@@ -1,5 +1,6 @@
 import { noBytes } from '../base/bytes.js';
 import type { Cancel } from '../base/clock.js';
+import type { KeychainError } from '../base/errors.js';
 import { deadlineMsDefault, deadlineMsMax } from '../base/limits.js';
 import type { Peer } from './identity.js';
 import type { ResponseBudget } from './response-budget.js';
@@ -20,6 +21,8 @@ export abstract class Call {
   token: string | undefined;
   /** The caller's trace context; empty if it has none. */
   trace: Uint8Array = noBytes;
+  /** How this end has closed the stream of the call; undefined: it has not. Set by the transport. */
+  ending: KeychainError | 'complete' | undefined;
   #isGone = false;
   #listeners: Set<() => void> | undefined;
 

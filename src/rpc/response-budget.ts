@@ -254,14 +254,17 @@ export class ResponseBudget {
    * Runs a read. Its size is known only afterwards. A response that does not fit is dropped, and read again in its turn. It counts
    * until the call is gone. Rejects with DEADLINE if the turn does not come.
    */
-  load<Response extends Sized>(call: Waiter, read: () => Promise<Response>): Promise<Response> {
-    return read().then((first) => {
+  load<Found, Response extends Sized>(
+    call: Waiter,
+    read: () => Promise<Found>,
+    encode: (found: Found) => Response,
+  ): Promise<Response> {
+    return read().then((found) => {
+      const first = encode(found);
       const bytes = first.heldBytes;
       if (bytes <= smallMessageBytes) return first;
-      if (!this.isIdle || !this.#fits(bytes)) return this.#loadAgain(call, read, bytes);
-      this.#hold(bytes);
-      call.whenGone(() => this.#release(bytes));
-      return first;
+      if (this.isIdle && this.#fits(bytes)) return this.charge(call, first);
+      return this.#loadAgain(call, read, bytes).then(encode);
     });
   }
 
@@ -280,14 +283,20 @@ export class ResponseBudget {
     }
   }
 
-  /** Counts a response that can't be made again, until the call is gone. False: the overdraft is used up, too. */
-  charge(call: Waiter, { heldBytes: bytes }: Sized): boolean {
-    if (bytes <= smallMessageBytes) return true;
-    if (this.#bytes > 0 && this.#bytes + bytes > unfetchedBytesMax + overdraftBytes) return false;
-    if (this.#memory.bytes + bytes > heldBytesMax + overdraftBytesOfAll) return false;
+  /** Counts a response until the call is gone. One that can't be made again may use the overdraft. Throws if that is used up, too. */
+  charge<Response extends Sized>(call: Waiter, response: Response): Response {
+    const bytes = response.heldBytes;
+    if (bytes <= smallMessageBytes) return response;
+    const isOver = this.#bytes > 0 && this.#bytes + bytes > unfetchedBytesMax + overdraftBytes;
+    if (isOver || this.#memory.bytes + bytes > heldBytesMax + overdraftBytesOfAll) {
+      throw new KeychainError(
+        'OUTCOME_UNKNOWN',
+        'the call has run, and its response finds no memory',
+      );
+    }
     this.#hold(bytes);
     call.whenGone(() => this.#release(bytes));
-    return true;
+    return response;
   }
 
   #release(bytes: number): void {

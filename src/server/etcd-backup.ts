@@ -4,7 +4,7 @@ import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { rangeRequestOf, watchStartOf } from '../client/read-requests.js';
 import type { Call } from '../etcd/call.js';
-import type { SaveBackup } from '../etcd/snapshot.js';
+import type { SaveBackup } from '../etcd/maintenance.js';
 import { watchedChanges } from '../retry/watched-changes.js';
 import type { Watching } from '../retry/watches.js';
 

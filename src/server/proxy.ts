@@ -17,13 +17,12 @@ import { deadlineMsMax } from '../base/limits.js';
 import type { Timing } from '../base/timing.js';
 import { consoleRoutes } from '../console/routes.js';
 import { askedOf } from '../data/lookup.js';
-import { CallMeter } from '../etcd/call-meter.js';
-import { Calls } from '../etcd/client-call.js';
+import { Calls } from '../etcd/call.js';
 import { httpRoutes } from '../etcd/http/routes.js';
+import type { SaveBackup } from '../etcd/maintenance.js';
 import { etcdMethods } from '../etcd/methods.js';
 import { failedProposals, headOf } from '../etcd/metrics.js';
 import { type Describe, membersOf, ServerDirectory } from '../etcd/servers.js';
-import type { SaveBackup } from '../etcd/snapshot.js';
 import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
 import { type DescribeResponse, ServerService } from '../gen/keychaindb/v1/server.js';
@@ -231,7 +230,6 @@ export class ProxyRole {
       limits,
       view: () => proxy.view,
     });
-    const meter = new CallMeter(clock, telemetry.metrics);
     failedProposals(telemetry.metrics, this.#meter);
     // At SIGTERM the watches of clients end at once, and a running backup gets time to finish.
     const save: SaveBackup = (call, send) => {
@@ -239,9 +237,13 @@ export class ProxyRole {
       return etcdBackup(own, clock)(call, send).finally(() => own.close());
     };
     return {
-      methods: etcdMethods(calls, { clock, limits, cluster, watches, save, progressNotifyMs }).map(
-        (method) => meter.metered(method),
-      ),
+      methods: etcdMethods(calls, {
+        cluster,
+        watches,
+        save,
+        metrics: telemetry.metrics,
+        progressNotifyMs,
+      }),
       routes: httpRoutes(calls, clock, limits),
     };
   }

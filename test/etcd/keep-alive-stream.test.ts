@@ -1,6 +1,6 @@
 import t from 'tap';
 import type { Call } from '../../src/etcd/call.js';
-import { acceptKeepAlives } from '../../src/etcd/keep-alive-stream.js';
+import { acceptKeepAlives } from '../../src/etcd/lease.js';
 import type {
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { KeychainError } from '../../src/base/errors.js';
 import type { Call } from '../../src/etcd/call.js';
-import { LeaderCheck } from '../../src/etcd/leader-check.js';
+import { LeaderCheck } from '../../src/etcd/streams.js';
 import type { Channel, ChannelHandler } from '../../src/wire/channel.js';
 import { ManualClock } from '../support/manual-clock.js';
 

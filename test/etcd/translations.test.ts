@@ -1,13 +1,10 @@
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
-import { conditionOf } from '../../src/etcd/conditions.js';
 import { toEtcdError } from '../../src/etcd/errors.js';
-import { isEmptyRange, rangeOf } from '../../src/etcd/keys.js';
-import { etcdLease, ownLease } from '../../src/etcd/lease-id.js';
-import { PastChanges } from '../../src/etcd/past-changes.js';
-import { fragmentsOf, plainAnswer } from '../../src/etcd/watch-events.js';
-import { WatchIds } from '../../src/etcd/watch-ids.js';
+import { etcdLease, isEmptyRange, ownLease, rangeOf } from '../../src/etcd/keys.js';
+import { conditionOf } from '../../src/etcd/txn.js';
+import { answerOf, fragmentsOf, PastChanges } from '../../src/etcd/watcher.js';
 import type { Compare } from '../../src/gen/etcdserverpb/kv.js';
 import { type KeyChange, Relation } from '../../src/gen/keychaindb/v1/kv.js';
 
@@ -55,14 +52,6 @@ t.test('errors have the texts of etcd', async (t) => {
   t.equal(textOf('INTERNAL'), 'etcdserver: ours');
 });
 
-t.test('ids of watches are free again after a cancellation', async (t) => {
-  const ids = new WatchIds();
-  t.same([ids.take('0'), ids.take('2'), ids.take('0'), ids.take('0')], ['0', '2', '1', '3']);
-  t.equal(ids.take('2'), undefined);
-  ids.release('2');
-  t.equal(ids.take('2'), '2');
-});
-
 function change(revision: number, size = 0): KeyChange {
   return {
     ...{ key: bytes('a'), revision, deleted: false, value: Buffer.alloc(size), lease: undefined },
@@ -89,7 +78,7 @@ t.test('changes of a replay go out in answers of 1,000 revisions, or 3 MiB', asy
 
 t.test('a client that wants fragments gets parts of at most 1.5 MiB', async (t) => {
   const changes = [change(1, 1 << 20), change(2, 1 << 20), change(3)];
-  const parts = fragmentsOf(plainAnswer, changes);
+  const parts = fragmentsOf(answerOf(undefined, '0'), changes);
   t.same(
     parts.map(({ fragment, events }) => [fragment, events.length]),
     [

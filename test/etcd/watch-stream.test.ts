@@ -58,10 +58,10 @@ class Stream {
     await new Promise((resolve) => setImmediate(resolve));
   }
 
-  watch(startRevision = 0, progressNotify = false): Promise<void> {
+  watch(startRevision = 0, progressNotify = false, watchId = '0'): Promise<void> {
     const value = {
       ...{ key: Buffer.from('a'), rangeEnd: noBytes, startRevision, progressNotify },
-      ...{ filters: [], prevKv: false, watchId: '0', fragment: false },
+      ...{ filters: [], prevKv: false, watchId, fragment: false },
     };
     return this.send({ $case: 'createRequest', value });
   }
@@ -249,7 +249,7 @@ t.test('a quiet watch that asks for it hears of its progress every five seconds'
 function failingCall(error: KeychainError, ...verbs: readonly string[]): Call {
   const run: Call['run'] = (verb, request) =>
     verbs.includes(verb) ? Promise.reject(error) : call.run(verb, request);
-  return { ...call, token: 'token', run };
+  return { run, header: call.header, token: 'token' } as Call;
 }
 
 t.test('a new watch with an expired token is refused alone', async (t) => {
@@ -288,4 +288,16 @@ t.test('watches that replay hold back only a few megabytes together', async (t) 
   await stream.send({ $case: 'cancelRequest', value: { watchId: '0' } });
   stream.opened[9]?.reader.tell([{ ...large, revision: 3 }], 3);
   t.same(stream.told, [['canceled', '0', newest]], 'a watch that ends makes room');
+});
+
+t.test('ids of watches are free again after a cancellation', async (t) => {
+  const stream = new Stream();
+  for (const id of ['0', '2', '0', '0', '2']) await stream.watch(0, false, id);
+  await stream.send({ $case: 'cancelRequest', value: { watchId: '2' } });
+  await stream.watch(0, false, '2');
+  const created = stream.channel.sent.filter((answer) => answer.created);
+  t.same(
+    created.map(({ watchId }) => watchId),
+    ['0', '2', '1', '3', '-1', '2'],
+  );
 });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
 import { freePorts } from '../../src/cmd/demo/plan.js';
-import { memberIdOf } from '../../src/etcd/header.js';
+import { memberIdOf } from '../../src/etcd/call.js';
 import { Lab, type LabProcess, main } from '../../tools/lab/processes/cluster.js';
 import { startLogged } from '../../tools/lab/processes/faults.js';
 import { Load } from '../../tools/lab/processes/load.js';

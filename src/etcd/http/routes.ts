@@ -1,18 +1,17 @@
+import type { ServerResponse } from 'node:http';
 import { status } from '@grpc/grpc-js';
-import { noBytes } from '../../base/bytes.js';
 import type { Clock } from '../../base/clock.js';
 import { type OperationLimits, pageBytesMax } from '../../data/limits.js';
 import { KVService } from '../../gen/etcdserverpb/kv.js';
 import { readJsonBody, txnSlackBytes } from '../../net/http/body.js';
 import type { HttpCall, HttpReply, Route } from '../../net/http/route.js';
-import { bytesOf, EncodedMessage, type UnaryMethod } from '../../rpc/method.js';
-import type { Calls } from '../client-call.js';
+import { beginStream, isProxied, sendHeartbeats } from '../../net/http/streamed-answer.js';
+import { bytesOf, EncodedMessage, type StreamMethod, type UnaryMethod } from '../../rpc/method.js';
+import { StreamChannel } from '../../wire/stream-channel.js';
+import { type Calls, clusterVersion, etcdVersion, storageVersion } from '../call.js';
 import { EtcdError, etcdError, toEtcdError } from '../errors.js';
 import { newestRevision } from '../revision.js';
-import { clusterVersion, etcdVersion, storageVersion } from '../version.js';
 import { methodPath } from './paths.js';
-import { errorJson, httpStatusOf } from './refusal.js';
-import { openStream } from './streams.js';
 
 /** Bytes of a response that is put together in memory, to make JSON of it. */
 const answerBytesMax = 64 << 20;
@@ -41,9 +40,15 @@ export function httpRoutes(calls: Calls, clock: Clock, limits: OperationLimits):
     if (refusal !== undefined) return refused(toEtcdError(refusal));
     const body = async (): Promise<string> =>
       Buffer.from(await readJsonBody(call, limits, txnSlackBytes)).toString();
-    return method.kind === 'stream'
-      ? openStream(method, call, body, clock)
-      : answer(method, call, body);
+    if (method.kind === 'unary') return answer(method, call, body);
+    return {
+      open: (response) => {
+        // JSON allows a space before the next message. etcd sends none, and a few clients parse each
+        // chunk alone, so only a stream that a proxy would cut gets it.
+        if (isProxied(response.req)) sendHeartbeats(response, clock, () => ' ');
+        void serveStream(response, method, call, body);
+      },
+    };
   };
   return [
     { method: 'POST', path: '/v3/', run },
@@ -82,9 +87,7 @@ async function answer(
 /** The chain answers a strong read. */
 async function health(calls: Calls): Promise<HttpReply> {
   try {
-    await newestRevision(
-      calls.begin({ leftMs: undefined, trace: noBytes, token: undefined, address: '' }),
-    );
+    await newestRevision(calls.begin());
     return json({ health: 'true', reason: '' });
   } catch (thrown) {
     const reason = `RANGE ERROR:${toEtcdError(thrown).message}`;
@@ -110,4 +113,87 @@ function json(value: unknown): HttpReply {
 
 function reply(status: number, body: string): HttpReply {
   return { status, contentType: 'application/json', body };
+}
+
+/**
+ * A stream over HTTP: the body has one request or several, each in a line, and each line of the answer has a message. A watch goes
+ * on after the body.
+ */
+async function serveStream(
+  response: ServerResponse,
+  method: StreamMethod,
+  call: HttpCall,
+  body: () => Promise<string>,
+): Promise<void> {
+  const { path, requestDeserialize, responseSerialize } = method.definition;
+  const channel = new StreamChannel<unknown, unknown>(call.token);
+  call.whenGone(() => channel.ended('the client is gone'));
+  const refuse = (thrown: unknown): void => {
+    const error = toEtcdError(thrown);
+    if (response.headersSent) response.end(`{"error":${errorJson(error)}}\n`);
+    else {
+      response.writeHead(httpStatusOf(error), { 'content-type': 'application/json' });
+      response.end(errorJson(error));
+    }
+  };
+  try {
+    const { encodeRequest, decodeResponse } = await import('./json-messages.js');
+    const requests = requestsIn(await body()).map((text) =>
+      requestDeserialize(Buffer.from(encodeRequest(path, text))),
+    );
+    channel.attach(
+      {
+        hasRoom: (underway) => underway === 0,
+        write: (message, taken) => {
+          beginStream(response, 'application/json');
+          const bytes = responseSerialize(message);
+          response.write(`{"result":${decodeResponse(path, bytes)}}\n`, taken);
+        },
+        end: (_reason, error) => {
+          call.ending = error ?? 'complete';
+          if (error === undefined) response.end();
+          else refuse(error);
+        },
+      },
+      call.guard.open(method, call, channel),
+    );
+    for (const request of requests) channel.arrived(request);
+    channel.finished();
+  } catch (thrown) {
+    refuse(thrown);
+  }
+}
+
+/** Clients write one JSON object, or one in each line. */
+function requestsIn(body: string): readonly string[] {
+  const lines = body.split('\n').filter((line) => line.trim() !== '');
+  try {
+    JSON.parse(lines[0] ?? '{}');
+    return lines;
+  } catch {
+    return [body];
+  }
+}
+
+/** The HTTP status of each gRPC status, as in etcd's gateway. Those that are absent are 500. */
+const httpStatuses: Readonly<Record<number, number>> = {
+  [status.INVALID_ARGUMENT]: 400,
+  [status.FAILED_PRECONDITION]: 400,
+  [status.OUT_OF_RANGE]: 400,
+  [status.UNAUTHENTICATED]: 401,
+  [status.PERMISSION_DENIED]: 403,
+  [status.NOT_FOUND]: 404,
+  [status.RESOURCE_EXHAUSTED]: 429,
+  [status.UNIMPLEMENTED]: 501,
+  [status.UNAVAILABLE]: 503,
+  [status.DEADLINE_EXCEEDED]: 504,
+};
+
+function httpStatusOf({ code }: EtcdError): number {
+  return httpStatuses[code] ?? 500;
+}
+
+/** Some clients read `error`, others `message`. */
+function errorJson({ code, message }: EtcdError): string {
+  return JSON.stringify({ error: message, code, message });
 }

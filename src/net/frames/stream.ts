@@ -4,8 +4,8 @@ import type { Said } from '../../rpc/handshake.js';
 import type { CloseReason } from '../../wire/channel.js';
 import { fromOperationError, toOperationError } from '../../wire/operation-error.js';
 import type { MessageStream, StreamChannel } from '../../wire/stream-channel.js';
-import { type Frame, frameKind } from '../frames/frame.js';
-import type { FrameConnection } from '../frames/frame-connection.js';
+import { type Frame, frameKind } from './frame.js';
+import type { FrameConnection } from './frame-connection.js';
 
 /** Reads and writes the messages of one end of a stream. */
 export interface MessageCodec<Out, In> {

@@ -243,7 +243,11 @@ function openChannel(
       {
         hasRoom: (underway) => underway === 0,
         write: (message, taken) => call.write(method.definition, message, Infinity, taken),
-        end: (_reason, error) => (error === undefined ? call.succeed() : call.refuse(error)),
+        end: (_reason, error) => {
+          call.ending = error ?? 'complete';
+          if (error === undefined) call.succeed();
+          else call.refuse(error);
+        },
       },
       guard.open(method, call, channel),
     );

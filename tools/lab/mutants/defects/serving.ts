@@ -171,7 +171,7 @@ export const serving: readonly Mutant[] = [
   one(
     'a put of etcd names the revision before it',
     'R21',
-    'etcd/put.ts',
+    'etcd/writes.ts',
     'return { header: call.header(revision), prevKv: undefined };',
     'return { header: call.header(revision - 1), prevKv: undefined };',
   ),
@@ -206,9 +206,9 @@ export const serving: readonly Mutant[] = [
   one(
     'a call of etcd loses its token',
     'R28',
-    'etcd/methods.ts',
-    '    token: call.token,',
-    '    token: undefined,',
+    'etcd/call.ts',
+    'new Call(this, origin.token,',
+    'new Call(this, undefined,',
   ),
   one(
     'the second in the queue gets the lock, too',
@@ -291,7 +291,7 @@ export const serving: readonly Mutant[] = [
     'a range keeps its part of the budget for nobody',
     'bounded memory',
     'rpc/response-budget.ts',
-    'if (!this.isIdle || !this.#fits(bytes)) return this.#loadAgain(call, read, bytes);',
-    'void this.#loadAgain;',
+    'if (this.isIdle && this.#fits(bytes)) return this.charge(call, first);',
+    'this.#hold(bytes);\ncall.whenGone(() => this.#release(bytes));\nif (bytes > 0) return first;',
   ),
 ];

@@ -1,8 +1,40 @@
 import { type Cancel, type Clock, every } from '../base/clock.js';
-import type { Acceptor } from '../wire/channel.js';
+import { KeychainError } from '../base/errors.js';
+import { type Acceptor, type Channel, channelQueueMax } from '../wire/channel.js';
 import type { Call } from './call.js';
-import { etcdError, toStreamError } from './errors.js';
+import { etcdError, failStream } from './errors.js';
 import { chainAnswers, lacksLeader } from './revision.js';
+
+/** Messages that are handled together: the channel has room for their answers. */
+const batchMax = channelQueueMax / 2;
+/** Messages that may wait; a client may have as many leases. */
+const waitingMax = 262_144;
+
+/**
+ * Handles the messages of a stream in order. Those that arrive while others are handled come next, many at once.
+ * @param handle never rejects
+ */
+export function inBatches<Message>(
+  channel: Pick<Channel<never>, 'close'>,
+  handle: (messages: readonly Message[]) => Promise<void>,
+): (message: Message) => void {
+  const waiting: Message[] = [];
+  let isBusy = false;
+  const run = async (): Promise<void> => {
+    isBusy = true;
+    while (waiting.length > 0) await handle(waiting.splice(0, batchMax));
+    isBusy = false;
+  };
+  return (message) => {
+    if (waiting.length >= waitingMax) {
+      const error = new KeychainError('OVERLOADED', `${waitingMax} messages of this stream wait`);
+      channel.close(error.message, error);
+      return;
+    }
+    waiting.push(message);
+    if (!isBusy) void run();
+  };
+}
 
 /** Milliseconds between two questions, and the time for each answer. */
 const askMs = 1_000;
@@ -30,11 +62,9 @@ export class LeaderCheck {
   required<Out, In>(accept: Acceptor<Out, In>): Acceptor<Out, In> {
     return (channel) => {
       const handler = accept(channel);
-      const end = (): void => {
-        const error = toStreamError(etcdError('noLeader'));
-        channel.close(error.message, error);
-      };
-      this.#add(end);
+      const end = (): void => failStream(channel, etcdError('noLeader'));
+      this.#streams.add(end);
+      this.#cancel ??= every(this.#clock, askMs, () => void this.#ask());
       void lacksLeader(this.#begin()).then((lacks) => lacks && end());
       return {
         message: (message) => handler.message(message),
@@ -46,11 +76,6 @@ export class LeaderCheck {
         },
       };
     };
-  }
-
-  #add(end: () => void): void {
-    this.#streams.add(end);
-    this.#cancel ??= every(this.#clock, askMs, () => void this.#ask());
   }
 
   #forget(end: () => void): void {
