@@ -1,5 +1,5 @@
 import type { Cancel, Clock } from '../base/clock.js';
-import { KeychainError, type Reason } from '../base/errors.js';
+import { KeychainError, type Reason, reasonStatus } from '../base/errors.js';
 import type { CallFailure } from '../net/dial/grpc-call.js';
 import {
   type AttemptHistory,
@@ -32,6 +32,15 @@ export type AttemptResult<Response> =
   | { readonly type: 'unsent' }
   /** The client was closed, before the attempt left or after. */
   | { readonly type: 'closed'; readonly hasLeft: boolean };
+
+/** Is the result a reason to leave the endpoint? */
+export function isFailed(result: AttemptResult<unknown>): boolean {
+  if (result.type === 'refused') {
+    const { reason } = result.error;
+    return reason === 'TLS_FAILED' || reasonStatus(reason) === 'UNAVAILABLE';
+  }
+  return result.type !== 'answered' && result.type !== 'closed';
+}
 
 /** Gives an attempt up. True: the attempt never left, and never will. */
 export type Abandon = () => boolean;

@@ -1,5 +1,11 @@
 import { connect } from 'node:net';
-import { type ChannelCredentials, connectivityState, type MethodDefinition } from '@grpc/grpc-js';
+import {
+  type ChannelCredentials,
+  type ClientUnaryCall,
+  connectivityState,
+  type MethodDefinition,
+  type requestCallback,
+} from '@grpc/grpc-js';
 import { addressOf } from '../base/address.js';
 import type { Cancel, Clock } from '../base/clock.js';
 import type { KeychainError } from '../base/errors.js';
@@ -13,10 +19,18 @@ import {
   type WatchResponse,
 } from '../gen/keychaindb/v1/kv.js';
 import { openBidi, StreamConnection } from '../net/dial/connections.js';
-import { clientOptions, isReady, metadataOf, newConnection } from '../net/dial/grpc-call.js';
+import {
+  clientOptions,
+  failureOf,
+  isReady,
+  metadataOf,
+  newConnection,
+  noMetadata,
+} from '../net/dial/grpc-call.js';
 import { credentialsOf } from '../net/tls/grpc-credentials.js';
 import type { SecureConnector } from '../net/tls/secure-connector.js';
 import type { Channel, ChannelHandler } from '../wire/channel.js';
+import type { AttemptResult } from './attempts.js';
 import type { Connection } from './endpoint.js';
 import { connectMs } from './limits.js';
 
@@ -40,7 +54,7 @@ export class ProxyConnection implements Connection {
     address: string,
     clock: Clock,
     connector: SecureConnector | undefined,
-    isLearned = false,
+    isLearned: boolean,
   ) {
     this.address = address;
     this.isLearned = isLearned;
@@ -52,11 +66,6 @@ export class ProxyConnection implements Connection {
 
   get trouble(): KeychainError | undefined {
     return this.#connector?.troubleAt(this.address);
-  }
-
-  /** For unary calls. Another client after each `replace`. */
-  get calls(): KVClient {
-    return this.#calls;
   }
 
   get isReady(): boolean {
@@ -98,9 +107,28 @@ export class ProxyConnection implements Connection {
     return Buffer.from(answer?.view?.clusterId ?? []).toString('hex') || undefined;
   }
 
+  /** One attempt of a unary call that a caller waits for. Never rejects. */
+  async attempt<Request, Response>(
+    method: MethodDefinition<Request, Response>,
+    request: Request,
+    remainingMs: number,
+    token: string | undefined,
+  ): Promise<AttemptResult<Response>> {
+    const deadline = this.#clock.wall() + remainingMs;
+    const isReady = await this.ready(Math.min(connectMs, remainingMs));
+    // A closed channel throws.
+    if (this.#closing.signal.aborted) return { type: 'closed', hasLeft: false };
+    if (!isReady) return { type: 'unsent' };
+    return new Promise((resolve) => {
+      this.#unary(method, request, token, deadline, (error, response) => {
+        resolve(error ? failureOf(error) : { type: 'answered', response: response as Response });
+      });
+    });
+  }
+
   /** One attempt of a unary call in the background. Undefined: it failed. */
   query<Request, Response>(
-    { path, requestSerialize, responseDeserialize }: MethodDefinition<Request, Response>,
+    method: MethodDefinition<Request, Response>,
     request: Request,
     token?: string,
   ): Promise<Response | undefined> {
@@ -108,20 +136,30 @@ export class ProxyConnection implements Connection {
     if (signal.aborted) return Promise.resolve(undefined);
     return new Promise((resolve) => {
       const cancel = (): void => call.cancel();
-      const call = this.#calls.makeUnaryRequest(
-        path,
-        requestSerialize,
-        responseDeserialize,
-        request,
-        metadataOf(token === undefined ? {} : { authorization: `Bearer ${token}` }),
-        { deadline: this.#clock.wall() + connectMs },
-        (_error, response) => {
-          signal.removeEventListener('abort', cancel);
-          resolve(response);
-        },
-      );
+      const deadline = this.#clock.wall() + connectMs;
+      const call = this.#unary(method, request, token, deadline, (_error, response) => {
+        signal.removeEventListener('abort', cancel);
+        resolve(response);
+      });
       signal.addEventListener('abort', cancel);
     });
+  }
+
+  #unary<Request, Response>(
+    {
+      path,
+      requestSerialize: encode,
+      responseDeserialize: decode,
+    }: MethodDefinition<Request, Response>,
+    request: Request,
+    token: string | undefined,
+    deadline: number,
+    ended: requestCallback<Response>,
+  ): ClientUnaryCall {
+    const metadata =
+      token === undefined ? noMetadata : metadataOf({ authorization: `Bearer ${token}` });
+    const calls = this.#calls;
+    return calls.makeUnaryRequest(path, encode, decode, request, metadata, { deadline }, ended);
   }
 
   /** grpc-js can't abort a dial or a handshake: a silent address would keep the process alive, for up to minutes. */

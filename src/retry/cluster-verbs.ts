@@ -1,59 +1,13 @@
 import { noBytes, toHex } from '../base/bytes.js';
 import { type Clock, pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
-import {
-  type AddMemberRequest,
-  type ChainStatusResponse,
-  type ClusterStatusResponse,
-  CoordinatorService,
-  type DrainMemberRequest,
-  type RecoverChainRequest,
-  type RemoveMemberRequest,
-  type ReorderChainRequest,
-  type SetChainLengthRequest,
-  type SnapshotClusterResponse,
-  type View,
-} from '../gen/keychaindb/v1/coordinator.js';
+import { CoordinatorService, type View } from '../gen/keychaindb/v1/coordinator.js';
 import { clusterHeader } from '../rpc/guard.js';
 import type { Definition } from '../rpc/method.js';
 import { type Network, TransportError } from '../rpc/network.js';
 import { meanings } from './retry.js';
 
-/** The verbs about membership, sent to several addresses in turn until one answers. All reject with KeychainError. */
-export interface ClusterVerbs {
-  /**
-   * If all serving members are silent, they are shown as LASTSRV. The view is as new as the call. With `stale` it is the view
-   * of the coordinator that answers, which may be older, but comes even while there is no leader.
-   */
-  members(timeoutMs: number, stale?: boolean): Promise<View>;
-  /** @param local only what the coordinator that answers knows itself */
-  status(timeoutMs: number, local?: boolean): Promise<ClusterStatusResponse>;
-  /** The status that the nodes report of themselves. */
-  chainStatus(timeoutMs: number): Promise<ChainStatusResponse>;
-  /** Changes. A change that has succeeded succeeds again if it is repeated. */
-  addMember(request: AddMemberRequest, timeoutMs: number): Promise<void>;
-  removeMember(request: RemoveMemberRequest, timeoutMs: number): Promise<void>;
-  drainMember(request: DrainMemberRequest, timeoutMs: number): Promise<void>;
-  reorderChain(request: ReorderChainRequest, timeoutMs: number): Promise<void>;
-  recoverChain(request: RecoverChainRequest, timeoutMs: number): Promise<void>;
-  setChainLength(request: SetChainLengthRequest, timeoutMs: number): Promise<void>;
-  /** Changes of the coordinators themselves. A new coordinator has no vote until it has caught up. */
-  joinCluster(id: string, address: string, timeoutMs: number): Promise<void>;
-  removeFromCluster(id: string, timeoutMs: number): Promise<void>;
-  /** Hands leadership to `id`; '' for the coordinator with the longest log. Returns the id of the leader. */
-  transferLeadership(id: string, timeoutMs: number): Promise<string>;
-  /** The coordinators' state, for `cluster restore`. */
-  snapshotCluster(timeoutMs: number): Promise<SnapshotClusterResponse>;
-  /** Any unary method of the coordinators. */
-  call<Request, Response>(
-    method: Definition<Request, Response>,
-    request: Request,
-    timeoutMs: number,
-  ): Promise<Response>;
-  /** Sets the addresses that are asked from now on. */
-  follow(addresses: readonly string[]): void;
-  close(): void;
-}
+export type ClusterVerbs = ReturnType<typeof retriedVerbs>;
 
 export interface ClusterVerbsOptions {
   /** host:port of coordinators, or of proxies that relay to them. At least one. */
@@ -82,38 +36,53 @@ const reads: ReadonlySet<unknown> = new Set([
   service.snapshotCluster,
 ]);
 
-export function retriedVerbs(options: ClusterVerbsOptions): ClusterVerbs {
+/** The verbs about membership, sent to several addresses in turn until one answers. All reject with KeychainError. */
+export function retriedVerbs(options: ClusterVerbsOptions) {
   const rotation = new Coordinators(options);
-  const call: ClusterVerbs['call'] = (method, request, ms) => rotation.call(method, request, ms);
+  const call = rotation.call.bind(rotation);
   const change =
     <Request>(method: Definition<Request, object>) =>
-    async (request: Request, ms: number): Promise<void> => {
-      await call(method, request, ms);
+    async (request: Request, timeoutMs: number): Promise<void> => {
+      await call(method, request, timeoutMs);
     };
   return {
+    /** Any unary method of the coordinators. */
     call,
-    members: async (ms, stale = false) => {
-      const { view } = await call(service.getMembers, { stale }, ms);
+    /**
+     * If all serving members are silent, they are shown as LASTSRV. The view is as new as the call. With `stale` it is the view
+     * of the coordinator that answers, which may be older, but comes even while there is no leader.
+     */
+    async members(timeoutMs: number, stale = false): Promise<View> {
+      const { view } = await call(service.getMembers, { stale }, timeoutMs);
       if (view !== undefined) return view;
       throw new KeychainError('NO_CHAIN', 'no chain was created yet');
     },
-    status: (ms, local = false) => call(service.clusterStatus, { local }, ms),
-    chainStatus: (ms) => call(service.chainStatus, {}, ms),
+    /** @param local only what the coordinator that answers knows itself */
+    status: (timeoutMs: number, local = false) => call(service.clusterStatus, { local }, timeoutMs),
+    /** The status that the nodes report of themselves. */
+    chainStatus: (timeoutMs: number) => call(service.chainStatus, {}, timeoutMs),
     addMember: change(service.addMember),
     removeMember: change(service.removeMember),
     drainMember: change(service.drainMember),
     reorderChain: change(service.reorderChain),
     recoverChain: change(service.recoverChain),
     setChainLength: change(service.setChainLength),
-    joinCluster: (id, address, ms) => change(service.joinCluster)({ id, address }, ms),
-    removeFromCluster: (id, ms) => change(service.removeFromCluster)({ id }, ms),
-    transferLeadership: async (id, ms) =>
-      (await call(service.transferLeadership, { id }, ms)).leader,
-    snapshotCluster: (ms) => call(service.snapshotCluster, {}, ms),
-    follow: (addresses) => {
+    /** Adds a coordinator. It has no vote until it has caught up. */
+    joinCluster: (id: string, address: string, timeoutMs: number) =>
+      change(service.joinCluster)({ id, address }, timeoutMs),
+    removeFromCluster: (id: string, timeoutMs: number) =>
+      change(service.removeFromCluster)({ id }, timeoutMs),
+    /** Hands leadership to `id`; '' for the coordinator with the longest log. Returns the id of the leader. */
+    async transferLeadership(id: string, timeoutMs: number): Promise<string> {
+      return (await call(service.transferLeadership, { id }, timeoutMs)).leader;
+    },
+    /** The coordinators' state, for `cluster restore`. */
+    snapshotCluster: (timeoutMs: number) => call(service.snapshotCluster, {}, timeoutMs),
+    /** Sets the addresses that are asked from now on. */
+    follow(addresses: readonly string[]): void {
       rotation.addresses = addresses;
     },
-    close: () => {
+    close(): void {
       rotation.isClosed = true;
     },
   };

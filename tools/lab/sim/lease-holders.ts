@@ -8,7 +8,7 @@ import { CommittedLeases } from './committed-leases.js';
 import { SimProcess } from './process.js';
 import type { Recorder } from './recorder.js';
 
-/** Keepalives in the time that a lease lasts, as in `src/client/lease-client.ts`. */
+/** Keepalives in the time that a lease lasts, as in `src/client/methods.ts`. */
 const keepAlivesInTtl = 3;
 
 /**

@@ -1,0 +1,244 @@
+import { keyAlone, type Range } from '../auth/need.js';
+import { noBytes } from '../base/bytes.js';
+import { pause } from '../base/clock.js';
+import { KeychainError } from '../base/errors.js';
+import { keyRangeOf } from '../data/key-range.js';
+import { leaseIdOf } from '../data/lease.js';
+import { bytesOf, keysOf, txnRequestOf, wholeOf } from '../data/transaction.js';
+import { Access, type AuthChange } from '../gen/keychaindb/v1/auth.js';
+import { CoordinatorService as service } from '../gen/keychaindb/v1/coordinator.js';
+import type { HistoryResponse } from '../gen/keychaindb/v1/kv.js';
+import type { ClusterVerbs } from '../retry/cluster-verbs.js';
+import type { Definition } from '../rpc/method.js';
+import type {
+  AccessName,
+  AuthClient,
+  ChangeOptions,
+  KeychainClient,
+  LeaseClient,
+  OperationOptions,
+  PermittedKeys,
+} from './keychain-client.js';
+import type { Operations } from './operations.js';
+import { getRequestOf, historyRequestOf, rangeRequestOf } from './read-requests.js';
+
+/*
+ * The methods of a client; keychain-client.ts has their types, and says what they do. Each one turns its arguments into a request.
+ * They are async, so that a wrong argument rejects, and does not throw.
+ */
+
+type Methods<Name extends keyof KeychainClient> = Pick<KeychainClient, Name>;
+
+export function readMethods(
+  operations: Operations,
+): Methods<'get' | 'range' | 'entries' | 'history' | 'versions'> {
+  const range: KeychainClient['range'] = async (options = {}) =>
+    operations.run('range', rangeRequestOf(options), options);
+  const history: KeychainClient['history'] = async (key, options = {}) =>
+    operations.run('history', historyRequestOf(key, options), options);
+  return {
+    get: async (key, options = {}) => operations.get(getRequestOf(key, options), options),
+    range,
+    async *entries(options = {}) {
+      let { page = noBytes } = options;
+      do {
+        const answer = await range({ ...options, page });
+        yield* answer.entries;
+        page = answer.page;
+      } while (page.byteLength > 0);
+    },
+    history,
+    async *versions(key, options = {}) {
+      let { before = 0 } = options;
+      let page: HistoryResponse;
+      do {
+        page = await history(key, { ...options, before });
+        yield* page.versions;
+        before = page.versions.at(-1)?.revision ?? 0;
+      } while (page.more);
+    },
+  };
+}
+
+type TxnMethod = 'txn' | 'compareAndSet' | 'compareAndDelete' | 'increment' | 'append';
+
+export function writeMethods(
+  operations: Operations,
+): Methods<'put' | 'delete' | 'compact' | 'raiseRevision' | TxnMethod> {
+  const txn: KeychainClient['txn'] = async (transaction, options) =>
+    operations.run('txn', txnRequestOf(transaction), options);
+  return {
+    async put(key, value, options = {}) {
+      const entry = {
+        key: bytesOf(key, 'key'),
+        value: bytesOf(value, 'value'),
+        lease: leaseIdOf(options.lease),
+        request: undefined,
+      };
+      return operations.run('put', entry, options);
+    },
+    async delete(key, options) {
+      return operations.run('delete', { key: bytesOf(key, 'key'), request: undefined }, options);
+    },
+    async compact(revision, options) {
+      const value = { revision: wholeOf(revision, 'revision'), request: undefined };
+      return operations.run('compact', value, options);
+    },
+    async raiseRevision(revision, options) {
+      const value = { revision: wholeOf(revision, 'revision'), leap: true, request: undefined };
+      for (;;) {
+        const { revision: newest } = await operations.run('compact', value, options);
+        if (newest >= revision) return newest;
+      }
+    },
+    txn,
+    async compareAndSet(key, revision, value, options) {
+      const compare = [{ key, revision }];
+      const response = await txn({ compare, success: [{ put: key, value }] }, options);
+      return response.succeeded ? response : undefined;
+    },
+    async compareAndDelete(key, revision, options) {
+      const compare = [{ key, revision }];
+      const response = await txn({ compare, success: [{ delete: key }] }, options);
+      return response.succeeded ? response : undefined;
+    },
+    async increment(key, by = 1, options = {}) {
+      const { results } = await txn({ success: [{ increment: key, by }] }, options);
+      return BigInt(Buffer.from(results[0]?.object?.value ?? []).toString());
+    },
+    append: (key, value, options) => txn({ success: [{ append: key, value }] }, options),
+  };
+}
+
+/** Keepalives in the time that a lease lasts. */
+const keepAlivesInTtl = 3;
+/** Milliseconds: the longest time between two keepalives, and the time before another try. */
+const keepAliveMsMax = 3_600_000;
+const retryMs = 100;
+
+export function leaseMethods(operations: Operations): LeaseClient {
+  const { clock } = operations;
+  const keepAlive: LeaseClient['keepAlive'] = async (id, options) =>
+    operations.run('keepLeaseAlive', { id: leaseIdOf(id, 'id') }, options);
+  return {
+    async grant(ttlSeconds, options = {}) {
+      const id = leaseIdOf(options.id, 'id');
+      const value = { ttlSeconds: wholeOf(ttlSeconds, 'ttlSeconds'), id, request: undefined };
+      return operations.run('grantLease', value, options);
+    },
+    async revoke(id, options) {
+      const value = { id: leaseIdOf(id, 'id'), request: undefined };
+      return operations.run('revokeLease', value, options);
+    },
+    keepAlive,
+    async *keepAlives(id, options) {
+      let lastsUntil = Number.NEGATIVE_INFINITY;
+      for (;;) {
+        const sentAt = clock.monotonic();
+        try {
+          const answer = await keepAlive(id, options);
+          const ttlMs = answer.ttlSeconds * 1_000;
+          lastsUntil = sentAt + ttlMs;
+          yield answer;
+          await pause(clock, Math.min(ttlMs / keepAlivesInTtl, keepAliveMsMax));
+        } catch (error) {
+          const hasEnded = KeychainError.from(error).reason === 'LEASE_NOT_FOUND';
+          if (hasEnded || clock.monotonic() >= lastsUntil) throw error;
+          await pause(clock, retryMs);
+        }
+      }
+    },
+    async get(id, options = {}) {
+      const value = { id: leaseIdOf(id, 'id'), withKeys: options.withKeys === true };
+      return operations.run('getLease', value, options);
+    },
+    list: async (options) => operations.run('listLeases', {}, options),
+  };
+}
+
+const accesses: Readonly<Record<AccessName, Access>> = {
+  read: Access.READ,
+  write: Access.WRITE,
+  both: Access.READ_WRITE,
+};
+
+export function authMethods(operations: Operations): AuthClient {
+  const all = { local: false, summary: false };
+  const change = async (
+    change: AuthChange['change'],
+    options?: OperationOptions,
+  ): Promise<void> => {
+    await operations.run('changeAuth', { change: { change }, request: undefined }, options);
+  };
+  return {
+    status: async (options) => operations.run('getAuth', all, options),
+    save: async (options) => operations.run('getAuth', { ...all, save: true }, options),
+    enable: (options) => change({ $case: 'enable', value: { tokenKey: noBytes } }, options),
+    disable: (options) => change({ $case: 'disable', value: {} }, options),
+    addUser(name, text, options) {
+      const password = text === undefined ? undefined : { text, hash: undefined };
+      return change({ $case: 'addUser', value: { name, password } }, options);
+    },
+    removeUser: (name, options) => change({ $case: 'removeUser', value: { name } }, options),
+    setPassword(name, text, options) {
+      const password = { text, hash: undefined };
+      return change({ $case: 'setPassword', value: { name, password } }, options);
+    },
+    grantRole: (user, role, options) =>
+      change({ $case: 'grantRole', value: { user, role } }, options),
+    revokeRole: (user, role, options) =>
+      change({ $case: 'revokeRole', value: { user, role } }, options),
+    addRole: (name, options) => change({ $case: 'addRole', value: { name } }, options),
+    removeRole: (name, options) => change({ $case: 'removeRole', value: { name } }, options),
+    async grantPermission(role, access, keys, options) {
+      const permission = { access: accesses[access], ...rangeOf(keys) };
+      return change({ $case: 'grantPermission', value: { role, permission } }, options);
+    },
+    async revokePermission(role, keys, options) {
+      return change({ $case: 'revokePermission', value: { role, ...rangeOf(keys) } }, options);
+    },
+  };
+}
+
+/** Throws BAD_REQUEST. */
+function rangeOf({ key, ...keys }: PermittedKeys): Range {
+  if (key === undefined) return keyRangeOf(keysOf(keys));
+  const name = bytesOf(key, 'key');
+  if (name.byteLength > 0) return keyAlone(name);
+  throw new KeychainError('KEY_EMPTY', 'the key is empty: a key has at least one byte');
+}
+
+type MemberMethod = 'members' | 'addMember' | 'removeMember' | 'drainMember';
+type ChainMethod = 'chainStatus' | 'reorderChain' | 'recoverChain' | 'setChainLength';
+
+export function chainMethods(
+  operations: Operations,
+  cluster: ClusterVerbs,
+): Methods<'status' | MemberMethod | ChainMethod> {
+  const change = async <Request>(
+    method: Definition<Request, object>,
+    fields: Omit<Request, 'expectedEpoch'>,
+    options: ChangeOptions = {},
+  ): Promise<void> => {
+    const request = { ...fields, expectedEpoch: options.expectedEpoch ?? 0 } as Request;
+    await operations.asUser(() => cluster.call(method, request, operations.timeoutOf(options)));
+  };
+  return {
+    status: async (options) => cluster.status(operations.timeoutOf(options)),
+    async chainStatus(options) {
+      const status = await cluster.chainStatus(operations.timeoutOf(options));
+      const nodes = status.nodes.map((node) => {
+        return { ...node, leaseMs: node.readLeaseMs, comparedRevision: node.comparedIndex };
+      });
+      return { ...status, nodes };
+    },
+    members: async (options) => cluster.members(operations.timeoutOf(options), options?.stale),
+    addMember: (id, address, options) =>
+      change(service.addMember, { id, address, spare: options?.spare ?? false }, options),
+    removeMember: (id, options) => change(service.removeMember, { id }, options),
+    drainMember: (id, options) => change(service.drainMember, { id }, options),
+    reorderChain: (ids, options) => change(service.reorderChain, { ids }, options),
+    recoverChain: (id, lostIds, options) => change(service.recoverChain, { id, lostIds }, options),
+    setChainLength: (length, options) => change(service.setChainLength, { length }, options),
+  };
+}

@@ -1,0 +1,265 @@
+import type { MethodDefinition } from '@grpc/grpc-js';
+import { noBytes } from '../base/bytes.js';
+import type { Clock } from '../base/clock.js';
+import { isReason, KeychainError } from '../base/errors.js';
+import { deadlineMsDefault, deadlineMsMax, messageBytesMax } from '../base/limits.js';
+import type { Random } from '../base/random.js';
+import {
+  askedOf,
+  contentBytesOf,
+  isLongRead,
+  isRead,
+  responseTo,
+  withRequestId,
+} from '../data/lookup.js';
+import type { Asked, RequestOf, ResponseOf, Verb } from '../data/operation.js';
+import type { GetRequest, GetResponse, OperationResult } from '../gen/keychaindb/v1/kv.js';
+import type { SecureConnector } from '../net/tls/secure-connector.js';
+import { fromOperationError } from '../wire/operation-error.js';
+import { parseTraceparent } from '../wire/trace-context.js';
+import { type AttemptResult, isFailed, runOperation } from './attempts.js';
+import { Score } from './balancer.js';
+import { Endpoint } from './endpoint.js';
+import type { ConnectOptions, OperationOptions } from './keychain-client.js';
+import { operationOverheadBytes, operationsMax, utf8BytesMax } from './limits.js';
+import { Login } from './login.js';
+import { lost, SessionCall } from './operation-stream.js';
+import { ProxyConnection } from './proxy-connection.js';
+import { ReadServers, type Target } from './read-servers.js';
+import { Rotation } from './rotation.js';
+import { WriteIds } from './write-ids.js';
+
+export interface OperationsParts {
+  readonly addresses: readonly string[];
+  /** Undefined: without TLS. */
+  readonly connector: SecureConnector | undefined;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+type Result = OperationResult['result'];
+/** Turns the result of an attempt into its answer or its refusal. */
+type ResultReader<Response> = (result: Result) => AttemptResult<Response>;
+
+/** Runs the operations of a client as its user: gives each write an id, and chooses the server of each attempt. */
+export class Operations {
+  readonly clock: Clock;
+  /** The given endpoints. The current one is used until it fails. */
+  readonly targets: Rotation<Target>;
+  /** Undefined: the client has no user. */
+  readonly login: Login | undefined;
+  readonly #timeoutMs: number;
+  /** Undefined: reads go to the current endpoint too. */
+  readonly #readServers: ReadServers | undefined;
+  readonly #writeIds: WriteIds;
+  /** Operations that wait for their answer. */
+  #waiting = 0;
+
+  constructor(options: ConnectOptions, { addresses, connector, clock, random }: OperationsParts) {
+    const { user, password = '', spreadReads = true, discover = true } = options;
+    this.clock = clock;
+    this.#timeoutMs = options.timeoutMs ?? deadlineMsDefault;
+    this.#writeIds = new WriteIds(random.bytes(16));
+    if (user !== undefined) {
+      const asked = askedOf('login', { user, password, key: noBytes, local: false });
+      this.login = new Login(() => this.#send(asked, {}, readerOf('login')));
+    }
+    const token = this.login?.token;
+    const targetAt = (address: string, isLearned: boolean): Target => {
+      const connection = new ProxyConnection(address, clock, connector, isLearned);
+      const endpoint = new Endpoint({ connection, clock, random, token });
+      return { connection, endpoint, score: new Score() };
+    };
+    const given = new Rotation(addresses.map((address) => targetAt(address, false)));
+    const learn = discover ? (address: string): Target => targetAt(address, true) : undefined;
+    const hasTls = connector !== undefined;
+    this.targets = given;
+    if (spreadReads)
+      this.#readServers = new ReadServers({ clock, random, given, hasTls, token, learn });
+  }
+
+  /** May throw what it would reject with. */
+  run<V extends Verb>(
+    verb: V,
+    request: RequestOf<V>,
+    options: OperationOptions = {},
+  ): Promise<ResponseOf<V>> {
+    return this.asUser(() => this.#send(askedOf(verb, request), options, readerOf(verb)));
+  }
+
+  /** Like `run`, but an absent key is no error. */
+  get(request: GetRequest, options: OperationOptions): Promise<GetResponse | undefined> {
+    return this.asUser(() => this.#send(askedOf('get', request), options, readGet));
+  }
+
+  /** Calls a method of another service on the endpoint's connection; only for methods that may safely be repeated. */
+  call<Request, Response>(
+    method: MethodDefinition<Request, Response>,
+    request: Request,
+    options?: OperationOptions,
+  ): Promise<Response> {
+    const { targets } = this;
+    let newest = targets.current;
+    return this.asUser(() =>
+      runOperation<Response>(this.clock, {
+        kind: 'read',
+        timeoutMs: this.timeoutOf(options),
+        isPatient: targets.all.length === 1,
+        attempt: (remainingMs, ended) => {
+          const target = targets.current;
+          newest = target;
+          void target.connection
+            .attempt(method, request, remainingMs, this.login?.token())
+            .then((result) => {
+              if (isFailed(result)) targets.leave(target);
+              ended(result);
+            });
+          return () => false;
+        },
+        leave: () => targets.leave(newest),
+        renew: () => false,
+        settled: () => undefined,
+      }),
+    );
+  }
+
+  asUser<Response>(work: () => Promise<Response>): Promise<Response> {
+    return this.login === undefined ? work() : this.login.during(work);
+  }
+
+  /** Throws BAD_REQUEST. */
+  timeoutOf({ timeoutMs }: OperationOptions = {}): number {
+    const asked = Math.min(timeoutMs ?? this.#timeoutMs, deadlineMsMax);
+    if (Number.isNaN(asked)) throw new KeychainError('BAD_REQUEST', 'timeoutMs is not a number');
+    return asked;
+  }
+
+  close(): void {
+    for (const { endpoint, connection } of this.targets.all) {
+      endpoint.close();
+      connection.close();
+    }
+    this.#readServers?.close();
+  }
+
+  /** Each attempt goes on the stream of the current endpoint, or for a spread read on that of the chosen server. */
+  #send<Response>(
+    asked: Asked,
+    options: OperationOptions,
+    read: ResultReader<Response>,
+  ): Promise<Response> {
+    const { clock, targets } = this;
+    const timeoutMs = this.timeoutOf(options);
+    const trace = parseTraceparent(options.traceparent);
+    const bytes = requestBytesOf(asked) + operationOverheadBytes;
+    checkLimits(bytes, this.#waiting);
+    let id = isRead(asked) ? undefined : this.#writeIds.take();
+    this.#waiting += 1;
+    const servers = this.#readServers?.admits(asked, bytes) ? this.#readServers : undefined;
+    /** One for each attempt of a spread read. */
+    const scores: Score[] = [];
+    let newest: { readonly target: Target; readonly call: SessionCall } | undefined;
+    return runOperation(clock, {
+      kind: id === undefined ? 'read' : 'write',
+      isLong: isLongRead(asked),
+      timeoutMs,
+      isPatient: targets.all.length === 1 && servers?.hasLearned !== true,
+      isSpread: servers !== undefined,
+      attempt: (remainingMs, ended) => {
+        const now = clock.monotonic();
+        // After a learned server comes a given one, which has the last word on every refusal.
+        const chosen = newest?.target.connection.isLearned ? undefined : servers?.choose(now);
+        const target = chosen ?? targets.current;
+        const score = servers && target.score;
+        const sent = isRead(asked) ? asked : withRequestId(asked, id?.request);
+        const call = new SessionCall(sent, trace, bytes, now + remainingMs, (end) => {
+          const result = end.type === 'heard' ? read(end.result) : end;
+          if (result.type === 'answered') score?.answered(now, clock.monotonic());
+          else score?.failed();
+          if (isFailed(result)) targets.leave(target);
+          ended(result.type !== 'answered' && target.connection.isLearned ? lost : result);
+        });
+        newest = { target, call };
+        if (score !== undefined) scores.push(score);
+        score?.sent(now);
+        target.endpoint.send(call);
+        return () => target.endpoint.abandon(call);
+      },
+      leave: () => {
+        if (newest === undefined) return;
+        scores.at(-1)?.failed();
+        targets.leave(newest.target);
+        newest.target.endpoint.doubt(newest.call);
+      },
+      renew: () => {
+        const renewed = id && this.#writeIds.renew(id);
+        id = renewed ?? id;
+        return renewed !== undefined;
+      },
+      settled: () => {
+        for (const score of scores) score.ended();
+        if (id !== undefined) this.#writeIds.done(id);
+        this.#waiting -= 1;
+      },
+    });
+  }
+}
+
+/** Bytes of the keys, values and names in a request, at most. */
+function requestBytesOf(asked: Asked): number {
+  if (asked.$case === 'get' || asked.$case === 'history') {
+    return asked.value.key.byteLength + asked.value.node.length * utf8BytesMax;
+  }
+  if (asked.$case !== 'range') return isRead(asked) ? 0 : contentBytesOf(asked);
+  const { from, to, prefix, page, node } = asked.value;
+  const keyBytes = from.byteLength + to.byteLength + prefix.byteLength + page.byteLength;
+  return keyBytes + node.length * utf8BytesMax;
+}
+
+/** Throws if an operation can't be sent at all. A message that is too large would end the stream for all operations. */
+function checkLimits(bytes: number, operations: number): void {
+  if (bytes > messageBytesMax) {
+    const metadata = { limit: String(messageBytesMax), actual: String(bytes), flag: '' };
+    const message = `key and value need ${bytes} bytes and a message has at most ${messageBytesMax}`;
+    throw new KeychainError('VALUE_TOO_LARGE', message, metadata);
+  }
+  if (operations >= operationsMax) {
+    const metadata = { limit: String(operationsMax), actual: String(operations), flag: '' };
+    const message = `${operations} operations wait for their answer and the limit is ${operationsMax}`;
+    throw new KeychainError('OVERLOADED', message, metadata);
+  }
+}
+
+const absent: AttemptResult<undefined> = { type: 'answered', response: undefined };
+
+/** The answer is undefined if the key is absent. */
+function readGet(result: Result): AttemptResult<GetResponse | undefined> {
+  if (result?.$case === 'get') return { type: 'answered', response: owned(result.value) };
+  if (result?.$case === 'error' && result.value.reason === 'KEY_NOT_FOUND') return absent;
+  return refusedBy(result);
+}
+
+function readerOf<V extends Verb>(verb: V): ResultReader<ResponseOf<V>> {
+  return (result) => {
+    const response = responseTo(verb, result);
+    return response === undefined ? refusedBy(result) : { type: 'answered', response };
+  };
+}
+
+/** Copies a value that is a small piece of a large message: otherwise the value would keep the whole message in memory. */
+function owned(response: GetResponse): GetResponse {
+  const { value } = response;
+  if (value.byteLength * 2 >= value.buffer.byteLength) return response;
+  return { ...response, value: Buffer.from(value) };
+}
+
+function refusedBy(result: Result): AttemptResult<never> {
+  if (result?.$case !== 'error') {
+    const message = 'the proxy answered another operation than was asked';
+    return { type: 'refused', error: { reason: 'INTERNAL', message, metadata: {} } };
+  }
+  const { reason, message, metadata } = result.value;
+  const isKnown = isReason(reason);
+  const error = isKnown ? { reason, message, metadata } : fromOperationError(result.value);
+  return { type: 'refused', error };
+}
