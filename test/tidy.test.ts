@@ -19,7 +19,7 @@ const sources = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf
 const pureFolders =
   /^(chain\/(ledger|protocol)|coordinator\/(registry|detector)|proxy\/routing|raft|telemetry|net\/(hpack|http2))\//;
 const shells =
-  /^(net\/http2\/server|raft\/(runtime|peer-links|durable-record|raft)|telemetry\/(exporter|ended-span|otlp-json|log|metrics|metrics-sum|peers|service|traces|wall-time))\.ts$/;
+  /^(net\/http2\/server|raft\/(runtime|peer-links|durable-record|raft)|telemetry\/(exporter|otlp|log|metrics|metrics-sum|peers|service|traces|wall-time))\.ts$/;
 
 t.test('cores know no clock, no chance, no I/O and no RxJS', async (t) => {
   for (const { file, text } of sources) {

@@ -130,7 +130,7 @@ class NodeRuntime implements NodeHandle {
     this.meter = telemetry.meter;
     this.meter.incarnations += 1;
     this.#vitals = new Vitals(options, this.meter.pauses);
-    this.#hops = new Hops((passage) => this.tracing.passed(passage));
+    this.#hops = new Hops((slot, block, cut) => this.tracing.passed(slot, block, cut));
     this.tracing = new NodeTracing(this.state, log, clock, telemetry, this.#hops);
     this.#pending = new PendingOperations(identity.id, chainId, (answered, result) =>
       this.tracing.answered(answered, result),

@@ -1,5 +1,4 @@
 import { type Observable, tap } from 'rxjs';
-import { toHex } from '../base/bytes.js';
 import { reasonStatus } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import { isRead, keysOf, revisionIn, verbOf } from '../data/lookup.js';
@@ -9,7 +8,7 @@ import type { RequestId } from '../gen/keychaindb/v1/log.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
 import { type Instance, type Span, SpanKind, type SpanSink, spanOf } from '../telemetry/span.js';
 import { FreshIds } from '../telemetry/span-ids.js';
-import { keysText } from '../telemetry/write-spans.js';
+import { keysText, requestAttributes } from '../telemetry/write-spans.js';
 import { contextOf, isSampled, parentIdOf, traceIdOf } from '../wire/trace-context.js';
 import type { Audit } from './audit.js';
 import { attemptTrace } from './routing/core.js';
@@ -160,11 +159,10 @@ export class ProxyTracing {
     const isNoted =
       !isRead(operation.operation) && (isFailed || milliseconds >= slowMs) && this.#mayNote(now);
     if (isSampled(operation.trace)) {
-      const span = this.#span(caller, result, now, operation.trace);
-      sink.record(span);
-      if (isNoted) this.#note(span.traceId, verb, milliseconds, reason);
+      sink.record(this.#span(caller, result, now, operation.trace));
+      if (isNoted) this.#note({ traceId: traceIdOf(operation.trace), verb, milliseconds, reason });
     } else if (isNoted) {
-      void this.#keep(caller, result, now, verb, milliseconds, reason);
+      void this.#keep(caller, result, now, { verb, milliseconds, reason });
     }
   }
 
@@ -173,22 +171,18 @@ export class ProxyTracing {
     caller: Caller,
     result: OperationResult['result'],
     now: number,
-    verb: string,
-    milliseconds: number,
-    reason: string,
+    write: Omit<NotedWrite, 'traceId' | 'unsaid'>,
   ): Promise<void> {
+    const { keep, sink } = this.#telemetry;
     const given = traceIdOf(caller.parent);
-    const request = caller.request;
-    const found =
-      request === undefined ? [] : await this.#telemetry.keep(request, given).catch(() => []);
+    const found = caller.request ? await keep(caller.request, given).catch(() => []) : [];
     const traceId = given || found[0]?.traceId || this.#ids.traceId();
-    const context = contextOf(traceId, this.#ids.spanId(), true);
-    this.#telemetry.sink.record(this.#span(caller, result, now, context));
-    this.#note(traceId, verb, milliseconds, reason);
+    sink.record(this.#span(caller, result, now, contextOf(traceId, this.#ids.spanId(), true)));
+    this.#note({ traceId, ...write });
   }
 
-  #note(traceId: string, verb: string, milliseconds: number, reason: string): void {
-    this.#telemetry.noted({ traceId, verb, milliseconds, reason, unsaid: this.#unsaid });
+  #note(write: Omit<NotedWrite, 'unsaid'>): void {
+    this.#telemetry.noted({ ...write, unsaid: this.#unsaid });
     this.#unsaid = 0;
   }
 
@@ -229,12 +223,9 @@ export class ProxyTracing {
         'keychaindb.epoch': answer?.served?.epoch ?? 0,
         'keychaindb.chain.id': answer?.served?.chainId ?? 0,
         'keychaindb.node': answer?.served?.node ?? '',
-        ...(request === undefined
-          ? {}
-          : { 'keychaindb.request.id': `${toHex(request.clientId)}:${request.seq}` }),
-        ...(contentBytes > 0 && asked !== undefined
-          ? { 'keychaindb.key': keysText(keysOf(asked), contentBytes) }
-          : {}),
+        ...requestAttributes(request),
+        ...(contentBytes > 0 &&
+          asked && { 'keychaindb.key': keysText(keysOf(asked), contentBytes) }),
       },
       error: isFault
         ? `${failure.reason}: ${isHidden ? 'the user lacks a right' : failure.message}`

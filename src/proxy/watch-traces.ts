@@ -2,6 +2,7 @@ import type { Cancel, Clock } from '../base/clock.js';
 import type { WatchResponse } from '../gen/keychaindb/v1/kv.js';
 import { type Instance, SpanKind, type SpanSink, spanOf } from '../telemetry/span.js';
 import { spanIdOf } from '../telemetry/span-ids.js';
+import type { ChannelHandler } from '../wire/channel.js';
 import { parentIdOf, traceIdOf } from '../wire/trace-context.js';
 
 export interface WatchTelemetry {
@@ -35,14 +36,15 @@ export class WatchTraces {
     this.#clock = clock;
   }
 
-  /** Runs the work that passes a message on. */
-  during({ ids, changes }: WatchResponse, pass: () => void): void {
-    if (!changes.some(({ trace }) => trace !== undefined)) {
-      pass();
+  /** Passes a message on to the handler. */
+  pass(response: WatchResponse, handler: ChannelHandler<WatchResponse>): void {
+    const { ids, changes } = response;
+    if (!changes.some(isTraced)) {
+      handler.message(response);
       return;
     }
     const from = this.#clock.monotonic();
-    pass();
+    handler.message(response);
     const through = this.#clock.monotonic();
     for (const { trace, revision } of changes) {
       if (trace === undefined) continue;
@@ -81,4 +83,8 @@ export class WatchTraces {
       );
     }
   }
+}
+
+function isTraced({ trace }: WatchResponse['changes'][number]): boolean {
+  return trace !== undefined;
 }

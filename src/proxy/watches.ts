@@ -128,7 +128,7 @@ export class ProxyWatches implements Watching {
     const traces = this.#traces;
     if (traces === undefined) return handler;
     return {
-      message: (response) => traces.during(response, () => handler.message(response)),
+      message: (response) => traces.pass(response, handler),
       closed: (reason) => handler.closed(reason),
     };
   }

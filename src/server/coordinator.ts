@@ -4,10 +4,8 @@ import { KeychainError } from '../base/errors.js';
 import { recordLevelKnown } from '../base/record-level.js';
 import { commandLine } from '../base/shell-command.js';
 import { version } from '../base/version.js';
-import { auditMembers } from '../coordinator/audit-members.js';
 import { Copies } from '../coordinator/copies.js';
 import { CoordinatorGroup } from '../coordinator/group.js';
-import { coordinatorMetrics } from '../coordinator/metrics.js';
 import {
   askToPrepare,
   type PrepareRecords,
@@ -16,7 +14,7 @@ import {
 import { RegistryMachine } from '../coordinator/registry-machine.js';
 import { type CoordinatorHandle, startCoordinator } from '../coordinator/runtime.js';
 import { coordinatorMethods } from '../coordinator/service.js';
-import { traceCoordinator } from '../coordinator/tracing.js';
+import { auditMembers, coordinatorMetrics, traceCoordinator } from '../coordinator/telemetry.js';
 import type { RaftGroup } from '../gen/keychaindb/v1/log.js';
 import { RaftService } from '../gen/keychaindb/v1/raft.js';
 import { type DataFolder, formatOfRecords } from '../log/data-folder.js';

@@ -1,7 +1,7 @@
 import type { tracing } from '@opentelemetry/sdk-node';
 import type { Clock } from '../base/clock.js';
-import { endedSpan, type ReadableSpan, resourceOf } from './ended-span.js';
-import type { Instance, Span } from './span.js';
+import { spanConverter } from './otlp.js';
+import type { Instance, Span, SpanSink } from './span.js';
 import type { SpanExporter } from './traces.js';
 
 export interface ExporterOptions {
@@ -16,7 +16,7 @@ export interface ExporterOptions {
 }
 
 /** Spans that may wait for the collector, including those under way; further ones are dropped and counted. */
-export const exportQueueMax = 16_384;
+const exportQueueMax = 16_384;
 /** Spans in one request, and milliseconds until a smaller request goes out. */
 const batchMax = 256;
 const delayMs = 200;
@@ -27,10 +27,9 @@ const closeMs = 2_000;
 /** After this many milliseconds without a loss the collector counts as healthy again. */
 const calmMs = 5_000;
 
-/** The parts of the SDK that are loaded only if spans are exported. */
-interface Sdk {
-  readonly processor: tracing.BatchSpanProcessor;
-  readonly wrap: (span: Span) => ReadableSpan;
+/** The part of the SDK that is loaded only if spans are exported. */
+interface Sdk extends SpanSink {
+  shutdown(): Promise<void>;
 }
 
 /**
@@ -58,7 +57,7 @@ export class CollectorExporter implements SpanExporter {
     this.#loading ??= loadSdk(this.#options, (count, failure) => this.#sent(count, failure)).then(
       (sdk) => {
         this.#sdk = sdk;
-        for (const span of this.#waiting.splice(0)) sdk.processor.onEnd(sdk.wrap(span));
+        for (const span of this.#waiting.splice(0)) sdk.record(span);
       },
     );
     return this.#loading;
@@ -72,7 +71,7 @@ export class CollectorExporter implements SpanExporter {
     }
     this.#taken += 1;
     if (this.#sdk === undefined) this.#waiting.push(span);
-    else this.#sdk.processor.onEnd(this.#sdk.wrap(span));
+    else this.#sdk.record(span);
   }
 
   get meter() {
@@ -89,7 +88,7 @@ export class CollectorExporter implements SpanExporter {
         cancel();
         resolve();
       };
-      this.#sdk?.processor.shutdown().then(done, done);
+      this.#sdk?.shutdown().then(done, done);
     });
   }
 
@@ -124,17 +123,14 @@ async function loadSdk(
   options: ExporterOptions,
   sent: (count: number, failure: string | undefined) => void,
 ): Promise<Sdk> {
-  const { tracing, resources } = await import('@opentelemetry/sdk-node');
-  const resource = resources.resourceFromAttributes(resourceOf(options.own, options.version));
+  const { tracing } = await import('@opentelemetry/sdk-node');
+  const convert = await spanConverter(options.version);
   const inner = await innerExporter(options);
   const counting: tracing.SpanExporter = {
     export: (spans, done) =>
       inner.export(spans, (result) => {
-        const isTaken = result.code === 0;
-        sent(
-          spans.length,
-          isTaken ? undefined : (result.error?.message ?? 'the collector refused'),
-        );
+        const failure = result.error?.message ?? 'the collector refused';
+        sent(spans.length, result.code === 0 ? undefined : failure);
         done(result);
       }),
     shutdown: () => inner.shutdown(),
@@ -146,8 +142,10 @@ async function loadSdk(
     scheduledDelayMillis: delayMs,
     exportTimeoutMillis: 2 * requestMs,
   });
-  const scope = { name: 'keychaindb', version: options.version };
-  return { processor, wrap: (span) => endedSpan(span, resource, scope) };
+  return {
+    record: (span) => processor.onEnd(convert(span, options.own)),
+    shutdown: () => processor.shutdown(),
+  };
 }
 
 async function innerExporter(options: ExporterOptions): Promise<tracing.SpanExporter> {

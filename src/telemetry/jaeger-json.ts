@@ -1,32 +1,25 @@
-import { type Span, SpanKind } from './span.js';
+import { byStart, type Span, SpanKind } from './span.js';
 
 /** A file that Jaeger's page takes under "JSON file" (its own format, not OTLP). */
 export function jaegerJson(all: readonly Span[]): string {
   // Sorted by time, without duplicates: the file doesn't depend on the order in which processes answered.
   const spans = [...new Map(all.map((span) => [`${span.traceId}/${span.spanId}`, span])).values()];
-  spans.sort(
-    (a, b) => a.startUs - b.startUs || compare(a.name, b.name) || compare(a.spanId, b.spanId),
-  );
+  spans.sort(byStart);
   const ids = [...new Set(spans.map(({ traceId }) => traceId))];
-  const data = ids.map((traceId) =>
-    traceOf(
-      traceId,
-      spans.filter((span) => span.traceId === traceId),
-    ),
-  );
+  const data = ids.map((id) => traceOf(id, spans));
   return `${JSON.stringify({ data }, undefined, 2)}\n`;
 }
 
-function compare(a: string, b: string): number {
-  return a < b ? -1 : a > b ? 1 : 0;
-}
-
-function traceOf(traceID: string, spans: readonly Span[]): object {
-  const processes = new Map<string, { readonly id: string; readonly span: Span }>();
-  for (const span of spans) {
-    const name = `${span.service}/${span.instance}`;
-    if (!processes.has(name)) processes.set(name, { id: `p${processes.size + 1}`, span });
-  }
+function traceOf(traceID: string, all: readonly Span[]): object {
+  const spans = all.filter(({ traceId }) => traceId === traceID);
+  const ids = new Map<string, string>();
+  const processes: Record<string, object> = {};
+  const processOf = ({ service, instance }: Span): string => {
+    const id = ids.get(`${service}/${instance}`) ?? `p${ids.size + 1}`;
+    ids.set(`${service}/${instance}`, id);
+    processes[id] = { serviceName: service, tags: [tag('service.instance.id', instance)] };
+    return id;
+  };
   return {
     traceID,
     spans: spans.map((span) => ({
@@ -38,18 +31,10 @@ function traceOf(traceID: string, spans: readonly Span[]): object {
       duration: Math.max(0, Math.round(span.endUs - span.startUs)),
       tags: tagsOf(span),
       logs: [],
-      processID: processes.get(`${span.service}/${span.instance}`)?.id ?? '',
+      processID: processOf(span),
       warnings: null,
     })),
-    processes: Object.fromEntries(
-      [...processes.values()].map(({ id, span }) => [
-        id,
-        {
-          serviceName: span.service,
-          tags: [tag('service.instance.id', span.instance)],
-        },
-      ]),
-    ),
+    processes,
   };
 }
 

@@ -1,5 +1,5 @@
 import type { Registry } from 'prom-client';
-import { MemberState } from '../gen/keychaindb/v1/coordinator.js';
+import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
 import type { Histogram } from './histogram.js';
 import type { Aggregator, MetricSamples } from './metrics-sum.js';
 import type { RequestMeter } from './request-meter.js';
@@ -8,33 +8,68 @@ import type { Traces } from './traces.js';
 
 type Labels = Readonly<Record<string, string>>;
 
-/** One value of a metric. NaN: unknown at the moment, so not shown. */
-export interface Sample {
+interface Sample {
+  /** Set for the parts of a histogram. */
+  readonly metricName?: string;
   readonly labels?: Labels;
   readonly value: number;
 }
 
-interface Shown {
-  readonly metricName?: string;
-  readonly labels: Labels;
-  readonly value: number;
+/** The present value of a metric, or one for each set of labels. True is 1. NaN and undefined are unknown, and not shown. */
+type Reading = number | boolean | undefined | readonly Sample[];
+
+/**
+ * Metrics by their names after `keychaindb_`. A name that ends with `_total` is a counter, and any other one a gauge.
+ * `aggregator` combines the values of a gauge if several processes count as one.
+ */
+export type MetricTable<Source> = Readonly<
+  Record<
+    string,
+    readonly [help: string, read: (source: Source) => Reading, aggregator?: Aggregator]
+  >
+>;
+
+interface Queue {
+  readonly name: string;
+  readonly length: number;
+  readonly limit: number;
 }
 
-/** A metric as prom-client reads it. Several roles of a process may add values. */
-interface Defined {
+interface Definition {
   readonly name: string;
   readonly help: string;
-  readonly type: string;
-  readonly sources: (() => readonly Shown[])[];
-  readonly get: () => Promise<object>;
+  readonly type: 'gauge' | 'counter' | 'histogram';
+  readonly aggregator: Aggregator;
 }
 
-/** The metrics of all roles of a process. */
+/** The metrics of all roles of a process. Several roles may add values to one metric. */
 interface Catalogue {
   readonly own: Instance;
-  readonly defined: Map<string, Defined>;
-  registry: Promise<Registry> | undefined;
+  readonly defined: Map<string, Definition & { readonly sources: (() => readonly Sample[])[] }>;
+  registry?: Promise<Registry>;
 }
+
+const spanMetrics: MetricTable<Traces> = {
+  spans_recorded_total: ['Spans made.', (t) => t.recorded],
+  spans_exported_total: ['Spans that the collector took.', (t) => t.exports.exported],
+  spans_dropped_total: [
+    'Spans lost: the queue was full, or the collector refused or did not answer.',
+    (t) => t.exports.dropped,
+  ],
+};
+
+const queueMetrics: MetricTable<readonly Queue[]> = {
+  queue_length: [
+    'What waits in a queue, in its unit.',
+    (all) => all.map(({ name, length }) => ({ labels: { queue: name }, value: length })),
+    'sum',
+  ],
+  queue_limit: [
+    'The bound of a queue: what comes beyond is refused.',
+    (all) => all.map(({ name, limit }) => ({ labels: { queue: name }, value: limit })),
+    'sum',
+  ],
+};
 
 /**
  * The metrics of a process. Values are read only on request; the data path only counts. Names contain their unit, and all
@@ -52,8 +87,14 @@ export class Metrics {
 
   /** The metrics of a process, with those about the process itself. */
   static ofProcess(own: Instance, version: string, traces: Traces): Metrics {
-    const metrics = new Metrics({ own, defined: new Map(), registry: undefined }, {});
-    metrics.#describeProcess(version, traces);
+    const metrics = new Metrics({ own, defined: new Map() }, {});
+    metrics.gauge('keychaindb_build_info', 'Always 1; the version is a label.', () => [
+      { labels: { version }, value: 1 },
+    ]);
+    metrics.table(spanMetrics, () => traces);
+    metrics.queues(() => [
+      { name: 'spans', length: traces.exports.queued, limit: traces.exports.limit },
+    ]);
     return metrics;
   }
 
@@ -62,37 +103,13 @@ export class Metrics {
     return new Metrics(this.#catalogue, labelsOf(own));
   }
 
-  #describeProcess(version: string, traces: Traces): void {
-    this.gauge('keychaindb_build_info', 'Always 1; the version is a label.', () => [
-      { labels: { version }, value: 1 },
-    ]);
-    this.counter('keychaindb_spans_recorded_total', 'Spans made.', () => traces.recorded);
-    this.counter('keychaindb_spans_exported_total', 'Spans that the collector took.', () => {
-      return traces.exports.exported;
-    });
-    this.counter(
-      'keychaindb_spans_dropped_total',
-      'Spans lost: the queue was full, or the collector refused or did not answer.',
-      () => traces.exports.dropped,
-    );
-    this.queues(() => {
-      const { queued, limit } = traces.exports;
-      return [{ name: 'spans', length: queued, limit }];
-    });
-  }
-
   /** @param aggregator how values are combined if several processes count as one */
-  gauge(
-    name: string,
-    help: string,
-    read: () => number | readonly Sample[],
-    aggregator: Aggregator = 'max',
-  ): void {
-    this.#add(name, help, 'gauge', () => samples(read()), aggregator);
+  gauge(name: string, help: string, read: () => Reading, aggregator: Aggregator = 'max'): void {
+    this.#add({ name, help, type: 'gauge', aggregator }, read);
   }
 
-  counter(name: string, help: string, read: () => number | readonly Sample[]): void {
-    this.#add(name, help, 'counter', () => samples(read()), 'sum');
+  counter(name: string, help: string, read: () => Reading): void {
+    this.#add({ name, help, type: 'counter', aggregator: 'sum' }, read);
   }
 
   histogram(
@@ -100,21 +117,27 @@ export class Metrics {
     help: string,
     read: () => Iterable<{ readonly labels?: Labels; readonly histogram: Histogram }>,
   ): void {
-    const values = () =>
-      [...read()].flatMap(({ labels = {}, histogram }) => buckets(name, labels, histogram));
-    this.#add(name, help, 'histogram', values, 'sum');
+    this.#add({ name, help, type: 'histogram', aggregator: 'sum' }, () =>
+      [...read()].flatMap(({ labels = {}, histogram }) => buckets(name, labels, histogram)),
+    );
+  }
+
+  table<Source>(table: MetricTable<Source>, source: () => Source | undefined): void {
+    for (const [name, [help, of, aggregator]] of Object.entries(table)) {
+      const read = (): Reading => {
+        const present = source();
+        return present === undefined ? undefined : of(present);
+      };
+      if (name.endsWith('_total')) this.counter(`keychaindb_${name}`, help, read);
+      else this.gauge(`keychaindb_${name}`, help, read, aggregator);
+    }
   }
 
   /** Requests by verb, code and reason, and their latency by verb. */
   requests(meter: RequestMeter): void {
-    this.counter(
-      'keychaindb_requests_total',
-      'Answered requests by verb, gRPC status and reason.',
-      () =>
-        meter.counts.map(({ verb, code, reason, count }) => ({
-          labels: { verb, code, reason },
-          value: count,
-        })),
+    const help = 'Answered requests by verb, gRPC status and reason.';
+    this.counter('keychaindb_requests_total', help, () =>
+      meter.counts.map(({ count, ...labels }) => ({ labels, value: count })),
     );
     this.histogram(
       'keychaindb_request_duration_seconds',
@@ -124,70 +147,36 @@ export class Metrics {
   }
 
   /** Lengths and limits of queues; may be called more than once. */
-  queues(
-    read: () => readonly {
-      readonly name: string;
-      readonly length: number;
-      readonly limit: number;
-    }[],
-  ): void {
-    this.#queues.push(read);
-    if (this.#queues.length > 1) return;
-    const all = () => this.#queues.flatMap((each) => each());
-    this.gauge(
-      'keychaindb_queue_length',
-      'What waits in a queue, in its unit.',
-      () => all().map(({ name, length }) => ({ labels: { queue: name }, value: length })),
-      'sum',
-    );
-    this.gauge(
-      'keychaindb_queue_limit',
-      'The bound of a queue: what comes beyond is refused.',
-      () => all().map(({ name, limit }) => ({ labels: { queue: name }, value: limit })),
-      'sum',
-    );
+  queues(read: () => readonly Queue[]): void {
+    this.table(queueMetrics, read);
   }
-
-  readonly #queues: (() => readonly {
-    readonly name: string;
-    readonly length: number;
-    readonly limit: number;
-  }[])[] = [];
 
   /** In Prometheus' text format. */
   async text(): Promise<string> {
-    this.#catalogue.registry ??= load(this.#catalogue);
-    return (await this.#catalogue.registry).metrics();
+    return (await this.#registry()).metrics();
   }
 
   /** The same as data, to be combined with the metrics of other processes. */
   async samples(): Promise<MetricSamples> {
-    this.#catalogue.registry ??= load(this.#catalogue);
-    const registry = await this.#catalogue.registry;
     // prom-client declares the types as numbers, but returns words.
-    return (await registry.getMetricsAsJSON()) as unknown as MetricSamples;
+    return (await (await this.#registry()).getMetricsAsJSON()) as unknown as MetricSamples;
   }
 
-  #add(
-    name: string,
-    help: string,
-    type: string,
-    values: () => readonly Shown[],
-    aggregator: Aggregator,
-  ): void {
-    const own = this.#labels;
-    const source = () => values().map((v) => ({ ...v, labels: { ...own, ...v.labels } }));
+  #registry(): Promise<Registry> {
+    this.#catalogue.registry ??= load(this.#catalogue);
+    return this.#catalogue.registry;
+  }
+
+  #add(definition: Definition, read: () => Reading): void {
     const { defined } = this.#catalogue;
-    const known = defined.get(name);
-    if (known !== undefined) {
-      known.sources.push(source);
-      return;
-    }
-    const sources = [source];
-    const get = async () => {
-      return { name, help, type, aggregator, values: sources.flatMap((read) => read()) };
-    };
-    defined.set(name, { name, help, type, sources, get });
+    const metric = defined.get(definition.name) ?? { ...definition, sources: [] };
+    defined.set(definition.name, metric);
+    metric.sources.push(() => {
+      const reading = read();
+      return (typeof reading === 'object' ? reading : [{ value: Number(reading) }])
+        .filter(({ value }) => !Number.isNaN(value))
+        .map((sample: Sample) => ({ ...sample, labels: { ...this.#labels, ...sample.labels } }));
+    });
   }
 }
 
@@ -213,7 +202,9 @@ async function load({ own, defined }: Catalogue): Promise<Registry> {
   for (const name of ['handles', 'requests', 'resources']) {
     registry.removeSingleMetric(`nodejs_active_${name}_total`);
   }
-  for (const metric of defined.values()) {
+  for (const { sources, ...definition } of defined.values()) {
+    const get = async () => ({ ...definition, values: sources.flatMap((read) => read()) });
+    const metric = { ...definition, get };
     // The registry's type demands prom-client's own class, but these objects have all that it uses.
     registry.registerMetric(metric as unknown as Parameters<Registry['registerMetric']>[0]);
   }
@@ -221,10 +212,8 @@ async function load({ own, defined }: Catalogue): Promise<Registry> {
 }
 
 /** The number of members in each state; every state is shown. */
-export function membersByState(
-  ...lists: readonly (readonly { readonly state: MemberState }[])[]
-): readonly { readonly labels: { readonly state: string }; readonly value: number }[] {
-  const all = lists.flat();
+export function membersByState(view: View | undefined): readonly Sample[] {
+  const all = [...(view?.members ?? []), ...(view?.others ?? [])];
   return Object.entries(MemberState)
     .filter(([, value]) => value !== MemberState.UNSPECIFIED)
     .map(([name, value]) => ({
@@ -233,23 +222,16 @@ export function membersByState(
     }));
 }
 
-function samples(read: number | readonly Sample[]): readonly Shown[] {
-  const all = typeof read === 'number' ? [{ value: read }] : read;
-  return all
-    .filter(({ value }) => !Number.isNaN(value))
-    .map(({ value, ...rest }) => ({ value, labels: ('labels' in rest && rest.labels) || {} }));
-}
-
-function buckets(name: string, labels: Labels, histogram: Histogram): readonly Shown[] {
-  const shown: Shown[] = [];
+function buckets(name: string, labels: Labels, histogram: Histogram): readonly Sample[] {
   let below = 0;
-  histogram.counts.forEach((count, slot) => {
+  const counts = [...histogram.counts].map((count, slot) => {
     below += count;
-    const bound = histogram.bounds[slot];
-    const le = bound === undefined ? '+Inf' : String(bound);
-    shown.push({ metricName: `${name}_bucket`, labels: { ...labels, le }, value: below });
+    const le = String(histogram.bounds[slot] ?? '+Inf');
+    return { metricName: `${name}_bucket`, labels: { ...labels, le }, value: below };
   });
-  shown.push({ metricName: `${name}_sum`, labels, value: histogram.sum });
-  shown.push({ metricName: `${name}_count`, labels, value: histogram.count });
-  return shown;
+  return [
+    ...counts,
+    { metricName: `${name}_sum`, labels, value: histogram.sum },
+    { metricName: `${name}_count`, labels, value: histogram.count },
+  ];
 }

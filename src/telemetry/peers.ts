@@ -9,13 +9,12 @@ import {
 } from '../gen/keychaindb/v1/telemetry.js';
 import type { Definition } from '../rpc/method.js';
 import type { Network } from '../rpc/network.js';
-import type { TelemetryOthers } from './service.js';
 
 /** Milliseconds that one process may take to answer. */
 const askMs = 2_000;
 
 /** The other processes of the cluster, by id: a proxy passes requests on to them. */
-export class TelemetryPeers implements TelemetryOthers {
+export class TelemetryPeers {
   readonly #network: Pick<Network, 'call'>;
   readonly #addresses: () => Promise<ReadonlyMap<string, string>>;
 

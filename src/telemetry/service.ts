@@ -10,9 +10,9 @@ import {
 import { type Method, unary } from '../rpc/method.js';
 import type { Logger } from './log.js';
 import { isLogLevel, type LogLevel, logLevels } from './log-levels.js';
-import { notedAmong } from './noted-requests.js';
+import type { TelemetryPeers } from './peers.js';
 import type { Span } from './span.js';
-import type { Traces } from './traces.js';
+import { notedAmong, type Traces } from './traces.js';
 
 export interface TelemetryServiceOptions {
   readonly id: string;
@@ -23,7 +23,7 @@ export interface TelemetryServiceOptions {
   /** Makes spans on request; a node makes them from its hop records. */
   readonly find?: ((request: GetTraceRequest) => Promise<readonly Span[]>) | undefined;
   /** Set at a proxy: the other processes of the cluster. */
-  readonly others?: TelemetryOthers;
+  readonly others?: Pick<TelemetryPeers, 'getTrace' | 'setLogLevel'>;
   /** Set at a worker: the workers that share its id. */
   readonly siblings?: TelemetrySiblings | undefined;
 }
@@ -33,12 +33,6 @@ export interface TelemetrySiblings {
   spansOf(traceId: string): Promise<readonly Span[]>;
   noted(slowMs: number): Promise<readonly Span[]>;
   setLogLevel(level: LogLevel): Promise<void>;
-}
-
-/** Other processes of the cluster, as a proxy reaches them. */
-export interface TelemetryOthers {
-  getTrace(request: GetTraceRequest): Promise<GetTraceResponse>;
-  setLogLevel(request: SetLogLevelRequest): Promise<SetLogLevelResponse>;
 }
 
 /** The service that every process offers. */

@@ -45,13 +45,13 @@ function mixed(value: number): number {
   return x ^ (x >>> 16);
 }
 
-/** The digits of 16 bits. */
-const digits16: readonly string[] = Array.from({ length: 1 << 16 }, (_, word) =>
-  word.toString(16).padStart(4, '0'),
+/** The digits of 8 bits. */
+const digits8: readonly string[] = Array.from({ length: 256 }, (_, byte) =>
+  byte.toString(16).padStart(2, '0'),
 );
 
 function digits(word: number): string {
-  return (digits16[word >>> 16] ?? '') + (digits16[word & 0xffff] ?? '');
+  return `${digits8[word >>> 24]}${digits8[(word >>> 16) & 255]}${digits8[(word >>> 8) & 255]}${digits8[word & 255]}`;
 }
 
 /** Ids for new traces and spans: computed from random bytes, drawn once, and a count. */

@@ -1,4 +1,4 @@
-import type { Span, SpanKind, SpanLink } from '../gen/keychaindb/v1/telemetry.js';
+import { type Span, SpanKind, type SpanLink } from '../gen/keychaindb/v1/telemetry.js';
 
 export { type Span, SpanKind, type SpanLink } from '../gen/keychaindb/v1/telemetry.js';
 
@@ -15,40 +15,38 @@ export interface Instance {
 
 export type Attributes = Readonly<Record<string, string | number | boolean>>;
 
-/** The fields of a span; those that most spans lack are optional. */
-export interface SpanFacts {
-  readonly traceId: string;
-  readonly spanId: string;
-  readonly parentId: string;
-  readonly name: string;
-  readonly kind: SpanKind;
-  /** Microseconds since 1970. */
-  readonly startUs: number;
-  readonly endUs: number;
-  readonly attributes: Attributes;
-  readonly links?: readonly SpanLink[];
-  readonly error?: string;
-}
+/** The fields of a span. By default it is an internal root span without attributes, links or error. */
+export type SpanFacts = Pick<Span, 'traceId' | 'spanId' | 'name' | 'startUs' | 'endUs'> &
+  Partial<Pick<Span, 'parentId' | 'kind' | 'links' | 'error'> & { attributes: Attributes }>;
 
 /** Makes a span. It never ends before it began, even if clocks disagree. */
 export function spanOf({ service, instance }: Instance, facts: SpanFacts): Span {
-  const { traceId, spanId, parentId, name, kind, startUs, attributes } = facts;
   return {
-    traceId,
-    spanId,
-    parentId,
-    name,
-    kind,
+    traceId: facts.traceId,
+    spanId: facts.spanId,
+    parentId: facts.parentId ?? '',
+    name: facts.name,
+    kind: facts.kind ?? SpanKind.INTERNAL,
     service,
     instance,
-    startUs,
-    endUs: Math.max(startUs, facts.endUs),
-    attributes,
+    startUs: facts.startUs,
+    endUs: Math.max(facts.startUs, facts.endUs),
+    attributes: facts.attributes ?? noAttributes,
     links: facts.links ?? noLinks,
     error: facts.error ?? '',
   };
 }
 
+/** Orders spans by their start, whichever process has answered first. */
+export function byStart(a: Span, b: Span): number {
+  return a.startUs - b.startUs || compare(a.name, b.name) || compare(a.spanId, b.spanId);
+}
+
+function compare(a: string, b: string): number {
+  return a < b ? -1 : a > b ? 1 : 0;
+}
+
+const noAttributes: Attributes = {};
 const noLinks: readonly SpanLink[] = [];
 
 /** The attributes that show a node's place in the chain, the same for every span. */

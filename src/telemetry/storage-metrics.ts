@@ -21,8 +21,6 @@ export function storageMetrics(metrics: Metrics, engine: StorageEngine): void {
     ['background_errors', 'rocksdb.background-errors', 'Errors in the background, ever.'],
   ];
   for (const [name, property, help] of properties) {
-    metrics.gauge(`keychaindb_rocksdb_${name}`, help, () => {
-      return engine.property?.(property) ?? Number.NaN;
-    });
+    metrics.gauge(`keychaindb_rocksdb_${name}`, help, () => engine.property?.(property));
   }
 }

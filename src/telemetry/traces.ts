@@ -1,8 +1,7 @@
-import { notedAmong } from './noted-requests.js';
 import type { Instance, Span, SpanSink } from './span.js';
 
 /** Spans that a process remembers for `keychaindb trace`. */
-export const rememberedSpansMax = 8_192;
+const rememberedSpansMax = 8_192;
 
 /** Sends finished spans out of the process. */
 export interface SpanExporter extends SpanSink {
@@ -11,7 +10,7 @@ export interface SpanExporter extends SpanSink {
   close(): Promise<void>;
 }
 
-export interface ExportMeter {
+interface ExportMeter {
   readonly exported: number;
   /** Lost: the queue was full, or the collector refused or didn't answer. */
   readonly dropped: number;
@@ -63,4 +62,16 @@ export class Traces implements SpanSink {
   async close(): Promise<void> {
     await this.#exporter?.close();
   }
+}
+
+/** Requests in one list. */
+const notedMax = 100;
+
+/** The requests of clients among some spans that failed, or took at least `slowMs`: newest first. */
+export function notedAmong(spans: readonly Span[], slowMs: number): readonly Span[] {
+  return spans
+    .filter(({ name }) => name.startsWith('keychaindb.v1.KV/') && !name.endsWith('/Watch'))
+    .filter(({ error, startUs, endUs }) => error !== '' || endUs - startUs >= slowMs * 1_000)
+    .sort((a, b) => b.startUs - a.startUs)
+    .slice(0, notedMax);
 }

@@ -1,5 +1,5 @@
 import { columnsIn, cut, padded, plain } from '../base/terminal-text.js';
-import type { Span } from './span.js';
+import { byStart, type Span } from './span.js';
 
 export interface WaterfallOptions {
   /** Columns; at least 60 are used. No line is wider. */
@@ -41,7 +41,7 @@ interface Extent {
 
 function drawTrace(id: string, all: readonly Span[], options: WaterfallOptions): string {
   const spans = [...new Map(all.map((span) => [span.spanId, span])).values()];
-  const from = least(spans.map(({ startUs }) => startUs));
+  const from = spans.reduce((least, { startUs }) => Math.min(least, startUs), Infinity);
   const extent = { from, to: most(spans.map((span) => Math.max(span.startUs, span.endUs))) };
   const width = Math.max(widthMin, Math.floor(options.width));
   const rows = ordered(spans, width).map(({ tree, span }) => ({
@@ -71,9 +71,7 @@ function counted(count: number, name: string, plural = 's'): string {
 
 /** Sorts spans depth first. A span without a parent in this list is a root. Every span appears once, even if parents form a ring. */
 function ordered(spans: readonly Span[], width: number): readonly Pick<Row, 'tree' | 'span'>[] {
-  const byTime = [...spans].sort(
-    (a, b) => a.startUs - b.startUs || compare(a.name, b.name) || compare(a.spanId, b.spanId),
-  );
+  const byTime = spans.toSorted(byStart);
   const ids = new Set(spans.map(({ spanId }) => spanId));
   const children = new Map<string, Span[]>();
   const roots: Span[] = [];
@@ -112,10 +110,6 @@ function ordered(spans: readonly Span[], width: number): readonly Pick<Row, 'tre
   return rows;
 }
 
-function compare(a: string, b: string): number {
-  return a < b ? -1 : a > b ? 1 : 0;
-}
-
 interface Columns {
   readonly tree: number;
   readonly instance: number;
@@ -125,21 +119,18 @@ interface Columns {
 }
 
 function columnsOf(rows: readonly Row[], line: number): Columns {
-  const widest = (of: (row: Row) => string): number => most(rows.map((row) => columnsIn(of(row))));
-  const start = widest((row) => row.start);
-  const length = widest((row) => row.length);
-  const instance = Math.min(Math.floor(line / 6), 16, widest(instanceOf));
+  const widest = (cell: Exclude<keyof Row, 'span'>): number =>
+    most(rows.map((row) => columnsIn(row[cell])));
+  const start = widest('start');
+  const length = widest('length');
+  const instance = Math.min(Math.floor(line / 6), 16, widest('instance'));
   const room = line - instance - start - length - 8;
-  const names = widest(treeOf);
+  const names = widest('tree');
   const spare = Math.min(Math.floor(line / 2), room - names - 2 * barMin);
-  const note = Math.min(widest(noteIn), Math.max(Math.floor(room / 3), spare));
+  const note = Math.min(widest('note'), Math.max(Math.floor(room / 3), spare));
   const tree = Math.max(8, Math.min(names, room - barMin - note));
   return { tree, instance, start, length, bar: Math.max(1, room - tree - note) };
 }
-
-const instanceOf = ({ instance }: Row): string => instance;
-const noteIn = ({ note }: Row): string => note;
-const treeOf = ({ tree }: Row): string => tree;
 
 function drawRow(row: Row, columns: Columns, extent: Extent): string {
   const cells = [
@@ -163,10 +154,6 @@ function noteOf({ error, attributes }: Span, isWhole: boolean): string {
 
 function said(value: unknown): string {
   return typeof value === 'object' ? JSON.stringify(value) : String(value);
-}
-
-function least(numbers: readonly number[]): number {
-  return numbers.reduce((a, b) => Math.min(a, b), Number.POSITIVE_INFINITY);
 }
 
 function most(numbers: readonly number[]): number {

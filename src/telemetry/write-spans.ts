@@ -1,7 +1,12 @@
 import { toHex } from '../base/bytes.js';
 import type { Named } from '../data/named.js';
 import { type LogRecord, writesOf } from '../data/records.js';
-import { ChainRecord, type Envelope, type HopRecord } from '../gen/keychaindb/v1/log.js';
+import {
+  ChainRecord,
+  type Envelope,
+  type HopRecord,
+  type RequestId,
+} from '../gen/keychaindb/v1/log.js';
 import { isSampled, parentIdOf, traceIdOf } from '../wire/trace-context.js';
 import {
   type Attributes,
@@ -10,7 +15,6 @@ import {
   type Span,
   type SpanFacts,
   SpanKind,
-  type SpanLink,
   spanOf,
 } from './span.js';
 import { spanIdOf, traceIdNamed, writeTraceId } from './span-ids.js';
@@ -28,14 +32,14 @@ export interface WriteSpanOptions {
 }
 
 /** Links that one span may carry: the limit that collectors assume. */
-export const linksMax = 128;
+const linksMax = 128;
 
 export function nodeInstance(node: string): Instance {
   return { service: 'keychaindb-node', instance: node };
 }
 
 /** The trace of an entry: the caller's, or one computed from the entry's place in the log. */
-export function traceOfEntry(entry: Envelope, options: WriteSpanOptions): string {
+function traceOfEntry(entry: Envelope, options: WriteSpanOptions): string {
   const traceId = traceIdOf(entry.trace);
   if (traceId !== '') return traceId;
   const { generation, index } = entry;
@@ -49,8 +53,7 @@ export function writeSpans(
   options: WriteSpanOptions,
 ): readonly Span[] {
   const traceId = traceOfEntry(entry, options);
-  const id = (node: string, part: string): string =>
-    spanIdOf(traceId, entry.generation, entry.index, node, part);
+  const id = (node: string, part: string): string => partId(traceId, entry, node, part);
   const own = nodeInstance(hop.node);
   const isSpare = hop.role === 'replica';
   const isHead = hop.predecessor === '' && !isSpare;
@@ -69,47 +72,16 @@ export function writeSpans(
       attributes: isHead ? headAttributes(hop, entry, options) : hopAttributes(hop, entry, options),
       error: commitError(hop),
     }),
-    ...partsOf(hop, arrived).map(
-      ({ idPart, kind = SpanKind.INTERNAL, attributes = none, ...part }) =>
-        spanOf(own, {
-          ...part,
-          traceId,
-          spanId: id(hop.node, idPart),
-          parentId: whole,
-          kind,
-          attributes,
-        }),
-    ),
+    ...partsOf(hop, arrived).map(([name, startUs, endUs, more]) => {
+      const spanId = id(hop.node, name === 'rocksdb.write' ? 'sync' : name.replace('chain.', ''));
+      return spanOf(own, { traceId, spanId, parentId: whole, name, startUs, endUs, ...more });
+    }),
   ];
 }
 
-/** Names the span of a node that tells its watches of a write. */
-export function watchSpanId({ trace, generation, index }: Envelope, node: string): string {
-  return spanIdOf(traceIdOf(trace), generation, index, node, 'watch');
-}
-
-/**
- * From the commit of a write at a node until the node has told its watches.
- * @param events each change counts once for each watch
- */
-export function watchSpan(
-  entry: Envelope,
-  node: string,
-  events: number,
-  { startUs, endUs }: Pick<SpanFacts, 'startUs' | 'endUs'>,
-): Span {
-  const { trace, generation, index, revision = index } = entry;
-  const traceId = traceIdOf(trace);
-  return spanOf(nodeInstance(node), {
-    traceId,
-    spanId: watchSpanId(entry, node),
-    parentId: spanIdOf(traceId, generation, index, node, 'hop'),
-    name: 'chain.watch',
-    kind: SpanKind.PRODUCER,
-    startUs,
-    endUs,
-    attributes: { 'keychaindb.revision': revision, 'keychaindb.events': events },
-  });
+/** The id of a span of a write at one node. @param part hop, sync, watch, or the end of the span's name */
+export function partId(traceId: string, entry: Envelope, node: string, part: string): string {
+  return spanIdOf(traceId, entry.generation, entry.index, node, part);
 }
 
 function commitError({ cut, committed }: HopRecord): string {
@@ -118,82 +90,53 @@ function commitError({ cut, committed }: HopRecord): string {
 }
 
 /** One part of a write's stay at a node. */
-interface HopPart
-  extends Pick<SpanFacts, 'name' | 'startUs' | 'endUs' | 'error'>,
-    Partial<Pick<SpanFacts, 'kind' | 'attributes'>> {
-  /** The span's id is computed from this word. */
-  readonly idPart: string;
-}
+type HopPart = readonly [
+  name: string,
+  startUs: number,
+  endUs: number,
+  more?: Pick<SpanFacts, 'kind' | 'attributes' | 'error'>,
+];
 
 /** The parts that the block has reached. */
 function partsOf(hop: HopRecord, arrived: number): readonly HopPart[] {
   const { role, appended, writing, synced, forwarded, acked, committed, acknowledged } = hop;
-  const parts: HopPart[] = [
-    { idPart: 'inbox', name: 'chain.inbox', startUs: arrived, endUs: appended },
-  ];
+  const kind = SpanKind.PRODUCER;
+  const parts: HopPart[] = [['chain.inbox', arrived, appended]];
   if (synced > 0) {
-    parts.push({
-      idPart: 'sync',
-      name: 'rocksdb.write',
-      startUs: writing,
-      endUs: synced,
-      attributes: { 'db.system.name': 'rocksdb' },
-    });
+    parts.push(['rocksdb.write', writing, synced, { attributes: { 'db.system.name': 'rocksdb' } }]);
   }
   if (forwarded > 0) {
-    parts.push({
-      idPart: 'forward',
-      name: 'chain.forward',
-      kind: SpanKind.PRODUCER,
-      startUs: forwarded,
-      endUs: acked || committed || forwarded,
-      error: acked === 0 && committed === 0 ? 'the successor has not acknowledged it' : '',
-    });
+    const error = acked === 0 && committed === 0 ? 'the successor has not acknowledged it' : '';
+    parts.push(['chain.forward', forwarded, acked || committed || forwarded, { kind, error }]);
   }
   if (committed > 0 && (role === 'tail' || role === 'only')) {
-    parts.push({
-      idPart: 'commit',
-      name: 'chain.commit',
-      startUs: Math.max(synced, role === 'tail' ? acked : 0),
-      endUs: committed,
-    });
+    parts.push(['chain.commit', Math.max(synced, role === 'tail' ? acked : 0), committed]);
   }
-  if (acknowledged > 0) {
-    parts.push({
-      idPart: 'ack',
-      name: 'chain.ack',
-      kind: SpanKind.PRODUCER,
-      startUs: committed,
-      endUs: acknowledged,
-    });
-  }
+  if (acknowledged > 0) parts.push(['chain.ack', committed, acknowledged, { kind }]);
   return parts;
 }
 
-/** The group commit: a trace of its own, linked to the writes that it carried. */
-export function groupSpan(hop: HopRecord, links: readonly SpanLink[]): Span {
+/** The group commit: a trace of its own, linked to the syncs of the writes that it carried. */
+function groupSpan(hop: HopRecord, entries: readonly Envelope[]): Span {
+  const { generation = 0, index = 0 } = hop.end ?? {};
+  const traceId = traceIdNamed('group', hop.node, generation, index, hop.appended);
   return spanOf(nodeInstance(hop.node), {
-    traceId: groupTraceId(hop),
-    spanId: groupSpanId(hop),
-    parentId: '',
+    traceId,
+    spanId: spanIdOf(traceId, 'group'),
     name: 'chain.group_commit',
-    kind: SpanKind.INTERNAL,
     startUs: hop.writing || hop.appended,
     endUs: hop.synced || hop.appended,
     attributes: {
       ...placeAttributes(hop),
       'keychaindb.index.first': hop.first,
-      'keychaindb.index.last': hop.end?.index ?? 0,
+      'keychaindb.index.last': index,
       'keychaindb.batch.size': sizeOf(hop),
     },
-    links: links.slice(0, linksMax),
+    links: entries.slice(0, linksMax).map((entry) => {
+      const traceId = traceIdOf(entry.trace);
+      return { traceId, spanId: partId(traceId, entry, hop.node, 'sync') };
+    }),
   });
-}
-
-/** The span of a write's sync at a node, to which the group commit links. */
-export function syncLink(hop: HopRecord, entry: Envelope, options: WriteSpanOptions): SpanLink {
-  const traceId = traceOfEntry(entry, options);
-  return { traceId, spanId: spanIdOf(traceId, entry.generation, entry.index, hop.node, 'sync') };
 }
 
 /** The spans of a block: of each entry that is to be recorded, and of the group commit. */
@@ -203,27 +146,8 @@ export function blockSpans(
   options: WriteSpanOptions,
 ): readonly Span[] {
   const sampled = entries.filter((entry) => isSampled(entry.trace));
-  const links = sampled.slice(0, linksMax).map((entry) => syncLink(hop, entry, options));
-  return [
-    ...sampled.flatMap((entry) => writeSpans(hop, entry, options)),
-    ...(links.length > 0 && hop.synced > 0 ? [groupSpan(hop, links)] : []),
-  ];
-}
-
-const none: Attributes = {};
-
-function groupTraceId(hop: HopRecord): string {
-  return traceIdNamed(
-    'group',
-    hop.node,
-    hop.end?.generation ?? 0,
-    hop.end?.index ?? 0,
-    hop.appended,
-  );
-}
-
-function groupSpanId(hop: HopRecord): string {
-  return spanIdOf(groupTraceId(hop), 'group');
+  const spans = sampled.flatMap((entry) => writeSpans(hop, entry, options));
+  return sampled.length > 0 && hop.synced > 0 ? [...spans, groupSpan(hop, sampled)] : spans;
 }
 
 function sizeOf(hop: HopRecord): number {
@@ -243,27 +167,28 @@ function hopAttributes(hop: HopRecord, entry: Envelope, options: WriteSpanOption
 /** Attributes that are the same at every node are set only at the head. */
 function headAttributes(hop: HopRecord, entry: Envelope, options: WriteSpanOptions): Attributes {
   const { record } = ChainRecord.decode(entry.payload);
-  const { request } = entry;
   return {
     ...hopAttributes(hop, entry, options),
     'db.system.name': 'keychaindb',
     'db.operation.name': record?.$case ?? '',
     'keychaindb.generation': entry.generation,
-    ...(request === undefined
-      ? none
-      : { 'keychaindb.request.id': `${toHex(request.clientId)}:${request.seq}` }),
-    ...(options.contentBytes > 0 ? contentOf(record, options.contentBytes) : none),
+    ...requestAttributes(entry.request),
+    ...(options.contentBytes > 0 && contentOf(record, options.contentBytes)),
   };
+}
+
+export function requestAttributes(request: RequestId | undefined): Attributes {
+  return request ? { 'keychaindb.request.id': `${toHex(request.clientId)}:${request.seq}` } : {};
 }
 
 /** Keys and values, if the operator has switched them on. */
 function contentOf(record: LogRecord | undefined, bytes: number): Attributes {
   const writes = record === undefined ? [] : writesOf(record);
-  if (writes.length === 0) return none;
+  if (writes.length === 0) return {};
   const values = writes.flatMap(({ value }) => (value === undefined ? [] : textOf(value, bytes)));
   return {
     'keychaindb.key': keysText(writes, bytes),
-    ...(values.length === 0 ? none : { 'keychaindb.value': values.join(', ') }),
+    ...(values.length > 0 && { 'keychaindb.value': values.join(', ') }),
   };
 }
 

@@ -1,5 +1,6 @@
 import t from 'tap';
-import { Hops, type Passage, type Place } from '../../src/chain/telemetry/hops.js';
+import { Hops, type Place } from '../../src/chain/telemetry/hops.js';
+import { NodeMeter } from '../../src/chain/telemetry/meter.js';
 import { Envelope } from '../../src/gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../src/log/event-log.js';
 import { writeSpans } from '../../src/telemetry/write-spans.js';
@@ -20,8 +21,8 @@ function block(first: number, last: number, generation = 3): LogBlock {
 }
 
 function start(capacity = 8) {
-  const passed: Passage[] = [];
-  const hops = new Hops((passage) => passed.push(passage), capacity);
+  const passed: { slot: number; block: LogBlock | undefined; cut: boolean }[] = [];
+  const hops = new Hops((slot, block, cut) => passed.push({ slot, block, cut }), capacity);
   const add = (first: number, last: number, place: Place, now: number, kept = true): void =>
     hops.append(block(first, last), place, { arrived: now - 1, now }, kept, kept);
   return { hops, passed, add };
@@ -57,7 +58,10 @@ t.test(
       acknowledged: 1_019_000,
       cut: false,
     });
-    t.strictSame(hops.durations(0), { sync: 2, forward: 4, commit: 9, entries: 4 });
+    const meter = new NodeMeter();
+    hops.measure(0, meter);
+    const sums = [meter.syncs, meter.forwards, meter.commits, meter.batches].map(({ sum }) => sum);
+    t.strictSame(sums, [0.002, 0.004, 0.009, 4]);
   },
 );
 

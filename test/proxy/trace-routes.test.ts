@@ -1,6 +1,6 @@
 import t from 'tap';
-import { notedAmong } from '../../src/telemetry/noted-requests.js';
 import { type Span, SpanKind, spanOf } from '../../src/telemetry/span.js';
+import { notedAmong } from '../../src/telemetry/traces.js';
 import { ask, startFake } from './fake-gateway.js';
 
 t.test('a trace is found by its id, and by the revision of its write', async (t) => {

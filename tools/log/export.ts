@@ -7,7 +7,7 @@ import { type EntryId, type Envelope, HopRecord } from '../../src/gen/keychaindb
 import type { LogBlock } from '../../src/log/event-log.js';
 import { hopKey, hopPrefix } from '../../src/log/keys.js';
 import { jaegerJson } from '../../src/telemetry/jaeger-json.js';
-import { otlpJson } from '../../src/telemetry/otlp-json.js';
+import { otlpJson } from '../../src/telemetry/otlp.js';
 import type { Span } from '../../src/telemetry/span.js';
 import { writeNamed } from '../../src/telemetry/span-ids.js';
 import { type WriteSpanOptions, writeSpans } from '../../src/telemetry/write-spans.js';

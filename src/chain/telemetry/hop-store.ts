@@ -5,7 +5,7 @@ import type { EventLog } from '../../log/event-log.js';
 import { hopIndexOf, hopKey, hopPrefix } from '../../log/keys.js';
 
 /** Hop records that a node keeps on its disk. */
-export const hopRecordsMax = 16_384;
+const hopRecordsMax = 16_384;
 /** Milliseconds that a record may wait in memory, so that many records share one write. */
 const gatherMs = 1_000;
 

@@ -1,8 +1,9 @@
 import type { HopRecord } from '../../gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../log/event-log.js';
+import type { NodeMeter } from './meter.js';
 
 /** Blocks that a node remembers with the times of their passage. */
-export const hopsMax = 4_096;
+const hopsMax = 4_096;
 
 /** The place of a node in the chain while a block passes; made once for a view. */
 export interface Place {
@@ -14,13 +15,11 @@ export interface Place {
   readonly predecessor: string;
 }
 
-/** The end of a block's passage through this node: reported once for every block that came while this process ran. */
-export interface Passage {
-  readonly slot: number;
-  /** Kept if the trace of one of its entries is to be recorded. */
-  readonly block: LogBlock | undefined;
-  readonly cut: boolean;
-}
+/**
+ * Takes the end of a block's passage through this node, once for every block that came while this process ran.
+ * @param block set if the trace of one of its entries is to be recorded
+ */
+type Passed = (slot: number, block: LogBlock | undefined, cut: boolean) => void;
 
 const columns = 12;
 const [generation, first, last, arrived, appended, writing, synced] = [0, 1, 2, 3, 4, 5, 6];
@@ -37,21 +36,18 @@ export class Hops {
   readonly #blocks: (LogBlock | undefined)[];
   readonly #arrivals: (readonly number[] | undefined)[];
   readonly #capacity: number;
-  readonly #passed: (passage: Passage) => void;
+  readonly #passed: Passed;
   /** Blocks ever appended; block n stands in slot n mod capacity. */
   #count = 0;
-  #synced = 0;
-  #forwarded = 0;
-  #acked = 0;
-  #committed = 0;
-  #acknowledged = 0;
+  /** By the column of a stage: the number of the next block that passes it. */
+  #next: number[] = new Array(columns).fill(0);
   /** The blocks before this number are over. */
   #over = 0;
   #isHead = false;
   #syncedAt = Number.NEGATIVE_INFINITY;
 
   /** @param passed called when a block is committed and, if there is a predecessor, acknowledged */
-  constructor(passed: (passage: Passage) => void, capacity = hopsMax) {
+  constructor(passed: Passed, capacity = hopsMax) {
     this.#numbers = new Float64Array(columns * capacity);
     this.#places = new Array<Place | undefined>(capacity).fill(undefined);
     this.#blocks = new Array<LogBlock | undefined>(capacity).fill(undefined);
@@ -88,81 +84,64 @@ export class Hops {
     this.#places[slot] = place;
     this.#blocks[slot] = isKept ? block : undefined;
     this.#arrivals[slot] = arrivals;
-    // If the next block of a stage was overwritten, the stage goes on with the oldest block that is left.
-    const oldest = this.#oldest;
-    this.#synced = Math.max(this.#synced, oldest);
-    this.#forwarded = Math.max(this.#forwarded, oldest);
-    this.#acked = Math.max(this.#acked, oldest);
-    this.#committed = Math.max(this.#committed, oldest);
-    this.#acknowledged = Math.max(this.#acknowledged, oldest);
   }
 
   /** Everything through the index is on the disk: one batch, begun when the batch before it ended or later. */
   sync(through: number, now: number): void {
-    let begun = Number.NaN;
-    while (this.#stands(this.#synced, through)) {
-      const at = this.#at(this.#synced);
-      if (Number.isNaN(begun))
-        begun = Math.max(this.#numbers[at + appended] ?? now, this.#syncedAt);
-      this.#numbers[at + writing] = Math.max(begun, this.#numbers[at + appended] ?? begun);
-      this.#numbers[at + synced] = now;
-      this.#synced += 1;
+    const from = this.#nextAt(synced);
+    const begun = Math.max(this.#get(from, appended), this.#syncedAt);
+    for (let n = from, end = this.#pass(synced, through, now); n < end; n += 1) {
+      this.#numbers[this.#at(n) + writing] = Math.max(begun, this.#get(n, appended));
     }
     this.#syncedAt = now;
   }
 
   /** Sent to the successor. After a new link a block may be sent again: the first time counts. */
   forward(through: number, now: number): void {
-    this.#forwarded = this.#pass(this.#forwarded, forwarded, through, now);
+    this.#pass(forwarded, through, now);
   }
 
   /** Synced at the successor. */
   ack(through: number, now: number): void {
-    this.#acked = this.#pass(this.#acked, acked, through, now);
+    this.#pass(acked, through, now);
   }
 
   commit(through: number, now: number): void {
-    const before = this.#committed;
-    this.#committed = this.#pass(before, committed, through, now);
-    for (let n = before; n < this.#committed; n += 1) {
+    const from = this.#nextAt(committed);
+    const end = this.#pass(committed, through, now);
+    for (let n = from; n < end; n += 1) {
       const role = this.#places[n % this.#capacity]?.role;
       // A later successor only catches up: its times don't belong to the passage of these blocks.
       if (role === 'tail' || role === 'only') {
-        this.#forwarded = Math.max(this.#forwarded, n + 1);
-        this.#acked = Math.max(this.#acked, n + 1);
+        this.#next[forwarded] = Math.max(this.#nextAt(forwarded), n + 1);
+        this.#next[acked] = Math.max(this.#nextAt(acked), n + 1);
       }
     }
-    if (this.#isHead) this.#endThrough(this.#committed);
+    if (this.#isHead) this.#endThrough(end);
   }
 
   /** The predecessor was told of the commit; only committed blocks count. */
   acknowledge(through: number, now: number): void {
-    const last = this.#last(this.#committed - 1) ?? 0;
-    this.#acknowledged = this.#pass(this.#acknowledged, acknowledged, Math.min(through, last), now);
-    this.#endThrough(this.#acknowledged);
+    this.#endThrough(this.#pass(acknowledged, through, now, this.#nextAt(committed)));
   }
 
   /** A view is active. The head has no predecessor to tell, so its blocks are over once they are committed. */
   stand(isHead: boolean): void {
     this.#isHead = isHead;
-    if (isHead) this.#endThrough(this.#committed);
+    if (isHead) this.#endThrough(this.#nextAt(committed));
   }
 
   /** The blocks after the index have left the log. */
   cut(after: number): void {
-    while (this.#count > this.#oldest && (this.#last(this.#count - 1) ?? 0) > after) {
+    const next = this.#next.map((_, stage) => this.#nextAt(stage));
+    while (this.#count > this.#oldest && this.#get(this.#count - 1, last) > after) {
       this.#count -= 1;
       // A snapshot also cuts blocks that are over, and have been reported.
       if (this.#count >= this.#over) this.#end(this.#count, true);
       this.#numbers[this.#at(this.#count) + last] = Number.NaN;
     }
-    const { length } = this;
-    this.#synced = Math.min(this.#synced, length);
-    this.#forwarded = Math.min(this.#forwarded, length);
-    this.#acked = Math.min(this.#acked, length);
-    this.#committed = Math.min(this.#committed, length);
-    this.#acknowledged = Math.min(this.#acknowledged, length);
-    this.#over = Math.min(this.#over, length);
+    this.#next = next.map((n) => Math.min(n, this.#count));
+    this.#over = Math.min(this.#over, this.#count);
   }
 
   /** The incarnation ends: reports the remaining blocks as they stand. */
@@ -181,52 +160,39 @@ export class Hops {
     let high = this.#count;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if ((this.#last(middle) ?? 0) < id.index) low = middle + 1;
+      if (this.#get(middle, last) < id.index) low = middle + 1;
       else high = middle;
     }
     if (low >= this.#count) return undefined;
-    const at = this.#at(low);
     const isIt =
-      (id.generation === 0 || this.#numbers[at + generation] === id.generation) &&
-      (this.#numbers[at + first] ?? 0) <= id.index;
+      (id.generation === 0 || this.#get(low, generation) === id.generation) &&
+      this.#get(low, first) <= id.index;
     return isIt ? low % this.#capacity : undefined;
   }
 
   /** The slots of blocks that have an entry with an unsampled trace, newest first. */
   *tracedSlots(): Iterable<number> {
     for (let n = this.#count - 1; n >= this.#oldest; n -= 1) {
-      if (this.#numbers[this.#at(n) + traced] === 1) yield n % this.#capacity;
+      if (this.#get(n, traced) === 1) yield n % this.#capacity;
     }
   }
 
-  /** Milliseconds of the stages, NaN for a stage that the block didn't pass, and the number of entries. */
-  durations(slot: number): {
-    readonly sync: number;
-    readonly forward: number;
-    readonly commit: number;
-    readonly entries: number;
-  } {
-    const at = slot * columns;
-    const number = (column: number): number => this.#numbers[at + column] ?? Number.NaN;
-    return {
-      sync: number(synced) - number(writing),
-      forward: number(acked) - number(forwarded),
-      commit: number(committed) - number(arrived),
-      entries: number(last) - number(first) + 1,
-    };
+  /** Counts the times of the stages. A stage that the block didn't pass is NaN, which a histogram ignores. */
+  measure(slot: number, meter: NodeMeter): void {
+    meter.syncs.observe((this.#get(slot, synced) - this.#get(slot, writing)) / 1_000);
+    meter.forwards.observe((this.#get(slot, acked) - this.#get(slot, forwarded)) / 1_000);
+    meter.commits.observe((this.#get(slot, committed) - this.#get(slot, arrived)) / 1_000);
+    meter.batches.observe(this.#get(slot, last) - this.#get(slot, first) + 1);
   }
 
   /** @param originMs milliseconds since 1970 at which the monotonic clock was 0 */
   record(slot: number, node: string, originMs: number, cut = false): HopRecord {
-    const at = slot * columns;
-    const micros = (column: number): number => microsOf(this.#numbers[at + column], originMs);
+    const microsOf = (ms: number): number => (Number.isNaN(ms) ? 0 : (ms + originMs) * 1_000);
+    const micros = (column: number): number => microsOf(this.#get(slot, column));
     const place = this.#places[slot];
     return {
-      end: {
-        generation: this.#numbers[at + generation] ?? 0,
-        index: this.#numbers[at + last] ?? 0,
-      },
-      first: this.#numbers[at + first] ?? 0,
+      end: { generation: this.#get(slot, generation), index: this.#get(slot, last) },
+      first: this.#get(slot, first),
       node,
       epoch: place?.epoch ?? 0,
       position: place?.position ?? 0,
@@ -240,7 +206,7 @@ export class Hops {
       acked: micros(acked),
       committed: micros(committed),
       acknowledged: micros(acknowledged),
-      arrivals: (this.#arrivals[slot] ?? []).map((ms) => microsOf(ms, originMs)),
+      arrivals: (this.#arrivals[slot] ?? []).map(microsOf),
       cut,
     };
   }
@@ -253,20 +219,21 @@ export class Hops {
     return (n % this.#capacity) * columns;
   }
 
-  #last(n: number): number | undefined {
-    return this.#numbers[this.#at(n) + last];
+  #get(n: number, column: number): number {
+    return this.#numbers[this.#at(n) + column] ?? Number.NaN;
   }
 
-  #stands(n: number, through: number): boolean {
-    return n < this.#count && (this.#last(n) ?? 0) <= through;
+  /** If the next block of a stage was overwritten, the stage goes on with the oldest block that is left. */
+  #nextAt(stage: number): number {
+    return Math.max(this.#next[stage] ?? 0, this.#oldest);
   }
 
-  #pass(from: number, column: number, through: number, now: number): number {
-    let n = from;
-    while (this.#stands(n, through)) {
-      this.#numbers[this.#at(n) + column] = now;
-      n += 1;
-    }
+  /** The blocks through an index, and before the number `end`, pass a stage. Returns the number of the next block. */
+  #pass(stage: number, through: number, now: number, end = this.#count): number {
+    let n = this.#nextAt(stage);
+    for (; n < end && this.#get(n, last) <= through; n += 1)
+      this.#numbers[this.#at(n) + stage] = now;
+    this.#next[stage] = n;
     return n;
   }
 
@@ -278,11 +245,7 @@ export class Hops {
     const slot = n % this.#capacity;
     const block = this.#blocks[slot];
     this.#blocks[slot] = undefined;
-    this.#passed({ slot, block, cut });
+    this.#passed(slot, block, cut);
     this.#arrivals[slot] = undefined;
   }
-}
-
-function microsOf(ms: number | undefined, originMs: number): number {
-  return ms === undefined || Number.isNaN(ms) ? 0 : (ms + originMs) * 1_000;
 }

@@ -16,17 +16,4 @@ export class NodeMeter {
   incarnations = 0;
   /** The recent times at which the process stood still (../vitals.ts). */
   readonly pauses: Peak[] = [];
-
-  /** A block has passed this node. Milliseconds; NaN for a stage that it didn't pass. */
-  passed(times: {
-    readonly sync: number;
-    readonly forward: number;
-    readonly commit: number;
-    readonly entries: number;
-  }): void {
-    this.syncs.observe(times.sync / 1_000);
-    this.forwards.observe(times.forward / 1_000);
-    this.commits.observe(times.commit / 1_000);
-    this.batches.observe(times.entries);
-  }
 }

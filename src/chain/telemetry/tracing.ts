@@ -5,23 +5,22 @@ import { revisionIn } from '../../data/lookup.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { OperationResult } from '../../gen/keychaindb/v1/kv.js';
 import type { EntryId, Envelope, HopRecord, RequestId } from '../../gen/keychaindb/v1/log.js';
-import type { EventLog } from '../../log/event-log.js';
+import type { EventLog, LogBlock } from '../../log/event-log.js';
 import {
-  type Attributes,
   placeAttributes,
   type Span,
+  type SpanFacts,
   SpanKind,
   type SpanSink,
   spanOf,
 } from '../../telemetry/span.js';
 import { spanIdOf, writeNamed } from '../../telemetry/span-ids.js';
-import { activationSpan } from '../../telemetry/view-spans.js';
+import { changeSpanOf } from '../../telemetry/view-spans.js';
 import {
   blockSpans,
   nodeInstance,
+  partId,
   type WriteSpanOptions,
-  watchSpan,
-  watchSpanId,
   writeSpans,
 } from '../../telemetry/write-spans.js';
 import { contextOf, isSampled, parentIdOf, traceIdOf } from '../../wire/trace-context.js';
@@ -39,7 +38,7 @@ import {
 import type { Answered } from '../requests/pending-operations.js';
 import { entryOfRevision } from '../store/entry-of-revision.js';
 import { HopStore } from './hop-store.js';
-import type { Hops, Passage, Place } from './hops.js';
+import type { Hops, Place } from './hops.js';
 import type { NodeMeter } from './meter.js';
 
 /** The receivers of a node's measurements; only the meter is set if nothing is recorded. */
@@ -119,14 +118,16 @@ export class NodeTracing {
   }
 
   #activated(view: View, place: Place, name: string, from: number, to: number): void {
-    const own = nodeInstance(this.#state.self.id);
-    const [fromUs, toUs] = [this.#micros(from), this.#micros(to)];
-    this.#telemetry.sink?.record(activationSpan(own, view, name, fromUs, toUs, place));
+    const { traceId, spanId: parentId } = changeSpanOf(view);
+    const spanId = spanIdOf(traceId, this.#state.self.id, name);
+    const attributes = { 'keychaindb.chain.id': view.chainId, ...placeAttributes(place) };
+    const [startUs, endUs] = [this.#micros(from), this.#micros(to)];
+    this.#span({ traceId, spanId, parentId, name, startUs, endUs, attributes });
   }
 
   /** A block is over. */
-  passed({ slot, block, cut }: Passage): void {
-    this.#telemetry.meter.passed(this.#hops.durations(slot));
+  passed(slot: number, block: LogBlock | undefined, cut: boolean): void {
+    this.#hops.measure(slot, this.#telemetry.meter);
     if (block === undefined || this.#closed) return;
     const { entries } = block;
     this.#over.push({ hop: this.#record(slot, cut), entries });
@@ -137,19 +138,29 @@ export class NodeTracing {
   contextOf(entry: Envelope): Uint8Array | undefined {
     const { trace } = entry;
     if (!isSampled(trace) || !this.isOn) return undefined;
-    return contextOf(traceIdOf(trace), watchSpanId(entry, this.#state.self.id), true);
+    const traceId = traceIdOf(trace);
+    return contextOf(traceId, partId(traceId, entry, this.#state.self.id, 'watch'), true);
   }
 
-  /** Watches were told of an entry that is recorded. */
+  /** Watches were told of an entry that is recorded. @param events each change counts once for each watch */
   told(entry: Envelope, events: number): void {
     const endUs = this.#micros(this.#clock.monotonic());
     const slot = this.#hops.find(entry);
     const committed = slot === undefined ? 0 : this.#record(slot, false).committed;
-    const span = watchSpan(entry, this.#state.self.id, events, {
+    const traceId = traceIdOf(entry.trace);
+    this.#span({
+      traceId,
+      spanId: partId(traceId, entry, this.#state.self.id, 'watch'),
+      parentId: partId(traceId, entry, this.#state.self.id, 'hop'),
+      name: 'chain.watch',
+      kind: SpanKind.PRODUCER,
       startUs: committed || endUs,
       endUs,
+      attributes: {
+        'keychaindb.revision': entry.revision ?? entry.index,
+        'keychaindb.events': events,
+      },
     });
-    this.#telemetry.sink?.record(span);
   }
 
   /** A request was answered here. */
@@ -157,17 +168,10 @@ export class NodeTracing {
     const { operation, trace, beganAt } = answered;
     const now = this.#clock.monotonic();
     const reason = result?.$case === 'error' ? result.value.reason : '';
-    this.#telemetry.meter.requests.observe(
-      operation.verb,
-      reasonStatus(reason),
-      reason,
-      now - beganAt,
-    );
-    const { sink } = this.#telemetry;
-    if (sink === undefined || !isSampled(trace)) return;
-    if (operation.isRead) this.#read(sink, answered, result, now, reason);
-    else if (reason !== '')
-      sink.record(this.#served(answered, 'chain.refuse', now, { error: reason }));
+    const { requests } = this.#telemetry.meter;
+    requests.observe(operation.verb, reasonStatus(reason), reason, now - beganAt);
+    const hasEntry = !operation.isRead && reason === '';
+    if (isSampled(trace) && this.isOn && !hasEntry) this.#served(answered, result, reason, now);
   }
 
   /** The spans of a trace that this node still remembers, also of writes that were not sampled. */
@@ -251,54 +255,21 @@ export class NodeTracing {
     }
   }
 
-  #read(
-    sink: SpanSink,
+  /** The spans of a request that made no entry here: a read, or a write that was refused. */
+  #served(
     answered: Answered,
     result: OperationResult['result'],
-    now: number,
     reason: string,
-  ): void {
-    const { trace, handedAt, tailAt } = answered;
-    const revision = result?.$case === 'error' ? 0 : revisionIn(result?.value);
-    const served = this.#served(answered, 'chain.read', now, {
-      attributes: {
-        'db.system.name': 'keychaindb',
-        'keychaindb.asked_tail': tailAt > 0,
-        'keychaindb.revision': revision,
-        'keychaindb.watermark': this.#state.ledger.watermark.index,
-      },
-      error: reason === 'KEY_NOT_FOUND' ? '' : reason,
-    });
-    sink.record(served);
-    if (tailAt === 0) return;
-    const { traceId, instance } = served;
-    sink.record(
-      spanOf(served, {
-        traceId,
-        spanId: spanIdOf(traceId, parentIdOf(trace), instance, 'tail'),
-        parentId: served.spanId,
-        name: 'chain.tail_query',
-        kind: SpanKind.CLIENT,
-        startUs: this.#micros(handedAt),
-        endUs: this.#micros(tailAt),
-        attributes: { 'keychaindb.tail': servingOf(this.#state.active ?? noView).at(-1)?.id ?? '' },
-      }),
-    );
-  }
-
-  /** The span of a request that made no entry here. */
-  #served(
-    { trace, beganAt, operation }: Answered,
-    name: string,
     now: number,
-    { attributes = {}, error }: { readonly attributes?: Attributes; readonly error: string },
-  ): Span {
-    const traceId = traceIdOf(trace);
-    const own = nodeInstance(this.#state.self.id);
-    const parentId = parentIdOf(trace);
-    return spanOf(own, {
+  ): void {
+    const { operation, trace, beganAt, handedAt, tailAt } = answered;
+    const { self, chainId, ledger, active } = this.#state;
+    const [traceId, parentId] = [traceIdOf(trace), parentIdOf(trace)];
+    const name = operation.isRead ? 'chain.read' : 'chain.refuse';
+    const spanId = spanIdOf(traceId, parentId, self.id, name);
+    this.#span({
       traceId,
-      spanId: spanIdOf(traceId, parentId, own.instance, name),
+      spanId,
       parentId,
       name,
       kind: SpanKind.SERVER,
@@ -306,12 +277,32 @@ export class NodeTracing {
       endUs: this.#micros(now),
       attributes: {
         'db.operation.name': operation.verb,
-        'keychaindb.chain.id': this.#state.chainId,
-        ...attributes,
-        ...(this.#place === undefined ? {} : placeAttributes(this.#place)),
+        'keychaindb.chain.id': chainId,
+        ...(operation.isRead && {
+          'db.system.name': 'keychaindb',
+          'keychaindb.asked_tail': tailAt > 0,
+          'keychaindb.revision': result?.$case === 'error' ? 0 : revisionIn(result?.value),
+          'keychaindb.watermark': ledger.watermark.index,
+        }),
+        ...(this.#place && placeAttributes(this.#place)),
       },
-      error,
+      error: operation.isRead && reason === 'KEY_NOT_FOUND' ? '' : reason,
     });
+    if (!operation.isRead || tailAt === 0) return;
+    this.#span({
+      traceId,
+      spanId: spanIdOf(traceId, parentId, self.id, 'tail'),
+      parentId: spanId,
+      name: 'chain.tail_query',
+      kind: SpanKind.CLIENT,
+      startUs: this.#micros(handedAt),
+      endUs: this.#micros(tailAt),
+      attributes: { 'keychaindb.tail': (active && servingOf(active).at(-1)?.id) ?? '' },
+    });
+  }
+
+  #span(facts: SpanFacts): void {
+    this.#telemetry.sink?.record(spanOf(nodeInstance(this.#state.self.id), facts));
   }
 
   #record(slot: number, cut: boolean): HopRecord {
@@ -330,8 +321,6 @@ export class NodeTracing {
     };
   }
 }
-
-const noView = { members: [] };
 
 /** Where a process stands in a view. */
 export function placeIn(view: View, self: Name): Place {

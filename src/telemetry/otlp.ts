@@ -1,10 +1,10 @@
 import type { tracing } from '@opentelemetry/sdk-node';
 import type { Instance, Span } from './span.js';
 
-export type ReadableSpan = tracing.ReadableSpan;
+type ReadableSpan = tracing.ReadableSpan;
 
 /** The process that recorded a span, as an OpenTelemetry resource. */
-export function resourceOf({ service, instance }: Instance, version: string) {
+function resourceOf({ service, instance }: Instance, version: string) {
   return {
     'service.name': service,
     'service.instance.id': instance,
@@ -13,14 +13,28 @@ export function resourceOf({ service, instance }: Instance, version: string) {
   };
 }
 
-/** @param scope the program that made the span */
-export function endedSpan(
-  span: Span,
-  resource: ReadableSpan['resource'],
-  scope: ReadableSpan['instrumentationScope'],
-): ReadableSpan {
-  // `parentSpanContext` is undefined at a root, as in the SDK's own spans.
-  return new EndedSpan(span, resource, scope) as ReadableSpan;
+/** Loads the SDK. Returns a function that gives one of our spans the form of the SDK. @param version of this program */
+export async function spanConverter(
+  version: string,
+): Promise<(span: Span, own: Instance) => ReadableSpan> {
+  const { resources } = await import('@opentelemetry/sdk-node');
+  const scope = { name: 'keychaindb', version };
+  const known = new Map<string, ReadableSpan['resource']>();
+  return (span, own) => {
+    const name = `${own.service}/${own.instance}`;
+    const resource = known.get(name) ?? resources.resourceFromAttributes(resourceOf(own, version));
+    known.set(name, resource);
+    // `parentSpanContext` is undefined at a root, as in the SDK's own spans.
+    return new EndedSpan(span, resource, scope) as ReadableSpan;
+  };
+}
+
+/** One ExportTraceServiceRequest in OTLP's JSON encoding, as a collector takes it at /v1/traces. */
+export async function otlpJson(spans: readonly Span[], version: string): Promise<string> {
+  const { JsonTraceSerializer } = await import('@opentelemetry/otlp-transformer');
+  const convert = await spanConverter(version);
+  const bytes = JsonTraceSerializer.serializeRequest(spans.map((span) => convert(span, span)));
+  return `${new TextDecoder().decode(bytes)}\n`;
 }
 
 /**
