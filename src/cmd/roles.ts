@@ -1,6 +1,9 @@
-import { dialedHere } from '../base/address.js';
+import { dialedHere, isWildcard } from '../base/address.js';
 import { KeychainError } from '../base/errors.js';
 import { exitCodes } from '../base/exit-codes.js';
+import { comparePaceDefault } from '../chain/protocol/comparison.js';
+import { indexBytesOfVersion } from '../chain/store/limits.js';
+import type { OperationLimits } from '../data/limits.js';
 import type {
   CoordinatorConfig,
   NodeConfig,
@@ -12,25 +15,15 @@ import type { ClientWorkers, Host, WorkersPlan } from '../server/host.js';
 import { roleDirectories } from '../server/place.js';
 import { startServer } from '../server/server.js';
 import type { ProtocolVersion } from '../wire/protocol-version.js';
-import { checkOpenAddress } from './flags/open-address.js';
-import {
-  compactionOf,
-  comparePaceOf,
-  dialableAddress,
-  limitsOf,
-  timingOf,
-} from './flags/options.js';
-import type {
-  CoordinatorFlags,
-  NodeFlags,
-  ProxyFlags,
-  ServerFlags,
-  WorkerPlan,
-} from './flags/role-flags.js';
+import type { FlagsOf } from './flags/command.js';
+import type { CoordinatorFlags, NodeFlags, ProxyFlags, ServerFlags } from './flags/role-flags.js';
+import { type limitFlags, quarterOfMemory, timingOf } from './flags/role-flags.js';
+import { checkOpenAddress } from './flags/tls-flags.js';
 import { directories, warnIfReadable } from './host/directories.js';
 import { type HostOptions, realHost } from './host/host.js';
 import { announce, untilStopped } from './terminal/process.js';
 import type { WorkerLink } from './workers/worker-link.js';
+import type { WorkerPlan } from './workers/worker-messages.js';
 import { Workers } from './workers/workers.js';
 
 /* The commands that run roles: each turns its flags into a configuration, and serves until a signal comes. */
@@ -158,15 +151,27 @@ function coordinatorOf(flags: CoordinatorFlags): CoordinatorConfig {
 }
 
 function nodeOf(flags: Omit<NodeFlags, 'coordinators'>): NodeConfig {
-  const { dataDir, join, spare = false, zone, objectCacheBytes, authTokenTtl } = flags;
+  const { dataDir, join, spare, zone, objectCacheBytes, authTokenTtl, historyAge } = flags;
+  const quotaBytes = flags.quotaBytes ?? flags.quotaBackendBytes ?? 0;
+  const bounds = {
+    bytesMax: flags.logBytesMax,
+    entriesMax: flags.logEntriesMax,
+    versionsMax: Math.floor(quarterOfMemory() / indexBytesOfVersion),
+    ...(historyAge !== undefined && { historyAgeMs: historyAge }),
+    ...(quotaBytes > 0 && { quotaBytes }),
+  };
   return {
     dataDir,
     join,
     spare,
-    ...(zone !== undefined && { zone }),
+    zone,
     limits: limitsOf(flags),
-    compaction: compactionOf(flags),
-    compare: comparePaceOf(flags),
+    compaction: { bounds, share: flags.compactionShare },
+    compare: {
+      ...comparePaceDefault,
+      intervalMs: flags.compareInterval,
+      share: flags.compareShare,
+    },
     objectCacheBytes,
     ...(authTokenTtl !== undefined && { tokenTtlMs: authTokenTtl }),
   };
@@ -175,11 +180,29 @@ function nodeOf(flags: Omit<NodeFlags, 'coordinators'>): NodeConfig {
 function proxyOf(flags: Omit<ProxyFlags, 'coordinators'>): ProxyConfig {
   const { listen, http, cors = [], hostWhitelist = [] } = flags;
   const pages = { origins: cors, hosts: hostWhitelist };
-  return {
-    listen,
-    http,
-    limits: limitsOf(flags),
-    pages,
-    progressNotifyMs: flags.watchProgressNotifyInterval,
-  };
+  const progressNotifyMs = flags.watchProgressNotifyInterval;
+  return { listen, http, limits: limitsOf(flags), pages, progressNotifyMs };
+}
+
+function limitsOf(flags: FlagsOf<typeof limitFlags>): OperationLimits {
+  const { keyBytesMax, valueBytesMax, maxTxnOps } = flags;
+  return { keyBytesMax, valueBytesMax, txnOperationsMax: maxTxnOps };
+}
+
+/**
+ * The address that others dial: as advertised, otherwise the one that this process listens on. Throws KeychainError
+ * BAD_REQUEST if nobody can dial it.
+ */
+function dialableAddress(flags: {
+  readonly listen: string;
+  readonly advertise?: string | undefined;
+}): string {
+  const { listen, advertise } = flags;
+  const address = advertise ?? listen;
+  if (!isWildcard(address)) return address;
+  const message =
+    advertise === undefined
+      ? `--listen ${listen} needs --advertise HOST:PORT, the address that others dial`
+      : `${advertise} is no address that others can dial: name another one in its place`;
+  throw new KeychainError('BAD_REQUEST', message, { flag: '--advertise' });
 }

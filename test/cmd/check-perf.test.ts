@@ -1,6 +1,5 @@
 import t from 'tap';
-import { checkPerf, type PerfFlags } from '../../src/cmd/verbs/check-perf.js';
-import { judged, perfLoads, WriteTimes } from '../../src/cmd/verbs/perf.js';
+import { checkPerf, judged, perfLoads, WriteTimes } from '../../src/cmd/verbs/check-perf.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 
 function timesOf(milliseconds: readonly number[], failed = 0): WriteTimes {
@@ -55,17 +54,11 @@ t.test('a cluster is checked, told of, and left as it was', async (t) => {
   t.teardown(() => lab.stop());
   const client = lab.client();
   await client.put('mine/kept', 'before');
-  const flags: PerfFlags = {
-    endpoints: lab.of('proxy').map(({ grpc }) => grpc),
-    timeout: 5_000,
-    output: 'json',
-    prefix: 'mine/',
-    load: 'tiny',
-  };
+  const flags = { output: 'json', prefix: 'mine/', load: 'tiny' };
   const run = async (perSecond: number): Promise<{ code: number; text: string }> => {
     const shown: string[] = [];
-    const loads = { tiny: { perSecond, clients: 4, seconds: 0.2 } };
-    const code = await checkPerf(flags, loads, (text) => shown.push(text));
+    const load = { perSecond, clients: 4, seconds: 0.2 };
+    const code = await checkPerf(client, flags, load, (text) => shown.push(text));
     return { code, text: shown.join('') };
   };
   const { code, text } = await run(50);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { applyConfigFile } from '../../src/cmd/flags/config-file.js';
-import { type TimingFlags, timingOf } from '../../src/cmd/flags/options.js';
+import { type TimingFlags, timingOf } from '../../src/cmd/flags/role-flags.js';
 import { program } from '../../src/cmd/program.js';
 import { refusal } from '../support/refusal.js';
 

@@ -7,7 +7,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { groupFlags } from '../../src/cmd/demo/group.js';
-import { type DemoFlags, plan } from '../../src/cmd/demo/plan.js';
+import { plan } from '../../src/cmd/demo/plan.js';
+import type { DemoFlags } from '../../src/cmd/flags/role-flags.js';
 import { program } from '../../src/cmd/program.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
 

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { missingCluster, type Surroundings } from '../../src/cmd/verbs/missing-cluster.js';
+import { missingCluster, type Surroundings } from '../../src/cmd/verbs/client-command.js';
 import type { ProbeAnswer } from '../../src/wire/probe.js';
 
 function around(

@@ -1,6 +1,6 @@
 import t from 'tap';
-import { checkOpenAddress } from '../../src/cmd/flags/open-address.js';
 import type { TlsFlags } from '../../src/cmd/flags/tls-flags.js';
+import { checkOpenAddress } from '../../src/cmd/flags/tls-flags.js';
 import type { Logger } from '../../src/telemetry/log.js';
 
 /** `served`, `warned`, or the error. */

@@ -8,10 +8,10 @@ import {
   millisecondsOf,
   size,
   switchValue,
-} from '../../src/cmd/flags/options.js';
+} from '../../src/cmd/flags/parsers.js';
 import { tlsFilesOf } from '../../src/cmd/flags/tls-flags.js';
 import { program } from '../../src/cmd/program.js';
-import { clientTls } from '../../src/cmd/verbs/untrusted-cluster.js';
+import { clientTls } from '../../src/cmd/verbs/client-command.js';
 
 /* fast-check prints the seed of a failure. */
 

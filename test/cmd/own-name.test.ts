@@ -1,5 +1,5 @@
 import t from 'tap';
-import { isOnPath } from '../../src/cmd/terminal/own-name.js';
+import { isOnPath } from '../../src/cmd/terminal/local-processes.js';
 
 t.test('a hint names the bare command only if the next shell finds that command', async (t) => {
   const path = '/app/node_modules/.bin:/usr/local/bin';

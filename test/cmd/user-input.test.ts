@@ -7,7 +7,7 @@ import t from 'tap';
 import { progressText } from '../../src/base/progress.js';
 import { textFor } from '../../src/base/terminal-text.js';
 import { connect } from '../../src/client/client.js';
-import { passwordFrom } from '../../src/cmd/terminal/password.js';
+import { passwordFrom } from '../../src/cmd/terminal/input.js';
 import { leaseId } from '../../src/cmd/verbs/lease-verbs.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { filled } from '../../tools/log/text.js';

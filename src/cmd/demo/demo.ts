@@ -16,14 +16,15 @@ import {
 import { Connections, dialServerStream } from '../../net/dial/connections.js';
 import { clientConnector } from '../../net/tls/secure-connector.js';
 import { isReplica } from '../../proxy/participants.js';
-import { ownName } from '../terminal/own-name.js';
+import type { DemoFlags } from '../flags/role-flags.js';
+import { ownName } from '../terminal/local-processes.js';
+import { table } from '../terminal/output.js';
 import { type ReadyNotice, untilStopped } from '../terminal/process.js';
-import { table } from '../terminal/table.js';
 import { adoptFolders } from './folders.js';
 import { type Jaeger, startJaeger } from './jaeger.js';
 import { lastWords } from './last-words.js';
 import { endAll, refuseHeld, startedByHand } from './leftovers.js';
-import { type DemoFlags, type DemoProcess, freePorts, hasServers, plan } from './plan.js';
+import { type DemoProcess, freePorts, hasServers, plan } from './plan.js';
 import { ask, type DemoTls, isReady, makeDemoCerts } from './tls.js';
 import { addDemoUsers, readerOf } from './users.js';
 
@@ -56,7 +57,7 @@ export async function runDemo(flags: DemoFlags): Promise<void> {
       await writeClusterFile(dir, planned);
       const link = jaeger === undefined ? '' : await firstTrace(planned, jaeger, tls);
       if (flags.json) process.stdout.write(`${JSON.stringify(clusterJson(planned))}\n`);
-      else process.stdout.write(welcome(planned, tls, flags.users));
+      else process.stdout.write(welcome(planned, tls, flags.users === true));
       if (link !== '') say(`The first write, hop by hop: ${link}`);
       await stopped;
     }

@@ -1,51 +1,21 @@
 import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { Command } from 'commander';
+import type { FlagTable } from '../flags/command.js';
+import { optionsOf } from '../flags/command.js';
+import type { DemoFlags } from '../flags/role-flags.js';
 import {
-  addCacheFlags,
-  addCompactionFlags,
-  addLimitFlags,
-  addTimingFlags,
-  addWorkersFlag,
-  type CacheFlags,
-  type CompactionFlags,
-  type LimitFlags,
-  type TimingFlags,
-} from '../flags/options.js';
-import { type TelemetryFlags, telemetryArgs } from '../flags/telemetry-flags.js';
+  cacheFlags,
+  compactionFlags,
+  limitFlags,
+  telemetryFlags,
+  timingFlags,
+  workersFlags,
+} from '../flags/role-flags.js';
 import { groupFlags } from './group.js';
 import { tlsArgs } from './tls.js';
 
 /* The processes of a demo, their addresses, and the command line of each. */
-
-export interface DemoFlags
-  extends TimingFlags,
-    LimitFlags,
-    CacheFlags,
-    CompactionFlags,
-    TelemetryFlags {
-  readonly servers: number;
-  /** If one of these is given, the demo runs separate processes for the roles instead of servers. */
-  readonly coordinators?: number;
-  readonly nodes?: number;
-  readonly proxies?: number;
-  /** Of each server or proxy. */
-  readonly workers?: number;
-  readonly dataDir: string;
-  /** For HTTP alone, beside `grpcPort`, which serves both. */
-  readonly httpPort?: number;
-  readonly grpcPort: number;
-  readonly basePort: number;
-  /** Milliseconds without progress after which a start has failed. */
-  readonly startTimeout: number;
-  readonly json: boolean;
-  readonly jaeger: boolean;
-  /** With TLS, and certificates that the demo makes. */
-  readonly secure: boolean;
-  /** A secure demo needs users. */
-  readonly users: boolean;
-}
 
 /** One process of the demo, as it stands in cluster.json. */
 export interface DemoProcess {
@@ -178,26 +148,27 @@ function listenArgs({ grpc, http }: Pick<DemoProcess, 'grpc' | 'http'>): readonl
   return ['--listen', grpc, ...(http === grpc ? [] : ['--http', http])];
 }
 
-const ofNodes = [addTimingFlags, addLimitFlags, addCompactionFlags, addCacheFlags];
+const ofNodes = { ...timingFlags(), ...limitFlags, ...compactionFlags, ...cacheFlags };
 
-/** The groups of flags that the demo has in common with each role. */
-const flagGroups: Record<DemoProcess['role'], readonly ((command: Command) => Command)[]> = {
-  coordinator: [addTimingFlags],
+/** The flags that the demo has in common with each role, besides those of telemetry. */
+const sharedFlags: Record<DemoProcess['role'], FlagTable> = {
+  coordinator: timingFlags(),
   node: ofNodes,
-  proxy: [addTimingFlags, addLimitFlags, addWorkersFlag],
-  server: [...ofNodes, addWorkersFlag],
+  proxy: { ...timingFlags(), ...limitFlags, ...workersFlags },
+  server: { ...ofNodes, ...workersFlags },
 };
 
-/** The demo's value of every flag that the role takes, too. */
+/** The demo's value of every flag that the role takes, too. Flags of telemetry are left out where they have their defaults. */
 function sharedArgs(role: DemoProcess['role'], flags: DemoFlags): readonly string[] {
-  const values = new Map(Object.entries(flags));
-  const options = flagGroups[role].flatMap((add) => add(new Command()).options);
-  const args = options.flatMap((option) => {
-    const value: unknown = values.get(option.attributeName());
+  const values = new Map<string, unknown>(Object.entries(flags));
+  const changed = optionsOf(telemetryFlags).filter(
+    (option) => values.get(option.attributeName()) !== option.defaultValue,
+  );
+  return [...optionsOf(sharedFlags[role]), ...changed].flatMap((option) => {
+    const value = values.get(option.attributeName());
     const unit = /<(time|duration)>/.test(option.flags) ? 'ms' : '';
     return value === undefined ? [] : [`--${option.name()}`, `${value}${unit}`];
   });
-  return [...args, ...telemetryArgs(flags)];
 }
 
 /** Ports that were free a moment ago, all different. */

@@ -1,9 +1,10 @@
 import type { Command, Option } from 'commander';
 import { KeychainError } from '../../base/errors.js';
 import { decodeText, readTextFile } from '../../base/text-file.js';
-import { isStdin, readStdin } from '../terminal/stdin.js';
+import { isStdin, readStdin } from '../terminal/input.js';
+import { commandAt } from './command.js';
 import type { Setting } from './config-settings.js';
-import { switchValue } from './options.js';
+import { switchValue } from './parsers.js';
 
 /*
  * A file that gives flags their values: a JSON or YAML object with flags, without their dashes, as keys: `{"listen":
@@ -18,7 +19,7 @@ export async function applyConfigFile(root: Command, argv: readonly string[]): P
   const typed = fileIn(argv);
   const file = typed ?? process.env[configVariable];
   if (file === undefined || file === '') return;
-  const command = commandIn(root, argv);
+  const command = commandAt(root, argv).found;
   const name = `the config file ${file}`;
   const text = isStdin(file)
     ? decodeText(await readStdin('the config file'), name)
@@ -56,17 +57,6 @@ function fileIn(all: readonly string[]): string | undefined {
   if (at < 0) return undefined;
   const word = argv[at] ?? '';
   return word === '--config' ? argv[at + 1] : word.slice('--config='.length);
-}
-
-/** Subcommands come before anything else. */
-function commandIn(root: Command, argv: readonly string[]): Command {
-  let command = root;
-  for (const word of argv) {
-    const next = command.commands.find((c) => c.name() === word || c.aliases().includes(word));
-    if (next === undefined) break;
-    command = next;
-  }
-  return command;
 }
 
 /** A setting is read as its flag is. The items of a list are joined with commas. */

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { isBareNumber, list } from './options.js';
+import { isBareNumber, list } from './parsers.js';
 
 /*
  * The flags of etcd at `keychaindb server`. One that means the same as one of ours is translated. Any other is refused with what to
@@ -75,14 +75,13 @@ const advices: readonly (readonly [names: RegExp, advice: string])[] = [
   ],
 ];
 
-export function acceptEtcdFlags(command: Command): Command {
+export function acceptEtcdFlags(command: Command): void {
   const parseOptions = command.parseOptions.bind(command);
   command.parseOptions = (words) => {
     const { ours, refusals } = translate(command, words);
     if (refusals.length > 0) command.error(refusals.join('\n'));
     return parseOptions(ours);
   };
-  return command;
 }
 
 function translate(command: Command, words: readonly string[]) {

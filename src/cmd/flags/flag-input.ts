@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError, type Option } from 'commander';
-import { hostPort, hostPorts, initialCluster, switchValue } from './options.js';
+import { hostPort, hostPorts, initialCluster, switchValue } from './parsers.js';
 
 /*
  * What Commander lacks, added to every command. Commander turns a switch on whenever its variable exists, and does not know
@@ -96,4 +96,9 @@ function recordHttps(command: Command, option: Option): void {
     if (https !== undefined) command.setOptionValue('https', https);
     return value;
   });
+}
+
+export interface HttpsFlags {
+  /** The flags, such as "--endpoints", that got an address with https://. That asks for TLS. */
+  readonly https?: readonly string[];
 }

@@ -1,60 +1,40 @@
-import type { Command } from 'commander';
+import { isIP } from 'node:net';
+import { addressOf } from '../../base/address.js';
 import { KeychainError } from '../../base/errors.js';
 import type { CertificateFiles } from '../../net/tls/certificates.js';
-import { flag, type HttpsFlags } from './options.js';
+import type { Logger } from '../../telemetry/log.js';
+import type { FlagsOf } from './command.js';
 
 /** TLS of a process. The names are those of etcd. */
-export interface TlsFlags extends HttpsFlags {
-  readonly certFile?: string;
-  readonly keyFile?: string;
-  readonly trustedCaFile?: string;
-  readonly clientCertAuth?: boolean;
-  readonly peerCertFile?: string;
-  readonly peerKeyFile?: string;
-  readonly peerTrustedCaFile?: string;
-  readonly tlsMinVersion?: 'TLS1.2' | 'TLS1.3';
-  readonly acceptPlain?: boolean;
-  /** Listen without TLS on addresses that other machines reach. */
-  readonly insecure?: boolean;
-}
+export const tlsFlags = {
+  '--cert-file <file>': { help: 'certificate in PEM; turns TLS on for clients' },
+  '--key-file <file>': { help: 'the key of --cert-file' },
+  '--trusted-ca-file <file>': { help: 'CA of the clients' },
+  '--client-cert-auth': { help: 'refuse clients without a certificate of that CA' },
+  '--peer-cert-file <file>': {
+    help: 'certificate for the other processes; by default --cert-file',
+  },
+  '--peer-key-file <file>': { help: 'the key of --peer-cert-file' },
+  '--peer-trusted-ca-file <file>': {
+    help: 'CA of the other processes; by default as --trusted-ca-file',
+  },
+  '--peer-client-cert-auth': {
+    help: 'has no effect: peers always need a certificate',
+    hidden: true,
+  },
+  '--tls-min-version <version>': {
+    help: 'oldest version of TLS',
+    choices: ['TLS1.2', 'TLS1.3'],
+    default: 'TLS1.3',
+  },
+  '--accept-plain': { help: 'serve connections without TLS, too: while a cluster changes to TLS' },
+  '--insecure': { help: 'allow listening without TLS on an address that other machines can reach' },
+} as const;
 
-export function addTlsFlags(command: Command): Command {
-  return command
-    .addOption(flag('--cert-file <file>', 'certificate in PEM; turns TLS on for clients'))
-    .addOption(flag('--key-file <file>', 'the key of --cert-file'))
-    .addOption(flag('--trusted-ca-file <file>', 'CA of the clients'))
-    .addOption(flag('--client-cert-auth', 'refuse clients without a certificate of that CA'))
-    .addOption(
-      flag(
-        '--peer-cert-file <file>',
-        'certificate for the other processes; by default --cert-file',
-      ),
-    )
-    .addOption(flag('--peer-key-file <file>', 'the key of --peer-cert-file'))
-    .addOption(
-      flag(
-        '--peer-trusted-ca-file <file>',
-        'CA of the other processes; by default as --trusted-ca-file',
-      ),
-    )
-    .addOption(
-      flag('--peer-client-cert-auth', 'has no effect: peers always need a certificate').hideHelp(),
-    )
-    .addOption(
-      flag('--tls-min-version <version>', 'oldest version of TLS')
-        .choices(['TLS1.2', 'TLS1.3'])
-        .default('TLS1.3'),
-    )
-    .addOption(
-      flag('--accept-plain', 'serve connections without TLS, too: while a cluster changes to TLS'),
-    )
-    .addOption(
-      flag('--insecure', 'allow listening without TLS on an address that other machines can reach'),
-    );
-}
+export type TlsFlags = Partial<FlagsOf<typeof tlsFlags>>;
 
 /** The files for clients, and for the other processes; undefined: no TLS there. */
-export interface TlsFiles {
+interface TlsFiles {
   readonly clients: CertificateFiles | undefined;
   readonly processes: CertificateFiles | undefined;
 }
@@ -90,4 +70,36 @@ export function tlsFilesOf(flags: TlsFlags): TlsFiles {
 function need(value: unknown, name: string, given: unknown, giver: string): void {
   if (given === undefined || given === false || value !== undefined) return;
   throw new KeychainError('BAD_REQUEST', `${giver} needs ${name}, too`, { flag: name });
+}
+
+type Addresses = Readonly<Record<string, string | undefined>>;
+
+/**
+ * Without TLS every program that reaches an address may do everything, so only this machine should reach it. Warns of any other
+ * address, or throws BAD_REQUEST if `refuses` is set: only a new server is refused, since the other commands always started.
+ * @param addresses for clients and for processes, by their flags
+ */
+export function checkOpenAddress(
+  addresses: Readonly<Record<keyof TlsFiles, Addresses>>,
+  flags: TlsFlags,
+  { refuses = false, log }: { readonly refuses?: boolean; readonly log: Logger },
+): void {
+  if (flags.insecure === true) return;
+  const files = tlsFilesOf(flags);
+  const open = [
+    ...(files.clients === undefined ? Object.entries(addresses.clients) : []),
+    ...(files.processes === undefined ? Object.entries(addresses.processes) : []),
+  ];
+  for (const [flag, address] of open) {
+    if (address === undefined || isLoopback(addressOf(address).host)) continue;
+    const what = `everybody who reaches ${address} (${flag}) may read, change and delete all data`;
+    const remedy = 'use TLS (docs/security.md), listen on 127.0.0.1, or accept it with --insecure';
+    if (refuses) throw new KeychainError('BAD_REQUEST', `${what}: ${remedy}`, { flag });
+    log.warn({ flag, address }, `INSECURE: ${what}: ${remedy}`);
+  }
+}
+
+function isLoopback(host: string): boolean {
+  if (isIP(host) === 0) return /^(.+\.)?localhost$/i.test(host);
+  return /^127\./.test(host) || host === '::1' || /^::ffff:127\./i.test(host);
 }

@@ -8,7 +8,7 @@ import { RequestMemory } from '../../rpc/request-memory.js';
 import { ResponseMemory } from '../../rpc/response-budget.js';
 import type { Host } from '../../server/host.js';
 import { type ProtocolVersion, protocolVersion } from '../../wire/protocol-version.js';
-import type { TelemetryFlags } from '../flags/telemetry-flags.js';
+import type { TelemetryFlags } from '../flags/role-flags.js';
 import type { TlsFlags } from '../flags/tls-flags.js';
 import { fatal } from '../terminal/process.js';
 import { directories } from './directories.js';

@@ -7,7 +7,7 @@ import { startLog } from '../../telemetry/log.js';
 import { Metrics } from '../../telemetry/metrics.js';
 import { Traces } from '../../telemetry/traces.js';
 import { WallTime } from '../../telemetry/wall-time.js';
-import type { TelemetryFlags } from '../flags/telemetry-flags.js';
+import type { TelemetryFlags } from '../flags/role-flags.js';
 import { watchDescriptors } from './descriptors.js';
 
 /** @param worker the number of this process, if several processes share the id */

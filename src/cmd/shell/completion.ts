@@ -1,5 +1,6 @@
 import type { Command, Option } from 'commander';
 import { quoted } from '../../base/shell-command.js';
+import { commandAt } from '../flags/command.js';
 import { wordsOf } from './words.js';
 
 /** What may stand at the end of a line: words that are known, or keys that begin so. */
@@ -12,18 +13,12 @@ const nothing: Wanted = { words: [], isKey: false };
 
 /** @param before the words in front of the one that is completed */
 export function wantedAfter(root: Command, before: readonly string[], word: string): Wanted {
-  let command = root;
-  let at = 0;
-  for (; at < before.length; at += 1) {
-    const next = command.commands.find((sub) => sub.name() === before[at]);
-    if (next === undefined) break;
-    command = next;
-  }
+  const { found: command, rest } = commandAt(root, before);
   if (command.commands.length > 0) {
     const names = command.commands.map((sub) => sub.name());
-    return at < before.length ? nothing : { words: names, isKey: false };
+    return rest.length > 0 ? nothing : { words: names, isKey: false };
   }
-  const { asking, count } = readWords(command, before.slice(at));
+  const { asking, count } = readWords(command, rest);
   if (asking !== undefined) return { words: asking.argChoices ?? [], isKey: false };
   if (word.startsWith('-')) {
     return { words: command.options.flatMap(({ long }) => long ?? []), isKey: false };

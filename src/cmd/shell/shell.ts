@@ -4,10 +4,16 @@ import { exitCodes } from '../../base/exit-codes.js';
 import { plain, say } from '../../base/terminal-text.js';
 import { decodeLines } from '../../base/text-file.js';
 import type { KeychainClient } from '../../client/client.js';
+import type { CommandSpec } from '../flags/command.js';
+import { command, commandAt } from '../flags/command.js';
+import { runAsShellCall, type ShellCall } from '../terminal/input.js';
 import { failed } from '../terminal/process.js';
-import { runAsShellCall, type ShellCall } from '../terminal/shell-call.js';
-import { client, verb } from '../verbs/client-command.js';
-import { type ClientFlags, connectorAs } from '../verbs/verbs.js';
+import {
+  type ClientFlags,
+  clientFlags,
+  connectorAs,
+  exitIfUnreachable,
+} from '../verbs/client-command.js';
 import { completeLine } from './completion.js';
 import { historyFile, readHistory, writeHistory } from './history.js';
 import { wordsOf } from './words.js';
@@ -31,21 +37,16 @@ const keysMax = 1_000;
 const completionMs = 1_000;
 
 /** @param all every verb of the program */
-export function shell(all: () => Command): Command {
-  return client('shell', 'type commands, with one connection for all; reads a script from a pipe')
-    .addHelpText(
-      'after',
-      '\nTab completes commands, flags and keys. Ctrl-C ends a command, Ctrl-D the shell.',
-    )
-    .action(verb((flags: ClientFlags) => runShell(all(), flags)));
-}
-
-async function runShell(all: Command, flags: ClientFlags): Promise<number> {
-  try {
-    return await new Shell(all, flags, await connectorAs(flags)).run();
-  } catch (error) {
-    return failed(error);
-  }
+export function shell(all: () => Command): CommandSpec {
+  return command('shell', {
+    help: 'type commands, with one connection for all; reads a script from a pipe',
+    flags: clientFlags,
+    notes: '\nTab completes commands, flags and keys. Ctrl-C ends a command, Ctrl-D the shell.',
+    async run(_, flags) {
+      exitIfUnreachable(flags);
+      return new Shell(all(), flags, await connectorAs(flags)).run();
+    },
+  });
 }
 
 /** Reads the next line; undefined: there are no more. */
@@ -231,14 +232,10 @@ async function restOfInput(read: Read): Promise<Uint8Array> {
 
 /** Values may be secrets, so commands with a value are not kept in a file; nor are typing errors, which may contain one. */
 function isHarmless(root: Command, line: string): boolean {
-  let command = root;
-  for (const word of wordsOf(line).words) {
-    const next = command.commands.find((sub) => sub.name() === word);
-    if (next === undefined) break;
-    command = next;
-  }
-  const { registeredArguments: asked } = command;
-  return command !== root && asked.every((argument) => argument.name() !== 'value');
+  const { found } = commandAt(root, wordsOf(line).words);
+  return (
+    found !== root && found.registeredArguments.every((argument) => argument.name() !== 'value')
+  );
 }
 
 interface Typed {

@@ -73,3 +73,10 @@ export function collectGarbageRarely(): void {
   // Node's pool of 8 KiB holds three values of Kubernetes, and each new pool is work for the collector.
   Buffer.poolSize = 64 << 10;
 }
+
+/** Aborted when `untilStopped` resolves. */
+export function stopSignal(): AbortSignal {
+  const stopping = new AbortController();
+  void untilStopped().then(() => stopping.abort());
+  return stopping.signal;
+}

@@ -1,130 +1,151 @@
-import { Command } from 'commander';
 import { shown } from '../../../tools/log/text.js';
 import { authJson } from '../../api/json/auth-json.js';
 import { keyAlone } from '../../auth/need.js';
 import { equalBytes, noBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
-import { exitCodes } from '../../base/exit-codes.js';
-import type { AccessName, KeychainClient, PermittedKeys } from '../../client/client.js';
+import type { AccessName, PermittedKeys } from '../../client/client.js';
 import { Access, type Permission, type Role } from '../../gen/keychaindb/v1/auth.js';
-import type { UserStatus } from '../../gen/keychaindb/v1/kv.js';
-import { explicitFlag, flag } from '../flags/options.js';
-import { passwordFrom } from '../terminal/password.js';
-import { table } from '../terminal/table.js';
-import { client, verb } from './client-command.js';
-import { type ClientFlags, print, withClient } from './verbs.js';
-
-interface NewPasswordFlags extends ClientFlags {
-  readonly newPasswordFile?: string;
-  /** False: `--no-password`. */
-  readonly password?: boolean;
-}
-
-interface RangeFlags extends ClientFlags {
-  readonly prefix: boolean;
-  readonly to?: string;
-  readonly fromKey: boolean;
-}
+import type { FlagsOf } from '../flags/command.js';
+import { group } from '../flags/command.js';
+import { passwordFrom } from '../terminal/input.js';
+import { print, table } from '../terminal/output.js';
+import type { ClientFlags } from './client-command.js';
+import { clientCommand } from './client-command.js';
 
 const newPassword = '--new-password-file';
-
-function withNewPassword(command: Command): Command {
-  return command.addOption(
-    flag(`${newPassword} <file>`, 'its first line is the password; -: stdin'),
-  );
-}
-
-/** Users, roles, and whether they are needed. */
-export function auth(): readonly Command[] {
-  return [users(), roles(), needs()];
-}
-
-function users(): Command {
-  const command = new Command('user').description('users, who have rights by their roles');
-  command.addCommand(
-    withNewPassword(client('add', 'add a user').argument('<name>'))
-      .addOption(flag('--no-password', 'the user needs a certificate, until it has one'))
-      .action(verb(addUser)),
-  );
-  command.addCommand(
-    client('remove', 'remove a user, and invalidate the user’s tokens')
-      .alias('delete')
-      .argument('<name>')
-      .action(verb((name: string, flags: ClientFlags) => change(flags, (a) => a.removeUser(name)))),
-  );
-  command.addCommand(
-    withNewPassword(client('passwd', 'change the password of a user').argument('<name>')).action(
-      verb(setPassword),
-    ),
-  );
-  command.addCommand(
-    client('grant', 'give a user a role')
-      .arguments('<name> <role>')
-      .action(
-        verb((name: string, role: string, flags: ClientFlags) =>
-          change(flags, (a) => a.grantRole(name, role)),
-        ),
-      ),
-  );
-  command.addCommand(
-    client('revoke', 'take a role from a user')
-      .arguments('<name> <role>')
-      .action(
-        verb((name: string, role: string, flags: ClientFlags) =>
-          change(flags, (a) => a.revokeRole(name, role)),
-        ),
-      ),
-  );
-  command.addCommand(
-    client('ls', 'print all users and their roles').alias('list').action(verb(listUsers)),
-  );
-  return command;
-}
-
-function roles(): Command {
-  const command = new Command('role').description('roles: permissions for ranges of keys');
-  command.addCommand(
-    client('add', 'add a role')
-      .argument('<name>')
-      .action(verb((name: string, flags: ClientFlags) => change(flags, (a) => a.addRole(name)))),
-  );
-  command.addCommand(
-    client('remove', 'remove a role, also from its users')
-      .alias('delete')
-      .argument('<name>')
-      .action(verb((name: string, flags: ClientFlags) => change(flags, (a) => a.removeRole(name)))),
-  );
-  command.addCommand(
-    ranged(
-      client('grant', 'let a role read or write keys').arguments('<name> <access> [key]'),
-    ).action(
-      verb((name: string, access: string, key: string | undefined, flags: RangeFlags) =>
-        change(flags, (a) => a.grantPermission(name, access as AccessName, keysOf(key, flags))),
-      ),
-    ),
-  );
-  command.addCommand(
-    ranged(
-      client('revoke', 'take a permission for exactly these keys').arguments('<name> [key]'),
-    ).action(
-      verb((name: string, key: string | undefined, flags: RangeFlags) =>
-        change(flags, (a) => a.revokePermission(name, keysOf(key, flags))),
-      ),
-    ),
-  );
-  command.addCommand(
-    client('ls', 'print all roles and their permissions').alias('list').action(verb(listRoles)),
-  );
-  return command;
-}
+const newPasswordFlags = {
+  '--new-password-file <file>': { help: 'its first line is the password; -: stdin' },
+} as const;
 
 /** Without a key: all keys. */
-function ranged(command: Command): Command {
-  return command
-    .addOption(explicitFlag('--prefix', 'all keys with this prefix').default(false))
-    .addOption(flag('--to <key>', 'the keys before this one'))
-    .addOption(flag('--from-key', 'all keys from this one on').default(false));
+const rangeFlags = {
+  '--prefix': { help: 'all keys with this prefix', default: false, variable: false },
+  '--to <key>': { help: 'the keys before this one' },
+  '--from-key': { help: 'all keys from this one on', default: false },
+} as const;
+
+export const user = group('user', 'users, who have rights by their roles', [
+  clientCommand('add', {
+    help: 'add a user',
+    args: { '<name>': {} },
+    flags: {
+      ...newPasswordFlags,
+      '--no-password': { help: 'the user needs a certificate, until it has one' },
+    },
+    async run({ auth }, { name }, flags) {
+      const { newPasswordFile: file, password: hasPassword } = flags;
+      if (!hasPassword && file !== undefined) {
+        throw new KeychainError('BAD_REQUEST', `give only one of --no-password and ${newPassword}`);
+      }
+      const password = hasPassword ? await passwordFrom(file, newPassword, name) : undefined;
+      await done(auth.addUser(name, password), flags);
+    },
+  }),
+  clientCommand('remove', {
+    help: 'remove a user, and invalidate the user’s tokens',
+    alias: 'delete',
+    args: { '<name>': {} },
+    run: ({ auth }, { name }, flags) => done(auth.removeUser(name), flags),
+  }),
+  clientCommand('passwd', {
+    help: 'change the password of a user',
+    args: { '<name>': {} },
+    flags: newPasswordFlags,
+    async run({ auth }, { name }, flags) {
+      const password = await passwordFrom(flags.newPasswordFile, newPassword, name);
+      await done(auth.setPassword(name, password), flags);
+    },
+  }),
+  clientCommand('grant', {
+    help: 'give a user a role',
+    args: { '<name>': {}, '<role>': {} },
+    run: ({ auth }, { name, role }, flags) => done(auth.grantRole(name, role), flags),
+  }),
+  clientCommand('revoke', {
+    help: 'take a role from a user',
+    args: { '<name>': {}, '<role>': {} },
+    run: ({ auth }, { name, role }, flags) => done(auth.revokeRole(name, role), flags),
+  }),
+  clientCommand('ls', {
+    help: 'print all users and their roles',
+    alias: 'list',
+    async run({ auth }, _, { output }) {
+      const { users } = await auth.status();
+      const rows = users.map((u) => [u.name, u.hasPassword ? 'yes' : 'no', u.roles.join(' ')]);
+      if (output === 'table') print(table(['USER', 'PASSWORD', 'ROLES'], rows));
+      else for (const each of users) print(JSON.stringify(each));
+    },
+  }),
+]);
+
+export const role = group('role', 'roles: permissions for ranges of keys', [
+  clientCommand('add', {
+    help: 'add a role',
+    args: { '<name>': {} },
+    run: ({ auth }, { name }, flags) => done(auth.addRole(name), flags),
+  }),
+  clientCommand('remove', {
+    help: 'remove a role, also from its users',
+    alias: 'delete',
+    args: { '<name>': {} },
+    run: ({ auth }, { name }, flags) => done(auth.removeRole(name), flags),
+  }),
+  clientCommand('grant', {
+    help: 'let a role read or write keys',
+    args: { '<name>': {}, '<access>': {}, '[key]': {} },
+    flags: rangeFlags,
+    run: ({ auth }, { name, access, key }, flags) =>
+      done(auth.grantPermission(name, access as AccessName, keysOf(key, flags)), flags),
+  }),
+  clientCommand('revoke', {
+    help: 'take a permission for exactly these keys',
+    args: { '<name>': {}, '[key]': {} },
+    flags: rangeFlags,
+    run: ({ auth }, { name, key }, flags) =>
+      done(auth.revokePermission(name, keysOf(key, flags)), flags),
+  }),
+  clientCommand('ls', {
+    help: 'print all roles and their permissions',
+    alias: 'list',
+    async run({ auth }, _, { output }) {
+      const { roles } = await auth.status();
+      if (output === 'table') return print(tableOfRoles(roles));
+      for (const { name, permissions } of roles) {
+        print(JSON.stringify({ name, permissions: permissions.map(textOf) }));
+      }
+    },
+  }),
+]);
+
+export const auth = group('auth', 'whether the cluster needs users', [
+  clientCommand('enable', {
+    help: 'turn authentication on',
+    run: ({ auth }, _, flags) => done(auth.enable(), flags),
+  }),
+  clientCommand('disable', {
+    help: 'turn authentication off',
+    run: ({ auth }, _, flags) => done(auth.disable(), flags),
+  }),
+  clientCommand('status', {
+    help: 'print whether authentication is on, and who you are',
+    async run({ auth }, _, { output }) {
+      const status = await auth.status();
+      if (output === 'json') return print(authJson(status));
+      const { enabled, caller, isRoot, users, roles } = status;
+      const own = users.find(({ name }) => name === caller)?.roles.join(' ') ?? '';
+      print(enabled ? 'requests need a user' : 'requests need no user');
+      if (caller !== '') print(`you are ${caller}, with the roles: ${own || 'none'}`);
+      if (isRoot) print(`${users.length} users, ${roles.length} roles`);
+    },
+  }),
+]);
+
+async function done(change: Promise<void>, { output }: ClientFlags): Promise<void> {
+  await change;
+  print(output === 'json' ? '{}' : 'done');
 }
+
+type RangeFlags = FlagsOf<typeof rangeFlags>;
 
 /** Throws BAD_REQUEST where a flag would be ignored: the permission would cover other keys than the user named. */
 function keysOf(key: string | undefined, { prefix, to, fromKey }: RangeFlags): PermittedKeys {
@@ -139,98 +160,6 @@ function keysOf(key: string | undefined, { prefix, to, fromKey }: RangeFlags): P
   if (prefix) return { prefix: key };
   if (to !== undefined) return { from: key, to };
   return fromKey ? { from: key } : { key };
-}
-
-function needs(): Command {
-  const command = new Command('auth').description('whether the cluster needs users');
-  command.addCommand(
-    client('enable', 'turn authentication on').action(
-      verb((flags: ClientFlags) => change(flags, (a) => a.enable())),
-    ),
-  );
-  command.addCommand(
-    client('disable', 'turn authentication off').action(
-      verb((flags: ClientFlags) => change(flags, (a) => a.disable())),
-    ),
-  );
-  command.addCommand(
-    client('status', 'print whether authentication is on, and who you are').action(verb(show)),
-  );
-  return command;
-}
-
-function change(
-  flags: ClientFlags,
-  work: (auth: KeychainClient['auth']) => Promise<void>,
-): Promise<number> {
-  return withClient(flags, async ({ auth }) => {
-    await work(auth);
-    print(flags.output === 'json' ? '{}' : 'done');
-    return exitCodes.ok;
-  });
-}
-
-function addUser(name: string, flags: NewPasswordFlags): Promise<number> {
-  return change(flags, async (auth) => {
-    const { newPasswordFile: file, password: hasPassword = true } = flags;
-    if (!hasPassword && file !== undefined) {
-      throw new KeychainError('BAD_REQUEST', `give only one of --no-password and ${newPassword}`);
-    }
-    await auth.addUser(name, hasPassword ? await passwordFrom(file, newPassword, name) : undefined);
-  });
-}
-
-function setPassword(name: string, flags: NewPasswordFlags): Promise<number> {
-  return change(flags, async (auth) => {
-    await auth.setPassword(name, await passwordFrom(flags.newPasswordFile, newPassword, name));
-  });
-}
-
-function show(flags: ClientFlags): Promise<number> {
-  return withClient(flags, async ({ auth }) => {
-    const status = await auth.status();
-    const { enabled, caller, isRoot, users, roles } = status;
-    if (flags.output === 'json') print(authJson(status));
-    else {
-      const own = users.find(({ name }) => name === caller)?.roles.join(' ') ?? '';
-      print(enabled ? 'requests need a user' : 'requests need no user');
-      if (caller !== '') print(`you are ${caller}, with the roles: ${own || 'none'}`);
-      if (isRoot) print(`${users.length} users, ${roles.length} roles`);
-    }
-    return exitCodes.ok;
-  });
-}
-
-function listUsers(flags: ClientFlags): Promise<number> {
-  return withClient(flags, async ({ auth }) => {
-    const { users } = await auth.status();
-    if (flags.output === 'table') print(tableOfUsers(users));
-    else for (const each of users) print(JSON.stringify(each));
-    return exitCodes.ok;
-  });
-}
-
-function tableOfUsers(users: readonly UserStatus[]): string {
-  return table(
-    ['USER', 'PASSWORD', 'ROLES'],
-    users.map(({ name, hasPassword, roles }) => [
-      name,
-      hasPassword ? 'yes' : 'no',
-      roles.join(' '),
-    ]),
-  );
-}
-
-function listRoles(flags: ClientFlags): Promise<number> {
-  return withClient(flags, async ({ auth }) => {
-    const status = await auth.status();
-    if (flags.output === 'table') print(tableOfRoles(status.roles));
-    else
-      for (const { permissions, name } of status.roles) {
-        print(JSON.stringify({ name, permissions: permissions.map(textOf) }));
-      }
-    return exitCodes.ok;
-  });
 }
 
 function tableOfRoles(roles: readonly Role[]): string {

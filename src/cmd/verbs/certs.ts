@@ -2,7 +2,6 @@ import { randomBytes } from 'node:crypto';
 import { access, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { KeychainError } from '../../base/errors.js';
-import { exitCodes } from '../../base/exit-codes.js';
 import { wrongId } from '../../coordinator/registry/member-name.js';
 import { keyIn } from '../../net/tls/certificates.js';
 import { type CertifiedRole, certifiedRoles, uriOf } from '../../rpc/identity.js';
@@ -36,12 +35,6 @@ export async function makeCerts(
     files.push(await write(dir, holder.commonName, pair));
   }
   return files;
-}
-
-export async function certs(holders: readonly string[], flags: CertsFlags): Promise<number> {
-  const files = await makeCerts(holders, flags);
-  process.stdout.write(`${[join(flags.dir, 'ca.crt'), ...files].join('\n')}\n`);
-  return exitCodes.ok;
 }
 
 /** Throws BAD_REQUEST. */

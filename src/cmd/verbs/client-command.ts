@@ -1,63 +1,185 @@
-import { Command } from 'commander';
-import { durationTo, flag, hostPorts } from '../flags/options.js';
+import { addressOf } from '../../base/address.js';
+import { KeychainError } from '../../base/errors.js';
+import { exitCodes } from '../../base/exit-codes.js';
+import { say } from '../../base/terminal-text.js';
+import type { ClientTls, KeychainClient } from '../../client/client.js';
+import { connect } from '../../client/client.js';
+import { tcpProber } from '../../net/dial/probe.js';
+import { clientConnector, type SecureConnector } from '../../net/tls/secure-connector.js';
+import type { Prober } from '../../wire/probe.js';
+import type {
+  ArgumentsOf,
+  ArgumentTable,
+  CommandSpec,
+  Declaration,
+  EmptyTable,
+  Exit,
+  FlagsOf,
+  FlagTable,
+} from '../flags/command.js';
+import { durationTo, hostPorts } from '../flags/parsers.js';
+import { claimStdin, isStdin, passwordFrom, shellCall } from '../terminal/input.js';
+import { localProcesses, ownName, verbOf } from '../terminal/local-processes.js';
 import { failed } from '../terminal/process.js';
-import { shellCall } from '../terminal/shell-call.js';
-import { missingCluster } from './missing-cluster.js';
-import { untrustedCluster } from './untrusted-cluster.js';
-import type { ClientFlags } from './verbs.js';
 
-const requestTimeout = durationTo(60_000, '60s', 100);
+export const outputFlags = {
+  '-o, --output <format>': { help: 'table or json', choices: ['table', 'json'], default: 'table' },
+} as const;
 
-/** A verb of the client, with flags for where to ask, for how long, and how to print. */
-export function client(name: string, description: string, timeout = requestTimeout): Command {
-  return new Command(name)
-    .description(description)
-    .addOption(
-      flag('--endpoints <host:port,…>', 'addresses of servers or proxies')
-        .argParser(hostPorts)
-        .default(['127.0.0.1:7400'], '127.0.0.1:7400'),
-    )
-    .addOption(flag('--cacert <file>', 'CA of the servers: connect with TLS'))
-    .addOption(flag('--cert <file>', 'client certificate'))
-    .addOption(flag('--key <file>', 'the key of --cert'))
-    .addOption(
-      flag('--timeout <time>', 'deadline of the command: 2s, 500ms')
-        .argParser(timeout)
-        .default(5_000, '5s'),
-    )
-    .addOption(flag('--user <name>', 'log in as this user'))
-    .addOption(flag('--password-file <file>', 'its first line is the password; -: stdin'))
-    .addOption(
-      flag('-o, --output <format>', 'table or json').choices(['table', 'json']).default('table'),
-    );
+/** Where to ask, for how long, and how to print. */
+export const clientFlags = {
+  '--endpoints <host:port,…>': {
+    help: 'addresses of servers or proxies',
+    parse: hostPorts,
+    default: ['127.0.0.1:7400'],
+    defaultText: '127.0.0.1:7400',
+  },
+  '--cacert <file>': { help: 'CA of the servers: connect with TLS' },
+  '--cert <file>': { help: 'client certificate' },
+  '--key <file>': { help: 'the key of --cert' },
+  '--timeout <time>': {
+    help: 'deadline of the command: 2s, 500ms',
+    parse: durationTo(60_000, '60s', 100),
+    default: 5_000,
+    defaultText: '5s',
+  },
+  '--user <name>': { help: 'log in as this user' },
+  '--password-file <file>': { help: 'its first line is the password; -: stdin' },
+  ...outputFlags,
+} as const;
+
+export type ClientFlags = FlagsOf<typeof clientFlags>;
+
+/** A command that connects to a cluster, runs, and closes the connection. It has the flags of a client before its own. */
+export function clientCommand<
+  const Arguments extends ArgumentTable = EmptyTable,
+  const Flags extends FlagTable = EmptyTable,
+>(
+  name: string,
+  spec: Declaration<Arguments, Flags> & {
+    run(
+      client: KeychainClient,
+      args: ArgumentsOf<Arguments>,
+      flags: ClientFlags & FlagsOf<Flags>,
+    ): Exit;
+  },
+): CommandSpec {
+  const run = async (
+    args: ArgumentsOf<Arguments>,
+    flags: ClientFlags & FlagsOf<Flags>,
+  ): Promise<number> => {
+    exitIfUnreachable(flags);
+    const call = shellCall();
+    const shared = call?.clientFor(flags);
+    let client: KeychainClient | undefined;
+    try {
+      client = shared ?? (await connectorAs(flags))();
+      return (await spec.run(client, args, flags)) ?? exitCodes.ok;
+    } catch (error) {
+      const isEnded =
+        call?.interrupted.aborted && KeychainError.from(error).reason === 'SHUTTING_DOWN';
+      return isEnded ? exitCodes.interrupted : failed(error);
+    } finally {
+      if (client !== shared) client?.close();
+    }
+  };
+  return { name, ...spec, flags: { ...clientFlags, ...spec.flags }, run };
 }
 
-/** Runs a verb of the client; the verb returns the exit code. Ends the process at once if there is no cluster to ask. */
-export function verb<Args extends readonly unknown[], Flags = ClientFlags>(
-  action: (...args: [...Args, Flags]) => Promise<number>,
-): (this: Command, ...args: [...Args, Flags]) => Promise<void> {
-  const run = patientVerb(action);
-  return function (...args) {
-    // The shell has looked for the cluster when it began.
-    if (shellCall() !== undefined) return run(...args);
-    const flags = this.opts<ClientFlags>();
-    // The verb itself reports files of certificates that are no good.
-    const looks = [missingCluster(flags.endpoints), untrustedCluster(flags).catch(() => undefined)];
-    // The first error ends the verb; without one it goes on.
-    for (const look of looks)
-      void look.then((error) => {
-        // The verb has open timers and connections, and would go on trying until its time is up.
-        if (error !== undefined) process.exit(failed(error));
-      });
-    return run(...args);
-  };
+/** Makes clients for the user of the flags. Asks for the password only once. */
+export async function connectorAs(flags: ClientFlags): Promise<() => KeychainClient> {
+  const { endpoints, timeout, user, passwordFile } = flags;
+  const options = { endpoints, timeoutMs: timeout, tls: clientTls(flags), spreadReads: false };
+  if (user === undefined) return () => connect(options);
+  const password = await passwordFrom(passwordFile, '--password-file', user);
+  return () => connect({ ...options, user, password });
 }
 
-/** Like `verb`, for a verb that waits for a cluster which does not run yet. */
-export function patientVerb<Args extends readonly unknown[], Flags = ClientFlags>(
-  action: (...args: [...Args, Flags]) => Promise<number>,
-): (...args: [...Args, Flags]) => Promise<void> {
-  return async (...args) => {
-    process.exitCode = await action(...args);
+/** The files of a client; undefined: it connects without TLS. Throws BAD_REQUEST. */
+export function clientTls({
+  cacert: ca,
+  cert,
+  key,
+  https,
+}: Partial<ClientFlags>): ClientTls | undefined {
+  if ((cert === undefined) !== (key === undefined)) {
+    throw new KeychainError('BAD_REQUEST', '--cert and --key belong together');
+  }
+  if ([ca, cert, key].some((file) => file !== undefined && isStdin(file)))
+    claimStdin('a certificate');
+  const isTls = ca !== undefined || cert !== undefined || https?.includes('--endpoints') === true;
+  return isTls ? { ca, cert, key } : undefined;
+}
+
+export function connectorOf(flags: ClientFlags): SecureConnector | undefined {
+  const tls = clientTls(flags);
+  return tls && clientConnector(tls);
+}
+
+/** Ends the process if there is no cluster to ask, or none to trust: the command would go on trying until its time is up. */
+export function exitIfUnreachable(flags: ClientFlags): void {
+  // The shell has looked for the cluster when it began.
+  if (shellCall() !== undefined) return;
+  const exitAt = (error: unknown): void => {
+    if (error !== undefined) process.exit(failed(error));
   };
+  void missingCluster(flags.endpoints).then(exitAt);
+  // The command itself reports files of certificates that are no good.
+  void untrustedCluster(flags).then(exitAt, () => undefined);
+}
+
+/** Resolves with an error if no endpoint can be trusted, otherwise with undefined. */
+async function untrustedCluster(flags: ClientFlags): Promise<unknown> {
+  const connector = connectorOf(flags);
+  if (connector === undefined) return undefined;
+  const answers = await Promise.all(
+    flags.endpoints.map((address) =>
+      connector.connect(address).then(
+        (socket) => void socket.destroy(),
+        (error: unknown) => error,
+      ),
+    ),
+  );
+  return answers.every((error) => error instanceof KeychainError) ? answers[0] : undefined;
+}
+
+/** Milliseconds that an endpoint may take to refuse. */
+const probeMs = 1_000;
+
+/** Access to the surroundings; a test passes its own. */
+export interface Surroundings {
+  readonly prober: Prober;
+  /** Does any process of a cluster run on this machine? */
+  readonly hasCluster: () => Promise<boolean>;
+  readonly say: (text: string) => void;
+}
+
+const real: Surroundings = { prober: tcpProber, hasCluster, say };
+
+/**
+ * Reports at once if nothing listens at any endpoint. Resolves with the error that ends the verb if there is no cluster to
+ * wait for, otherwise with undefined: a proxy that restarts listens again within the verb's time.
+ */
+export async function missingCluster(
+  endpoints: readonly string[],
+  { prober, hasCluster, say }: Surroundings = real,
+): Promise<KeychainError | undefined> {
+  const answers = await Promise.all(endpoints.map((at) => prober.probe(at, probeMs)));
+  if (answers.some((answer) => answer !== 'refused')) return undefined;
+  const what = `nothing listens at ${endpoints.join(', ')}`;
+  const way = `start a cluster on this machine with \`${ownName()} demo\`, or name another one with --endpoints`;
+  if (!endpoints.every(isLocal) || (await hasCluster())) {
+    say(`${what} now, trying again; if no proxy is about to start there: ${way}`);
+    return undefined;
+  }
+  return new KeychainError('NOT_SERVING', `${what}: ${way}`);
+}
+
+function isLocal(endpoint: string): boolean {
+  return /^(localhost|127\.[\d.]+|::1)$/.test(addressOf(endpoint).host);
+}
+
+async function hasCluster(): Promise<boolean> {
+  const verbs = (await localProcesses()).map(verbOf);
+  return ['server', 'coordinator', 'node', 'proxy', 'demo'].some((role) => verbs.includes(role));
 }

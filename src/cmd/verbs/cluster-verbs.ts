@@ -1,90 +1,266 @@
 import { readFile } from 'node:fs/promises';
-import { Command } from 'commander';
-import { statusJson } from '../../api/json/json.js';
+import { membersJson, statusJson } from '../../api/json/json.js';
 import { decodeSnapshot, encodeSnapshot, saveNew } from '../../backup/cluster-snapshot.js';
-import type { RestoreFlags } from '../../backup/restore-coordinator.js';
 import { systemClock } from '../../base/clock.js';
-import { exitCodes } from '../../base/exit-codes.js';
 import { say } from '../../base/terminal-text.js';
-import { clusterVerbs as connectTo } from '../../client/cluster-verbs.js';
-import type { CoordinatorStatus } from '../../gen/keychaindb/v1/coordinator.js';
+import type { ChangeOptions, KeychainClient } from '../../client/client.js';
+import { clusterVerbs } from '../../client/cluster-verbs.js';
+import type { CoordinatorStatus, View } from '../../gen/keychaindb/v1/coordinator.js';
+import { MemberState } from '../../gen/keychaindb/v1/coordinator.js';
 import type { ClusterVerbs } from '../../retry/cluster-verbs.js';
 import { removeServer } from '../../retry/remove-server.js';
-import { flag, hostPort, processId } from '../flags/options.js';
-import { type ConfirmFlags, confirm, yesFlag } from '../terminal/confirm.js';
-import { failed } from '../terminal/process.js';
-import { table } from '../terminal/table.js';
-import { client, verb } from './client-command.js';
-import { connectorOf } from './untrusted-cluster.js';
-import { type ClientFlags, members as chainMembers, print, withClient } from './verbs.js';
+import { stateName } from '../../telemetry/view-spans.js';
+import type { FlagsOf } from '../flags/command.js';
+import { command, group } from '../flags/command.js';
+import { hostPort, list, processId, wholeNumber } from '../flags/parsers.js';
+import { confirm } from '../terminal/input.js';
+import { print, table } from '../terminal/output.js';
+import type { ClientFlags } from './client-command.js';
+import { clientCommand, connectorOf } from './client-command.js';
 
-/* `keychaindb member …` is about whole servers, `keychaindb cluster …` about the coordinators. */
+/* `keychaindb chain …` is about the nodes, `keychaindb cluster …` about the coordinators, `keychaindb member …` about whole servers. */
 
-export function member(): Command {
-  return new Command('member')
-    .description('the servers')
-    .addCommand(client('list', 'print the members of the chain').action(verb(chainMembers)))
-    .addCommand(
-      client('remove', 'remove a server for good, unless that costs the majority or the last copy')
-        .argument('<id>')
-        .addOption(yesFlag())
-        .action(verb(removeMember)),
-    );
-}
+/** A change of the chain that was made before succeeds, too. */
+const changeFlags = {
+  '--expected-epoch <epoch>': {
+    help: 'fail unless the chain is in this epoch',
+    parse: wholeNumber(1),
+  },
+} as const;
 
-export function cluster(): Command {
-  const command = new Command('cluster').description('the coordinators');
-  command.addCommand(
-    client('members', 'print the coordinators and their log positions').action(verb(members)),
-  );
-  command.addCommand(
-    client('add', 'add a coordinator that was started with --join, or will be')
-      .argument('<id>')
-      .argument('<address>', 'HOST:PORT of the coordinator', hostPort)
-      .action(verb(add)),
-  );
-  command.addCommand(
-    client('remove', 'remove a coordinator; its id is never used again')
-      .argument('<id>')
-      .addOption(yesFlag())
-      .action(verb(remove)),
-  );
-  command.addCommand(
-    client('transfer', 'hand leadership over')
-      .argument('[id]', 'to this coordinator; without it to the one with the longest log')
-      .action(verb(transfer)),
-  );
-  command.addCommand(
-    client('snapshot', 'save the coordinators’ record of the chain')
-      .argument('<file>', 'must not exist')
-      .action(verb(snapshot)),
-  );
-  command.addCommand(restore());
-  return command;
-}
+/** It has no variable: an answer holds for one command. */
+const yesFlags = {
+  '-y, --yes': { help: 'do not ask for confirmation at a terminal', variable: false },
+} as const;
 
-function withVerbs(
+export const chain = group('chain', 'the members of the chain', [
+  clientCommand('members', { help: 'print the members, head to tail', run: printMembers }),
+  clientCommand('add', {
+    help: 'add a node',
+    args: { '<id>': {}, '<address>': { help: 'HOST:PORT of the node', parse: hostPort } },
+    flags: {
+      ...changeFlags,
+      '--spare': {
+        help: 'add it as a read replica, which enters a chain that is too short',
+        default: false,
+      },
+    },
+    async run(client, { id, address }, flags) {
+      const { spare } = flags;
+      await client.addMember(id, address, { ...epochOf(flags), spare });
+      const when = spare
+        ? 'when that is too short, and is a read replica until then'
+        : 'when it runs';
+      sayDone(flags, `${id} was added: it joins the chain ${when}`);
+    },
+  }),
+  clientCommand('remove', {
+    help: 'remove a node',
+    args: { '<id>': {} },
+    flags: changeFlags,
+    async run(client, { id }, flags) {
+      await client.removeMember(id, epochOf(flags));
+      sayDone(flags, `${id} was removed`);
+      await sayCopies(client);
+    },
+  }),
+  clientCommand('drain', {
+    help: 'evict a node until it is restarted, or added again',
+    args: { '<id>': {} },
+    flags: changeFlags,
+    async run(client, { id }, flags) {
+      await client.drainMember(id, epochOf(flags));
+      sayDone(flags, `${id} was drained: it is admitted when it is restarted, or added again`);
+      await sayCopies(client);
+    },
+  }),
+  clientCommand('recover', {
+    help: 'continue with the data of a waiting node when no serving one returns; may lose writes',
+    args: { '<id>': {} },
+    flags: {
+      ...changeFlags,
+      '--lose <id,…>': { help: 'every serving node that is given up', parse: list },
+      ...yesFlags,
+    },
+    async run(client, { id }, flags) {
+      const consequence = `Every write that ${id} lacks will be lost, even if it was acknowledged.`;
+      await confirm(consequence, flags);
+      await client.recoverChain(id, flags.lose ?? [], epochOf(flags));
+      sayDone(flags, `the chain goes on with what ${id} has`);
+    },
+  }),
+  clientCommand('length', {
+    help: 'keep this many nodes in the chain; further ones join as spares; 0: no spare steps in',
+    args: { '<count>': { help: 'of nodes', parse: wholeNumber(0, 64) } },
+    flags: changeFlags,
+    async run(client, { count }, flags) {
+      await client.setChainLength(count, epochOf(flags));
+      sayDone(flags, count === 0 ? 'no spare steps in' : `spares fill the chain up to ${count}`);
+    },
+  }),
+  clientCommand('reorder', {
+    help: 'give the serving nodes another order, head to tail',
+    args: { '<ids...>': {} },
+    flags: changeFlags,
+    async run(client, { ids }, flags) {
+      await client.reorderChain(ids, epochOf(flags));
+      sayDone(flags, `the chain is ${ids.join(' → ')}`);
+    },
+  }),
+]);
+
+export const cluster = group('cluster', 'the coordinators', [
+  clientCommand('members', {
+    help: 'print the coordinators and their log positions',
+    async run(client, _, flags) {
+      const status = await ask(client, flags, (verbs) => verbs.status(flags.timeout));
+      print(flags.output === 'json' ? statusJson(status) : coordinatorsTable(status.coordinators));
+    },
+  }),
+  clientCommand('add', {
+    help: 'add a coordinator that was started with --join, or will be',
+    args: { '<id>': {}, '<address>': { help: 'HOST:PORT of the coordinator', parse: hostPort } },
+    async run(client, { id, address }, flags) {
+      await ask(client, flags, (verbs) => verbs.joinCluster(id, address, flags.timeout));
+      sayDone(flags, `${id} was added: it gets its vote when it has caught up`);
+    },
+  }),
+  clientCommand('remove', {
+    help: 'remove a coordinator; its id is never used again',
+    args: { '<id>': {} },
+    flags: yesFlags,
+    async run(client, { id }, flags) {
+      await confirm(consequenceOfRemoval(id), flags);
+      await ask(client, flags, (verbs) => verbs.removeFromCluster(id, flags.timeout));
+      sayDone(flags, `${id} was removed`);
+    },
+  }),
+  clientCommand('transfer', {
+    help: 'hand leadership over',
+    args: { '[id]': { help: 'to this coordinator; without it to the one with the longest log' } },
+    async run(client, { id = '' }, flags) {
+      const leader = await ask(client, flags, (verbs) =>
+        verbs.transferLeadership(id, flags.timeout),
+      );
+      print(flags.output === 'json' ? JSON.stringify({ leader }) : `${leader} leads`);
+    },
+  }),
+  clientCommand('snapshot', {
+    help: 'save the coordinators’ record of the chain',
+    args: { '<file>': { help: 'must not exist' } },
+    async run(client, { file }, flags) {
+      const saved = await ask(client, flags, (verbs) => verbs.snapshotCluster(flags.timeout));
+      const bytes = encodeSnapshot(saved);
+      await saveNew(file, bytes);
+      if (flags.output === 'json') print(JSON.stringify({ file, bytes: bytes.byteLength }));
+      else say(`${file}: ${bytes.byteLength} bytes`);
+    },
+  }),
+  command('restore', {
+    help: 'found a new group of coordinators after a permanent loss of quorum',
+    flags: {
+      '--from <file|dir>': {
+        help: 'a saved file, or the data directory of a coordinator that is left',
+        required: true,
+      },
+      '--data-dir <dir>': {
+        help: 'data directory of the first new coordinator; must be empty',
+        required: true,
+      },
+      '--id <id>': {
+        help: 'its id: one that no coordinator ever had',
+        parse: processId,
+        required: true,
+      },
+      '--listen <host:port>': { help: 'where it will listen', parse: hostPort, required: true },
+      '--lossy': {
+        help: 'changes of the chain that are not in --from are lost, and no old coordinator runs',
+        default: false,
+      },
+    },
+    async run(_, flags) {
+      const { restoreCluster } = await import('../../backup/restore-coordinator.js');
+      say(await restoreCluster(flags, async (file) => decodeSnapshot(await readFile(file), file)));
+    },
+  }),
+]);
+
+export const member = group('member', 'the servers', [
+  clientCommand('list', { help: 'print the members of the chain', run: printMembers }),
+  clientCommand('remove', {
+    help: 'remove a server for good, unless that costs the majority or the last copy',
+    args: { '<id>': {} },
+    flags: yesFlags,
+    async run(client, { id }, flags) {
+      await confirm(consequenceOfRemoval(id), flags);
+      await ask(client, flags, (verbs) => removeServer(verbs, id, flags.timeout));
+      sayDone(flags, `${id} was removed: stop its service, and delete its data directory`);
+    },
+  }),
+]);
+
+/** Asks the coordinators, as the user of the client. */
+async function ask<Answer>(
+  client: KeychainClient,
   flags: ClientFlags,
-  work: (verbs: ClusterVerbs) => Promise<number>,
-): Promise<number> {
-  return withClient(flags, async (client) => {
-    const token = await client.token();
-    const verbs = connectTo({
-      addresses: flags.endpoints,
-      clock: systemClock,
-      connector: connectorOf(flags),
-      token: () => token,
-    });
-    return work(verbs).finally(() => verbs.close());
+  question: (verbs: ClusterVerbs) => Promise<Answer>,
+): Promise<Answer> {
+  const token = await client.token();
+  const verbs = clusterVerbs({
+    addresses: flags.endpoints,
+    clock: systemClock,
+    connector: connectorOf(flags),
+    token: () => token,
   });
+  return question(verbs).finally(() => verbs.close());
 }
 
-function members(flags: ClientFlags): Promise<number> {
-  return withVerbs(flags, async (verbs) => {
-    const status = await verbs.status(flags.timeout);
-    print(flags.output === 'json' ? statusJson(status) : coordinatorsTable(status.coordinators));
-    return exitCodes.ok;
+function epochOf({ expectedEpoch }: FlagsOf<typeof changeFlags>): ChangeOptions {
+  return expectedEpoch === undefined ? {} : { expectedEpoch };
+}
+
+function consequenceOfRemoval(id: string): string {
+  return `Once ${id} is removed, it can never start again with its data directory. If it is only down, start it instead.`;
+}
+
+function sayDone({ output }: ClientFlags, text: string): void {
+  if (output === 'json') print('{}');
+  else say(text);
+}
+
+/** The change is already made, so it is no failure if the copies can't be counted now. */
+async function sayCopies(client: KeychainClient): Promise<void> {
+  const view = await client.members().catch(() => undefined);
+  if (view !== undefined) say(copiesLeft(view));
+}
+
+function copiesLeft({ members }: View): string {
+  const serving = members.filter((m) => m.state === MemberState.SERVING);
+  const [only] = serving;
+  if (serving.length !== 1 || only === undefined) {
+    return `${serving.length} copies of the data are left`;
+  }
+  return `warning: 1 copy of the data is left, at ${only.id}: if it is lost, all is lost. Start another server or node, or keychaindb chain add ID HOST:PORT`;
+}
+
+async function printMembers(client: KeychainClient, _: object, flags: ClientFlags): Promise<void> {
+  const view = await client.members();
+  print(flags.output === 'json' ? membersJson(view) : membersTable(view));
+}
+
+function membersTable({ members, others }: View): string {
+  const serving = members.filter((m) => m.state === MemberState.SERVING);
+  const rows = [...members, ...others].map((m) => {
+    const roles = [
+      m === serving[0] && 'head',
+      m === serving.at(-1) && 'tail',
+      serving.slice(1, -1).includes(m) && 'middle',
+      m.drained && 'drained',
+      m.spare && 'spare',
+    ];
+    return [m.id, m.address, stateName(m.state), roles.filter(Boolean).join(', ')];
   });
+  return table(['NODE', 'ADDRESS', 'STATE', 'ROLE'], rows);
 }
 
 export function coordinatorsTable(coordinators: readonly CoordinatorStatus[]): string {
@@ -95,101 +271,4 @@ export function coordinatorsTable(coordinators: readonly CoordinatorStatus[]): s
   });
   const header = ['COORDINATOR', 'ADDRESS', 'STATE', 'TERM', 'COMMIT', 'APPLIED', 'LAG'];
   return table([...header, 'FIRST', 'SNAPSHOT', 'VERSION'], rows);
-}
-
-function add(id: string, address: string, flags: ClientFlags): Promise<number> {
-  return withVerbs(flags, async (verbs) => {
-    await verbs.joinCluster(id, address, flags.timeout);
-    if (flags.output === 'json') print('{}');
-    else say(`${id} was added: it gets its vote when it has caught up`);
-    return exitCodes.ok;
-  });
-}
-
-function confirmRemoval(id: string, flags: ConfirmFlags): Promise<void> {
-  return confirm(
-    `Once ${id} is removed, it can never start again with its data directory. If it is only down, start it instead.`,
-    flags,
-  );
-}
-
-function remove(id: string, flags: ClientFlags & ConfirmFlags): Promise<number> {
-  return withVerbs(flags, async (verbs) => {
-    await confirmRemoval(id, flags);
-    await verbs.removeFromCluster(id, flags.timeout);
-    if (flags.output === 'json') print('{}');
-    else say(`${id} was removed`);
-    return exitCodes.ok;
-  });
-}
-
-function removeMember(id: string, flags: ClientFlags & ConfirmFlags): Promise<number> {
-  return withVerbs(flags, async (verbs) => {
-    await confirmRemoval(id, flags);
-    await removeServer(verbs, id, flags.timeout);
-    if (flags.output === 'json') print('{}');
-    else say(`${id} was removed: stop its service, and delete its data directory`);
-    return exitCodes.ok;
-  });
-}
-
-function transfer(id: string | undefined, flags: ClientFlags): Promise<number> {
-  return withVerbs(flags, async (verbs) => {
-    const leader = await verbs.transferLeadership(id ?? '', flags.timeout);
-    print(flags.output === 'json' ? JSON.stringify({ leader }) : `${leader} leads`);
-    return exitCodes.ok;
-  });
-}
-
-function snapshot(file: string, flags: ClientFlags): Promise<number> {
-  return withVerbs(flags, async (verbs) => {
-    const bytes = encodeSnapshot(await verbs.snapshotCluster(flags.timeout));
-    await saveNew(file, bytes);
-    if (flags.output === 'json') print(JSON.stringify({ file, bytes: bytes.byteLength }));
-    else say(`${file}: ${bytes.byteLength} bytes`);
-    return exitCodes.ok;
-  });
-}
-
-function restore(): Command {
-  return new Command('restore')
-    .description('found a new group of coordinators after a permanent loss of quorum')
-    .addOption(
-      flag(
-        '--from <file|dir>',
-        'a saved file, or the data directory of a coordinator that is left',
-      ).makeOptionMandatory(),
-    )
-    .addOption(
-      flag(
-        '--data-dir <dir>',
-        'data directory of the first new coordinator; must be empty',
-      ).makeOptionMandatory(),
-    )
-    .addOption(
-      flag('--id <id>', 'its id: one that no coordinator ever had')
-        .argParser(processId)
-        .makeOptionMandatory(),
-    )
-    .addOption(
-      flag('--listen <host:port>', 'where it will listen')
-        .argParser(hostPort)
-        .makeOptionMandatory(),
-    )
-    .addOption(
-      flag(
-        '--lossy',
-        'changes of the chain that are not in --from are lost, and no old coordinator runs',
-      ).default(false),
-    )
-    .action(async (flags: RestoreFlags) => {
-      try {
-        const { restoreCluster } = await import('../../backup/restore-coordinator.js');
-        say(
-          await restoreCluster(flags, async (file) => decodeSnapshot(await readFile(file), file)),
-        );
-      } catch (error) {
-        process.exitCode = failed(error);
-      }
-    });
 }

@@ -1,122 +1,137 @@
-import type { Command } from 'commander';
+import type { ChildProcess } from 'node:child_process';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { constants } from 'node:os';
 import { shown } from '../../../tools/log/text.js';
 import { rangeEntryJson } from '../../api/json/json.js';
 import { toBase64 } from '../../base/bytes.js';
+import { KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
-import type { EnterLockOptions, KeychainClient, Lock } from '../../client/client.js';
-import { durationTo, flag, millisecondsOf, wholeNumber } from '../flags/options.js';
-import { failed, untilStopped } from '../terminal/process.js';
-import { client, verb } from './client-command.js';
-import { runGuarded } from './guarded-command.js';
-import { type ClientFlags, print, terminalWidth, withClient } from './verbs.js';
+import { say } from '../../base/terminal-text.js';
+import type { EnterLockOptions, Lock } from '../../client/client.js';
+import type { FlagsOf } from '../flags/command.js';
+import { durationTo, millisecondsOf, wholeNumber } from '../flags/parsers.js';
+import { print, terminalWidth } from '../terminal/output.js';
+import { failed, stopSignal } from '../terminal/process.js';
+import type { ClientFlags } from './client-command.js';
+import { clientCommand } from './client-command.js';
 
-interface LockFlags extends ClientFlags {
-  readonly ttl: number;
-  readonly wait?: number;
-  readonly holders?: number;
-}
+const holdFlags = {
+  '--ttl <time>': {
+    help: 'how long others wait after this process has died, in whole seconds',
+    parse: durationTo(86_400_000, '24h', 1_000),
+    default: 10_000,
+    defaultText: '10s',
+  },
+  '--wait <time>': {
+    help: 'how long to wait for it; 0: not at all; else without a limit',
+    parse: (text: string) => (millisecondsOf(text) === 0 ? 0 : durationTo(86_400_000, '24h')(text)),
+  },
+} as const;
 
-/** The verbs of locks and elections. */
-export function locks(): readonly Command[] {
-  return [
-    guarded('lock', 'run a command while holding a lock; without one hold it until interrupted')
-      .argument('<name>')
-      .argument('[command...]', 'after --')
-      .addOption(
-        flag('--holders <count>', 'how many may hold it at a time; the same at all clients')
-          .argParser(wholeNumber(1, 1_000))
-          .default(1),
-      )
-      .action(verb(lock)),
-    guarded('elect', 'lead, with a command or until interrupted; without a value print the leaders')
-      .argument('<name>')
-      .argument('[value]', 'the name or the address of the leader, for the others')
-      .argument('[command...]', 'after --')
-      .action(verb(elect)),
-  ];
-}
+export const lock = clientCommand('lock', {
+  help: 'run a command while holding a lock; without one hold it until interrupted',
+  args: { '<name>': {}, '[command...]': { help: 'after --' } },
+  flags: {
+    ...holdFlags,
+    '--holders <count>': {
+      help: 'how many may hold it at a time; the same at all clients',
+      parse: wholeNumber(1, 1_000),
+      default: 1,
+    },
+  },
+  examples: ['lock migration --ttl 30s -- ./migrate.sh'],
+  run: ({ locks }, { name, command }, flags) =>
+    hold(flags, command, (options) => locks.acquire(name, { ...options, holders: flags.holders })),
+});
 
-function guarded(name: string, description: string): Command {
-  return client(name, description)
-    .addOption(
-      flag('--ttl <time>', 'how long others wait after this process has died, in whole seconds')
-        .argParser(durationTo(86_400_000, '24h', 1_000))
-        .default(10_000, '10s'),
-    )
-    .addOption(
-      flag(
-        '--wait <time>',
-        'how long to wait for it; 0: not at all; else without a limit',
-      ).argParser((text: string) =>
-        millisecondsOf(text) === 0 ? 0 : durationTo(86_400_000, '24h')(text),
-      ),
-    );
-}
-
-function lock(name: string, command: readonly string[], flags: LockFlags): Promise<number> {
-  const { holders = 1 } = flags;
-  return hold(flags, command, ({ locks }, options) => locks.acquire(name, { ...options, holders }));
-}
-
-function elect(
-  name: string,
-  value: string | undefined,
-  command: readonly string[],
-  flags: LockFlags,
-): Promise<number> {
-  if (value === undefined) return printLeaders(name, flags);
-  return hold(flags, command, ({ locks }, options) => locks.elect(name, value, options));
-}
-
-/** Takes a lock, and keeps it while the command runs; without a command, until this process is told to end. */
-function hold(
-  flags: LockFlags,
-  command: readonly string[],
-  take: (client: KeychainClient, options: EnterLockOptions) => Promise<Lock>,
-): Promise<number> {
-  const { ttl, wait, output } = flags;
-  const stopping = new AbortController();
-  const stopped = untilStopped().then(() => stopping.abort());
-  return withClient(flags, async (client) => {
-    const ttlSeconds = Math.ceil(ttl / 1_000);
-    const options = {
-      ttlSeconds,
-      signal: stopping.signal,
-      ...(wait !== undefined && { waitMs: wait }),
-    };
-    const lock = await take(client, options).catch((error: unknown) => {
-      if (stopping.signal.aborted) return undefined;
-      throw error;
-    });
-    if (lock === undefined) return exitCodes.interrupted;
-    try {
-      if (command.length > 0) return await runGuarded(lock, command);
-      const { key, fence } = lock;
-      const json = JSON.stringify({ key: toBase64(key), fence: String(fence) });
-      print(output === 'json' ? json : `${fence} ${shown(key, terminalWidth())}`);
-      await Promise.race([stopped, untilAborted(lock.signal)]);
-      return lock.signal.aborted ? failed(lock.signal.reason) : exitCodes.ok;
-    } finally {
-      await lock.release();
-    }
-  });
-}
-
-function untilAborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    signal.addEventListener('abort', () => resolve());
-    if (signal.aborted) resolve();
-  });
-}
-
-/** Prints each leader as it comes, until this process is interrupted. */
-function printLeaders(name: string, flags: ClientFlags): Promise<number> {
-  return withClient(flags, async ({ locks }) => {
+export const elect = clientCommand('elect', {
+  help: 'lead, with a command or until interrupted; without a value print the leaders',
+  args: {
+    '<name>': {},
+    '[value]': { help: 'the name or the address of the leader, for the others' },
+    '[command...]': { help: 'after --' },
+  },
+  flags: holdFlags,
+  async run({ locks }, { name, value, command }, flags) {
+    if (value !== undefined)
+      return hold(flags, command, (options) => locks.elect(name, value, options));
     for await (const leader of locks.leaders(name)) {
-      const { createRevision, value } = leader;
-      const text = `${String(createRevision).padEnd(10)}  ${shown(value, terminalWidth() - 12)}`;
+      const text = `${String(leader.createRevision).padEnd(10)}  ${shown(leader.value, terminalWidth() - 12)}`;
       print(flags.output === 'json' ? rangeEntryJson(leader) : text);
     }
     return exitCodes.ok;
+  },
+});
+
+/** Takes a lock, and keeps it while the command runs; without a command, until this process is told to end. */
+async function hold(
+  { ttl, wait, output }: ClientFlags & FlagsOf<typeof holdFlags>,
+  command: readonly string[],
+  take: (options: EnterLockOptions) => Promise<Lock>,
+): Promise<number> {
+  const signal = stopSignal();
+  const ttlSeconds = Math.ceil(ttl / 1_000);
+  const options = { ttlSeconds, signal, ...(wait !== undefined && { waitMs: wait }) };
+  const lock = await take(options).catch((error: unknown) => {
+    if (signal.aborted) return undefined;
+    throw error;
   });
+  if (lock === undefined) return exitCodes.interrupted;
+  try {
+    if (command.length > 0) return await runGuarded(lock, command);
+    const { key, fence } = lock;
+    const json = JSON.stringify({ key: toBase64(key), fence: String(fence) });
+    print(output === 'json' ? json : `${fence} ${shown(key, terminalWidth())}`);
+    await Promise.race([signal, lock.signal].map((each) => each.aborted || once(each, 'abort')));
+    return lock.signal.aborted ? failed(lock.signal.reason) : exitCodes.ok;
+  } finally {
+    await lock.release();
+  }
+}
+
+/** Milliseconds that a command may take to end after its lock was lost. */
+const farewellMs = 1_000;
+const passedOn = ['SIGTERM', 'SIGHUP', 'SIGINT'] as const;
+
+/** Runs a command while the lock is held, and returns its exit code. If the lock is lost, the command is stopped. */
+async function runGuarded(lock: Lock, [program = '', ...args]: readonly string[]): Promise<number> {
+  const child = spawn(program, args, {
+    stdio: 'inherit',
+    env: {
+      ...process.env,
+      KEYCHAINDB_LOCK_KEY: Buffer.from(lock.key).toString(),
+      KEYCHAINDB_LOCK_FENCE: String(lock.fence),
+    },
+  });
+  const passOn = (signal: NodeJS.Signals): void => {
+    // A terminal sends SIGINT to the command, too.
+    if (signal !== 'SIGINT' || !process.stdin.isTTY) child.kill(signal);
+  };
+  for (const signal of passedOn) process.on(signal, passOn);
+  let killing: NodeJS.Timeout | undefined;
+  const stop = (): void => {
+    say(`the lock is lost: ${program} is stopped`);
+    child.kill('SIGTERM');
+    killing = setTimeout(() => child.kill('SIGKILL'), farewellMs);
+  };
+  lock.signal.addEventListener('abort', stop);
+  if (lock.signal.aborted) stop();
+  try {
+    const code = await exitCodeOfChild(child, program);
+    return lock.signal.aborted ? failed(lock.signal.reason) : code;
+  } finally {
+    clearTimeout(killing);
+    lock.signal.removeEventListener('abort', stop);
+    for (const signal of passedOn) process.off(signal, passOn);
+  }
+}
+
+/** As in a shell: 128 and the number of the signal that ended the command. */
+export async function exitCodeOfChild(child: ChildProcess, program: string): Promise<number> {
+  await once(child, 'exit').catch(({ message }: Error) => {
+    throw new KeychainError('BAD_REQUEST', `${program} can't be run: ${message}`);
+  });
+  const { exitCode, signalCode } = child;
+  return exitCode ?? 128 + (signalCode === null ? 0 : constants.signals[signalCode]);
 }

@@ -1,20 +1,14 @@
-import { Command, InvalidArgumentError } from 'commander';
-import type { BisectFlags } from '../../../tools/log/bisect.js';
-import type { DiffFlags } from '../../../tools/log/diff.js';
-import type { DumpFlags } from '../../../tools/log/dump.js';
-import type { ExportFlags } from '../../../tools/log/export.js';
+import { InvalidArgumentError } from 'commander';
 import type { FilterFlags } from '../../../tools/log/filter.js';
-import type { HistoryFlags } from '../../../tools/log/history.js';
-import type { ReplayFlags } from '../../../tools/log/replay.js';
-import type { VerifyFlags } from '../../../tools/log/verify.js';
+import type { LogIo } from '../../../tools/log/verb.js';
 import { fromBase64 } from '../../api/json/json.js';
 import { fromHex } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { parseTraceId } from '../../wire/trace-context.js';
+import type { FlagsOf } from '../flags/command.js';
+import { command, group } from '../flags/command.js';
 import {
   duration,
-  explicitFlag,
-  flag,
   hostPort,
   isBareNumber,
   list,
@@ -22,214 +16,193 @@ import {
   missingUnit,
   size,
   wholeNumber,
-} from '../flags/options.js';
+} from '../flags/parsers.js';
+import { outputFlags } from './client-command.js';
 
 /* `keychaindb log …`: the code is in tools/log/, and is loaded only when it is needed. */
 
-const entryNumber = wholeNumber(0, Number.MAX_SAFE_INTEGER);
+const entryNumber = wholeNumber(0);
+const dirArgument = { '<dir>': { help: 'data directory of a node or a coordinator' } } as const;
+const skipFlags = { '--skip-damaged': { help: 'skip damaged records', default: false } } as const;
 
 /** Keys are bytes; on a command line they are text, or base64 with `--base64`. */
-interface KeyFlags {
-  readonly key?: string;
-  readonly prefix?: string;
-  readonly base64: boolean;
+const keyFlags = {
+  '--key <key>': { help: "of this key; in a coordinator's log: member", variable: false },
+  '--prefix <prefix>': { help: 'of keys with this prefix' },
+  '--base64': { help: 'keys are given in base64', default: false },
+} as const;
+
+const filterFlags = {
+  '--from <entry>': { help: 'from this log index on', parse: entryNumber },
+  '--until <entry>': { help: 'through this one', parse: entryNumber },
+  '--epoch <epoch>': { help: 'of this epoch', parse: entryNumber },
+  '--term <term>': { help: 'of this term', parse: entryNumber },
+  '--request <client[:seq]>': { help: 'of this client, or request of it', parse: request },
+  '--trace <id>': { help: 'of this trace', parse: traceId },
+  '--since <time>': { help: 'at or after: 2026-11-23T10:00:00Z, or 10m ago', parse: time },
+  '--before <time>': { help: 'before', parse: time },
+} as const;
+
+const dump = command('dump', {
+  help: 'print the entries of a log',
+  args: dirArgument,
+  flags: {
+    '--type <type,…>': { help: 'of these types: put, delete, …', parse: list },
+    '--follow': { help: 'keep printing new entries', default: false },
+    ...keyFlags,
+    ...filterFlags,
+    ...outputFlags,
+    ...skipFlags,
+  },
+  async run({ dir }, flags) {
+    const { dump } = await import('../../../tools/log/dump.js');
+    await runTool((io) => dump(dir, withKeys(flags), io));
+  },
+});
+
+const verify = command('verify', {
+  help: 'check a whole data directory for damage',
+  args: dirArgument,
+  flags: {
+    ...outputFlags,
+    '--skip-damaged': { help: 'show every fault, not only the first', default: false },
+  },
+  async run({ dir }, flags) {
+    const { verify } = await import('../../../tools/log/verify.js');
+    await runTool((io) => verify(dir, flags, io));
+  },
+});
+
+const replay = command('replay', {
+  help: 'rebuild the state at an entry, and show its hash',
+  args: dirArgument,
+  flags: {
+    '--until <entry>': {
+      help: 'through this log index; else all that is committed',
+      parse: entryNumber,
+    },
+    '--step': { help: 'show the state before and after each entry', default: false },
+    '--state': { help: 'print the whole state as JSON', default: false },
+    '--live <host:port>': {
+      help: 'at the entry of this running node; compare the hashes',
+      parse: hostPort,
+    },
+    '--live-cacert <file>': { help: 'CA of this node, if it has TLS' },
+    '--live-cert <file>': { help: 'certificate of an operator, for this node' },
+    '--live-key <file>': { help: 'the key of --live-cert' },
+    ...keyFlags,
+    ...outputFlags,
+  },
+  async run({ dir }, flags) {
+    const { replay } = await import('../../../tools/log/replay.js');
+    await runTool((io) => replay(dir, withKeys(flags), io));
+  },
+});
+
+const diff = command('diff', {
+  help: "compare two nodes', or two coordinators', logs and states",
+  args: { ...dirArgument, '<other-dir>': { help: 'data directory of the other one' } },
+  flags: outputFlags,
+  async run({ dir, 'other-dir': other }, flags) {
+    const { diff } = await import('../../../tools/log/diff.js');
+    await runTool((io) => diff([dir, other], flags, io));
+  },
+});
+
+const bisect = command('bisect', {
+  help: 'find the first entry after which a command fails',
+  args: dirArgument,
+  flags: {
+    '--check <command>': {
+      help: 'for the shell; the state comes as JSON on stdin',
+      required: true,
+    },
+    '--from <entry>': { help: 'after which it passes', parse: entryNumber, default: 0 },
+    '--until <entry>': {
+      help: 'after which it fails; else all that is committed',
+      parse: entryNumber,
+    },
+    '--check-timeout <time>': {
+      help: 'how long one check may take',
+      parse: duration,
+      default: 30_000,
+      defaultText: '30s',
+    },
+    ...keyFlags,
+    ...outputFlags,
+  },
+  async run({ dir }, flags) {
+    const { bisect } = await import('../../../tools/log/bisect.js');
+    await runTool((io) => bisect(dir, withKeys(flags), io));
+  },
+});
+
+const history = command('history', {
+  help: 'every write to a key, or change of a member',
+  args: { ...dirArgument, '<key>': {} },
+  flags: {
+    '--base64': { help: 'the key is given in base64', default: false },
+    ...filterFlags,
+    ...outputFlags,
+    ...skipFlags,
+  },
+  async run({ dir, key }, flags) {
+    const { history } = await import('../../../tools/log/history.js');
+    await runTool((io) => history(dir, { ...flags, key: bytesOf(key, flags.base64) }, io));
+  },
+});
+
+const exportVerb = command('export', {
+  help: 'print the trace of a past write, from the data directories of nodes',
+  args: { '<dir...>': { help: 'data directories of nodes that it passed' } },
+  flags: {
+    '--trace <id>': { help: '32 hexadecimal digits', parse: traceId },
+    '--revision <revision>': { help: 'of the write', parse: entryNumber },
+    '--format <format>': {
+      help: "OTLP's JSON, or a file for Jaeger's page",
+      choices: ['otlp', 'jaeger'],
+      default: 'otlp',
+    },
+    '--trace-content <bytes>': {
+      help: 'bytes of keys and values that are shown; 0: neither',
+      parse: size(0, 4_096),
+      default: 0,
+    },
+  },
+  async run({ dir }, flags) {
+    const { exportTrace } = await import('../../../tools/log/export.js');
+    await runTool((io) => exportTrace(dir, flags, io));
+  },
+});
+
+export const log = group(
+  'log',
+  'read, check and replay the log in a data directory, also beside the process that runs on it',
+  [dump, verify, replay, diff, bisect, history, exportVerb],
+);
+
+async function runTool(tool: (io: LogIo) => Promise<number>): Promise<never> {
+  const { runVerb } = await import('../../../tools/log/verb.js');
+  return runVerb(tool);
 }
 
-type Keyed<Flags> = Omit<Flags, 'key' | 'prefix'> & KeyFlags;
-
-export function log(): Command {
-  const command = new Command('log').description(
-    'read, check and replay the log in a data directory, also beside the process that runs on it',
-  );
-  for (const verb of [dump(), verify(), replay(), diff(), bisect(), history(), exportVerb()]) {
-    command.addCommand(verb);
-  }
-  return command;
-}
-
-function verb(name: string, description: string): Command {
-  return new Command(name).description(description);
-}
-
-function onFolder(name: string, description: string): Command {
-  return verb(name, description).argument('<dir>', 'data directory of a node or a coordinator');
-}
-
-function outputFlag(command: Command): Command {
-  return command.addOption(
-    flag('-o, --output <format>', 'table or json').choices(['table', 'json']).default('table'),
-  );
-}
-
-function skipFlag(command: Command, description: string): Command {
-  return command.addOption(flag('--skip-damaged', description).default(false));
-}
-
-function keyFlags(command: Command): Command {
-  return command
-    .addOption(explicitFlag('--key <key>', "of this key; in a coordinator's log: member"))
-    .addOption(flag('--prefix <prefix>', 'of keys with this prefix'))
-    .addOption(flag('--base64', 'keys are given in base64').default(false));
-}
-
-function filterFlags(command: Command): Command {
-  return command
-    .addOption(flag('--from <entry>', 'from this log index on').argParser(entryNumber))
-    .addOption(flag('--until <entry>', 'through this one').argParser(entryNumber))
-    .addOption(flag('--epoch <epoch>', 'of this epoch').argParser(entryNumber))
-    .addOption(flag('--term <term>', 'of this term').argParser(entryNumber))
-    .addOption(
-      flag('--request <client[:seq]>', 'of this client, or request of it').argParser(request),
-    )
-    .addOption(flag('--trace <id>', 'of this trace').argParser(traceId))
-    .addOption(
-      flag('--since <time>', 'at or after: 2026-11-23T10:00:00Z, or 10m ago').argParser(time),
-    )
-    .addOption(flag('--before <time>', 'before').argParser(time));
-}
-
-/** Commander's flags, with the keys as bytes. */
-function withKeys<Flags extends object>(flags: Keyed<Flags>): Flags {
-  const { key, prefix, base64, ...rest } = flags;
-  const bytes = (text: string): Uint8Array => {
-    const decoded = base64 ? fromBase64(text) : new TextEncoder().encode(text);
-    if (decoded === undefined) {
-      throw new KeychainError('BAD_REQUEST', `"${text}" is not base64`, { field: '--base64' });
-    }
-    return decoded;
-  };
+/** The flags, with the keys as bytes. */
+function withKeys<Flags extends FlagsOf<typeof keyFlags>>({
+  key,
+  prefix,
+  ...rest
+}: Flags): Omit<Flags, 'key' | 'prefix'> & Pick<FilterFlags, 'key' | 'prefix'> {
   return {
     ...rest,
-    ...(key === undefined ? {} : { key: bytes(key) }),
-    ...(prefix === undefined ? {} : { prefix: bytes(prefix) }),
-  } as unknown as Flags;
+    ...(key !== undefined && { key: bytesOf(key, rest.base64) }),
+    ...(prefix !== undefined && { prefix: bytesOf(prefix, rest.base64) }),
+  };
 }
 
-function dump(): Command {
-  const command = onFolder('dump', 'print the entries of a log')
-    .addOption(flag('--type <type,…>', 'of these types: put, delete, …').argParser(list))
-    .addOption(flag('--follow', 'keep printing new entries').default(false));
-  skipFlag(outputFlag(filterFlags(keyFlags(command))), 'skip damaged records');
-  return command.action(async (dir: string, flags: Keyed<DumpFlags>) => {
-    const wanted = withKeys<DumpFlags>(flags);
-    const { runVerb } = await import('../../../tools/log/verb.js');
-    const tool = await import('../../../tools/log/dump.js');
-    await runVerb((io) => tool.dump(dir, wanted, io));
-  });
-}
-
-function verify(): Command {
-  const command = onFolder('verify', 'check a whole data directory for damage');
-  skipFlag(outputFlag(command), 'show every fault, not only the first');
-  return command.action(async (dir: string, flags: VerifyFlags) => {
-    const { runVerb } = await import('../../../tools/log/verb.js');
-    const tool = await import('../../../tools/log/verify.js');
-    await runVerb((io) => tool.verify(dir, flags, io));
-  });
-}
-
-function replay(): Command {
-  const command = onFolder('replay', 'rebuild the state at an entry, and show its hash')
-    .addOption(
-      flag('--until <entry>', 'through this log index; else all that is committed').argParser(
-        entryNumber,
-      ),
-    )
-    .addOption(flag('--step', 'show the state before and after each entry').default(false))
-    .addOption(flag('--state', 'print the whole state as JSON').default(false))
-    .addOption(
-      flag('--live <host:port>', 'at the entry of this running node; compare the hashes').argParser(
-        hostPort,
-      ),
-    )
-    .addOption(flag('--live-cacert <file>', 'CA of this node, if it has TLS'))
-    .addOption(flag('--live-cert <file>', 'certificate of an operator, for this node'))
-    .addOption(flag('--live-key <file>', 'the key of --live-cert'));
-  outputFlag(keyFlags(command));
-  return command.action(async (dir: string, flags: Keyed<ReplayFlags>) => {
-    const wanted = withKeys<ReplayFlags>(flags);
-    const { runVerb } = await import('../../../tools/log/verb.js');
-    const tool = await import('../../../tools/log/replay.js');
-    await runVerb((io) => tool.replay(dir, wanted, io));
-  });
-}
-
-function diff(): Command {
-  const command = onFolder('diff', "compare two nodes', or two coordinators', logs and states");
-  outputFlag(command.argument('<other-dir>', 'data directory of the other one'));
-  return command.action(async (dir: string, other: string, flags: DiffFlags) => {
-    const { runVerb } = await import('../../../tools/log/verb.js');
-    const tool = await import('../../../tools/log/diff.js');
-    await runVerb((io) => tool.diff([dir, other], flags, io));
-  });
-}
-
-function bisect(): Command {
-  const command = onFolder('bisect', 'find the first entry after which a command fails')
-    .addOption(
-      flag(
-        '--check <command>',
-        'for the shell; the state comes as JSON on stdin',
-      ).makeOptionMandatory(),
-    )
-    .addOption(flag('--from <entry>', 'after which it passes').argParser(entryNumber).default(0))
-    .addOption(
-      flag('--until <entry>', 'after which it fails; else all that is committed').argParser(
-        entryNumber,
-      ),
-    )
-    .addOption(
-      flag('--check-timeout <time>', 'how long one check may take')
-        .argParser(duration)
-        .default(30_000, '30s'),
-    );
-  outputFlag(keyFlags(command));
-  return command.action(async (dir: string, flags: Keyed<BisectFlags>) => {
-    const wanted = withKeys<BisectFlags>(flags);
-    const { runVerb } = await import('../../../tools/log/verb.js');
-    const tool = await import('../../../tools/log/bisect.js');
-    await runVerb((io) => tool.bisect(dir, wanted, io));
-  });
-}
-
-function history(): Command {
-  const command = onFolder('history', 'every write to a key, or change of a member')
-    .argument('<key>')
-    .addOption(flag('--base64', 'the key is given in base64').default(false));
-  skipFlag(outputFlag(filterFlags(command)), 'skip damaged records');
-  return command.action(
-    async (dir: string, key: string, flags: FilterFlags & { readonly base64: boolean }) => {
-      const wanted = withKeys<HistoryFlags>({ ...flags, key } as unknown as Keyed<HistoryFlags>);
-      const { runVerb } = await import('../../../tools/log/verb.js');
-      const tool = await import('../../../tools/log/history.js');
-      await runVerb((io) => tool.history(dir, wanted, io));
-    },
-  );
-}
-
-function exportVerb(): Command {
-  const command = verb(
-    'export',
-    'print the trace of a past write, from the data directories of nodes',
-  )
-    .argument('<dir...>', 'data directories of nodes that it passed')
-    .addOption(flag('--trace <id>', '32 hexadecimal digits').argParser(traceId))
-    .addOption(flag('--revision <revision>', 'of the write').argParser(entryNumber))
-    .addOption(
-      flag('--format <format>', "OTLP's JSON, or a file for Jaeger's page")
-        .choices(['otlp', 'jaeger'])
-        .default('otlp'),
-    )
-    .addOption(
-      flag('--trace-content <bytes>', 'bytes of keys and values that are shown; 0: neither')
-        .argParser(size(0, 4_096))
-        .default(0),
-    );
-  return command.action(async (dirs: readonly string[], flags: ExportFlags) => {
-    const { runVerb } = await import('../../../tools/log/verb.js');
-    const tool = await import('../../../tools/log/export.js');
-    await runVerb((io) => tool.exportTrace(dirs, flags, io));
-  });
+function bytesOf(text: string, isBase64: boolean): Uint8Array {
+  const bytes = isBase64 ? fromBase64(text) : new TextEncoder().encode(text);
+  if (bytes !== undefined) return bytes;
+  throw new KeychainError('BAD_REQUEST', `"${text}" is not base64`, { field: '--base64' });
 }
 
 function traceId(text: string): string {
@@ -239,7 +212,7 @@ function traceId(text: string): string {
 }
 
 /** `<client id in hex>[:<seq>]` */
-function request(text: string): FilterFlags['request'] {
+function request(text: string): NonNullable<FilterFlags['request']> {
   const [clientId = '', seq] = text.split(':');
   const number = seq === undefined ? undefined : Number(seq);
   const isClient = clientId.length === 32 && fromHex(clientId) !== undefined;

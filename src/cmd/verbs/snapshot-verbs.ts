@@ -8,9 +8,10 @@ import {
 } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { Command } from 'commander';
-import { type Continuation, continuationOf } from '../../backup/continuation.js';
-import { type CopyOptions, copyState, readShareDefault } from '../../backup/copy.js';
+import type { Continuation } from '../../backup/continuation.js';
+import { continuationOf } from '../../backup/continuation.js';
+import type { CopyOptions } from '../../backup/copy.js';
+import { copyState, readShareDefault } from '../../backup/copy.js';
 import { restoreSnapshot } from '../../backup/restore.js';
 import { statusOf, writeSnapshot } from '../../backup/snapshot-file.js';
 import { isStream, sendSnapshot, statusOfStream } from '../../backup/snapshot-stream.js';
@@ -18,72 +19,103 @@ import { toHex } from '../../base/bytes.js';
 import { systemClock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
+import { Progress } from '../../base/progress.js';
 import { systemRandom } from '../../base/random.js';
 import { commandLine, option, quoted } from '../../base/shell-command.js';
 import { say } from '../../base/terminal-text.js';
 import type { SnapshotBegin, SnapshotEnd } from '../../gen/keychaindb/v1/backup.js';
-import { flag, hostPort, part, processId, wholeNumber } from '../flags/options.js';
-import { failed } from '../terminal/process.js';
-import { claimStdin, isStdin } from '../terminal/stdin.js';
-import { table } from '../terminal/table.js';
-import { client, verb } from './client-command.js';
-import { Steps } from './long-verb.js';
-import { type ClientFlags, countKeys, print, withClient } from './verbs.js';
+import type { CommandSpec, FlagsOf } from '../flags/command.js';
+import { command, group } from '../flags/command.js';
+import { hostPort, part, processId, wholeNumber } from '../flags/parsers.js';
+import { claimStdin, isStdin } from '../terminal/input.js';
+import { print, table } from '../terminal/output.js';
+import { failed, stopSignal } from '../terminal/process.js';
+import type { ClientFlags } from './client-command.js';
+import { clientCommand, outputFlags } from './client-command.js';
+import { countKeys } from './read-verbs.js';
 
 /* `keychaindb snapshot …`: a copy of all data in one file (docs/backup.md). */
 
-export function snapshot(): Command {
-  const command = new Command('snapshot').description('all data in one file: a backup');
-  command.addCommand(
-    client('save', 'copy all data of a running cluster, as of one revision, into a file')
-      .argument('<file>', 'an older one is replaced when the new one is whole; -: stdout')
-      .addOption(
-        flag('--read-share <part>', 'share of the time spent on reading while clients write')
-          .argParser(part(0.01, 1))
-          .default(readShareDefault),
-      )
-      .action(verb(save)),
-  );
-  command.addCommand(
-    new Command('status')
-      .description('check a file, and print what is in it')
-      .argument('<file>', '-: stdin')
-      .addOption(
-        flag('-o, --output <format>', 'table or json').choices(['table', 'json']).default('table'),
-      )
-      .action(ending(status)),
-  );
-  command.addCommand(restore());
-  return command;
-}
-
-interface SaveFlags extends ClientFlags {
-  readonly readShare: number;
-}
-
-function save(file: string, flags: SaveFlags): Promise<number> {
-  const steps = new Steps('keys read');
-  const isStdout = ['-', '/dev/stdout', '/dev/fd/1'].includes(file);
-  return withClient(flags, (client) =>
-    steps.run(async () => {
+const save = clientCommand('save', {
+  help: 'copy all data of a running cluster, as of one revision, into a file',
+  args: { '<file>': { help: 'an older one is replaced when the new one is whole; -: stdout' } },
+  flags: {
+    '--read-share <part>': {
+      help: 'share of the time spent on reading while clients write',
+      parse: part(0.01, 1),
+      default: readShareDefault,
+    },
+  },
+  run: (client, { file }, { readShare: share, output }) =>
+    inSteps('keys read', async (step) => {
+      const isStdout = ['-', '/dev/stdout', '/dev/fd/1'].includes(file);
       if (isStdout && process.stdout.isTTY) {
         throw new KeychainError('BAD_REQUEST', 'a backup is binary: redirect it, or name a file');
       }
-      const options = { client, clock: systemClock, share: flags.readShare };
       // The copy itself reports a missing permission, with its remedy.
       const total = await countKeys(client, '').catch(() => undefined);
-      const progress = (keys: number): void => steps.progress(keys, total);
-      const copy: Copy = (write) => copyState({ ...options, write, progress });
+      const progress = (keys: number): void => step(keys, total);
+      const copy: Copy = (write) =>
+        copyState({ client, clock: systemClock, share, write, progress });
       const { end, bytes } = await (isStdout
         ? sendSnapshot(process.stdout, copy)
         : saveTo(file, copy));
-      if (flags.output === 'table') {
+      if (output === 'table') {
         say(`${file}: ${bytes} bytes, ${end.keys} keys as of revision ${end.revision}`);
       } else (isStdout ? say : print)(JSON.stringify({ file, ...countsOf(end, bytes) }));
-      return exitCodes.ok;
     }),
-  );
-}
+});
+
+const status = command('status', {
+  help: 'check a file, and print what is in it',
+  args: { '<file>': { help: '-: stdin' } },
+  flags: outputFlags,
+  async run({ file }, { output }) {
+    try {
+      const { found, bytes } = await statusIn(file);
+      print(shown(found, bytes, output));
+      return exitCodes.ok;
+    } catch (thrown) {
+      const code = failed(thrown);
+      return KeychainError.from(thrown).reason === 'CORRUPT' ? exitCodes.unhealthy : code;
+    }
+  },
+});
+
+const restoreFlags = {
+  '--data-dir <dir>': { help: 'data directory of the server; must be empty', required: true },
+  '--id <id>': { help: 'of the server', parse: processId, required: true },
+  '--peer-listen <host:port>': {
+    help: 'where the other servers will reach it',
+    parse: hostPort,
+    required: true,
+  },
+  '--bump-revision <count>': {
+    help: 'added to the saved revision; without it more than the old cluster can have made since',
+    parse: wholeNumber(1, 2 ** 50),
+  },
+  '--continue-from <dir>': {
+    help: 'data directory of an old server or node: apply its log after the backup',
+  },
+  '--to-revision <revision>': {
+    help: 'with --continue-from: leave out all later changes',
+    parse: wholeNumber(1),
+  },
+} as const;
+
+type RestoreFlags = FlagsOf<typeof restoreFlags>;
+
+const restore = command('restore', {
+  help: 'make the data directory of the first server of a new cluster from a backup',
+  args: { '<file>': { help: '-: stdin' } },
+  flags: restoreFlags,
+  run: ({ file }, flags) => runRestore(file === '-' ? '/dev/stdin' : file, flags),
+});
+
+export const snapshot: CommandSpec = {
+  ...group('snapshot', 'all data in one file: a backup', [save, status, restore]),
+  examples: ['snapshot save backup.db', 'snapshot save - | gzip > backup.db.gz'],
+};
 
 type Copy = (write: CopyOptions['write']) => Promise<SnapshotEnd>;
 
@@ -102,21 +134,10 @@ function targetOf(file: string): string {
   return targetOf(resolve(realpathSync(dirname(file)), readlinkSync(file)));
 }
 
-async function status(file: string, flags: Pick<ClientFlags, 'output'>): Promise<number> {
-  try {
-    const { found, bytes } =
-      isStdin(file) || isStream(file)
-        ? await statusOfStream(
-            isStdin(file) ? claimStdin('the backup') : createReadStream(file),
-            file,
-          )
-        : { found: await statusOf(file), bytes: (await stat(file)).size };
-    print(shown(found, bytes, flags.output));
-    return exitCodes.ok;
-  } catch (thrown) {
-    const code = failed(thrown);
-    return KeychainError.from(thrown).reason === 'CORRUPT' ? exitCodes.unhealthy : code;
-  }
+async function statusIn(file: string): ReturnType<typeof statusOfStream> {
+  if (isStdin(file)) return statusOfStream(claimStdin('the backup'), file);
+  if (isStream(file)) return statusOfStream(createReadStream(file), file);
+  return { found: await statusOf(file), bytes: (await stat(file)).size };
 }
 
 function shown(
@@ -132,49 +153,6 @@ function shown(
 
 function countsOf({ revision, keys, leases, users, at }: SnapshotEnd, bytes: number) {
   return { revision, keys, leases, users, bytes, savedAt: new Date(at).toISOString() };
-}
-
-interface RestoreFlags {
-  readonly dataDir: string;
-  readonly id: string;
-  readonly peerListen: string;
-  readonly bumpRevision?: number;
-  readonly continueFrom?: string;
-  readonly toRevision?: number;
-}
-
-function restore(): Command {
-  return new Command('restore')
-    .description('make the data directory of the first server of a new cluster from a backup')
-    .argument('<file>', '-: stdin', (file) => (file === '-' ? '/dev/stdin' : file))
-    .addOption(
-      flag('--data-dir <dir>', 'data directory of the server; must be empty').makeOptionMandatory(),
-    )
-    .addOption(flag('--id <id>', 'of the server').argParser(processId).makeOptionMandatory())
-    .addOption(
-      flag('--peer-listen <host:port>', 'where the other servers will reach it')
-        .argParser(hostPort)
-        .makeOptionMandatory(),
-    )
-    .addOption(
-      flag(
-        '--bump-revision <count>',
-        'added to the saved revision; without it more than the old cluster can have made since',
-      ).argParser(wholeNumber(1, 2 ** 50)),
-    )
-    .addOption(
-      flag(
-        '--continue-from <dir>',
-        'data directory of an old server or node: apply its log after the backup',
-      ),
-    )
-    .addOption(
-      flag(
-        '--to-revision <revision>',
-        'with --continue-from: leave out all later changes',
-      ).argParser(wholeNumber(1, Number.MAX_SAFE_INTEGER)),
-    )
-    .action(ending(runRestore));
 }
 
 async function runRestore(file: string, flags: RestoreFlags): Promise<number> {
@@ -208,11 +186,10 @@ function makeServerFolder(
   continuation?: Continuation,
 ): Promise<number> {
   const { dataDir, id, peerListen: address, bumpRevision } = flags;
-  const steps = new Steps('keys restored');
-  return steps.run(async () => {
+  return inSteps('keys restored', async (progress) => {
     const { keys, revision, newRevision, clusterId } = await restoreSnapshot({
       ...{ file, dataDir, id, address, bumpRevision, continuation },
-      ...{ clock: systemClock, random: systemRandom, progress: steps.progress },
+      ...{ clock: systemClock, random: systemRandom, progress },
       fatal: (error) => process.exit(failed(error)),
     });
     const start = commandLine([
@@ -222,23 +199,35 @@ function makeServerFolder(
       ...option('--peer-listen', address),
       ...option('--initial-cluster', `${id}=${address}`),
     ]);
-    for (const line of [
+    say(
       `${dataDir}: ${keys} keys as of revision ${revision}, in the new cluster ${toHex(clusterId)}`,
-      `new revisions begin after ${newRevision}`,
-      `start ${id} now: ${start} --listen HOST:PORT`,
+    );
+    say(`new revisions begin after ${newRevision}`);
+    say(`start ${id} now: ${start} --listen HOST:PORT`);
+    say(
       `then start the other servers, each with an empty data directory and --join ${quoted(address)}`,
-    ]) {
-      say(line);
-    }
-    return exitCodes.ok;
+    );
   });
 }
 
-/** Runs a verb that needs no cluster. */
-function ending<Args extends readonly unknown[]>(
-  action: (...args: Args) => Promise<number>,
-): (...args: Args) => Promise<void> {
-  return async (...args) => {
-    process.exitCode = await action(...args).catch(failed);
-  };
+/** Shows the progress of long work, and returns its exit code. After an interrupt `step` throws, so that the work tidies up. */
+async function inSteps(
+  unit: string,
+  work: (step: (count: number, total?: number) => void) => Promise<void>,
+): Promise<number> {
+  const progress = new Progress({ unit });
+  const signal = stopSignal();
+  try {
+    await work((count, total) => {
+      if (signal.aborted) throw new KeychainError('SHUTTING_DOWN', 'this was interrupted');
+      progress.at(count, total);
+    });
+    return exitCodes.ok;
+  } catch (thrown) {
+    if (!signal.aborted) throw thrown;
+    say('interrupted: nothing is left of it');
+    return exitCodes.interrupted;
+  } finally {
+    progress.clear();
+  }
 }

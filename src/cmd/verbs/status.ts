@@ -3,32 +3,101 @@ import { KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { say, textFor } from '../../base/terminal-text.js';
 import { clusterVerbs } from '../../client/cluster-verbs.js';
-import { type StatusReport, statusReport } from '../../proxy/status.js';
+import type { NodeRow, StatusReport } from '../../proxy/status.js';
+import { statusReport } from '../../proxy/status.js';
+import type { FlagsOf } from '../flags/command.js';
+import { command, group } from '../flags/command.js';
+import { durationTo } from '../flags/parsers.js';
+import { shellCall } from '../terminal/input.js';
+import { table } from '../terminal/output.js';
 import { failed } from '../terminal/process.js';
-import { shellCall } from '../terminal/shell-call.js';
-import { table } from '../terminal/table.js';
+import type { ClientFlags } from './client-command.js';
+import { clientFlags, connectorOf, exitIfUnreachable } from './client-command.js';
 import { coordinatorsTable } from './cluster-verbs.js';
 import { statusScreen } from './status-screen.js';
-import { connectorOf } from './untrusted-cluster.js';
-import type { ClientFlags } from './verbs.js';
 
-export interface StatusFlags extends ClientFlags {
-  readonly watch?: boolean;
-  readonly wide?: boolean;
-}
+const statusFlags = {
+  '--watch': { help: 'refresh every second', default: false },
+  '--wide': { help: 'at a terminal: all columns of nodes and coordinators', default: false },
+} as const;
 
-export interface WaitFlags extends ClientFlags {
-  readonly for: WaitFor;
-}
+type StatusFlags = ClientFlags & Partial<FlagsOf<typeof statusFlags>>;
 
-export const waits = ['leader', 'serving', 'healthy'] as const;
-export type WaitFor = (typeof waits)[number];
+const waits = ['leader', 'serving', 'healthy'] as const;
+type WaitFor = (typeof waits)[number];
 
 /** Milliseconds between two looks. */
 const watchMs = 1_000;
 const waitMs = 200;
 /** Milliseconds that one look may take. */
 const lookMs = 2_000;
+
+export const status = command('status', {
+  help: 'print the state of the cluster, its problems and their remedies',
+  flags: { ...clientFlags, ...statusFlags },
+  run: (_, flags) => printStatus(flags),
+});
+
+export const endpoint = group('endpoint', "etcdctl's name for `status`", [
+  command('health', {
+    help: 'print the state of the cluster',
+    flags: clientFlags,
+    run: (_, flags) => printStatus(flags),
+  }),
+]);
+
+/** Exits with 6 after --timeout, and prints the remaining problems. The cluster need not run yet. */
+export const wait = command('wait', {
+  help: 'wait until the cluster has a state, or --timeout has passed',
+  flags: {
+    ...clientFlags,
+    '--timeout <time>': {
+      ...clientFlags['--timeout <time>'],
+      parse: durationTo(Number.MAX_SAFE_INTEGER, 'any longer time', 100),
+    },
+    '--for <state>': {
+      help: 'leader, serving (a node), or healthy',
+      choices: waits,
+      default: 'healthy',
+    },
+  },
+  examples: ['wait --timeout 5m'],
+  run: (_, flags) =>
+    looking(flags, lookMs, async (look) => {
+      const until = systemClock.monotonic() + flags.timeout;
+      let last = '';
+      for (;;) {
+        try {
+          const { report } = await look();
+          if (isSo(report, flags.for)) {
+            if (flags.output === 'json') process.stdout.write(jsonLine(report));
+            else say(headline(report));
+            return exitCodes.ok;
+          }
+          last = report.problems.map(({ message }) => message).join('; ');
+        } catch (error) {
+          last = KeychainError.from(error).message;
+        }
+        if (systemClock.monotonic() + waitMs >= until) {
+          say(`not ${flags.for} within ${flags.timeout / 1_000} s: ${last}`);
+          return exitCodes.unhealthy;
+        }
+        await pause(systemClock, waitMs);
+      }
+    }),
+});
+
+export function isSo(report: StatusReport, wanted: WaitFor): boolean {
+  switch (wanted) {
+    case 'leader':
+      return report.leader !== '';
+    case 'serving':
+      // A coordinator that has just started lists serving nodes before it has heard from them.
+      return report.nodes.some((n) => n.state === 'SERVING' && n.activeEpoch !== null);
+    case 'healthy':
+      return report.healthy;
+  }
+}
 
 interface Seen {
   readonly report: StatusReport;
@@ -78,7 +147,8 @@ function connectionFlags(flags: ClientFlags): readonly string[] {
 }
 
 /** Exit code 6 if there is a problem. */
-export function status(flags: StatusFlags): Promise<number> {
+function printStatus(flags: StatusFlags): Promise<number> {
+  exitIfUnreachable(flags);
   return looking(flags, flags.timeout, async (look) => {
     if (flags.watch !== true) {
       const seen = await look();
@@ -122,45 +192,35 @@ function headline({ epoch, term, leader, healthy, problems }: StatusReport): str
   return `${state}; epoch ${epoch}; coordinators led by ${leader || 'nobody'} in term ${term}`;
 }
 
+type Columns = Readonly<Record<string, (node: NodeRow) => string | number | null>>;
+
+const nodeColumns: Columns = {
+  NODE: (n) => n.id,
+  ADDRESS: (n) => n.address,
+  STATE: (n) => (n.drained ? `${n.state} (drained)` : n.state),
+  ROLE: (n) => n.role,
+  REVISION: (n) => n.revision,
+  INDEX: (n) => n.index,
+  WATERMARK: (n) => n.watermark,
+  LAG: (n) => n.lag,
+  STAGED: (n) => n.stagedKeys,
+  'READ LEASE': (n) => readLeaseOf(n.readLeaseMs),
+  INCARNATION: (n) => n.incarnation,
+  SINCE: (n) => n.since,
+  VERSION: (n) => n.version,
+};
+
+/** These columns come last and only if they are used, since scripts count the others. */
+const spareColumns: Columns = {
+  ZONE: (n) => n.zone || '-',
+  SOURCE: (n) => n.replica?.source || '-',
+};
+
 function nodesTable({ nodes }: StatusReport): string {
-  const header = [
-    'NODE',
-    'ADDRESS',
-    'STATE',
-    'ROLE',
-    'REVISION',
-    'INDEX',
-    'WATERMARK',
-    'LAG',
-    'STAGED',
-  ];
-  const shown = (value: string | number | null): string => (value === null ? '-' : String(value));
-  // These columns come last and only if they are used, since scripts count the others.
   const hasMore = nodes.some(({ zone, spare }) => zone !== '' || spare);
-  return table(
-    [
-      ...header,
-      'READ LEASE',
-      'INCARNATION',
-      'SINCE',
-      'VERSION',
-      ...(hasMore ? ['ZONE', 'SOURCE'] : []),
-    ],
-    nodes.map((n) => [
-      ...[
-        n.id,
-        n.address,
-        n.drained ? `${n.state} (drained)` : n.state,
-        n.role,
-        shown(n.revision),
-        shown(n.index),
-        shown(n.watermark),
-        shown(n.lag),
-      ],
-      ...[shown(n.stagedKeys), readLeaseOf(n.readLeaseMs), n.incarnation, n.since, n.version],
-      ...(hasMore ? [n.zone || '-', n.replica?.source || '-'] : []),
-    ]),
-  );
+  const columns = hasMore ? { ...nodeColumns, ...spareColumns } : nodeColumns;
+  const rows = nodes.map((node) => Object.values(columns).map((cell) => String(cell(node) ?? '-')));
+  return table(Object.keys(columns), rows);
 }
 
 /** The read lease of a node that is alone in the chain never ends. */
@@ -168,42 +228,4 @@ function readLeaseOf(readLeaseMs: number | null): string {
   if (readLeaseMs === null) return '-';
   if (readLeaseMs >= 1e9) return 'alone';
   return readLeaseMs === 0 ? 'none' : `${readLeaseMs} ms`;
-}
-
-/** Resolves with 0 when the wanted state is reached; with 6 after --timeout, and prints the remaining problems. */
-export function wait(flags: WaitFlags): Promise<number> {
-  const until = systemClock.monotonic() + flags.timeout;
-  return looking(flags, lookMs, async (look) => {
-    let last = '';
-    for (;;) {
-      try {
-        const { report } = await look();
-        if (isSo(report, flags.for)) {
-          if (flags.output === 'json') process.stdout.write(jsonLine(report));
-          else say(headline(report));
-          return exitCodes.ok;
-        }
-        last = report.problems.map(({ message }) => message).join('; ');
-      } catch (error) {
-        last = KeychainError.from(error).message;
-      }
-      if (systemClock.monotonic() + waitMs >= until) {
-        say(`not ${flags.for} within ${flags.timeout / 1_000} s: ${last}`);
-        return exitCodes.unhealthy;
-      }
-      await pause(systemClock, waitMs);
-    }
-  });
-}
-
-export function isSo(report: StatusReport, wanted: WaitFor): boolean {
-  switch (wanted) {
-    case 'leader':
-      return report.leader !== '';
-    case 'serving':
-      // A coordinator that has just started lists serving nodes before it has heard from them.
-      return report.nodes.some((n) => n.state === 'SERVING' && n.activeEpoch !== null);
-    case 'healthy':
-      return report.healthy;
-  }
 }

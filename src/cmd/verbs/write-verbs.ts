@@ -1,23 +1,142 @@
-import { type Command, InvalidArgumentError } from 'commander';
+import { isUtf8 } from 'node:buffer';
+import { InvalidArgumentError } from 'commander';
+import { compactJson, deleteJson, putJson } from '../../api/json/json.js';
+import { transactionOf, txnJson } from '../../api/json/txn-json.js';
+import { toHex } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
-import { exitCodes } from '../../base/exit-codes.js';
-import { explicitFlag, flag, isBareNumber, millisecondsOf, missingUnit } from '../flags/options.js';
-import { client, verb } from './client-command.js';
+import { decodeText } from '../../base/text-file.js';
+import type { PutResponse, TxnResponse, TxnResult } from '../../client/client.js';
+import {
+  integer,
+  isBareNumber,
+  millisecondsOf,
+  missingUnit,
+  wholeNumber,
+} from '../flags/parsers.js';
+import { readStdin } from '../terminal/input.js';
+import { print } from '../terminal/output.js';
+import type { ClientFlags } from './client-command.js';
+import { clientCommand } from './client-command.js';
 import { leaseId } from './lease-verbs.js';
-import * as verbs from './verbs.js';
+import { drawPut } from './trace-verbs.js';
 
-export function put(): Command {
-  return client('put', 'store a value; - reads it from stdin')
-    .argument('<key>')
-    .argument('<value>')
-    .addOption(flag('--lease <id>', 'delete the key when this lease expires').argParser(leaseId))
-    .addOption(
-      explicitFlag('--ttl <time>', 'delete the key after this time, with a lease of its own')
-        .argParser(ttlSeconds)
-        .conflicts('lease'),
-    )
-    .addOption(flag('--trace', 'draw the path of this write through the cluster').default(false))
-    .action(verb(verbs.put));
+export const put = clientCommand('put', {
+  help: 'store a value; - reads it from stdin',
+  args: { '<key>': {}, '<value>': {} },
+  flags: {
+    '--lease <id>': { help: 'delete the key when this lease expires', parse: leaseId },
+    '--ttl <time>': {
+      help: 'delete the key after this time, with a lease of its own',
+      parse: ttlSeconds,
+      conflicts: 'lease',
+      variable: false,
+    },
+    '--trace': { help: 'draw the path of this write through the cluster', default: false },
+  },
+  examples: [
+    'put app/color blue',
+    'put app/config - < config.yaml',
+    'put session/7 alice --ttl 30s',
+  ],
+  async run(client, { key, value }, flags) {
+    const bytes = await valueIn(value);
+    const lease = flags.ttl === undefined ? flags.lease : (await client.leases.grant(flags.ttl)).id;
+    const options = lease === undefined ? {} : { lease };
+    if (!flags.trace) return printRevision(await client.put(key, bytes, options), flags);
+    await drawPut(client, flags, (traceparent) =>
+      client.put(key, bytes, { ...options, traceparent }),
+    );
+  },
+});
+
+export const del = clientCommand('del', {
+  help: 'delete a key, or all keys with a prefix',
+  alias: 'delete',
+  args: { '<key>': {} },
+  flags: {
+    '--prefix': { help: 'delete all keys that begin with <key>', default: false, variable: false },
+  },
+  examples: ['del app/color', 'del app/ --prefix'],
+  async run(client, { key }, { prefix, output }) {
+    if (!prefix) {
+      const response = await client.delete(key);
+      const text = `${response.existed ? 'deleted' : 'there was none'}, revision ${response.revision}`;
+      return print(output === 'json' ? deleteJson(response) : text);
+    }
+    // An unset variable in a script must not delete everything.
+    if (key === '') {
+      throw new KeychainError('BAD_REQUEST', 'the prefix is empty: to delete all keys, use txn');
+    }
+    const { results, revision } = await client.txn({ success: [{ deleteRange: { prefix: key } }] });
+    const deleted = results[0]?.deleted ?? 0;
+    const json = JSON.stringify({ revision: `${revision}`, deleted: `${deleted}` });
+    print(output === 'json' ? json : `${deleted} deleted, revision ${revision}`);
+  },
+});
+
+export const cas = clientCommand('cas', {
+  help: 'store a value if the newest write of the key has this revision',
+  args: {
+    '<key>': {},
+    '<revision>': { help: '0: there is no such key', parse: wholeNumber(0) },
+    '<value>': { help: '- reads it from stdin' },
+  },
+  async run(client, { key, revision, value }, flags) {
+    const response = await client.compareAndSet(key, revision, await valueIn(value));
+    if (response !== undefined) return printRevision(response, flags);
+    const expected = revision === 0 ? 'the key exists' : `the key is not at revision ${revision}`;
+    throw new KeychainError('CONDITION_FAILED', `${expected}; nothing was written`);
+  },
+});
+
+export const incr = clientCommand('incr', {
+  help: 'add to a decimal number, and print the sum',
+  args: { '<key>': {}, '[by]': { help: 'an integer; without it 1', parse: integer } },
+  async run(client, { key, by }, { output }) {
+    const value = String(await client.increment(key, by));
+    print(output === 'json' ? JSON.stringify({ value }) : value);
+  },
+});
+
+export const append = clientCommand('append', {
+  help: 'append text to the value of a key',
+  args: { '<key>': {}, '<value>': { help: '- reads it from stdin' } },
+  async run(client, { key, value }, flags) {
+    printRevision(await client.append(key, await valueIn(value)), flags);
+  },
+});
+
+export const txn = clientCommand('txn', {
+  help: 'compare keys, then read and write keys, all at once; reads JSON from stdin',
+  notes: `
+Example:
+  {"compare": [{"key": "a", "revision": 5}],
+   "success": [{"put": {"key": "a", "valueText": "1"}}, {"increment": {"key": "n", "by": 2}}],
+   "failure": [{"get": {"key": "a"}}]}`,
+  async run(client, _, { output }) {
+    const text = decodeText(await readStdin('the transaction'), 'stdin');
+    const { checked, parseJson } = await import('../../base/json-input.js');
+    const { Txn } = await import('../../api/json/schemas.js');
+    const wording = { name: 'stdin' };
+    const response = await client.txn(
+      transactionOf(checked(Txn, parseJson(text, wording), wording)),
+    );
+    print(output === 'json' ? txnJson(response) : textOf(response));
+  },
+});
+
+export const compact = clientCommand('compact', {
+  help: 'discard the history before a revision',
+  args: { '<revision>': { help: 'the oldest that can still be read', parse: wholeNumber(1) } },
+  async run(client, { revision }, { output }) {
+    const response = await client.compact(revision);
+    const text = `history begins at revision ${revision}${response.changed ? '' : ' or later, as before'}`;
+    print(output === 'json' ? compactJson(response) : text);
+  },
+});
+
+async function valueIn(argument: string): Promise<string | Uint8Array> {
+  return argument === '-' ? readStdin('the value') : argument;
 }
 
 function ttlSeconds(text: string): number {
@@ -27,28 +146,35 @@ function ttlSeconds(text: string): number {
   throw new InvalidArgumentError('whole seconds are wanted, such as 30s, 5m or 1h.');
 }
 
-export function del(): Command {
-  return client('del', 'delete a key, or all keys with a prefix')
-    .alias('delete')
-    .argument('<key>')
-    .addOption(explicitFlag('--prefix', 'delete all keys that begin with <key>').default(false))
-    .action(verb(runDel));
+function printRevision(response: PutResponse, flags: ClientFlags): void {
+  print(flags.output === 'json' ? putJson(response) : `revision ${response.revision}`);
 }
 
-function runDel(
-  key: string,
-  flags: verbs.ClientFlags & { readonly prefix: boolean },
-): Promise<number> {
-  if (!flags.prefix) return verbs.del(key, flags);
-  return verbs.withClient(flags, async (client) => {
-    // An unset variable in a script must not delete everything.
-    if (key === '') {
-      throw new KeychainError('BAD_REQUEST', 'the prefix is empty: to delete all keys, use txn');
-    }
-    const { results, revision } = await client.txn({ success: [{ deleteRange: { prefix: key } }] });
-    const deleted = results[0]?.deleted ?? 0;
-    const json = JSON.stringify({ revision: `${revision}`, deleted: `${deleted}` });
-    verbs.print(flags.output === 'json' ? json : `${deleted} deleted, revision ${revision}`);
-    return exitCodes.ok;
-  });
+function textOf({ succeeded, revision, results }: TxnResponse): string {
+  const branch = succeeded ? 'success' : 'failure';
+  return [`${branch}, revision ${revision}`, ...resultTexts(results)].join('\n');
+}
+
+/** @param place of the operation, e.g. 2, or 2.1 in a nested transaction */
+function resultText(result: TxnResult, place: string): readonly string[] {
+  const { object, existed, range, deleted, txn } = result;
+  if (txn !== undefined) {
+    const branch = txn.succeeded ? 'success' : 'failure';
+    return [`${place}: ${branch}`, ...resultTexts(txn.results, `${place}.`)];
+  }
+  if (range !== undefined) {
+    const entries = range.entries.map(({ key, value }) => `  ${textIn(key)}  ${textIn(value)}`);
+    return [`${place}: ${range.count} keys`, ...entries];
+  }
+  if (object !== undefined) return [`${place}: ${textIn(object.value)}`];
+  if (deleted > 0) return [`${place}: ${deleted} keys deleted`];
+  return [`${place}: ${existed ? 'deleted' : '-'}`];
+}
+
+function resultTexts(results: readonly TxnResult[], before = ''): readonly string[] {
+  return results.flatMap((result, i) => resultText(result, `${before}${i + 1}`));
+}
+
+function textIn(bytes: Uint8Array): string {
+  return isUtf8(bytes) ? Buffer.from(bytes).toString() : `0x${toHex(bytes)}`;
 }

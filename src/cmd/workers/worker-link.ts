@@ -1,8 +1,7 @@
 import cluster from 'node:cluster';
 import { BehaviorSubject } from 'rxjs';
-import type { WorkerPlan } from '../flags/role-flags.js';
 import { Siblings } from './siblings.js';
-import type { FromPrimary, FromWorker } from './worker-messages.js';
+import type { FromPrimary, FromWorker, WorkerPlan } from './worker-messages.js';
 
 /** A worker's side of its channel to the primary, and through it to the other workers. */
 export class WorkerLink extends Siblings {

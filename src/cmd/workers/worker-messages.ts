@@ -1,7 +1,8 @@
+import type { NodePlace } from '../../proxy/routing/state.js';
 import type { LogLevel } from '../../telemetry/log-levels.js';
 import type { MetricSamples } from '../../telemetry/metrics-sum.js';
 import type { Span } from '../../telemetry/span.js';
-import type { WorkerPlan } from '../flags/role-flags.js';
+import type { ProxyFlags } from '../flags/role-flags.js';
 
 /* The messages between the processes of one proxy or server, over the channel between a worker and the primary. */
 
@@ -44,3 +45,17 @@ export type FromPrimary =
   | { readonly type: 'question'; readonly id: number; readonly question: Question }
   | { readonly type: 'gathered'; readonly id: number; readonly gathered: Gathered }
   | { readonly type: 'stop' };
+
+/** A proxy as one process runs it. */
+export interface WorkerPlan {
+  readonly flags: ProxyFlags;
+  /** The number of this process, from 1, if several are one proxy. */
+  readonly worker?: number;
+  /** Set for a worker of a server: the server's node runs in another process. */
+  readonly server?: ServerOfProxy;
+}
+
+interface ServerOfProxy extends NodePlace {
+  /** host:port at which processes of the same machine reach it. */
+  readonly localAddress: string;
+}

@@ -5,12 +5,12 @@ import { exitCodes } from '../../base/exit-codes.js';
 import { say } from '../../base/terminal-text.js';
 import type { Addresses, ProcessTelemetry } from '../../server/host.js';
 import { type Logger, startLog } from '../../telemetry/log.js';
-import type { ProxyFlags, WorkerPlan } from '../flags/role-flags.js';
+import type { ProxyFlags } from '../flags/role-flags.js';
 import { announce, untilStopped } from '../terminal/process.js';
 import { Gatherings } from './gatherings.js';
 import { Handoffs } from './handoffs.js';
 import { Siblings } from './siblings.js';
-import type { FromPrimary, FromWorker, Telling } from './worker-messages.js';
+import type { FromPrimary, FromWorker, Telling, WorkerPlan } from './worker-messages.js';
 
 /** Milliseconds before a worker that died is started again, the first time and at most. */
 const pauseMsFirst = 100;
