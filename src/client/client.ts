@@ -44,7 +44,6 @@ export type {
 } from '../gen/keychaindb/v1/kv.js';
 export type { GetTraceResponse, Span } from '../gen/keychaindb/v1/telemetry.js';
 export type * from '../locks/lock-client.js';
-export type { WaitOptions } from '../locks/patience.js';
 export type * from './keychain-client.js';
 
 /** Connects when the first operation needs it. */

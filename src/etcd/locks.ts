@@ -12,7 +12,7 @@ import {
   type LeaderResponse,
 } from '../gen/v3electionpb/election.js';
 import { type LockRequest, LockService } from '../gen/v3lockpb/lock.js';
-import { leaderOf, leadersOf } from '../locks/election.js';
+import { leaderOf, leadersOf } from '../locks/contenders.js';
 import { enter, leave, type Place, proclaim as proclaimAt, untilTurn } from '../locks/place.js';
 import type { KeysToRead, KeysToWatch, LockStore } from '../locks/store.js';
 import { type WatchedChanges, watchedChanges } from '../retry/watched-changes.js';

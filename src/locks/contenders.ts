@@ -73,11 +73,8 @@ export async function* followContenders(
 ): AsyncGenerator<ReadonlyMap<string, RangeEntry>, void> {
   const prefix = prefixOf(name);
   while (!signal.aborted) {
-    const { entries, revision } = await contendersFor(
-      store,
-      name,
-      from === undefined ? {} : { revision: from },
-    );
+    const state = from === undefined ? {} : { revision: from };
+    const { entries, revision } = await contendersFor(store, name, state);
     const present = new Map(entries.map((entry) => [textOf(entry.key), entry]));
     yield present;
     try {
@@ -104,4 +101,24 @@ function take(present: Map<string, RangeEntry>, name: Key, change: KeyChange): b
 
 function textOf(key: Uint8Array): string {
   return Buffer.from(key).toString('latin1');
+}
+
+/** The leader of an election now, or the holder of a lock. */
+export async function leaderOf(store: LockStore, name: Key): Promise<RangeEntry | undefined> {
+  return (await contendersFor(store, name)).entries[0];
+}
+
+/** The leader, each change of its value, and each leader after it, in order. Ends when the signal is aborted. */
+export async function* leadersOf(
+  store: LockStore,
+  name: Key,
+  signal: AbortSignal,
+): AsyncGenerator<RangeEntry, void> {
+  let shown = 0;
+  for await (const present of followContenders(store, name, { signal })) {
+    const [leader] = present.values();
+    if (leader === undefined || leader.revision === shown) continue;
+    shown = leader.revision;
+    yield leader;
+  }
 }

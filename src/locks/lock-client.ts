@@ -1,6 +1,5 @@
 import type { Comparison, Key } from '../data/transaction.js';
 import type { RangeEntry } from '../gen/keychaindb/v1/kv.js';
-import type { WaitOptions } from './patience.js';
 
 export interface EnterLockOptions extends WaitOptions {
   /** How long others have to wait after this client has died: whole seconds, 10 by default. */
@@ -59,4 +58,11 @@ export interface LockClient {
   meet(name: Key, count: number, options?: EnterLockOptions): Promise<Meeting>;
   /** Waits until a key is absent: a barrier is closed by a put of its key, and opened by the deletion. */
   untilAbsent(key: Key, options?: WaitOptions): Promise<void>;
+}
+
+export interface WaitOptions {
+  /** Milliseconds to wait, after which the wait rejects with CONDITION_FAILED; by default no limit. 0: don't wait. */
+  readonly waitMs?: number;
+  /** Ends the wait: it rejects with CONDITION_FAILED. */
+  readonly signal?: AbortSignal;
 }

@@ -2,9 +2,7 @@ import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { type Key, wholeOf } from '../data/transaction.js';
 import type { RangeEntry } from '../gen/keychaindb/v1/kv.js';
-import { untilComplete, untilEmpty } from './barrier.js';
-import { untilAbsent } from './deletions.js';
-import { leaderOf, leadersOf } from './election.js';
+import { leaderOf, leadersOf } from './contenders.js';
 import type {
   AcquireOptions,
   EnterLockOptions,
@@ -12,15 +10,26 @@ import type {
   Lock,
   LockClient,
   Meeting,
+  WaitOptions,
 } from './lock-client.js';
-import { type WaitOptions, withPatience } from './patience.js';
-import { enter, isThere, type Place, proclaim, untilTurn } from './place.js';
+import {
+  enter,
+  isThere,
+  type Place,
+  proclaim,
+  untilAbsent,
+  untilComplete,
+  untilEmpty,
+  untilTurn,
+} from './place.js';
 import { Session } from './session.js';
 import type { LockStore, SessionLeases } from './store.js';
 
 const ttlSecondsDefault = 10;
 const ttlSecondsMax = 86_400;
 const holdersMax = 1_000;
+/** The longest time of a timer: 24 days. Beyond it, a timer would fire at once. */
+const timerMsMax = 2 ** 31 - 1;
 
 export interface LocksOptions {
   readonly store: LockStore;
@@ -74,26 +83,24 @@ export class Locks implements LockClient {
   }
 
   async meet(name: Key, count: number, options: EnterLockOptions = {}): Promise<Meeting> {
-    const { store, clock } = this.#options;
+    const { store } = this.#options;
     const of = `the barrier ${textOf(name)}`;
     wholeOf(count, 'count');
-    const wait = ({ place }: Entered, signal: AbortSignal) =>
-      untilComplete(store, place, { count, signal });
-    const { session, result: round } = await this.#enter({ name, value: '', of, options, wait });
+    const { session, result: round } = await this.#enter(name, '', of, options, (place, signal) =>
+      untilComplete(store, place, count, signal),
+    );
     return {
       signal: session.signal,
-      leave: async (patience: WaitOptions = {}) => {
+      leave: async (limits: WaitOptions = {}) => {
         await session.end();
-        await withPatience({ ...patience, clock, of }, (signal) =>
-          untilEmpty(store, name, { round, signal }),
-        );
+        await this.#wait(of, limits, (signal) => untilEmpty(store, name, round, signal));
       },
     };
   }
 
   async untilAbsent(key: Key, options: WaitOptions = {}): Promise<void> {
-    const { store, clock } = this.#options;
-    await withPatience({ ...options, clock, of: `the key ${textOf(key)}` }, (signal) =>
+    const { store } = this.#options;
+    await this.#wait(`the key ${textOf(key)}`, options, (signal) =>
       untilAbsent(store, key, signal),
     );
   }
@@ -107,26 +114,19 @@ export class Locks implements LockClient {
   #takeTurn(name: Key, value: Key, options: AcquireOptions): Promise<Entered> {
     const { holders = 1 } = options;
     wholeOf(holders - 1, 'holders - 1', holdersMax - 1);
-    const { store } = this.#options;
-    const wait = ({ place }: Entered, signal: AbortSignal) =>
-      untilTurn(store, place, { holders, signal });
-    return this.#enter({ name, value, of: `the lock ${textOf(name)}`, options, wait });
+    return this.#enter(name, value, `the lock ${textOf(name)}`, options, (place, signal) =>
+      untilTurn(this.#options.store, place, { holders, signal }),
+    );
   }
 
   /** Enters with a new lease, and waits. If that fails, nothing is left behind. */
-  async #enter<Result>({
-    name,
-    value,
-    of,
-    options,
-    wait,
-  }: {
-    readonly name: Key;
-    readonly value: Key;
-    readonly of: string;
-    readonly options: EnterLockOptions;
-    readonly wait: (entered: Entered, signal: AbortSignal) => Promise<Result>;
-  }): Promise<Entered & { readonly result: Result }> {
+  async #enter<Result>(
+    name: Key,
+    value: Key,
+    of: string,
+    options: EnterLockOptions,
+    wait: (place: Place, signal: AbortSignal) => Promise<Result>,
+  ): Promise<Entered & { readonly result: Result }> {
     const { store, leases, clock } = this.#options;
     const ttlSeconds = wholeOf(
       options.ttlSeconds ?? ttlSecondsDefault,
@@ -138,13 +138,47 @@ export class Locks implements LockClient {
     session.signal.addEventListener('abort', () => this.#sessions.delete(session));
     try {
       const place = await enter(store, { name, lease: session.lease, value });
-      const entered = { place, session };
-      const patience = { ...options, clock, of, session: session.signal };
-      const result = await withPatience(patience, (signal) => wait(entered, signal));
-      return { ...entered, result };
+      const result = await this.#wait(of, options, (signal) => wait(place, signal), session.signal);
+      return { place, session, result };
     } catch (error) {
       await session.abandon();
       throw error;
+    }
+  }
+
+  /**
+   * Runs a wait with a signal that is aborted, with a KeychainError as its reason, when the wait has to end.
+   * @param of e.g. `the lock jobs`
+   * @param session the signal of the session that the wait depends on
+   */
+  async #wait<Result>(
+    of: string,
+    { waitMs, signal }: WaitOptions,
+    wait: (ended: AbortSignal) => Promise<Result>,
+    session?: AbortSignal,
+  ): Promise<Result> {
+    const ending = new AbortController();
+    const giveUp = (why: string, cause?: unknown): void =>
+      ending.abort(new KeychainError('CONDITION_FAILED', `${of}: ${why}`, {}, cause));
+    const leave = (): void => giveUp('the caller waits no longer', signal?.reason);
+    const lose = (): void => ending.abort(session?.reason);
+    signal?.addEventListener('abort', leave);
+    session?.addEventListener('abort', lose);
+    if (signal?.aborted === true) leave();
+    if (session?.aborted === true) lose();
+    const late = (): void =>
+      giveUp(`others were in the way for ${waitMs} ms, the limit of this wait`);
+    const isLimited = waitMs !== undefined && waitMs <= timerMsMax;
+    const cancel = isLimited ? this.#options.clock.after(waitMs, late) : undefined;
+    try {
+      const result = await wait(ending.signal);
+      // The time may run out during the last look, but nobody wants a result after an abort.
+      if (signal?.aborted === true || session?.aborted === true) throw ending.signal.reason;
+      return result;
+    } finally {
+      cancel?.();
+      signal?.removeEventListener('abort', leave);
+      session?.removeEventListener('abort', lose);
     }
   }
 }

@@ -2,8 +2,7 @@ import { noBytes } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import { leaseIdOf, noSuchLease } from '../data/lease.js';
 import { bytesOf, type Comparison, type Key } from '../data/transaction.js';
-import { contendersFor, keyOf } from './contenders.js';
-import { untilDeleted } from './deletions.js';
+import { contendersFor, followContenders, keyOf } from './contenders.js';
 import type { LockStore } from './store.js';
 
 /**
@@ -71,7 +70,7 @@ export async function untilTurn(
     if (older.length < holders) return;
     signal.throwIfAborted();
     const nearest = older.slice(-holders).map(({ key }) => key);
-    await untilDeleted(store, [...nearest, place.key], { from: revision + 1, signal });
+    await untilDeleted(store, [...nearest, place.key], revision + 1, signal);
     signal.throwIfAborted();
   }
 }
@@ -92,4 +91,85 @@ export async function proclaim(store: LockStore, place: Place, value: Key): Prom
 /** Holds as long as the place exists: a write that depends on the lock compares it. */
 export function isThere({ key, revision }: Pick<Place, 'key' | 'revision'>): Comparison {
   return { key, createRevision: revision };
+}
+
+/** The participants of a round, by key: the create revision of each. */
+export type Round = ReadonlyMap<string, number>;
+
+/**
+ * Resolves when `count` places exist at the same time. Every participant sees the same moment, also if others have left since: each one
+ * looks at all states from its own entry on.
+ */
+export async function untilComplete(
+  store: LockStore,
+  { name, revision: from }: Place,
+  count: number,
+  signal: AbortSignal,
+): Promise<Round> {
+  for await (const present of followContenders(store, name, { from, signal })) {
+    if (present.size >= count) {
+      return new Map([...present].map(([key, { createRevision }]) => [key, createRevision]));
+    }
+    signal.throwIfAborted();
+  }
+  throw signal.reason;
+}
+
+/** Resolves when all participants of a round have left, or their leases have ended. */
+export async function untilEmpty(
+  store: LockStore,
+  name: Key,
+  round: Round,
+  signal: AbortSignal,
+): Promise<void> {
+  for await (const present of followContenders(store, name, { signal })) {
+    const isLeft = [...round].every(([key, made]) => present.get(key)?.createRevision !== made);
+    if (isLeft) return;
+    signal.throwIfAborted();
+  }
+  throw signal.reason;
+}
+
+/** Resolves when there is no such key. Rejects with the reason of the signal. */
+export async function untilAbsent(store: LockStore, key: Key, signal: AbortSignal): Promise<void> {
+  const from = bytesOf(key, 'key');
+  const to = Buffer.concat([from, Buffer.of(0)]);
+  for (;;) {
+    const { entries, revision } = await store.range({ from, to, keysOnly: true });
+    if (entries.length === 0) return;
+    signal.throwIfAborted();
+    await untilDeleted(store, [from], revision + 1, signal);
+    signal.throwIfAborted();
+  }
+}
+
+/**
+ * Resolves when one of the keys was deleted at this revision or later, or may have been: the caller looks again. Also resolves when
+ * the signal is aborted.
+ */
+async function untilDeleted(
+  store: LockStore,
+  keys: readonly Uint8Array[],
+  revision: number,
+  signal: AbortSignal,
+): Promise<void> {
+  // Node warns of a leak if one signal has more than ten listeners.
+  const watches = keys.map((key) => ({ key, ending: new AbortController() }));
+  const end = (): void => {
+    for (const { ending } of watches) ending.abort();
+  };
+  signal.addEventListener('abort', end);
+  if (signal.aborted) end();
+  const deleted = async ({ key, ending }: (typeof watches)[number]): Promise<void> => {
+    const changes = store.watch({ key, revision, puts: false, signal: ending.signal });
+    for await (const { changes: deletions } of changes) if (deletions.length > 0) return;
+  };
+  try {
+    await Promise.race(watches.map(deleted));
+  } catch (error) {
+    if (KeychainError.from(error).reason !== 'COMPACTED') throw error;
+  } finally {
+    signal.removeEventListener('abort', end);
+    end();
+  }
 }

@@ -3,21 +3,14 @@ import ts from 'typescript';
 import { code, page, prose, table } from './markdown.js';
 
 /** The files that declare what users of the client call and pass. */
-const sources = [
-  'client/keychain-client.ts',
-  'locks/lock-client.ts',
-  'locks/patience.ts',
-  'data/transaction.ts',
-];
+const sources = ['client/keychain-client.ts', 'locks/lock-client.ts', 'data/transaction.ts'];
 
 export function clientPage(): string {
   const statements = sources.flatMap((file) => {
     const text = readFileSync(new URL(`../../../src/${file}`, import.meta.url), 'utf8');
     return [...ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true).statements];
   });
-  const interfaces = statements
-    .filter(ts.isInterfaceDeclaration)
-    .filter((each) => isExported(each) && each.name.text !== 'PatienceOptions');
+  const interfaces = statements.filter(ts.isInterfaceDeclaration).filter(isExported);
   const withMethods = interfaces.filter(({ members }) => members.some(ts.isMethodSignature));
   withMethods.sort((one, other) => Number(isClient(other)) - Number(isClient(one)));
   return page('The TypeScript client', 'src/client', [
