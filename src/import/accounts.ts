@@ -3,7 +3,7 @@ import { KeychainError } from '../base/errors.js';
 import { commandLine } from '../base/shell-command.js';
 import type { AccessName, AuthClient } from '../client/keychain-client.js';
 import { Access, type Permission } from '../gen/keychaindb/v1/auth.js';
-import type { Accounts, Source } from './source.js';
+import type { Source } from './source.js';
 
 export interface CopiedAccounts {
   readonly users: number;
@@ -32,15 +32,26 @@ export async function copyAccounts(
       return undefined;
     });
   const theirs = await attempt('users and roles were', () => source.accounts());
-  const copy = new AccountCopy(target, overwrite);
   let [users, roles] = [0, 0];
-  for (const role of theirs?.roles ?? []) {
-    const had = here.roles.find(({ name }) => name === role.name)?.permissions;
-    await attempt(`role ${role.name} was`, () => copy.role(role, had).then(() => (roles += 1)));
+  for (const { name, permissions } of theirs?.roles ?? []) {
+    const had = here.roles.find((role) => role.name === name)?.permissions;
+    await attempt(`role ${name} was`, async () => {
+      const { extra, missing } = difference(had, permissions, textOf, overwrite);
+      if (had === undefined) await target.addRole(name);
+      for (const each of extra) await target.revokePermission(name, keysOf(each));
+      for (const each of missing) await target.grantPermission(name, accessOf(each), keysOf(each));
+      roles += 1;
+    });
   }
-  for (const user of theirs?.users ?? []) {
-    const had = here.users.find(({ name }) => name === user.name)?.roles;
-    await attempt(`user ${user.name} was`, () => copy.user(user, had).then(() => (users += 1)));
+  for (const { name, roles: granted, password } of theirs?.users ?? []) {
+    const had = here.users.find((user) => user.name === name)?.roles;
+    await attempt(`user ${name} was`, async () => {
+      const { extra, missing } = difference(had, granted, (role) => role, overwrite);
+      if (had === undefined) await target.addUser(name, password);
+      for (const role of extra) await target.revokeRole(name, role);
+      for (const role of missing) await target.grantRole(name, role);
+      users += 1;
+    });
   }
   const locked = (await target.status()).users
     .filter(({ name, hasPassword }) => !hasPassword && theirs?.users.some((u) => u.name === name))
@@ -66,55 +77,23 @@ const refusals: readonly string[] = [
   'FAILED_PRECONDITION',
 ];
 
-class AccountCopy {
-  readonly #target: AuthClient;
-  readonly #overwrite: boolean;
-
-  constructor(target: AuthClient, overwrite: boolean) {
-    this.#target = target;
-    this.#overwrite = overwrite;
+/** @param had undefined: the user or role is new here */
+function difference<Right>(
+  had: readonly Right[] | undefined,
+  wanted: readonly Right[],
+  idOf: (right: Right) => string,
+  overwrite: boolean,
+): { readonly extra: readonly Right[]; readonly missing: readonly Right[] } {
+  const without = (rights: readonly Right[], others: readonly Right[]): readonly Right[] => {
+    const ids = new Set(others.map(idOf));
+    return rights.filter((right) => !ids.has(idOf(right)));
+  };
+  const [extra, missing] = [without(had ?? [], wanted), without(wanted, had ?? [])];
+  if (had === undefined || overwrite || extra.length + missing.length === 0) {
+    return { extra, missing };
   }
-
-  /** @param had undefined: the role is new here */
-  async role(
-    { name, permissions }: Accounts['roles'][number],
-    had: readonly Permission[] | undefined,
-  ): Promise<void> {
-    const { extra, missing } = this.#difference(had, permissions, textOf);
-    if (had === undefined) await this.#target.addRole(name);
-    for (const each of extra) await this.#target.revokePermission(name, keysOf(each));
-    for (const each of missing) {
-      await this.#target.grantPermission(name, accessOf(each), keysOf(each));
-    }
-  }
-
-  /** @param had undefined: the user is new here */
-  async user(
-    { name, roles, password }: Accounts['users'][number],
-    had: readonly string[] | undefined,
-  ): Promise<void> {
-    const { extra, missing } = this.#difference(had, roles, (role) => role);
-    if (had === undefined) await this.#target.addUser(name, password);
-    for (const role of extra) await this.#target.revokeRole(name, role);
-    for (const role of missing) await this.#target.grantRole(name, role);
-  }
-
-  #difference<Right>(
-    had: readonly Right[] | undefined,
-    wanted: readonly Right[],
-    idOf: (right: Right) => string,
-  ): { readonly extra: readonly Right[]; readonly missing: readonly Right[] } {
-    const without = (rights: readonly Right[], others: readonly Right[]): readonly Right[] => {
-      const ids = new Set(others.map(idOf));
-      return rights.filter((right) => !ids.has(idOf(right)));
-    };
-    const [extra, missing] = [without(had ?? [], wanted), without(wanted, had ?? [])];
-    if (had === undefined || this.#overwrite || extra.length + missing.length === 0) {
-      return { extra, missing };
-    }
-    const message = 'it exists here with other rights, which --overwrite replaces';
-    throw new KeychainError('BAD_REQUEST', message);
-  }
+  const message = 'it exists here with other rights, which --overwrite replaces';
+  throw new KeychainError('BAD_REQUEST', message);
 }
 
 function textOf({ access, from, to }: Permission): string {

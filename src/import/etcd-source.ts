@@ -10,8 +10,7 @@ import { LeaseService } from '../gen/etcdserverpb/lease.js';
 import { type WatchRequest, type WatchResponse, WatchService } from '../gen/etcdserverpb/watch.js';
 import { type Event, Event_EventType as EventType, type KeyValue } from '../gen/mvccpb/kv.js';
 import { type EtcdAddress, EtcdConnection, failureOf } from './etcd-connection.js';
-import type { Accounts, Change, Source } from './source.js';
-import { storedOf } from './stored.js';
+import { type Accounts, type Change, type Source, storedOf } from './source.js';
 
 const firstKey = Uint8Array.of(0);
 /** Through the last key. */

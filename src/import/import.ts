@@ -1,13 +1,20 @@
+import { toMapKey } from '../base/bytes.js';
 import { type Clock, pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import type { KeychainClient } from '../client/keychain-client.js';
 import { type CopiedAccounts, copyAccounts } from './accounts.js';
 import { atOnce } from './at-once.js';
 import { CopiedLeases } from './copied-leases.js';
-import { pairsOf } from './pairs.js';
 import type { Change, Source } from './source.js';
-import { partsOf, type Step, stepFor, stepsOf } from './steps.js';
-import { Writer } from './writer.js';
+import {
+  type Copied,
+  pairsOf,
+  partsOf,
+  type Step,
+  stepFor,
+  stepsOf,
+  transactionOf,
+} from './steps.js';
 
 export interface ImportOptions {
   readonly source: Source;
@@ -50,6 +57,9 @@ export interface Progress {
 /** So far may etcd's revision rise during an import. */
 const revisionsAhead = 2 ** 29;
 const writesAtOnce = 8;
+/** A long time: a write with an unknown outcome ends the import. */
+const writeMs = 60_000;
+const triesMax = 5;
 const lookMs = 1_000;
 
 /** Copies all users, roles, keys and leases, and then follows the changes until the signal ends it. */
@@ -72,10 +82,11 @@ async function refuseData(target: KeychainClient): Promise<void> {
 class Import {
   readonly #options: ImportOptions;
   readonly #leases: CopiedLeases;
-  readonly #writer: Writer;
+  readonly #copied: Copied = new Map();
   /** Ends with the import, or with its first error. */
   readonly #stop = new AbortController();
   #read = 0;
+  #written = 0;
   #kept = 0;
   #revision = 0;
   #newest = 0;
@@ -87,7 +98,6 @@ class Import {
     const { source, target, clock, signal } = options;
     this.#options = options;
     this.#leases = new CopiedLeases({ source, target: target.leases, clock });
-    this.#writer = new Writer(target, this.#leases, (key) => this.#keep(key));
     signal.addEventListener('abort', () => this.#stop.abort());
     if (signal.aborted) this.#stop.abort();
   }
@@ -129,31 +139,60 @@ class Import {
 
   /** Returns the revision of etcd that KeychainDB has then; 0: the import was ended. */
   async #copy(): Promise<number> {
-    const { source, report } = this.#options;
+    const { source, target, report } = this.#options;
     const revision = await source.newestRevision();
     this.#newest = revision;
     this.#read = 0;
     report.copying(await source.keyCount(revision));
     await this.#leases.follow();
-    for await (const _ of this.#written(revision)) if (this.#stop.signal.aborted) return 0;
+    const steps: Step[] = [];
+    const flush = (): Promise<void> =>
+      atOnce(partsOf(steps.splice(0)), writesAtOnce, (part) => this.#write(part));
+    for await (const pair of pairsOf(source.entries(revision), target.entries())) {
+      this.#read += 1;
+      const step = stepFor(pair, this.#isFirst ? undefined : this.#copied);
+      if (step === 'kept') this.#keep(pair.key);
+      else if (step !== undefined) steps.push(step);
+      if (steps.length < 1_024) continue;
+      await flush();
+      if (this.#stop.signal.aborted) return 0;
+    }
+    await flush();
+    if (this.#stop.signal.aborted) return 0;
     this.#isFirst = false;
     return revision;
   }
 
-  async *#written(revision: number): AsyncIterable<void> {
-    const { source, target } = this.#options;
-    const steps: Step[] = [];
-    for await (const pair of pairsOf(source.entries(revision), target.entries())) {
-      this.#read += 1;
-      const step = stepFor(pair, this.#isFirst ? undefined : this.#writer.copied);
-      if (step === 'kept') this.#keep(pair.key);
-      else if (step !== undefined) steps.push(step);
-      if (steps.length < 1_024) continue;
-      await atOnce(partsOf(steps.splice(0)), writesAtOnce, (part) => this.#writer.write(part));
-      yield;
+  /** Writes these steps in one transaction. */
+  async #write(steps: readonly Step[]): Promise<void> {
+    for (let tries = 1; ; tries += 1) {
+      const txn = transactionOf(await Promise.all(steps.map((step) => this.#withLease(step))));
+      try {
+        const { results, revision } = await this.#options.target.txn(txn, { timeoutMs: writeMs });
+        for (const [i, step] of steps.entries()) {
+          if (results[i]?.txn?.succeeded === true) this.#wrote(step, revision);
+          else this.#keep(step.key);
+        }
+        return;
+      } catch (thrown) {
+        const isLease = KeychainError.from(thrown).reason === 'LEASE_NOT_FOUND';
+        if (!isLease || tries === triesMax) throw thrown;
+        this.#leases.forget(steps.flatMap(({ object }) => object?.lease ?? []));
+      }
     }
-    await atOnce(partsOf(steps), writesAtOnce, (part) => this.#writer.write(part));
-    yield;
+  }
+
+  async #withLease(step: Step): Promise<Step> {
+    const { object } = step;
+    if (object?.lease === undefined) return step;
+    // If the lease has ended, etcd tells of the deletion next.
+    return { ...step, object: { ...object, lease: await this.#leases.copy(object.lease) } };
+  }
+
+  #wrote({ key, object }: Step, revision: number): void {
+    this.#written += 1;
+    if (object === undefined) this.#copied.delete(toMapKey(key));
+    else this.#copied.set(toMapKey(key), revision);
   }
 
   async #follow(over: AbortSignal): Promise<void> {
@@ -180,8 +219,8 @@ class Import {
         (await this.#leases.hasEnded(formerLease));
       if (!isByLease) wanted.push(change);
     }
-    const steps = stepsOf(wanted, this.#writer.copied);
-    for (const part of partsOf(steps)) await this.#writer.write(part);
+    const steps = stepsOf(wanted, this.#copied);
+    for (const part of partsOf(steps)) await this.#write(part);
     this.#revision = changes.at(-1)?.revision ?? this.#revision;
   }
 
@@ -211,7 +250,7 @@ class Import {
 
   #progress(): Progress {
     return {
-      ...{ read: this.#read, written: this.#writer.written, leases: this.#leases.count },
+      ...{ read: this.#read, written: this.#written, leases: this.#leases.count },
       ...{ kept: this.#kept, revision: this.#revision },
       behind: Math.max(0, this.#newest - this.#revision),
     };

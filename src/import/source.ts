@@ -1,3 +1,4 @@
+import { ownLease } from '../etcd/keys.js';
 import type { Permission } from '../gen/keychaindb/v1/auth.js';
 import type { KeyValue } from '../gen/mvccpb/kv.js';
 
@@ -15,6 +16,10 @@ export interface Stored {
   readonly value: Uint8Array;
   /** As ours: without a sign. */
   readonly lease: string | undefined;
+}
+
+export function storedOf({ value, lease }: KeyValue): Stored {
+  return { value, lease: ownLease(lease) };
 }
 
 export interface Accounts {

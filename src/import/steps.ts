@@ -1,7 +1,8 @@
 import { equalBytes, toMapKey } from '../base/bytes.js';
 import type { Transaction, TxnStep } from '../data/transaction.js';
 import type { RangeEntry } from '../gen/keychaindb/v1/kv.js';
-import type { Change, Stored } from './source.js';
+import type { KeyValue } from '../gen/mvccpb/kv.js';
+import { type Change, type Stored, storedOf } from './source.js';
 
 /** One key gets the state that it has in etcd, unless a client of ours has written it since. */
 export interface Step {
@@ -24,6 +25,26 @@ export interface Pair {
   readonly key: Uint8Array;
   readonly theirs: Stored | undefined;
   readonly ours: RangeEntry | undefined;
+}
+
+/** Goes through the keys of both stores at once. Both come in order. */
+export async function* pairsOf(
+  theirs: AsyncIterable<KeyValue>,
+  ours: AsyncIterable<RangeEntry>,
+): AsyncIterable<Pair> {
+  const own = ours[Symbol.asyncIterator]();
+  let our = await own.next();
+  for await (const their of theirs) {
+    for (; !our.done && Buffer.compare(our.value.key, their.key) < 0; our = await own.next()) {
+      yield { key: our.value.key, theirs: undefined, ours: our.value };
+    }
+    const same = !our.done && equalBytes(our.value.key, their.key) ? our.value : undefined;
+    yield { key: their.key, theirs: storedOf(their), ours: same };
+    if (same !== undefined) our = await own.next();
+  }
+  for (; !our.done; our = await own.next()) {
+    yield { key: our.value.key, theirs: undefined, ours: our.value };
+  }
 }
 
 /**

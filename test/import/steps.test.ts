@@ -2,9 +2,8 @@ import t from 'tap';
 import { toMapKey } from '../../src/base/bytes.js';
 import type { RangeEntry } from '../../src/gen/keychaindb/v1/kv.js';
 import type { KeyValue } from '../../src/gen/mvccpb/kv.js';
-import { pairsOf } from '../../src/import/pairs.js';
 import type { Change } from '../../src/import/source.js';
-import { partsOf, type Step, stepFor, stepsOf } from '../../src/import/steps.js';
+import { pairsOf, partsOf, type Step, stepFor, stepsOf } from '../../src/import/steps.js';
 
 const bytes = (text: string): Buffer => Buffer.from(text);
 
