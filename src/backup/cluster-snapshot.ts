@@ -1,4 +1,4 @@
-import { type FileHandle, open, rm } from 'node:fs/promises';
+import { open, rm } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import { KeychainError } from '../base/errors.js';
 import { SnapshotClusterResponse } from '../gen/keychaindb/v1/coordinator.js';
@@ -17,21 +17,14 @@ export async function saveNew(file: string, bytes: Uint8Array): Promise<void> {
     throw new KeychainError('BAD_REQUEST', `${file} can't be made: ${String(error)}`, {}, error);
   });
   try {
-    // On a full disk a single write may write only a part: `writeAll` goes on until it fails.
-    await writeAll(handle, bytes);
+    await handle.writeFile(bytes);
+    await handle.sync();
+    await handle.close();
   } catch (error) {
+    await handle.close().catch(() => undefined);
     await rm(file, { force: true });
     const message = `${file} can't be written and was removed: ${String(error)}; choose another place`;
     throw new KeychainError('BAD_REQUEST', message, {}, error);
-  }
-}
-
-async function writeAll(handle: FileHandle, bytes: Uint8Array): Promise<void> {
-  try {
-    await handle.writeFile(bytes);
-    await handle.sync();
-  } finally {
-    await handle.close();
   }
 }
 

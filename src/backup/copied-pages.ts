@@ -1,3 +1,7 @@
+import { toMapKey } from '../base/bytes.js';
+import type { SavedKeys } from '../gen/keychaindb/v1/backup.js';
+import type { KeyChange } from '../gen/keychaindb/v1/kv.js';
+
 interface Page {
   /** Undefined: the page goes through the last key that there can be. */
   readonly last: Uint8Array | undefined;
@@ -16,8 +20,19 @@ export class CopiedPages {
     this.#pages.push({ last, revision });
   }
 
+  /** The changes that the pages lack; only the last one of each key. Undefined: there are none. */
+  lacking(changes: readonly KeyChange[]): SavedKeys | undefined {
+    const lacking = changes.filter(({ key, revision }) => this.#lacks(key, revision));
+    if (lacking.length === 0) return undefined;
+    const last = [...new Map(lacking.map((change) => [toMapKey(change.key), change])).values()];
+    return {
+      put: last.filter(({ deleted }) => !deleted),
+      deleted: last.filter(({ deleted }) => deleted).map(({ key }) => key),
+    };
+  }
+
   /** A change is no part of a page that was read before. Keys that no page has yet will come with the change. */
-  lacks(key: Uint8Array, revision: number): boolean {
+  #lacks(key: Uint8Array, revision: number): boolean {
     let [low, high] = [0, this.#pages.length];
     while (low < high) {
       const middle = (low + high) >>> 1;

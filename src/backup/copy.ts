@@ -1,13 +1,14 @@
+import { noBytes } from '../base/bytes.js';
 import { type Clock, pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { version } from '../base/version.js';
 import type { KeychainClient } from '../client/keychain-client.js';
-import type { SavedOthers, SnapshotEnd, SnapshotPart } from '../gen/keychaindb/v1/backup.js';
+import type { SavedOthers, SnapshotEnd } from '../gen/keychaindb/v1/backup.js';
 import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
 import type { RangeResponse } from '../gen/keychaindb/v1/kv.js';
 import { afterKey } from '../log/keys.js';
 import { CopiedPages } from './copied-pages.js';
-import { lackingChanges } from './saved-changes.js';
+import type { Part } from './snapshot-format.js';
 import { UnreadChanges } from './unread-changes.js';
 
 /** The part of a client that a backup needs. */
@@ -19,7 +20,7 @@ export interface CopiedCluster extends Pick<KeychainClient, 'range' | 'watch' | 
 export interface CopyOptions {
   readonly client: CopiedCluster;
   readonly clock: Clock;
-  readonly write: (part: NonNullable<SnapshotPart['part']>) => Promise<void>;
+  readonly write: (part: Part) => Promise<void>;
   /** Part of the time in which the copy reads: 1 is as fast as it can. Slow pages take a larger part, because a rest has a limit. */
   readonly share: number;
   /** Called after each page. */
@@ -54,18 +55,21 @@ export async function copyState(options: CopyOptions): Promise<SnapshotEnd> {
   const changes = new UnreadChanges(
     client.watch({ progress: true, gather: true, signal: stop.signal }),
   );
+  /** Ends the watch if it brings nothing for long. */
+  const more = (revision: number): Promise<void> =>
+    changes.more(revision).finally(clock.after(answerMs, () => stop.abort()));
   try {
     // A page that is read after this has everything that the watch does not tell of.
-    await within(clock, stop, changes.more(1));
+    await more(1);
     const { clusterId } = await client.members({ timeoutMs: answerMs });
     await write({ $case: 'begin', value: { clusterId, version: version() } });
     const pages = new CopiedPages();
     const revision = await copyPages(options, pages, changes);
     // The watch may be far behind: its changes are saved piece by piece.
     for (let isWhole = false; !isWhole; ) {
-      await within(clock, stop, changes.more(revision));
+      await more(revision);
       isWhole = changes.through >= revision;
-      const lacking = lackingChanges(pages, changes.take(revision));
+      const lacking = pages.lacking(changes.take(revision));
       if (lacking !== undefined) await write({ $case: 'keys', value: lacking });
     }
     const all = { revision, limit: 1, keysOnly: true, count: true, timeoutMs: answerMs };
@@ -83,28 +87,19 @@ export async function copyState(options: CopyOptions): Promise<SnapshotEnd> {
   }
 }
 
-/** Ends the watch if it brings nothing for long. */
-async function within<Result>(
-  clock: Clock,
-  stop: AbortController,
-  work: Promise<Result>,
-): Promise<Result> {
-  const cancel = clock.after(answerMs, () => stop.abort());
-  return work.finally(cancel);
-}
-
 /** Returns the revision of the last page: the highest of all. */
 async function copyPages(
-  { client, clock, write, share, progress }: CopyOptions,
+  options: CopyOptions,
   pages: CopiedPages,
   changes: UnreadChanges,
 ): Promise<number> {
-  const reader = new PageReader(client, clock);
-  let from: Uint8Array | undefined;
+  const { clock, write, share, progress } = options;
+  let from: Uint8Array = noBytes;
+  let before: ReadPage | undefined;
   let keys = 0;
-  let revisionBefore = 0;
   for (;;) {
-    const { entries, revision, page } = await reader.read(from);
+    const read = await readPage(options, from, before?.node);
+    const { entries, revision, page, tookMs } = read;
     const last = page.byteLength === 0 ? undefined : entries.at(-1)?.key;
     pages.add(last && new Uint8Array(last), revision);
     if (entries.length > 0) await write({ $case: 'keys', value: { put: entries, deleted: [] } });
@@ -113,12 +108,12 @@ async function copyPages(
     if (last === undefined) return revision;
     from = afterKey(last);
     // While no client writes, the copy slows nobody down.
-    const isBusy = revision > revisionBefore;
-    revisionBefore = revision;
-    let restMs = isBusy ? Math.min(restMsMax, reader.tookMs * (1 / share - 1)) : 0;
+    const isBusy = revision > (before?.revision ?? 0);
+    before = read;
+    let restMs = isBusy ? Math.min(restMsMax, tookMs * (1 / share - 1)) : 0;
     do {
       // No page is being read now, so later pages will have all changes of keys that are not copied yet.
-      const lacking = lackingChanges(pages, changes.take());
+      const lacking = pages.lacking(changes.take());
       if (lacking !== undefined) await write({ $case: 'keys', value: lacking });
       await pause(clock, Math.min(restMs, saveEveryMs));
       restMs -= saveEveryMs;
@@ -126,37 +121,33 @@ async function copyPages(
   }
 }
 
-/** Reads from a node that has less to do than the head; from another one if that one goes. */
-class PageReader {
-  readonly #client: CopiedCluster;
-  readonly #clock: Clock;
-  #node: string | undefined;
-  /** Of the newest page, without the tries before: a failover is no reason to rest. */
-  tookMs = 0;
+interface ReadPage extends RangeResponse {
+  /** The node that answered; '': any. */
+  readonly node: string;
+  /** Without the tries before: a failover is no reason to rest. */
+  readonly tookMs: number;
+}
 
-  constructor(client: CopiedCluster, clock: Clock) {
-    this.#client = client;
-    this.#clock = clock;
-  }
-
-  async read(from: Uint8Array | undefined): Promise<RangeResponse> {
-    const until = this.#clock.monotonic() + patienceMs;
-    const range = { limit: pageKeys, ...(from !== undefined && { from }) };
-    for (let tryMs = firstTryMs; ; tryMs = Math.min(2 * tryMs, answerMs)) {
-      try {
-        this.#node ??= quietNode(await this.#client.members());
-        const node = this.#node === '' ? {} : { node: this.#node };
-        const began = this.#clock.monotonic();
-        const answer = await this.#client.range({ ...range, ...node, timeoutMs: tryMs });
-        this.tookMs = this.#clock.monotonic() - began;
-        return answer;
-      } catch (thrown) {
-        this.#node = undefined;
-        const { status, reason } = KeychainError.from(thrown);
-        const isPassing = status === 'UNAVAILABLE' || status === 'DEADLINE_EXCEEDED';
-        const isGone = reason === 'MEMBER_NOT_FOUND';
-        if (!(isPassing || isGone) || this.#clock.monotonic() > until) throw thrown;
-      }
+/** Reads from the node of the page before. At first, and if that node goes, it chooses one that has less to do than the head. */
+async function readPage(
+  { client, clock }: CopyOptions,
+  from: Uint8Array,
+  nodeBefore: string | undefined,
+): Promise<ReadPage> {
+  const until = clock.monotonic() + patienceMs;
+  let node = nodeBefore;
+  for (let tryMs = firstTryMs; ; tryMs = Math.min(2 * tryMs, answerMs)) {
+    try {
+      node ??= quietNode(await client.members());
+      const began = clock.monotonic();
+      const answer = await client.range({ from, limit: pageKeys, node, timeoutMs: tryMs });
+      return { ...answer, node, tookMs: clock.monotonic() - began };
+    } catch (thrown) {
+      node = undefined;
+      const { status, reason } = KeychainError.from(thrown);
+      const isPassing = status === 'UNAVAILABLE' || status === 'DEADLINE_EXCEEDED';
+      const isGone = reason === 'MEMBER_NOT_FOUND';
+      if (!(isPassing || isGone) || clock.monotonic() > until) throw thrown;
     }
   }
 }

@@ -3,23 +3,21 @@ import { readdir, rename } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
-import type { Random } from '../base/random.js';
 import { recordLevelKnown } from '../base/record-level.js';
 import { foundLoneGroup } from '../coordinator/lone-group.js';
 import { checkMember } from '../coordinator/registry/member-name.js';
 import { emptyRegistry } from '../coordinator/registry/registry-state.js';
-import type { SavedOthers, SnapshotEnd } from '../gen/keychaindb/v1/backup.js';
+import type { SnapshotEnd } from '../gen/keychaindb/v1/backup.js';
 import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
 import { type Continuation, continued } from './continuation.js';
-import { RestoredNode } from './restored-node.js';
-import { revisionAfterRestore } from './revisions.js';
+import { type RestoredNodeOptions, restoreNode } from './restored-node.js';
 import { readSnapshot, syncFolder } from './snapshot-file.js';
 
-export interface RestoreOptions {
+export interface RestoreOptions
+  extends Pick<RestoredNodeOptions, 'id' | 'random' | 'fatal' | 'progress'> {
   readonly file: string;
   /** The folder of the first server of the new cluster. It is empty, or is made. */
   readonly dataDir: string;
-  readonly id: string;
   /** host:port at which the other servers will reach this one. */
   readonly address: string;
   /** Absent: the data is that of the file. */
@@ -27,11 +25,6 @@ export interface RestoreOptions {
   /** Added to the newest revision of file and log. Absent: as many as are surely enough. */
   readonly bumpRevision?: number | undefined;
   readonly clock: Clock;
-  readonly random: Random;
-  /** Ends the process: a write has failed, e.g. on a full disk. */
-  readonly fatal: (error: unknown) => void;
-  /** Called after each part. */
-  readonly progress?: ((keys: number) => void) | undefined;
 }
 
 export interface Restored extends SnapshotEnd {
@@ -44,13 +37,17 @@ export interface Restored extends SnapshotEnd {
 const unfinished = 'restoring';
 /** A disk that was formatted and mounted is as good as empty. */
 const ofDisks = 'lost+found';
+/** Revisions that are left out in any case, as after a loss (R27). */
+const gap = 2 ** 30;
+/** More revisions than any cluster makes in a second. */
+const inSecondMax = 1_000_000;
 
 /**
  * Makes the folder of the first server of a new cluster. It has all data of the snapshot, and a coordinator that knows this
  * server as the only member of the chain. So no server with an empty folder can take its place.
  */
 export async function restoreSnapshot(options: RestoreOptions): Promise<Restored> {
-  const { dataDir, id, address, clock, random, fatal } = options;
+  const { file, dataDir, id, address, continuation, bumpRevision, clock, random } = options;
   checkMember(id, address);
   await refuseFull(dataDir);
   const existing = nearestExisting(dataDir);
@@ -60,8 +57,15 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
   process.once('exit', remove);
   try {
     const clusterId = random.bytes(16);
-    const node = { dir: join(place, 'node'), id, clusterId, random, fatal };
-    const { end, revision, storeId } = await restoreNode(options, node);
+    const revisionAfter = (end: SnapshotEnd): number => {
+      const used = continuation?.lastRevision ?? end.revision;
+      if (bumpRevision !== undefined) return used + bumpRevision;
+      return revisionAfterRestore(used, clock.wall() - end.at);
+    };
+    const saved = readSnapshot(file);
+    const parts = continuation === undefined ? saved : continued(saved, continuation);
+    const node = { ...options, dir: join(place, 'node'), clusterId, revisionAfter };
+    const { end, revision, storeId } = await restoreNode(parts, node);
     const view: View = {
       ...emptyRegistry.view,
       ...{ epoch: 2, clusterId, records: recordLevelKnown },
@@ -98,39 +102,13 @@ async function syncDirectories(dir: string, last: string): Promise<void> {
   if (resolve(dir) !== last) await syncDirectories(dirname(resolve(dir)), last);
 }
 
-async function restoreNode(
-  { file, continuation, bumpRevision, clock, progress }: RestoreOptions,
-  place: Parameters<typeof RestoredNode.open>[0],
-): Promise<{ readonly end: SnapshotEnd; readonly revision: number; readonly storeId: Uint8Array }> {
-  let others: SavedOthers = { leases: [], users: undefined };
-  let node: RestoredNode | undefined;
-  let keys = 0;
-  const saved = readSnapshot(file);
-  try {
-    for await (const part of continuation === undefined ? saved : continued(saved, continuation)) {
-      // The beginning of the file was read: it is a snapshot.
-      node ??= await RestoredNode.open(place);
-      if (part.$case === 'keys') {
-        await node.take(part.value);
-        keys += part.value.put.length;
-        progress?.(keys);
-      } else if (part.$case === 'deletedRange') await node.deleteRange(part.value);
-      else if (part.$case === 'others') others = part.value;
-      else if (part.$case === 'end') {
-        const end = part.value;
-        const used = continuation?.lastRevision ?? end.revision;
-        const revision =
-          bumpRevision === undefined
-            ? revisionAfterRestore(used, clock.wall() - end.at)
-            : used + bumpRevision;
-        await node.finish(others, end, revision);
-        return { end, revision, storeId: node.storeId };
-      }
-    }
-  } finally {
-    await node?.close();
-  }
-  throw new KeychainError('INTERNAL', `${file} has no end, and nobody has noticed`);
+/**
+ * The revision with which the restored data begins: higher than each one that the old cluster can have handed out since the
+ * backup. So a client that knows a revision of the old cluster gets an error when it goes on from there, and never other data.
+ * @param age milliseconds since the backup
+ */
+export function revisionAfterRestore(saved: number, age: number): number {
+  return saved + gap + Math.ceil(Math.max(0, age) / 1_000) * inSecondMax;
 }
 
 async function refuseFull(dir: string): Promise<void> {

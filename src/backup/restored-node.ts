@@ -29,6 +29,7 @@ import {
 } from '../log/keys.js';
 import { openLog } from '../log/open-log.js';
 import { RocksEngine } from '../log/rocks-engine.js';
+import type { Part } from './snapshot-format.js';
 
 /**
  * The entry that stands for everything in the snapshot: the log of the new chain goes on after it. The generation is lower than
@@ -47,123 +48,155 @@ export interface RestoredNodeOptions {
   readonly random: Random;
   /** Ends the process: a write has failed, e.g. on a full disk. */
   readonly fatal: (error: unknown) => void;
+  /** Called after each part. */
+  readonly progress?: ((keys: number) => void) | undefined;
+  /** The revision of the restored data, where history begins. */
+  revisionAfter(end: SnapshotEnd): number;
 }
 
-/** Makes the store of a node from the parts of a snapshot. */
-export class RestoredNode {
-  readonly #folder: DataFolder;
-  readonly #log: EventLog;
-  readonly #random: Random;
-  /** Keys that belong to a lease. */
-  readonly #leased = new Map<string, Leased>();
+/** A part of a snapshot, or a large deletion from the log that continues it. */
+export type RestoredPart = Part | { readonly $case: 'deletedRange'; readonly value: DeletedRange };
 
-  private constructor(folder: DataFolder, log: EventLog, random: Random) {
-    this.#folder = folder;
-    this.#log = log;
-    this.#random = random;
-  }
+/** The keys that belong to a lease, by their names. */
+type Leased = Map<
+  string,
+  { readonly key: Uint8Array; readonly lease: string; readonly revision: number }
+>;
 
-  static async open(options: RestoredNodeOptions): Promise<RestoredNode> {
-    const { dir, id, clusterId, random, fatal } = options;
-    await makeFolder(dir);
-    const folder = await DataFolder.open({
-      ...{ dir, kind: 'node', id, random },
-      openEngine: (at) => RocksEngine.open(at),
-    });
-    await folder.bindCluster(clusterId);
-    await folder.raiseFormat(formatOfRecords(recordLevelKnown));
-    await folder.switchToVersions();
-    const { log } = await openLog({ engine: folder.engine, fatal });
-    return new RestoredNode(folder, log, random);
-  }
+interface Store {
+  readonly log: EventLog;
+  readonly storeId: Uint8Array;
+}
 
-  get storeId(): Uint8Array {
-    return this.#folder.storeId;
-  }
-
-  /** Later parts replace earlier ones. */
-  async take({ put, deleted }: SavedKeys): Promise<void> {
-    const ops: WriteOp[] = [];
-    for (const { key, value, revision, createRevision, version, lease } of put) {
-      const object = { value, createRevision, modRevision: revision, version, lease };
-      ops.push(putObject(key, { ...object, index: restoredEntry.index }));
-      if (lease === undefined) this.#leased.delete(toMapKey(key));
-      else this.#leased.set(toMapKey(key), { key: new Uint8Array(key), lease, revision });
+/** Makes the store of a node from the parts of a snapshot. Throws CORRUPT if the keys are not as many as the snapshot says. */
+export async function restoreNode(
+  parts: AsyncIterable<RestoredPart>,
+  options: RestoredNodeOptions,
+): Promise<{ readonly end: SnapshotEnd; readonly revision: number; readonly storeId: Uint8Array }> {
+  const { random, progress, revisionAfter } = options;
+  let store: Store | undefined;
+  const leased: Leased = new Map();
+  let others: SavedOthers = { leases: [], users: undefined };
+  let keys = 0;
+  try {
+    for await (const { $case, value } of parts) {
+      // The beginning of the file was read: it is a snapshot.
+      store ??= await openStore(options);
+      const { log, storeId } = store;
+      if ($case === 'keys') {
+        await storeKeys(log, value, leased);
+        keys += value.put.length;
+        progress?.(keys);
+      } else if ($case === 'deletedRange') await deleteRange(log, value, leased);
+      else if ($case === 'others') others = value;
+      else if ($case === 'end') {
+        const revision = revisionAfter(value);
+        const records = [...leaseRecords(others, leased), ...userRecords(others, random)];
+        await finish(log, records, value, revision);
+        return { end: value, revision, storeId };
+      }
     }
-    for (const key of deleted) {
-      ops.push({ type: 'del', key: versionKey(restoredEntry.index, key, false) });
-      this.#leased.delete(toMapKey(key));
-    }
-    this.#log.record(ops, { sync: false });
-    await this.#log.settled();
+  } finally {
+    await store?.log.close();
   }
+  throw new KeychainError('INTERNAL', 'the snapshot has no end marker');
+}
 
-  async deleteRange(range: DeletedRange): Promise<void> {
-    const { from, to } = range;
-    const { index } = restoredEntry;
-    const lt = to.length === 0 ? endOfPrefix(versionPrefix) : versionKey(index, to, false);
-    await deleteRecords(this.#log, { gte: versionKey(index, from, false), lt });
-    const names = namesOf(range);
-    for (const name of this.#leased.keys()) if (isIn(names, name)) this.#leased.delete(name);
+async function openStore({
+  dir,
+  id,
+  clusterId,
+  random,
+  fatal,
+}: RestoredNodeOptions): Promise<Store> {
+  await makeFolder(dir);
+  const folder = await DataFolder.open({
+    ...{ dir, kind: 'node', id, random },
+    openEngine: (at) => RocksEngine.open(at),
+  });
+  await folder.bindCluster(clusterId);
+  await folder.raiseFormat(formatOfRecords(recordLevelKnown));
+  await folder.switchToVersions();
+  const { log } = await openLog({ engine: folder.engine, fatal });
+  return { log, storeId: folder.storeId };
+}
+
+/** Later parts replace earlier ones. */
+async function storeKeys(
+  log: EventLog,
+  { put, deleted }: SavedKeys,
+  leased: Leased,
+): Promise<void> {
+  const ops: WriteOp[] = [];
+  for (const { key, value, revision, createRevision, version, lease } of put) {
+    const object = { value, createRevision, modRevision: revision, version, lease };
+    ops.push(putObject(key, { ...object, index: restoredEntry.index }));
+    if (lease === undefined) leased.delete(toMapKey(key));
+    else leased.set(toMapKey(key), { key: new Uint8Array(key), lease, revision });
   }
-
-  /**
-   * Makes the store whole. Throws CORRUPT if the keys are not as many as the snapshot says.
-   * @param revision of the restored data, and where history begins
-   */
-  async finish(others: SavedOthers, end: SnapshotEnd, revision: number): Promise<void> {
-    let keys = 0;
-    for await (const page of this.#log.sealedPages(rangeOfPrefix(versionPrefix)))
-      keys += page.length;
-    if (keys !== end.keys) {
-      const message = `the snapshot says that it has ${end.keys} keys, and it has ${keys}: take another backup`;
-      throw new KeychainError('CORRUPT', message);
-    }
-    const records = [...this.#leases(others), ...this.#users(others)];
-    records.sort((a, b) => Buffer.compare(a.key, b.key));
-    const { generation, index } = restoredEntry;
-    const epochRanges = [{ generation, first: index, last: index }];
-    const figures = { chunks: 0, objects: keys, sessions: 0, stateHash: '' };
-    const base = { ...figures, at: restoredEntry, time: end.at, revision, epochRanges };
-    this.#log.record(
-      [
-        ...records.map((record): WriteOp => ({ type: 'put', ...record })),
-        ...recordBase({ base, records }, undefined, chunkBytesMax),
-        recordWatermark(restoredEntry, revision, revision),
-        { type: 'put', key: epochRangesKey, value: EpochRanges.encode({ epochRanges }).finish() },
-      ],
-      { sync: true },
-    );
-    this.#log.reset(restoredEntry);
-    await this.#log.settled();
+  for (const key of deleted) {
+    ops.push({ type: 'del', key: versionKey(restoredEntry.index, key, false) });
+    leased.delete(toMapKey(key));
   }
+  log.record(ops, { sync: false });
+  await log.settled();
+}
 
-  close(): Promise<void> {
-    return this.#log.close();
+async function deleteRange(log: EventLog, range: DeletedRange, leased: Leased): Promise<void> {
+  const { from, to } = range;
+  const { index } = restoredEntry;
+  const lt = to.length === 0 ? endOfPrefix(versionPrefix) : versionKey(index, to, false);
+  await deleteRecords(log, { gte: versionKey(index, from, false), lt });
+  const names = namesOf(range);
+  for (const name of leased.keys()) if (isIn(names, name)) leased.delete(name);
+}
+
+/** Makes the store whole. */
+async function finish(
+  log: EventLog,
+  records: SnapshotRecord[],
+  end: SnapshotEnd,
+  revision: number,
+): Promise<void> {
+  let keys = 0;
+  for await (const page of log.sealedPages(rangeOfPrefix(versionPrefix))) keys += page.length;
+  if (keys !== end.keys) {
+    const message = `the snapshot says that it has ${end.keys} keys, and it has ${keys}: take another backup`;
+    throw new KeychainError('CORRUPT', message);
   }
+  records.sort((a, b) => Buffer.compare(a.key, b.key));
+  const { generation, index } = restoredEntry;
+  const epochRanges = [{ generation, first: index, last: index }];
+  const figures = { chunks: 0, objects: keys, sessions: 0, stateHash: '' };
+  const base = { ...figures, at: restoredEntry, time: end.at, revision, epochRanges };
+  log.record(
+    [
+      ...records.map((record): WriteOp => ({ type: 'put', ...record })),
+      ...recordBase({ base, records }, undefined, chunkBytesMax),
+      recordWatermark(restoredEntry, revision, revision),
+      { type: 'put', key: epochRangesKey, value: EpochRanges.encode({ epochRanges }).finish() },
+    ],
+    { sync: true },
+  );
+  log.reset(restoredEntry);
+  await log.settled();
+}
 
-  *#leases({ leases }: SavedOthers): Iterable<SnapshotRecord> {
-    const ttls = new Map(leases.map(({ id, ttlSeconds }) => [id, ttlSeconds]));
-    for (const { lease, key, revision } of this.#leased.values()) {
-      if (!ttls.has(lease)) ttls.set(lease, endedLeaseTtlSeconds);
-      const value = Version.encode({ revision, index: restoredEntry.index }).finish();
-      yield { key: leaseKey(lease, key), value };
-    }
-    for (const [id, ttlSeconds] of ttls) {
-      yield { key: leaseKey(id), value: StoredLease.encode({ ttlSeconds }).finish() };
-    }
+function* leaseRecords({ leases }: SavedOthers, leased: Leased): Iterable<SnapshotRecord> {
+  const ttls = new Map(leases.map(({ id, ttlSeconds }) => [id, ttlSeconds]));
+  for (const { lease, key, revision } of leased.values()) {
+    if (!ttls.has(lease)) ttls.set(lease, endedLeaseTtlSeconds);
+    const value = Version.encode({ revision, index: restoredEntry.index }).finish();
+    yield { key: leaseKey(lease, key), value };
   }
-
-  /** Tokens of the old cluster don't count in the new one. */
-  *#users({ users }: SavedOthers): Iterable<SnapshotRecord> {
-    if (users === undefined || (users.users.length === 0 && users.roles.length === 0)) return;
-    const tokenKey = users.enabled ? this.#random.bytes(tokenKeyBytes) : users.tokenKey;
-    yield { key: usersKey, value: AuthState.encode({ ...users, tokenKey }).finish() };
+  for (const [id, ttlSeconds] of ttls) {
+    yield { key: leaseKey(id), value: StoredLease.encode({ ttlSeconds }).finish() };
   }
 }
 
-interface Leased {
-  readonly key: Uint8Array;
-  readonly lease: string;
-  readonly revision: number;
+/** Tokens of the old cluster don't count in the new one. */
+function* userRecords({ users }: SavedOthers, random: Random): Iterable<SnapshotRecord> {
+  if (users === undefined || (users.users.length === 0 && users.roles.length === 0)) return;
+  const tokenKey = users.enabled ? random.bytes(tokenKeyBytes) : users.tokenKey;
+  yield { key: usersKey, value: AuthState.encode({ ...users, tokenKey }).finish() };
 }

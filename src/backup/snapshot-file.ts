@@ -1,11 +1,14 @@
-import { type FileHandle, open, rename, rm, stat } from 'node:fs/promises';
+import { statSync } from 'node:fs';
+import { open, rename, rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import type { Readable, Writable } from 'node:stream';
+import { assert } from '../base/assert.js';
 import { KeychainError } from '../base/errors.js';
 import { openToRead } from '../base/text-file.js';
-import type { SnapshotBegin, SnapshotEnd, SnapshotPart } from '../gen/keychaindb/v1/backup.js';
-import { PartEncoder, partsOf, type Source } from './snapshot-format.js';
+import type { SnapshotBegin, SnapshotEnd } from '../gen/keychaindb/v1/backup.js';
+import { type Part, PartEncoder, partsOf } from './snapshot-format.js';
 
-type Part = NonNullable<SnapshotPart['part']>;
+/* Snapshots in files and pipes. A pipe has no size, and cannot be synced or renamed: only the end marker shows that it is whole. */
 
 /** Only its owner may read the file: it holds all data, and hashes of passwords. */
 const ownerOnly = 0o600;
@@ -62,39 +65,92 @@ export async function syncFolder(dir: string): Promise<void> {
   }
 }
 
+/** Is this a pipe or a device, such as /dev/stdout? */
+export function isStream(path: string): boolean {
+  const found = statSync(path, { throwIfNoEntry: false });
+  return found !== undefined && !found.isFile() && !found.isDirectory();
+}
+
+export async function sendSnapshot<Result>(
+  stream: Writable,
+  work: (write: (part: Part) => Promise<void>) => Promise<Result>,
+): Promise<{ readonly end: Result; readonly bytes: number }> {
+  const parts = new PartEncoder();
+  let bytes = 0;
+  // The callback of the write reports the error.
+  stream.on('error', () => stream.destroy());
+  const write = (chunks: readonly Uint8Array[]): Promise<void> =>
+    new Promise((resolve, reject) => {
+      const chunk = Buffer.concat(chunks);
+      bytes += chunk.length;
+      stream.write(chunk, (error) => {
+        if (!error) return resolve();
+        reject(new KeychainError('BAD_REQUEST', `the backup is incomplete: ${error.message}`));
+      });
+    });
+  await write([parts.begin()]);
+  const end = await work((part) => write(parts.encode(part)));
+  return { end, bytes };
+}
+
 /** The parts of a file, checked: see `partsOf`. */
 export async function* readSnapshot(file: string): AsyncIterable<Part> {
   const handle = await openToRead(file);
   try {
-    yield* partsOf(await sourceOf(file, handle));
+    const found = await handle.stat();
+    const read = async (bytes: number): Promise<Uint8Array> => {
+      const all = Buffer.allocUnsafe(bytes);
+      let filled = 0;
+      while (filled < bytes) {
+        const { bytesRead } = await handle.read(all, filled, bytes - filled);
+        if (bytesRead === 0) break;
+        filled += bytesRead;
+      }
+      return all.subarray(0, filled);
+    };
+    yield* partsOf({ name: file, read, ...(found.isFile() && { size: found.size }) });
   } finally {
     await handle.close();
   }
 }
 
-async function sourceOf(name: string, handle: FileHandle): Promise<Source> {
-  const found = await handle.stat();
-  const read = async (bytes: number): Promise<Uint8Array> => {
-    const all = Buffer.allocUnsafe(bytes);
-    let filled = 0;
-    while (filled < bytes) {
-      const { bytesRead } = await handle.read(all, filled, bytes - filled);
-      if (bytesRead === 0) break;
-      filled += bytesRead;
-    }
-    return all.subarray(0, filled);
-  };
-  return { name, read, ...(found.isFile() && { size: found.size }) };
+/** What a snapshot says of itself. Reads and checks the whole file. */
+export function statusOf(file: string): Promise<SnapshotBegin & SnapshotEnd> {
+  return statusIn(readSnapshot(file));
 }
 
-/** What a snapshot says of itself. Reads and checks the whole file. */
-export async function statusOf(file: string): Promise<SnapshotBegin & SnapshotEnd> {
+/** Reads and checks the whole stream. */
+export async function statusOfStream(
+  stream: Readable,
+  name: string,
+): Promise<{ readonly found: SnapshotBegin & SnapshotEnd; readonly bytes: number }> {
+  const chunks: AsyncIterator<Buffer> = stream[Symbol.asyncIterator]();
+  let rest: Buffer = Buffer.alloc(0);
+  let bytes = 0;
+  const read = async (count: number): Promise<Uint8Array> => {
+    const pieces = [rest];
+    for (let length = rest.length; length < count; ) {
+      const next = await chunks.next();
+      if (next.done === true) break;
+      pieces.push(next.value);
+      length += next.value.length;
+    }
+    const all = Buffer.concat(pieces);
+    rest = all.subarray(count);
+    bytes += all.length - rest.length;
+    return all.subarray(0, count);
+  };
+  const found = await statusIn(partsOf({ name, read })).finally(() => stream.destroy());
+  return { found, bytes };
+}
+
+async function statusIn(parts: AsyncIterable<Part>): Promise<SnapshotBegin & SnapshotEnd> {
   let begin: SnapshotBegin | undefined;
   let end: SnapshotEnd | undefined;
-  for await (const part of readSnapshot(file)) {
+  for await (const part of parts) {
     if (part.$case === 'begin') begin = part.value;
     if (part.$case === 'end') end = part.value;
   }
-  if (begin !== undefined && end !== undefined) return { ...begin, ...end };
-  throw new KeychainError('INTERNAL', `${file} has no end, and nobody has noticed`);
+  assert(begin !== undefined && end !== undefined, 'a checked snapshot has a begin and an end');
+  return { ...begin, ...end };
 }

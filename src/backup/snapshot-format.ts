@@ -23,7 +23,7 @@ const sha256Bytes = 32;
 /** The mark of bbolt, the format of etcd's snapshots, and its place in a file. */
 const bboltMagic = { at: 16, bytes: Buffer.from([0xed, 0xda, 0x0c, 0xed]) };
 
-type Part = NonNullable<SnapshotPart['part']>;
+export type Part = NonNullable<SnapshotPart['part']>;
 
 /** Bytes to read. */
 export interface Source {

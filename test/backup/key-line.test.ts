@@ -1,8 +1,7 @@
 import fc from 'fast-check';
 import t from 'tap';
-import { importLines } from '../../src/backup/import-lines.js';
+import { importLines, parseLine } from '../../src/backup/import-lines.js';
 import { lineOf } from '../../src/backup/key-line.js';
-import { parseLine } from '../../src/backup/parse-line.js';
 
 function entryOf(key: Uint8Array, value: Uint8Array) {
   return { key, value, revision: 9, createRevision: 8, version: 2, lease: undefined };

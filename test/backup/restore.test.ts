@@ -1,8 +1,7 @@
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { restoreSnapshot } from '../../src/backup/restore.js';
-import { revisionAfterRestore } from '../../src/backup/revisions.js';
+import { restoreSnapshot, revisionAfterRestore } from '../../src/backup/restore.js';
 import { statusOf, writeSnapshot } from '../../src/backup/snapshot-file.js';
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';

@@ -13,8 +13,13 @@ import { continuationOf } from '../../backup/continuation.js';
 import type { CopyOptions } from '../../backup/copy.js';
 import { copyState, readShareDefault } from '../../backup/copy.js';
 import { restoreSnapshot } from '../../backup/restore.js';
-import { statusOf, writeSnapshot } from '../../backup/snapshot-file.js';
-import { isStream, sendSnapshot, statusOfStream } from '../../backup/snapshot-stream.js';
+import {
+  isStream,
+  sendSnapshot,
+  statusOf,
+  statusOfStream,
+  writeSnapshot,
+} from '../../backup/snapshot-file.js';
 import { toHex } from '../../base/bytes.js';
 import { systemClock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
