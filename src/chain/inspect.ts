@@ -4,7 +4,7 @@ import type { EventLog } from '../log/event-log.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
 import { hasReadLease } from './protocol/read-lease.js';
 import type { NodeState } from './protocol/state.js';
-import type { StoredHash } from './store/store-hasher.js';
+import type { StoredHash } from './store/state-hash.js';
 import type { ForwardMeter } from './streams/forwarder.js';
 
 /** The answer of Inspect: how far this node is, and the hash of its state if the caller asked for it. */

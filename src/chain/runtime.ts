@@ -36,14 +36,12 @@ import { Requests, type RequestsOptions, type Taken, ticketsOf } from './request
 import { StateReads } from './requests/state-reads.js';
 import { WriteAnswers } from './requests/write-answers.js';
 import { stateAtStart } from './state-at-start.js';
-import { CommitChanges } from './store/commit-changes.js';
 import { Compaction, type CompactionOptions, compactionDefault } from './store/compaction.js';
 import { Installer } from './store/install.js';
-import { NodeLog } from './store/node-log.js';
+import { CommitChanges, NodeLog, SeenViews } from './store/node-log.js';
 import { remember } from './store/node-store.js';
-import { SeenViews } from './store/seen-views.js';
+import { StoreHasher } from './store/state-hash.js';
 import { StateScan } from './store/state-scan.js';
-import { StoreHasher } from './store/store-hasher.js';
 import { StoredState } from './store/stored-state.js';
 import { VersionStore } from './store/version-store.js';
 import { Links } from './streams/chain-streams.js';

@@ -3,7 +3,24 @@ import { assert } from '../base/assert.js';
 import { KeychainError } from '../base/errors.js';
 import { encoded } from '../base/message-writer.js';
 import { Block, type EntryId, type Envelope } from '../gen/keychaindb/v1/log.js';
-import { type LogBlock, origin } from './event-log.js';
+
+/** The end of the block before the first one. */
+export const origin: EntryId = { generation: 0, index: 0 };
+
+export function sameEntry(a: EntryId, b: EntryId): boolean {
+  return a.index === b.index && a.generation === b.generation;
+}
+
+/** A block as it is stored and sent, and its decoded content. `entries` hold views into `bytes`. */
+export interface LogBlock {
+  readonly bytes: Uint8Array;
+  readonly chainId: number;
+  /** End of the block before it. */
+  readonly previous: EntryId;
+  /** Its last entry. */
+  readonly end: EntryId;
+  readonly entries: readonly Envelope[];
+}
 
 /** CRC-32 of an entry's payload, as its envelope carries it. */
 export function payloadChecksum(payload: Uint8Array): number {
@@ -24,29 +41,21 @@ export function encodeBlock(block: {
 
 /** Decodes and checks: order, checksums. Throws CORRUPT, naming the entry. */
 export function decodeBlock(bytes: Uint8Array): LogBlock {
-  let block: Block;
-  try {
-    block = Block.decode(bytes);
-  } catch (error) {
-    throw new KeychainError(
-      'CORRUPT',
-      `a block of ${bytes.byteLength} bytes can't be decoded`,
-      {},
-      error,
-    );
-  }
-  const previous = block.previous ?? origin;
-  const wrong = faultOf(previous, block.entries) ?? checksumFaultOf(block.entries);
+  const { chainId, previous = origin, entries } = parseBlock(bytes);
+  const wrong = faultOf(previous, entries) ?? checksumFaultOf(entries);
   if (wrong !== undefined) {
     throw new KeychainError('CORRUPT', `the block after entry ${previous.index}: ${wrong}`);
   }
-  return {
-    bytes,
-    chainId: block.chainId,
-    previous,
-    end: endOf(block.entries),
-    entries: block.entries,
-  };
+  return { bytes, chainId, previous, end: endOf(entries), entries };
+}
+
+function parseBlock(bytes: Uint8Array): Block {
+  try {
+    return Block.decode(bytes);
+  } catch (error) {
+    const message = `a block of ${bytes.byteLength} bytes can't be decoded`;
+    throw new KeychainError('CORRUPT', message, {}, error);
+  }
 }
 
 function endOf(entries: readonly Envelope[]): EntryId {

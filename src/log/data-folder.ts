@@ -2,9 +2,9 @@ import { mkdir } from 'node:fs/promises';
 import { noBytes, toHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
-import type { StorageEngine, WriteOp } from './engine.js';
+import { del, type StorageEngine, type WriteOp } from './engine.js';
 import { endOfPrefix, metaKey, metaPrefix } from './keys.js';
-import { missingRecord, seal, unseal } from './record.js';
+import { getChecked, missingRecord, putSealed } from './record.js';
 
 /** The newest format that this program knows; an older program refuses a newer folder. */
 export const formatVersion = 4;
@@ -117,11 +117,8 @@ export class DataFolder {
     const hex = toHex(clusterId);
     if (this.#identity.clusterId === hex) return;
     if (this.#identity.clusterId !== '') {
-      throw new KeychainError(
-        'BAD_REQUEST',
-        `the data directory ${this.dir} belongs to cluster ${this.#identity.clusterId}, not ${hex}: use another --data-dir, or the coordinators of that cluster`,
-        { dir: this.dir },
-      );
+      const why = `belongs to cluster ${this.#identity.clusterId}, not ${hex}: use another --data-dir, or the coordinators of that cluster`;
+      throw refusal(this.dir, why);
     }
     await this.#write({ clusterId: hex });
   }
@@ -156,8 +153,8 @@ export class DataFolder {
   #write(change: Partial<Identity>): Promise<void> {
     const written = this.#written.then(async () => {
       const identity = { ...this.#identity, ...change };
-      const value = seal(identityKey, new TextEncoder().encode(JSON.stringify(identity)));
-      await this.engine.write([{ type: 'put', key: identityKey, value }], { sync: true });
+      const value = Buffer.from(JSON.stringify(identity));
+      await this.engine.write([putSealed(identityKey, value)], { sync: true });
       this.#identity = identity;
     });
     this.#written = written.catch(() => undefined);
@@ -175,12 +172,7 @@ export async function makeFolder(dir: string): Promise<void> {
     await mkdir(dir, { recursive: true });
   } catch (thrown) {
     const error = await causeOf(thrown as NodeJS.ErrnoException);
-    throw new KeychainError(
-      'BAD_REQUEST',
-      `the data directory ${dir} can't be made: ${String(error)}`,
-      { dir },
-      error,
-    );
+    throw refusal(dir, `can't be made: ${String(error)}`, error);
   }
 }
 
@@ -198,13 +190,13 @@ async function emptyEngine(engine: StorageEngine, keep: readonly Uint8Array[]): 
   let dels: WriteOp[] = [];
   for await (const [key] of engine.scan(everything)) {
     if (kept.has(toHex(key))) continue;
-    dels.push({ type: 'del', key });
+    dels.push(del(key));
     if (dels.length < 10_000) continue;
     await engine.write(dels, { sync: false });
     dels = [];
   }
   await engine.write(dels, { sync: true });
-  await engine.writeHighWater(noBytes);
+  engine.writeHighWater(noBytes);
 }
 
 function newIdentity(kind: FolderKind, id: string, random: Random): Identity {
@@ -214,9 +206,8 @@ function newIdentity(kind: FolderKind, id: string, random: Random): Identity {
 
 /** Undefined if there is no identity: the store is new, or not one of KeychainDB. */
 export async function readIdentity(engine: StorageEngine): Promise<Identity | undefined> {
-  const sealed = await engine.get(identityKey);
-  if (sealed === undefined) return undefined;
-  return JSON.parse(new TextDecoder().decode(unseal(identityKey, sealed))) as Identity;
+  const bytes = await getChecked(engine, identityKey);
+  return bytes && (JSON.parse(new TextDecoder().decode(bytes)) as Identity);
 }
 
 /** The identity is the first record of a store. Only a store that was emptied while closed has other meta records before it. */
@@ -238,11 +229,7 @@ async function refuseDataWithoutIdentity(engine: StorageEngine, dir: string): Pr
 
 function refuseOthers(stored: Identity, dir: string, kind: FolderKind, id: string): void {
   const refuse = (found: string, expected: string): never => {
-    throw new KeychainError(
-      'BAD_REQUEST',
-      `the data directory ${dir} ${found}; this is ${expected}: use another --data-dir`,
-      { dir },
-    );
+    throw refusal(dir, `${found}; this is ${expected}: use another --data-dir`);
   };
   refuseNewer(stored, dir);
   if (stored.kind !== kind) refuse(`was written by a ${stored.kind}`, `a ${kind}`);
@@ -252,9 +239,10 @@ function refuseOthers(stored: Identity, dir: string, kind: FolderKind, id: strin
 /** A program reads its own format and older ones. */
 export function refuseNewer({ format }: Identity, dir: string): void {
   if (format <= formatVersion) return;
-  throw new KeychainError(
-    'BAD_REQUEST',
-    `the data directory ${dir} was written in format ${format}; this program knows formats through ${formatVersion}: use a newer one`,
-    { dir },
-  );
+  const why = `was written in format ${format}; this program knows formats through ${formatVersion}: use a newer one`;
+  throw refusal(dir, why);
+}
+
+function refusal(dir: string, why: string, cause?: unknown): KeychainError {
+  return new KeychainError('BAD_REQUEST', `the data directory ${dir} ${why}`, { dir }, cause);
 }

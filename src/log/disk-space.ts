@@ -1,11 +1,10 @@
 import { randomBytes } from 'node:crypto';
-import { rmSync, statfsSync, statSync } from 'node:fs';
+import { readdirSync, rmSync, statfsSync, statSync } from 'node:fs';
 import { appendFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { systemClock } from '../base/clock.js';
 import type { DiskSpace } from './engine.js';
-import { storeBytes } from './store-size.js';
 
 /** The kernel answers from counters in memory. Undefined: it can't tell, e.g. because the directory is gone. */
 export function spaceOf(dir: string): DiskSpace | undefined {
@@ -18,6 +17,15 @@ export function spaceOf(dir: string): DiskSpace | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** The size of the files of the store in a data directory. Files that a compaction deletes meanwhile count as empty. */
+export function storeBytes(dataDir: string): number {
+  const store = join(dataDir, 'store');
+  if (statSync(store, { throwIfNoEntry: false }) === undefined) return 0;
+  return readdirSync(store)
+    .map((name) => statSync(join(store, name), { throwIfNoEntry: false })?.size ?? 0)
+    .reduce((sum, bytes) => sum + bytes, 0);
 }
 
 /** All reserves of a server together have at most so many bytes, and at most a tenth of the file system. */
@@ -50,12 +58,12 @@ export class Reserve {
   }
 
   /** Call this before the store writes about so many bytes. */
-  releaseFor(bytes: () => number): void {
+  releaseFor(bytes: number): void {
     const now = systemClock.monotonic();
     if (now < this.#trustedUntil) return;
     const free = spaceOf(this.#dir)?.freeBytes ?? Infinity;
     if (free > plentyBytes) this.#trustedUntil = now + trustedMs;
-    else if (free < bytes() + reserveBytesMin) rmSync(this.#file, { force: true });
+    else if (free < bytes + reserveBytesMin) rmSync(this.#file, { force: true });
   }
 
   /** Adds one step, if the disk can spare it. Never rejects: after a failure the next call tries again. */

@@ -3,6 +3,20 @@ export type WriteOp =
   | { readonly type: 'put'; readonly key: Uint8Array; readonly value: Uint8Array }
   | { readonly type: 'del'; readonly key: Uint8Array };
 
+export function put(key: Uint8Array, value: Uint8Array): WriteOp {
+  return { type: 'put', key, value };
+}
+
+export function del(key: Uint8Array): WriteOp {
+  return { type: 'del', key };
+}
+
+export function bytesOf(ops: readonly WriteOp[]): number {
+  let bytes = 0;
+  for (const op of ops) bytes += op.key.length + (op.type === 'put' ? op.value.length : 0);
+  return bytes;
+}
+
 export type StoredRecord = readonly [key: Uint8Array, value: Uint8Array];
 
 /** Records that are read at a time, in order. */
@@ -38,7 +52,7 @@ export interface StorageEngine {
   /** As `scan`, page by page: waiting for each record costs more than reading the record. */
   pages(range: ScanRange): AsyncIterable<Page>;
   /** Gives the disk back what deleted records of a range need. Until then it stays in the engine's files. */
-  reclaim?(range: Pick<ScanRange, 'gte' | 'lt'>): Promise<void>;
+  reclaim?(range: ScanRange): Promise<void>;
   /** Undefined: not known. */
   space?(): DiskSpace | undefined;
   /** A number about the engine, by the engine's own name for it; NaN if the engine doesn't know the name. */
@@ -46,5 +60,5 @@ export interface StorageEngine {
   close(): Promise<void>;
   /** Beside the store: a small file, rewritten whole after a sync, itself not synced (src/log/README.md). */
   readHighWater(): Promise<Uint8Array | undefined>;
-  writeHighWater(value: Uint8Array): Promise<void>;
+  writeHighWater(value: Uint8Array): void;
 }

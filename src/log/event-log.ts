@@ -1,35 +1,48 @@
-import type { Observable } from 'rxjs';
+import { Subject } from 'rxjs';
+import { assert } from '../base/assert.js';
 import { KeychainError } from '../base/errors.js';
-import type { EntryId, Envelope } from '../gen/keychaindb/v1/log.js';
-import type { DiskSpace, Page, ScanRange, WriteOp } from './engine.js';
+import { EntryId } from '../gen/keychaindb/v1/log.js';
+import { type LogBlock, sameEntry } from './block.js';
+import {
+  type DiskSpace,
+  del,
+  type Page,
+  type ScanRange,
+  type StorageEngine,
+  type StoredRecord,
+  type WriteOp,
+} from './engine.js';
+import { encodeHighWater } from './high-water.js';
+import {
+  blockKey,
+  blockPrefix,
+  blocksBetween,
+  encodeMarker,
+  lastEntry,
+  markerKey,
+  metaKey,
+  numberOf,
+  rangeOfPrefix,
+  versionPrefix,
+  versionsBetween,
+} from './keys.js';
+import { RecentBlocks } from './recent-blocks.js';
+import { getChecked, putSealed, unseal } from './record.js';
+import { decodeStoredBlock, encodeStoredBlock, type VersionRecord } from './stored-block.js';
 
-/** The end of the block before the first one. */
-export const origin: EntryId = { generation: 0, index: 0 };
+export { type LogBlock, origin, sameEntry } from './block.js';
 
-export function sameEntry(a: EntryId, b: EntryId): boolean {
-  return a.index === b.index && a.generation === b.generation;
-}
+export const cleanCloseKey = metaKey('clean-close');
+/** The end of the newest block that was dropped. */
+export const logStartKey = metaKey('log-start');
 
-/** A block as it is stored and sent, and its decoded content. `entries` hold views into `bytes`. */
-export interface LogBlock {
-  readonly bytes: Uint8Array;
-  readonly chainId: number;
-  /** End of the block before it. */
-  readonly previous: EntryId;
-  /** Its last entry. */
-  readonly end: EntryId;
-  readonly entries: readonly Envelope[];
-}
-
-/** One version of a key. It is stored and cut with the block that writes it, and stays when the block is dropped. */
-export interface VersionRecord {
-  /** From `versionKey`. */
-  readonly key: Uint8Array;
-  readonly bytes: Uint8Array;
-  /** The place of the value in `bytes`: the stored block need not repeat it. */
-  readonly valueStart: number;
-  readonly valueBytes: number;
-}
+/** Markers that are kept, of batches without a block or with a cut, so that a missing batch is noticed. */
+export const markersMax = 16_384;
+/** Blocks that a cursor reads from the disk at a time. It reads no further one once it holds `readBytesMax`. */
+const readBlocksMax = 64;
+const readBytesMax = 2 << 20;
+/** Dropped blocks that one batch deletes. */
+const dropBlocksMax = 4_096;
 
 /** The part of the log that one synced batch made durable, in log order. */
 export interface DurableBatch {
@@ -37,107 +50,6 @@ export interface DurableBatch {
   readonly blocks: readonly LogBlock[];
   /** Everything up to here is on the disk. */
   readonly synced: EntryId;
-}
-
-/** Does this error mean damage? A record that was dropped is no damage. */
-export function isDamage(error: unknown): boolean {
-  return KeychainError.from(error).reason === 'CORRUPT' && !(error instanceof BlocksDropped);
-}
-
-/** A reader wants blocks that the log doesn't keep any more. */
-export class BlocksDropped extends Error {
-  override readonly name = 'BlocksDropped';
-
-  constructor(after: EntryId, start: EntryId) {
-    super(
-      `the log begins after entry ${start.index}: what follows entry ${after.index} was dropped`,
-    );
-  }
-}
-
-/** Throws BlocksDropped unless the log has everything after this entry. */
-export function refuseDropped({ start }: Pick<EventLog, 'start'>, after: EntryId): void {
-  if (after.index < start.index) throw new BlocksDropped(after, start);
-}
-
-export interface LogMeter {
-  /** Synced batches written since the start, and the entries that they carried. */
-  readonly batches: number;
-  readonly entries: number;
-}
-
-/**
- * The event log of one process, on a StorageEngine: blocks under prefix `l`, any other record beside
- * them in the same atomic batches. One synced batch is in flight, the next one collects; no timers.
- */
-export interface EventLog {
-  /** The end of the newest block that was dropped; `origin` if none was. Every kept block follows this entry. */
-  readonly start: EntryId;
-  /** Newest block's end, durable or not. Moves: up on append and reset, down on cut and reset. */
-  readonly last: EntryId;
-  /** Everything up to here is on the disk. Invariant: synced.index <= last.index. */
-  readonly synced: EntryId;
-  readonly meter: LogMeter;
-  /** Every durable batch, in order, after its sync. Errors never: a failed sync ends the process. */
-  readonly durable$: Observable<DurableBatch>;
-  /**
-   * Adds blocks to the collecting batch. Each must follow the one before: asserted by `previous`.
-   * Records in `ops` go out atomically with them, and so do the versions of each block.
-   */
-  append(
-    blocks: readonly LogBlock[],
-    ops?: readonly WriteOp[],
-    versionsOf?: (block: LogBlock) => readonly VersionRecord[],
-  ): void;
-  /** Removes every block and version after `after`, which must be a block's end, in order with the appends. */
-  cut(after: EntryId): void;
-  /**
-   * Forgets the blocks through `through`, a block's end that is on the disk. Does nothing if `through` is at or before `start`.
-   * The same batch deletes at most `deleteMax` of the blocks: the others are never read, and may be deleted at leisure.
-   */
-  drop(through: EntryId, deleteMax?: number): void;
-  /**
-   * Forgets every block: the log goes on after `to`, atomically with the records of the same batch. For a state that
-   * came from elsewhere.
-   */
-  reset(to: EntryId): void;
-  /** Adds records to the collecting batch. Without `sync` they go with the next synced batch, or unsynced when the disk is idle. */
-  record(ops: readonly WriteOp[], options: { readonly sync: boolean }): void;
-  /** Resolves when everything handed over before the call has been written, and synced if a sync was asked for. */
-  settled(): Promise<void>;
-  /**
-   * Durable blocks after `after` (a block's end), oldest first, checked; ends at `synced`. Throws KeychainError CORRUPT,
-   * and BlocksDropped if the next block was dropped.
-   */
-  read(after: EntryId): AsyncIterable<LogBlock>;
-  /** The durable block that ends at this index; undefined if there is none. */
-  blockEndingAt(index: number): Promise<LogBlock | undefined>;
-  /** The durable block with the entry at this index; undefined if the log does not have the entry. Throws KeychainError CORRUPT. */
-  blockOf(index: number): Promise<LogBlock | undefined>;
-  /**
-   * Gives a reader all blocks after `after`, then new blocks as they come, but never during `append`. Resolves when the signal aborts, the
-   * log closes, or the reader's place is cut away; rejects with the errors of `read`.
-   */
-  follow(after: EntryId, reader: LiveReader): Promise<void>;
-  /** Lets the bounded readers look for further blocks. */
-  wake(): void;
-  /** A checked record; undefined if there is none. Throws KeychainError CORRUPT if it is damaged. Doesn't see the collecting batch. */
-  get(key: Uint8Array): Promise<Uint8Array | undefined>;
-  /** Checked records under a prefix, or from one prefix through another, as they were when the scan began. */
-  scan(
-    prefix: Uint8Array,
-    through?: Uint8Array,
-  ): AsyncIterable<readonly [key: Uint8Array, value: Uint8Array]>;
-  /** The records of a range, page by page, as they were when the first page was asked for. The caller unseals them. */
-  sealedPages(range: ScanRange): AsyncIterable<Page>;
-  /** Gives the disk back what deleted records of a range need. */
-  reclaim(range: Pick<ScanRange, 'gte' | 'lt'>): Promise<void>;
-  /** Undefined: the engine does not know. */
-  space(): DiskSpace | undefined;
-  /** Writes everything that was handed over, and ends the log; the engine stays open for its next user. */
-  release(): Promise<void>;
-  /** As `release`, marks the end as clean, and closes the engine. */
-  close(): Promise<void>;
 }
 
 /** Gets the blocks of a log as they come. */
@@ -149,4 +61,483 @@ export interface LiveReader {
   readonly isBounded?: boolean;
   /** If `take` returns a promise, the next block waits for the promise. */
   readonly take: (block: LogBlock) => Promise<void> | undefined;
+}
+
+export function isDamage(error: unknown): boolean {
+  return KeychainError.from(error).reason === 'CORRUPT';
+}
+
+/** Ignores damage, which another reader reports. Any other error is thrown again: the next try may succeed. */
+export function leaveDamage(error: unknown): undefined {
+  if (!isDamage(error)) throw error;
+}
+
+/** A reader wants blocks that the log doesn't keep any more. This is no damage. */
+export class BlocksDropped extends Error {
+  override readonly name = 'BlocksDropped';
+}
+
+/** Throws BlocksDropped unless the log has everything after this entry. */
+export function refuseDropped({ start }: Pick<EventLog, 'start'>, after: EntryId): void {
+  if (after.index >= start.index) return;
+  throw new BlocksDropped(
+    `the log begins after entry ${start.index}: what follows entry ${after.index} was dropped`,
+  );
+}
+
+/** One atomic write in the making. */
+class Batch {
+  ops: WriteOp[] = [];
+  blocks: LogBlock[] = [];
+  /** Blocks on the disk after this entry are deleted; expanded to single deletes when the batch is written. */
+  cutAfter: EntryId | undefined;
+  /** Blocks on the disk through this entry are dropped; this batch deletes at most `deleteMax` of them. */
+  dropThrough: EntryId | undefined;
+  deleteMax = dropBlocksMax;
+  /** All earlier blocks are deleted; the log goes on after `cutAfter`. */
+  isReset = false;
+  sync = false;
+  /** False: the batch has only records that wait for company. */
+  isDue = false;
+  /** Most batches have no caller that waits, and need no promise. */
+  done: Promise<void> | undefined;
+  finish: (() => void) | undefined;
+}
+
+/** A reader's place in the log. The log forgets a cursor that has ended. */
+interface Cursor {
+  position: EntryId;
+  /** The next blocks, if they were read from the disk. */
+  loaded: LogBlock[];
+  /** Of a follower: gives it the blocks that it may have now, and ends it. */
+  readonly feed?: () => void;
+  readonly end?: () => void;
+}
+
+/**
+ * The event log of one process, on a StorageEngine: blocks, and any other record beside them in the same atomic batches. One batch
+ * is in flight, the next one collects; there are no timers. `openLog` opens a log, and looks for damage first.
+ */
+export class EventLog {
+  /** Every durable batch, in order, after its sync. Errors never: a failed sync ends the process. */
+  readonly durable$ = new Subject<DurableBatch>();
+  /** Synced batches written since the start, and the entries that they carried. */
+  readonly meter = { batches: 0, entries: 0 };
+  readonly #engine: StorageEngine;
+  readonly #fatal: (error: unknown) => void;
+  #start: EntryId;
+  #last: EntryId;
+  #synced: EntryId;
+  /** Number of the newest marker: of a batch without a block, or with a cut. */
+  #marker: number;
+  #collecting: Batch | undefined;
+  #inFlight: Batch | undefined;
+  #isScheduled = false;
+  readonly #recent = new RecentBlocks();
+  /** Cuts since the start: blocks that were read before a cut may be gone. */
+  #cuts = 0;
+  readonly #cursors = new Set<Cursor>();
+  #isClosed = false;
+
+  constructor(
+    engine: StorageEngine,
+    found: { readonly start: EntryId; readonly last: EntryId; readonly marker: number },
+    fatal: (error: unknown) => void,
+  ) {
+    this.#engine = engine;
+    this.#start = found.start;
+    this.#last = found.last;
+    this.#synced = found.last;
+    this.#marker = found.marker;
+    this.#fatal = fatal;
+  }
+
+  /** The end of the newest block that was dropped; `origin` if none was. Every kept block follows this entry. */
+  get start(): EntryId {
+    return this.#start;
+  }
+
+  /** The end of the newest block, durable or not. */
+  get last(): EntryId {
+    return this.#last;
+  }
+
+  /** Everything up to here is on the disk. Invariant: synced.index <= last.index. */
+  get synced(): EntryId {
+    return this.#synced;
+  }
+
+  /** Adds blocks to the collecting batch. The records in `ops` are written atomically with them, and so are their versions. */
+  append(
+    blocks: readonly LogBlock[],
+    ops: readonly WriteOp[] = [],
+    versionsOf?: (block: LogBlock) => readonly VersionRecord[],
+  ): void {
+    const batch = this.#batch(true);
+    for (const block of blocks) {
+      assert(sameEntry(block.previous, this.#last), 'a block follows the end of the one before', {
+        previous: block.previous,
+        last: this.#last,
+      });
+      const versions = versionsOf?.(block) ?? [];
+      for (const { key, bytes } of versions) batch.ops.push(putSealed(key, bytes));
+      batch.ops.push(putSealed(blockKey(block.end.index), encodeStoredBlock(block, versions)));
+      batch.blocks.push(block);
+      this.#last = block.end;
+      this.#recent.add(block, this.#synced.index);
+    }
+    addRecords(batch, ops);
+  }
+
+  /** Removes every block and version after `after`, which must be a block's end, in order with the appends. */
+  cut(after: EntryId): void {
+    if (sameEntry(after, this.#last)) return;
+    const facts = { after, start: this.#start, last: this.#last };
+    assert(after.index < this.#last.index, 'a cut makes the log shorter', facts);
+    assert(after.index >= this.#start.index, 'what was dropped is not cut', facts);
+    const batch = this.#batch(true);
+    if (after.index < (batch.cutAfter?.index ?? Infinity)) batch.cutAfter = after;
+    batch.ops = batch.ops.filter(({ key }) => {
+      const isOfEntry = key[0] === blockPrefix[0] || key[0] === versionPrefix[0];
+      return !isOfEntry || numberOf(key) <= after.index;
+    });
+    this.#forgetAfter(batch, after.index);
+    this.#last = after;
+    if (this.#synced.index > after.index) this.#synced = after;
+  }
+
+  /**
+   * Forgets the blocks through `through`, a block's end that is on the disk. Does nothing if `through` is at or before `start`.
+   * The same batch deletes at most `deleteMax` of the blocks: the others are never read, and may be deleted at leisure.
+   */
+  drop(through: EntryId, deleteMax = dropBlocksMax): void {
+    if (through.index <= this.#start.index) return;
+    const synced = this.#synced;
+    assert(through.index <= synced.index, 'what is dropped is on the disk', { through, synced });
+    const batch = this.#batch(true);
+    batch.dropThrough = through;
+    batch.deleteMax = deleteMax;
+    this.#start = through;
+  }
+
+  /** Forgets every block, for a state that came from elsewhere: the log goes on after `to`, atomically with the records of the batch. */
+  reset(to: EntryId): void {
+    const batch = this.#batch(true);
+    batch.ops = batch.ops.filter(({ key }) => key[0] !== blockPrefix[0]);
+    batch.cutAfter = to;
+    batch.dropThrough = to;
+    batch.isReset = true;
+    this.#forgetAfter(batch, -1);
+    this.#start = to;
+    this.#last = to;
+    this.#synced = to;
+  }
+
+  /**
+   * Adds records to the collecting batch. Without `sync` they go with the next synced batch, or unsynced when the disk is idle. With
+   * `waits` they cause no write of their own until `settled` is called.
+   */
+  record(
+    ops: readonly WriteOp[],
+    options: { readonly sync: boolean; readonly waits?: boolean },
+  ): void {
+    addRecords(this.#batch(options.sync, options.waits !== true), ops);
+  }
+
+  /** Resolves when everything handed over before the call has been written, and synced if a sync was asked for. */
+  settled(): Promise<void> {
+    const batch = this.#collecting ?? this.#inFlight;
+    if (batch === undefined) return Promise.resolve();
+    if (!batch.isDue) this.wake();
+    batch.isDue = true;
+    batch.done ??= new Promise((resolve) => {
+      batch.finish = resolve;
+    });
+    return batch.done;
+  }
+
+  /** Durable blocks after `after` (a block's end), oldest first, checked; ends at `synced`. Throws CORRUPT and BlocksDropped. */
+  async *read(after: EntryId): AsyncIterable<LogBlock> {
+    const cursor: Cursor = { position: after, loaded: [] };
+    const end = this.#synced.index;
+    this.#cursors.add(cursor);
+    try {
+      while (
+        this.#cursors.has(cursor) &&
+        cursor.position.index < Math.min(end, this.#synced.index)
+      ) {
+        const block = this.#advance(cursor);
+        if (block === undefined) await this.#load(cursor);
+        else if (block.end.index <= end) yield block;
+      }
+    } finally {
+      this.#cursors.delete(cursor);
+    }
+  }
+
+  /**
+   * Gives a reader all blocks after `after`, then new blocks as they come, but never during `append`. Resolves when the signal aborts, the
+   * log closes, or the reader's place is cut away; rejects with the errors of `read`.
+   */
+  follow(after: EntryId, { signal, ahead, isBounded, take }: LiveReader): Promise<void> {
+    return new Promise((resolve, reject) => {
+      let isBusy = false;
+      const through = (): number =>
+        Math.min(this.#last.index, Math.max(isBounded ? 0 : this.#synced.index, ahead?.() ?? 0));
+      const end = (): void => {
+        signal.removeEventListener('abort', end);
+        this.#cursors.delete(cursor);
+        resolve();
+      };
+      const fail = (error: unknown): void => {
+        reject(error);
+        end();
+      };
+      const goOn = (): void => {
+        isBusy = false;
+        feed();
+      };
+      const feed = (): void => {
+        try {
+          while (!isBusy && this.#cursors.has(cursor) && cursor.position.index < through()) {
+            const block = this.#advance(cursor);
+            const busy = block === undefined ? this.#load(cursor) : take(block);
+            isBusy = busy !== undefined;
+            busy?.then(goOn, fail);
+          }
+        } catch (error) {
+          fail(error);
+        }
+      };
+      const cursor: Cursor = { position: after, loaded: [], feed, end };
+      if (signal.aborted || this.#isClosed) return resolve();
+      signal.addEventListener('abort', end);
+      this.#cursors.add(cursor);
+      feed();
+    });
+  }
+
+  /** After this turn, followers get their next blocks and the collecting batch is written. So all writes of a turn go in one batch. */
+  wake(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    void resolved.then(this.#run);
+  }
+
+  /** The durable block that ends at this index; undefined if there is none. */
+  async blockEndingAt(index: number): Promise<LogBlock | undefined> {
+    const block = await this.blockOf(index);
+    return block?.end.index === index ? block : undefined;
+  }
+
+  /** The durable block with the entry at this index; undefined if the log does not have the entry. Throws CORRUPT. */
+  async blockOf(index: number): Promise<LogBlock | undefined> {
+    const [block] = await this.#readBlocks(index - 1, () => this.#last.index, 1);
+    return block !== undefined && block.previous.index < index ? block : undefined;
+  }
+
+  /** A checked record; undefined if there is none. Throws CORRUPT. Doesn't see the collecting batch. */
+  get(key: Uint8Array): Promise<Uint8Array | undefined> {
+    return getChecked(this.#engine, key);
+  }
+
+  /** Checked records under a prefix, or from one prefix through another, as they were when the scan began. */
+  async *scan(prefix: Uint8Array, through = prefix): AsyncIterable<StoredRecord> {
+    for await (const page of this.sealedPages(rangeOfPrefix(prefix, through))) {
+      for (const [key, sealed] of page) yield [key, unseal(key, sealed)];
+    }
+  }
+
+  /** The records of a range, page by page, as they were when the first page was asked for. The caller unseals them. */
+  sealedPages(range: ScanRange): AsyncIterable<Page> {
+    return this.#engine.pages(range);
+  }
+
+  /** Gives the disk back what deleted records of a range need. */
+  async reclaim(range: ScanRange): Promise<void> {
+    await this.#engine.reclaim?.(range);
+  }
+
+  /** Undefined: the engine does not know. */
+  space(): DiskSpace | undefined {
+    return this.#engine.space?.();
+  }
+
+  /** Writes everything that was handed over, and ends the log; the engine stays open for its next user. */
+  async release(): Promise<void> {
+    if (this.#isClosed) return;
+    await this.settled();
+    this.#isClosed = true;
+    this.#endCursorsAfter(-1);
+    this.durable$.complete();
+  }
+
+  /** As `release`, marks the end as clean, and closes the engine. */
+  async close(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#batch(true).ops.push(putSealed(cleanCloseKey, EntryId.encode(this.#last).finish()));
+    await this.release();
+    await this.#engine.close();
+  }
+
+  #batch(sync: boolean, isDue = true): Batch {
+    assert(!this.#isClosed, 'a closed log takes nothing');
+    this.#collecting ??= new Batch();
+    this.#collecting.sync ||= sync;
+    this.#collecting.isDue ||= isDue;
+    if (isDue) this.wake();
+    return this.#collecting;
+  }
+
+  #forgetAfter(batch: Batch, index: number): void {
+    batch.blocks = batch.blocks.filter(({ end }) => end.index <= index);
+    this.#cuts += 1;
+    this.#recent.cutAfter(Math.max(0, index));
+    this.#endCursorsAfter(index);
+  }
+
+  #endCursorsAfter(index: number): void {
+    for (const cursor of this.#cursors) {
+      cursor.loaded = [];
+      if (cursor.position.index <= index) continue;
+      this.#cursors.delete(cursor);
+      cursor.end?.();
+    }
+  }
+
+  /** Followers come first: the chain waits for the sync of the last node, not of this one. */
+  readonly #run = (): void => {
+    this.#isScheduled = false;
+    for (const cursor of this.#cursors) cursor.feed?.();
+    const batch = this.#collecting;
+    if (batch?.isDue !== true || this.#inFlight !== undefined) return;
+    this.#collecting = undefined;
+    this.#inFlight = batch;
+    const end = this.#last;
+    const written =
+      batch.cutAfter === undefined && batch.dropThrough === undefined
+        ? this.#write(batch, batch.ops)
+        : this.#deletions(batch).then((dels) => this.#write(batch, dels.concat(batch.ops)));
+    // After a failure nothing is ever acknowledged: the batch stays in flight.
+    written.then(() => this.#finish(batch, end), this.#fatal);
+  };
+
+  /**
+   * A lost batch without blocks would leave no gap in the log, but its marker leaves a gap. A marker also names a cut, so that a log
+   * that was cut on purpose is not taken for one that has lost data.
+   */
+  #write({ blocks, cutAfter, sync }: Batch, ops: WriteOp[]): Promise<void> {
+    if (blocks.length === 0 || cutAfter !== undefined) {
+      this.#marker += 1;
+      ops.push(putSealed(markerKey(this.#marker), encodeMarker(cutAfter)));
+      if (this.#marker > markersMax) ops.push(del(markerKey(this.#marker - markersMax)));
+    }
+    return this.#engine.write(ops, { sync });
+  }
+
+  async #deletions({ cutAfter, dropThrough, deleteMax, isReset }: Batch): Promise<WriteOp[]> {
+    const ops: WriteOp[] = [];
+    const ranges: ScanRange[] = [];
+    if (dropThrough !== undefined) {
+      ops.push(putSealed(logStartKey, EntryId.encode(dropThrough).finish()));
+      // Blocks that aren't deleted now lie before the log's start: they are never read, and a later drop deletes them.
+      if (deleteMax > 0) ranges.push({ ...blocksBetween(0, dropThrough.index), limit: deleteMax });
+    }
+    if (cutAfter !== undefined) {
+      ranges.push(blocksBetween(cutAfter.index, lastEntry));
+      // The caller of a reset deletes the versions: they may be too many for one batch.
+      if (!isReset) ranges.push(versionsBetween(cutAfter.index, lastEntry));
+    }
+    for (const range of ranges) {
+      for await (const [key] of this.#engine.scan(range)) ops.push(del(key));
+    }
+    return ops;
+  }
+
+  #finish(batch: Batch, end: EntryId): void {
+    this.#inFlight = undefined;
+    this.wake();
+    batch.finish?.();
+    // A reset that came since then replaces everything in this batch.
+    if (!batch.sync || this.#collecting?.isReset === true) return;
+    // A cut that came since then may have made the log shorter than this batch.
+    const cut = this.#collecting?.cutAfter;
+    const synced = cut !== undefined && cut.index < end.index ? cut : end;
+    this.#synced = synced;
+    this.meter.batches += 1;
+    for (const block of batch.blocks) this.meter.entries += block.entries.length;
+    try {
+      this.#engine.writeHighWater(encodeHighWater({ entry: end, marker: this.#marker }));
+    } catch {
+      // A lost rewrite only makes the file prove less.
+    }
+    const blocks = batch.blocks.filter((block) => block.end.index <= synced.index);
+    this.durable$.next({ blocks, synced });
+  }
+
+  /** Moves a cursor over its next block. Undefined: only the disk has that block. */
+  #advance(cursor: Cursor): LogBlock | undefined {
+    const { position } = cursor;
+    refuseDropped(this, position);
+    const block = cursor.loaded.shift() ?? this.#recent.after(position.index);
+    if (block === undefined) return undefined;
+    if (!sameEntry(block.previous, position)) {
+      const what = `block ${block.end.index} follows ${block.previous.index}, not ${position.index}`;
+      throw new KeychainError('CORRUPT', `the log has a gap: ${what}`);
+    }
+    cursor.position = block.end;
+    return block;
+  }
+
+  async #load(cursor: Cursor): Promise<void> {
+    const cuts = this.#cuts;
+    const after = cursor.position;
+    const blocks = await this.#readBlocks(after.index, () => this.#synced.index, readBlocksMax);
+    refuseDropped(this, after);
+    if (cuts !== this.#cuts) return;
+    if (blocks.length === 0) {
+      throw new KeychainError('CORRUPT', `the log has a gap: nothing follows entry ${after.index}`);
+    }
+    cursor.loaded = blocks;
+  }
+
+  /**
+   * The first blocks that end after one entry and through another; none if that entry was dropped. A block and its values are read
+   * one after the other, so a cut or a drop in between looks like damage: then they are read again.
+   */
+  async #readBlocks(after: number, through: () => number, limit: number): Promise<LogBlock[]> {
+    while (after >= this.#start.index) {
+      const cuts = this.#cuts;
+      const isCutting = (this.#collecting?.cutAfter ?? this.#inFlight?.cutAfter) !== undefined;
+      try {
+        return await readStoredBlocks(this.#engine, { ...blocksBetween(after, through()), limit });
+      } catch (error) {
+        const isOvertaken = isCutting || cuts !== this.#cuts || after < this.#start.index;
+        if (!isDamage(error) || !isOvertaken) throw error;
+        await this.settled();
+      }
+    }
+    return [];
+  }
+}
+
+/** `then` queues a microtask without the async resource that `queueMicrotask` makes. */
+const resolved = Promise.resolve();
+
+function addRecords(batch: Batch, ops: readonly WriteOp[]): void {
+  for (const op of ops) batch.ops.push(op.type === 'put' ? putSealed(op.key, op.value) : op);
+}
+
+async function readStoredBlocks(engine: StorageEngine, range: ScanRange): Promise<LogBlock[]> {
+  const blocks: LogBlock[] = [];
+  let bytes = 0;
+  for await (const [key, sealed] of engine.scan(range)) {
+    const block = await decodeStoredBlock(engine, unseal(key, sealed));
+    const { end } = block;
+    assert(end.index === numberOf(key), 'a block is stored under its last index', { end });
+    blocks.push(block);
+    bytes += block.bytes.length;
+    if (bytes >= readBytesMax) break;
+  }
+  return blocks;
 }

@@ -1,7 +1,12 @@
 import { crc32 } from 'node:zlib';
+import { asBuffer } from '../base/bytes.js';
 import { encoded } from '../base/message-writer.js';
 import { EntryId } from '../gen/keychaindb/v1/log.js';
-import type { StorageEngine } from './engine.js';
+
+/*
+ * The small file beside the store that says how far it was synced; rewritten after each sync, itself not synced, so it may be old
+ * but never ahead. A store that is behind it has lost synced data.
+ */
 
 /** How far a store was synced: everything through this entry and through this marker. */
 export interface SyncedThrough {
@@ -15,53 +20,16 @@ const checksumBytes = 4;
 const headBytes = checksumBytes + 8;
 const emptyHead = new Uint8Array(headBytes);
 
-/**
- * The small file beside the store that says how far it was synced; rewritten after each sync, itself
- * not synced, so it may be old but never ahead. A store that is behind it has lost synced data.
- */
-export class HighWater {
-  readonly #engine: StorageEngine;
-  #next: SyncedThrough | undefined;
-  #writing: Promise<void> | undefined;
-
-  constructor(engine: StorageEngine) {
-    this.#engine = engine;
-  }
-
-  /** Undefined if the file is missing or torn: then it proves nothing. */
-  static async read(
-    engine: Pick<StorageEngine, 'readHighWater'>,
-  ): Promise<SyncedThrough | undefined> {
-    const bytes = await engine.readHighWater();
-    if (bytes === undefined || bytes.byteLength < headBytes) return undefined;
-    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-    if (view.getUint32(0) !== crc32(bytes.subarray(checksumBytes))) return undefined;
-    const marker = Number(view.getBigUint64(checksumBytes));
-    return { entry: EntryId.decode(bytes.subarray(headBytes)), marker };
-  }
-
-  /** The newest wins; one write at a time. */
-  write(through: SyncedThrough): void {
-    this.#next = through;
-    this.#writing ??= this.#run();
-  }
-
-  settled(): Promise<void> {
-    return this.#writing ?? Promise.resolve();
-  }
-
-  async #run(): Promise<void> {
-    while (this.#next !== undefined) {
-      const bytes = encode(this.#next);
-      this.#next = undefined;
-      // A lost rewrite only makes the file prove less.
-      await this.#engine.writeHighWater(bytes).catch(() => undefined);
-    }
-    this.#writing = undefined;
-  }
+/** Undefined if the file is missing or torn: then it proves nothing. */
+export function decodeHighWater(file: Uint8Array | undefined): SyncedThrough | undefined {
+  if (file === undefined || file.length < headBytes) return undefined;
+  const bytes = asBuffer(file);
+  if (bytes.readUInt32BE(0) !== crc32(bytes.subarray(checksumBytes))) return undefined;
+  const marker = Number(bytes.readBigUInt64BE(checksumBytes));
+  return { entry: EntryId.decode(bytes.subarray(headBytes)), marker };
 }
 
-function encode({ entry, marker }: SyncedThrough): Uint8Array {
+export function encodeHighWater({ entry, marker }: SyncedThrough): Uint8Array {
   const bytes = encoded(EntryId, entry, emptyHead);
   bytes.writeBigUInt64BE(BigInt(marker), checksumBytes);
   bytes.writeUInt32BE(crc32(bytes.subarray(checksumBytes)), 0);

@@ -1,5 +1,6 @@
 import { asBuffer, noBytes } from '../base/bytes.js';
 import { EntryId } from '../gen/keychaindb/v1/log.js';
+import type { ScanRange } from './engine.js';
 
 /*
  * The one keyspace (docs/architecture.md, storage): a prefix byte, then the key.
@@ -48,26 +49,28 @@ export function metaKey(name: string): Uint8Array {
 }
 
 export function blockKey(lastIndex: number): Uint8Array {
-  return join(blockPrefix, uint64(lastIndex));
+  return numbered(blockPrefix, lastIndex);
 }
 
-export function blockIndexOf(key: Uint8Array): number {
-  return readUint64(key, blockPrefix.length);
+/** The number in the key of a block, a version, a marker or a hop record. */
+export function numberOf(key: Uint8Array, at = 1): number {
+  const bytes = asBuffer(key);
+  return bytes.readUInt32BE(at) * 2 ** 32 + bytes.readUInt32BE(at + 4);
 }
 
 export function objectKey(key: Uint8Array): Uint8Array {
-  return join(objectPrefix, key);
+  return Buffer.concat([objectPrefix, key]);
 }
 
 export function tokenRecordKey(id: string): Uint8Array {
-  return join(tokenPrefix, Buffer.from(id));
+  return Buffer.concat([tokenPrefix, Buffer.from(id)]);
 }
 
 /** The record of a lease, or of a key that belongs to it. */
 export function leaseKey(id: string, key: Uint8Array = noBytes): Uint8Array {
   const bytes = Buffer.allocUnsafe(8);
   bytes.writeBigUInt64BE(BigInt(id));
-  return join(leasePrefix, bytes, key);
+  return Buffer.concat([leasePrefix, bytes, key]);
 }
 
 /** The key is undefined if the record is that of the lease itself. */
@@ -75,9 +78,8 @@ export function parseLeaseKey(record: Uint8Array): {
   readonly id: string;
   readonly key: Uint8Array | undefined;
 } {
-  const { buffer, byteOffset, byteLength } = record;
-  const id = new DataView(buffer, byteOffset, byteLength).getBigUint64(1);
-  const key = byteLength === leaseKeyBytes ? undefined : record.subarray(leaseKeyBytes);
+  const id = asBuffer(record).readBigUInt64BE(1);
+  const key = record.length === leaseKeyBytes ? undefined : record.subarray(leaseKeyBytes);
   return { id: String(id), key };
 }
 
@@ -87,11 +89,11 @@ export function ownerOf(record: Uint8Array): Uint8Array {
 }
 
 export function sessionKey(clientId: Uint8Array): Uint8Array {
-  return join(sessionPrefix, clientId);
+  return Buffer.concat([sessionPrefix, clientId]);
 }
 
 export function outcomeKey(clientId: Uint8Array, seq: number): Uint8Array {
-  return join(sessionPrefix, clientId, uint64(seq));
+  return numbered(sessionKey(clientId), seq);
 }
 
 /** The client of a key, and the seq if the key is that of an outcome. */
@@ -101,32 +103,25 @@ export function parseOutcomeKey(key: Uint8Array): {
 } {
   const clientId = new Uint8Array(key.subarray(1, 1 + clientIdBytes));
   const isSession = key.length === 1 + clientIdBytes;
-  return { clientId, seq: isSession ? undefined : readUint64(key, 1 + clientIdBytes) };
+  return { clientId, seq: isSession ? undefined : numberOf(key, 1 + clientIdBytes) };
 }
 
 export function hopKey(lastIndex: number): Uint8Array {
-  return join(hopPrefix, uint64(lastIndex));
-}
-
-export function hopIndexOf(key: Uint8Array): number {
-  return readUint64(key, hopPrefix.length);
+  return numbered(hopPrefix, lastIndex);
 }
 
 export function chunkKey(sequence: number): Uint8Array {
-  return join(baseKey, uint64(sequence));
+  return numbered(baseKey, sequence);
 }
 
 /** Every chunk of the base at an entry, in the old layout. */
 export function oldChunksOf(index: number): Uint8Array {
-  return join(oldChunkPrefix, uint64(index));
+  return numbered(oldChunkPrefix, index);
 }
 
 /** The objects of a restored backup share one entry, so the entry alone does not name a version. */
 export function versionKey(entry: number, key: Uint8Array, isDeletion: boolean): Uint8Array {
-  const bytes = Buffer.allocUnsafe(versionHeadBytes + key.length);
-  bytes.set(versionPrefix);
-  bytes.writeUInt32BE(Math.floor(entry / 2 ** 32), 1);
-  bytes.writeUInt32BE(entry >>> 0, 5);
+  const bytes = numbered(versionPrefix, entry, 1 + key.length);
   bytes[9] = Number(isDeletion);
   bytes.set(key, versionHeadBytes);
   return bytes;
@@ -146,40 +141,37 @@ export function parseVersionKey(record: Uint8Array): {
   readonly name: string;
 } {
   const bytes = asBuffer(record);
-  const entry = bytes.readUInt32BE(1) * 2 ** 32 + bytes.readUInt32BE(5);
   const name = bytes.toString('latin1', versionHeadBytes);
-  return { entry, isDeletion: bytes[9] === 1, isRange: bytes[9] === 2, name };
+  return { entry: numberOf(bytes), isDeletion: bytes[9] === 1, isRange: bytes[9] === 2, name };
 }
 
 /** The versions that were written after one entry, through another. */
-export function versionsBetween(
-  after: number,
-  through: number,
-): { readonly gte: Uint8Array; readonly lt: Uint8Array } {
-  return {
-    gte: join(versionPrefix, uint64(after + 1)),
-    lt: join(versionPrefix, uint64(through + 1)),
-  };
+export function versionsBetween(after: number, through: number): ScanRange {
+  return { gte: numbered(versionPrefix, after + 1), lt: numbered(versionPrefix, through + 1) };
 }
+
+/** The blocks that end after one entry, through another. */
+export function blocksBetween(after: number, through: number): ScanRange {
+  return { gte: blockKey(after + 1), lt: blockKey(through + 1) };
+}
+
+/** No log has a later entry. */
+export const lastEntry = Number.MAX_SAFE_INTEGER - 1;
 
 /** The first key after this one. */
 export function afterKey(key: Uint8Array): Uint8Array {
-  return join(key, Uint8Array.of(0));
+  return Buffer.concat([key, Uint8Array.of(0)]);
 }
 
 export function markerKey(number: number): Uint8Array {
-  return join(markerPrefix, uint64(number));
-}
-
-export function markerIndexOf(key: Uint8Array): number {
-  return readUint64(key, markerPrefix.length);
+  return numbered(markerPrefix, number);
 }
 
 /** The value of a marker: the entry after which its batch has cut the log; empty if it has not. */
 export function encodeMarker(cutAfter: EntryId | undefined): Uint8Array {
   if (cutAfter === undefined) return noBytes;
   const id = EntryId.encode(cutAfter).finish();
-  return join(Uint8Array.of(id.length), id);
+  return Buffer.concat([Uint8Array.of(id.length), id]);
 }
 
 export function decodeMarker(value: Uint8Array): EntryId | undefined {
@@ -187,10 +179,7 @@ export function decodeMarker(value: Uint8Array): EntryId | undefined {
 }
 
 /** The keys from one prefix through another. */
-export function rangeOfPrefix(
-  from: Uint8Array,
-  through = from,
-): { readonly gte: Uint8Array; readonly lt: Uint8Array } {
+export function rangeOfPrefix(from: Uint8Array, through = from): ScanRange {
   return { gte: from, lt: endOfPrefix(through) };
 }
 
@@ -203,25 +192,11 @@ export function endOfPrefix(of: Uint8Array): Uint8Array {
   return end;
 }
 
-function uint64(value: number): Uint8Array {
-  const bytes = Buffer.allocUnsafe(8);
-  bytes.writeUInt32BE(Math.floor(value / 2 ** 32), 0);
-  bytes.writeUInt32BE(value >>> 0, 4);
+/** A prefix, a number of 8 bytes, and room for more bytes. */
+function numbered(prefix: Uint8Array, number: number, moreBytes = 0): Buffer {
+  const bytes = Buffer.allocUnsafe(prefix.length + 8 + moreBytes);
+  bytes.set(prefix);
+  bytes.writeUInt32BE(Math.floor(number / 2 ** 32), prefix.length);
+  bytes.writeUInt32BE(number >>> 0, prefix.length + 4);
   return bytes;
-}
-
-function readUint64(bytes: Uint8Array, at: number): number {
-  return Number(new DataView(bytes.buffer, bytes.byteOffset, bytes.length).getBigUint64(at));
-}
-
-function join(...parts: readonly Uint8Array[]): Uint8Array {
-  let size = 0;
-  for (const part of parts) size += part.length;
-  const all = Buffer.allocUnsafe(size);
-  let at = 0;
-  for (const part of parts) {
-    all.set(part, at);
-    at += part.length;
-  }
-  return all;
 }

@@ -38,8 +38,8 @@ interface Change {
 export class MemoryEngine implements StorageEngine {
   readonly #options: MemoryEngineOptions;
   #keys: string[] = [];
-  readonly #values = new Map<string, Uint8Array>();
-  #durable = new Map<string, Uint8Array>();
+  readonly #values: Map<string, Uint8Array>;
+  readonly #durable: Map<string, Uint8Array>;
   /** Batches that are visible and not yet durable, in order. */
   #unsynced: (readonly Change[])[] = [];
   #madeDurable = 0;
@@ -56,10 +56,8 @@ export class MemoryEngine implements StorageEngine {
   constructor(options: MemoryEngineOptions = {}, content?: ReadonlyMap<string, Uint8Array>) {
     this.#options = options;
     this.#lies = options.ignoreSync ?? false;
-    for (const [key, value] of content ?? []) {
-      this.#values.set(key, value);
-      this.#durable.set(key, value);
-    }
+    this.#values = new Map(content);
+    this.#durable = new Map(content);
     this.#keys = [...this.#values.keys()].sort();
   }
 
@@ -125,10 +123,8 @@ export class MemoryEngine implements StorageEngine {
     return this.#unlessCrashed(() => this.#highWater);
   }
 
-  writeHighWater(value: Uint8Array): Promise<void> {
-    return this.#unlessCrashed(() => {
-      this.#highWater = new Uint8Array(value);
-    });
+  writeHighWater(value: Uint8Array): void {
+    if (!this.#crashed) this.#highWater = new Uint8Array(value);
   }
 
   /**
@@ -137,19 +133,15 @@ export class MemoryEngine implements StorageEngine {
    */
   crash(options: { readonly power: boolean }): MemoryEngine {
     this.#crashed = true;
-    if (options.power) this.#keepSurvivors();
+    // Some unsynced batches got to the disk before the power went; the high-water file did not.
+    const left = options.power ? this.#options.survivors?.(this.#unsynced.length) : 0;
+    for (const batch of this.#unsynced.slice(0, left ?? 0)) this.#store(batch);
     const next = new MemoryEngine(this.#options, options.power ? this.#durable : this.#values);
     next.#highWater = options.power ? this.#durableHighWater : this.#highWater;
     next.#durableHighWater = next.#highWater;
     next.#extraSyncMs = this.#extraSyncMs;
     next.#space = this.#space;
     return next;
-  }
-
-  /** Unsynced batches that got to the disk before the power went; the high-water file did not. */
-  #keepSurvivors(): void {
-    const left = this.#options.survivors?.(this.#unsynced.length) ?? 0;
-    for (const batch of this.#unsynced.slice(0, left)) this.#store(batch);
   }
 
   /** A disk with the same content, synced or not; without options its reads and writes take no time. */
@@ -210,12 +202,11 @@ export class MemoryEngine implements StorageEngine {
 
   /** Damage: changes one byte of a stored value; false if there is no value. */
   flipByte(key: Uint8Array, at: number): boolean {
-    const value = this.#values.get(toMapKey(key));
+    const value = this.peek(key);
     if (value === undefined) return false;
     const damaged = new Uint8Array(value);
     damaged[at] = (damaged[at] ?? 0) ^ 0xff;
-    this.#values.set(toMapKey(key), damaged);
-    this.#durable.set(toMapKey(key), damaged);
+    this.replace(key, damaged);
     return true;
   }
 
@@ -241,15 +232,9 @@ export class MemoryEngine implements StorageEngine {
       if (!this.#values.delete(key)) return;
       this.#keys.splice(lowerBound(this.#keys, key), 1);
     } else {
-      if (!this.#values.has(key)) this.#insert(key);
+      if (!this.#values.has(key)) this.#keys.splice(lowerBound(this.#keys, key), 0, key);
       this.#values.set(key, value);
     }
-  }
-
-  #insert(key: string): void {
-    const last = this.#keys.at(-1);
-    if (last === undefined || last < key) this.#keys.push(key);
-    else this.#keys.splice(lowerBound(this.#keys, key), 0, key);
   }
 
   #store(batch: readonly Change[]): void {

@@ -1,6 +1,11 @@
-import { decodeBlock } from './block.js';
-import type { LogBlock } from './event-log.js';
-import { decodedBytesMax, recentBlocksMax, recentBytesMax } from './limits.js';
+import { decodeBlock, type LogBlock } from './block.js';
+
+/** Bytes of newest blocks kept in memory, so that a follower that keeps up reads no disk. */
+export const recentBytesMax = 8 << 20;
+/** The number of these blocks: a small block keeps a larger buffer alive, which it shares with other messages. */
+export const recentBlocksMax = 2_048;
+/** The newest block keeps its decoded entries, and so do earlier blocks up to this many bytes. */
+const decodedBytesMax = 128 << 10;
 
 interface Recent {
   readonly bytes: Uint8Array;
@@ -25,14 +30,19 @@ export class RecentBlocks {
   /** @param synced later blocks always stay, because the disk does not have them */
   add(block: LogBlock, synced: number): void {
     const { bytes, previous, end } = block;
-    this.#forgetEntries();
+    while (this.#decodedBytes > decodedBytesMax) {
+      const oldest = this.#decoded.shift() as Recent;
+      this.#decodedBytes -= oldest.bytes.byteLength;
+      oldest.decoded = undefined;
+    }
     const recent = { bytes, previous: previous.index, end: end.index, decoded: block };
     this.#blocks.push(recent);
     this.#bytes += bytes.byteLength;
     this.#decoded.push(recent);
     this.#decodedBytes += bytes.byteLength;
     while (this.#bytes > recentBytesMax || this.#blocks.length > recentBlocksMax) {
-      if (!this.#dropOldest(synced)) break;
+      if ((this.#blocks[0] as Recent).end > synced) break;
+      this.#bytes -= (this.#blocks.shift() as Recent).bytes.byteLength;
     }
   }
 
@@ -42,51 +52,11 @@ export class RecentBlocks {
     }
   }
 
-  dropThrough(index: number): void {
-    while (this.#dropOldest(index));
-  }
-
-  /** At most `limit` blocks between two log indexes; none if the first of these blocks is not in memory. */
-  between(range: {
-    readonly after: number;
-    readonly through: number;
-    readonly limit: number;
-  }): readonly LogBlock[] {
-    const blocks = this.#blocks;
-    if ((blocks[0]?.previous ?? 0) > range.after) return [];
-    let low = 0;
-    let high = blocks.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((blocks[middle]?.end ?? 0) <= range.after) low = middle + 1;
-      else high = middle;
-    }
-    const found: LogBlock[] = [];
-    let decodedBytes = 0;
-    for (const { end, bytes, decoded } of blocks.slice(low, low + range.limit)) {
-      // A reader may need only the first block.
-      if (end > range.through || decodedBytes > decodedBytesMax) break;
-      if (decoded === undefined) decodedBytes += bytes.byteLength;
-      found.push(decoded ?? decodeBlock(bytes));
-    }
-    return found;
-  }
-
-  /** False: no block ends at or before this index. */
-  #dropOldest(through: number): boolean {
-    const oldest = this.#blocks[0];
-    if (oldest === undefined || oldest.end > through) return false;
-    this.#blocks.shift();
-    this.#bytes -= oldest.bytes.byteLength;
-    return true;
-  }
-
-  #forgetEntries(): void {
-    while (this.#decodedBytes > decodedBytesMax) {
-      const oldest = this.#decoded.shift();
-      if (oldest === undefined) return;
-      this.#decodedBytes -= oldest.bytes.byteLength;
-      oldest.decoded = undefined;
-    }
+  /** The block with the entry after this index; undefined: it is not in memory. */
+  after(index: number): LogBlock | undefined {
+    // Most readers are at the end.
+    const recent = this.#blocks.findLast(({ previous }) => previous <= index);
+    if (recent === undefined || recent.end <= index) return undefined;
+    return recent.decoded ?? decodeBlock(recent.bytes);
   }
 }

@@ -1,6 +1,7 @@
 import { crc32 } from 'node:zlib';
 import { asBuffer } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
+import { put, type StorageEngine, type WriteOp } from './engine.js';
 
 /*
  * Every value in the store ends in a checksum over its key and itself: the engine hides damage
@@ -13,6 +14,19 @@ export function seal(key: Uint8Array, value: Uint8Array): Uint8Array {
   sealed.set(value);
   sealed.writeUInt32BE(checksumOf(key, value), value.length);
   return sealed;
+}
+
+export function putSealed(key: Uint8Array, value: Uint8Array): WriteOp {
+  return put(key, seal(key, value));
+}
+
+/** A checked record; undefined if there is none. Throws CORRUPT. */
+export async function getChecked(
+  engine: StorageEngine,
+  key: Uint8Array,
+): Promise<Uint8Array | undefined> {
+  const sealed = await engine.get(key);
+  return sealed && unseal(key, sealed);
 }
 
 /** zlib returns 0 for some empty inputs and ignores the sum so far: an empty value is left out. */

@@ -1,18 +1,28 @@
 import { closeSync, constants, ftruncateSync, openSync, writeSync } from 'node:fs';
-import { open, readdir, readFile, rm, stat, statfs } from 'node:fs/promises';
+import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { RocksDatabase, RocksIterator } from 'rocksdb';
+import type { RocksBatch, RocksDatabase, RocksIterator, RocksOp } from 'rocksdb';
 import { asBuffer, fromHex, noBytes, toHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
-import { Reserve, spaceOf } from './disk-space.js';
-import type { DiskSpace, Page, ScanRange, StorageEngine, StoredRecord, WriteOp } from './engine.js';
-import { RocksBatches } from './rocks-batches.js';
+import { Reserve, spaceOf, storeBytes } from './disk-space.js';
+import {
+  bytesOf,
+  type DiskSpace,
+  type Page,
+  put,
+  type ScanRange,
+  type StorageEngine,
+  type StoredRecord,
+  type WriteOp,
+} from './engine.js';
 import { databaseAt } from './rocks-binding.js';
 import { isNotFound, openError, readError, writeError } from './rocks-status.js';
 
 /** Bytes of RocksDB's block cache, which holds little that is read twice: a node caches its values itself. */
 const cacheBytes = 8 << 20;
 const writeBufferBytes = 16 << 20;
+/** Bytes of the largest write that goes through the kept batch. The batch never gives memory back. */
+const keptBytesMax = 4 << 20;
 /** Milliseconds between two looks at RocksDB's count of background errors. */
 const backgroundCheckMs = 1_000;
 /** A write that takes so many of these intervals fails, so that the process exits and its supervisor notices. */
@@ -33,7 +43,11 @@ interface OpenOptions {
 /** StorageEngine on RocksDB or LevelDB (rocks-binding.ts), in `dir`; the high-water file stands beside the database. */
 export class RocksEngine implements StorageEngine {
   readonly #db: RocksDatabase;
-  readonly #batches: RocksBatches;
+  /**
+   * One native batch is used again and again (decision 63). An array costs the binding more CPU, and the binding frees a new native
+   * batch only at a full garbage collection. Undefined while the batch is being written, and for LevelDB.
+   */
+  #freeBatch: RocksBatch | undefined;
   readonly #dir: string;
   readonly #highWaterFile: string;
   #open = 0;
@@ -55,7 +69,7 @@ export class RocksEngine implements StorageEngine {
   private constructor(db: RocksDatabase, dir: string, reserve: Reserve | undefined) {
     this.#db = db;
     this.#reserve = reserve;
-    this.#batches = new RocksBatches(db);
+    this.#freeBatch = db._chainedBatch?.();
     this.#dir = dir;
     this.#highWaterFile = join(dir, 'high-water');
   }
@@ -71,7 +85,7 @@ export class RocksEngine implements StorageEngine {
     const location = join(dir, 'store');
     const reserve = reserveShare === undefined ? undefined : new Reserve(dir, reserveShare);
     // Opening turns the write-ahead logs into a table.
-    reserve?.releaseFor(() => 2 * writeBufferBytes);
+    reserve?.releaseFor(2 * writeBufferBytes);
     const db = databaseAt(location);
     const kept = readOnly ? undefined : await emptyIfMarked(dir);
     const options = {
@@ -102,26 +116,15 @@ export class RocksEngine implements StorageEngine {
     const lines = keep.flatMap((op) =>
       op.type === 'put' ? [`${toHex(op.key)} ${toHex(op.value)}\n`] : [],
     );
-    const file = await open(join(dir, marker), 'w');
-    await file.writeFile(lines.join(''));
-    await file.sync();
-    await file.close();
+    await writeFile(join(dir, marker), lines.join(''), { flush: true });
   }
 
   /** Throws DISK_FULL if the disk has no room for a second copy of the store. */
   static async checkRoomForCopy(dir: string): Promise<void> {
-    const store = join(dir, 'store');
-    // RocksDB may remove a table meanwhile.
-    const sizeOf = (name: string): Promise<number> =>
-      stat(join(store, name)).then(
-        ({ size }) => size,
-        () => 0,
-      );
-    const sizes = await Promise.all((await readdir(store)).map(sizeOf));
-    const needed = sizes.reduce((sum, size) => sum + size, 0);
-    const { bavail, bsize } = await statfs(dir);
-    if (bavail * bsize >= needed) return;
-    const message = `converting the store in ${dir} needs ${needed} free bytes, and its disk has ${bavail * bsize}: make room, then start again. The older program still opens the store`;
+    const needed = storeBytes(dir);
+    const free = spaceOf(dir)?.freeBytes ?? Infinity;
+    if (free >= needed) return;
+    const message = `converting the store in ${dir} needs ${needed} free bytes, and its disk has ${free}: make room, then start again. The older program still opens the store`;
     throw new KeychainError('DISK_FULL', message, { dir });
   }
 
@@ -156,15 +159,27 @@ export class RocksEngine implements StorageEngine {
   write(ops: readonly WriteOp[], options: { readonly sync: boolean }): Promise<void> {
     return new Promise((resolve, reject) => {
       if (this.#failure !== undefined) throw this.#failure;
-      this.#reserve?.releaseFor(() => bytesOf(ops));
+      const bytes = bytesOf(ops);
+      this.#reserve?.releaseFor(bytes);
+      const batch = bytes > keptBytesMax ? undefined : this.#freeBatch;
       this.#open += 1;
       this.#writes.add(reject);
-      this.#batches.write(ops, options, (error) => {
+      const done = (error: Error | null | undefined): void => {
+        batch?._clear();
+        this.#freeBatch ??= batch;
         this.#writes.delete(reject);
         this.#release();
         if (error) reject(writeError(this.#dir, error));
         else resolve();
-      });
+      };
+      if (batch === undefined) return this.#db.batch(ops.map(rocksOp), options, done);
+      // After an exception the batch may hold a part of this write, and is never used again.
+      this.#freeBatch = undefined;
+      for (const op of ops) {
+        if (op.type === 'put') batch._put(op.key, op.value);
+        else batch._del(op.key);
+      }
+      batch._write(options, done);
     });
   }
 
@@ -184,24 +199,16 @@ export class RocksEngine implements StorageEngine {
       valueAsBuffer: true,
       highWaterMark: pageBytesMax,
     });
-    let left = range.limit ?? Number.POSITIVE_INFINITY;
-    for await (const page of this.#pages(iterator)) {
-      yield page;
-      left -= page.length;
-      if (left === 0) return;
-    }
-  }
-
-  async *#pages(iterator: RocksIterator): AsyncIterable<Page> {
     this.#open += 1;
     let stuck = false;
     try {
-      for (;;) {
+      for (let left = range.limit ?? Infinity; left > 0; ) {
         stuck = true;
         const page = await nextPage(iterator);
         stuck = false;
         if (page.length === 0) return;
         yield page;
+        left -= page.length;
       }
     } finally {
       // The caller need not wait for the end, but `close` does.
@@ -213,9 +220,9 @@ export class RocksEngine implements StorageEngine {
     }
   }
 
-  reclaim({ gte, lt }: Pick<ScanRange, 'gte' | 'lt'>): Promise<void> {
+  reclaim({ gte, lt }: ScanRange): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#reserve?.releaseFor(() => 2 * writeBufferBytes);
+      this.#reserve?.releaseFor(2 * writeBufferBytes);
       this.#open += 1;
       this.#db.compactRange(asBuffer(gte), asBuffer(lt), (error) => {
         this.#release();
@@ -225,20 +232,15 @@ export class RocksEngine implements StorageEngine {
     });
   }
 
-  async readHighWater(): Promise<Uint8Array | undefined> {
-    try {
-      return await readFile(this.#highWaterFile);
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
-      throw error;
-    }
+  readHighWater(): Promise<Uint8Array | undefined> {
+    return readIfThere(this.#highWaterFile);
   }
 
   /**
    * Writes in place, on this thread: the kernel copies a few bytes into its memory, which costs a twentieth of a call on another
    * thread. It comes right after a sync, so the disk works.
    */
-  async writeHighWater(value: Uint8Array): Promise<void> {
+  writeHighWater(value: Uint8Array): void {
     if (this.#closed) return;
     try {
       this.#highWater ??= openSync(this.#highWaterFile, constants.O_WRONLY | constants.O_CREAT);
@@ -302,11 +304,17 @@ export class RocksEngine implements StorageEngine {
   }
 }
 
-function bytesOf(ops: readonly WriteOp[]): number {
-  return ops.reduce(
-    (sum, op) => sum + op.key.length + (op.type === 'put' ? op.value.length : 0),
-    0,
-  );
+function rocksOp(op: WriteOp): RocksOp {
+  return op.type === 'put'
+    ? { type: 'put', key: asBuffer(op.key), value: asBuffer(op.value) }
+    : { type: 'del', key: asBuffer(op.key) };
+}
+
+function readIfThere(file: string): Promise<Buffer | undefined> {
+  return readFile(file).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOENT') throw error;
+    return undefined;
+  });
 }
 
 /** The file that marks a store to be emptied, and holds the records that the new store keeps. */
@@ -314,13 +322,8 @@ const marker = 'empty-at-open';
 
 /** Removes a store that was marked. Returns the records to keep; undefined if the store isn't marked. */
 async function emptyIfMarked(dir: string): Promise<readonly WriteOp[] | undefined> {
-  let text: string;
-  try {
-    text = await readFile(join(dir, marker), 'utf8');
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
-    throw error;
-  }
+  const text = (await readIfThere(join(dir, marker)))?.toString();
+  if (text === undefined) return undefined;
   // After a crash in the middle, the remaining files must not pass for a store of the other engine.
   await rm(join(dir, 'store', 'CURRENT'), { force: true });
   await rm(join(dir, 'store'), { recursive: true, force: true });
@@ -328,7 +331,7 @@ async function emptyIfMarked(dir: string): Promise<readonly WriteOp[] | undefine
   const lines = text.split('\n').filter((line) => line !== '');
   return lines.map((line) => {
     const [key = '', value = ''] = line.split(' ');
-    return { type: 'put', key: fromHex(key) ?? noBytes, value: fromHex(value) ?? noBytes };
+    return put(fromHex(key) ?? noBytes, fromHex(value) ?? noBytes);
   });
 }
 

@@ -2,9 +2,8 @@ import { asBuffer, toMapKey } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import { encoded } from '../base/message-writer.js';
 import { type BlockGap, SplitBlock } from '../gen/keychaindb/v1/store.js';
-import { decodeBlock } from './block.js';
+import { decodeBlock, type LogBlock, origin } from './block.js';
 import type { StorageEngine } from './engine.js';
-import { type LogBlock, origin, type VersionRecord } from './event-log.js';
 import { versionsBetween } from './keys.js';
 import { nameOf, unseal } from './record.js';
 
@@ -13,6 +12,16 @@ import { nameOf, unseal } from './record.js';
  * these records hold, and a reader puts them back. The checksums of the entries prove that the result is the original block.
  * A block without large values is stored whole, and so are the blocks of Raft and those of older programs.
  */
+
+/** One version of a key. It is stored and cut with the block that writes it, and stays when the block is dropped. */
+export interface VersionRecord {
+  /** From `versionKey`. */
+  readonly key: Uint8Array;
+  readonly bytes: Uint8Array;
+  /** The place of the value in `bytes`: the stored block need not repeat it. */
+  readonly valueStart: number;
+  readonly valueBytes: number;
+}
 
 const splitMark = Uint8Array.of(0);
 /** Bytes of a gap besides the key of its record, about. A shorter value stays in the block, too. */
@@ -34,7 +43,8 @@ export function encodeStoredBlock(block: LogBlock, versions: readonly VersionRec
     from = found + length;
   }
   if (gaps.length === 0) return bytes;
-  const rest = Buffer.concat([...pieces, bytes.subarray(from)]);
+  pieces.push(bytes.subarray(from));
+  const rest = Buffer.concat(pieces);
   return encoded(SplitBlock, { previous: block.previous, end: block.end, rest, gaps }, splitMark);
 }
 
@@ -45,22 +55,15 @@ export function endsOfStored(stored: Uint8Array): Pick<LogBlock, 'previous' | 'e
   return { previous, end };
 }
 
-/** Gives the sealed version records of a block, by `toMapKey` of their keys. */
-type VersionReader = (block: SplitBlock) => Promise<ReadonlyMap<string, Uint8Array | undefined>>;
-
-export function versionsIn(engine: Pick<StorageEngine, 'pages' | 'get'>): VersionReader {
-  return (block) => recordsOf(engine, block);
-}
+/** A store, or the records of one batch. */
+type Source = Pick<StorageEngine, 'get'> & Partial<Pick<StorageEngine, 'pages'>>;
 
 /** Reads the values of a stored block, and checks its entries. Throws CORRUPT. */
-export async function decodeStoredBlock(
-  versions: VersionReader,
-  stored: Uint8Array,
-): Promise<LogBlock> {
+export async function decodeStoredBlock(source: Source, stored: Uint8Array): Promise<LogBlock> {
   if (stored[0] !== splitMark[0]) return decodeBlock(stored);
   const split = SplitBlock.decode(stored.subarray(1));
   const { rest, gaps } = split;
-  const records = await versions(split);
+  const records = await recordsOf(source, split);
   const pieces: Uint8Array[] = [];
   let from = 0;
   for (const { at, record, start, length } of gaps) {
@@ -74,17 +77,18 @@ export async function decodeStoredBlock(
   return decodeBlock(Buffer.concat([...pieces, rest.subarray(from)]));
 }
 
+/** The sealed version records of a block, by `toMapKey` of their keys. */
 async function recordsOf(
-  engine: Pick<StorageEngine, 'pages' | 'get'>,
+  source: Source,
   { previous = origin, end = origin, gaps }: SplitBlock,
 ): Promise<ReadonlyMap<string, Uint8Array | undefined>> {
-  const [only] = gaps;
+  const records = new Map<string, Uint8Array | undefined>();
   // An iterator costs several times as much as a get.
-  if (only !== undefined && gaps.length === 1) {
-    return new Map([[toMapKey(only.record), await engine.get(only.record)]]);
+  if (source.pages === undefined || gaps.length === 1) {
+    for (const { record } of gaps) records.set(toMapKey(record), await source.get(record));
+    return records;
   }
-  const records = new Map<string, Uint8Array>();
-  for await (const page of engine.pages(versionsBetween(previous.index, end.index))) {
+  for await (const page of source.pages(versionsBetween(previous.index, end.index))) {
     for (const [key, sealed] of page) records.set(toMapKey(key), sealed);
   }
   return records;

@@ -1,7 +1,6 @@
 import t from 'tap';
 import { toMapKey } from '../../src/base/bytes.js';
-import { CommitChanges } from '../../src/chain/store/commit-changes.js';
-import { storeDelayMs, unstoredEntriesMax } from '../../src/chain/store/limits.js';
+import { CommitChanges, storeDelayMs, unstoredEntriesMax } from '../../src/chain/store/node-log.js';
 import { watermarkKey } from '../../src/chain/store/node-store.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
 import { EntryId } from '../../src/gen/keychaindb/v1/log.js';

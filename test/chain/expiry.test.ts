@@ -3,12 +3,12 @@ import { fromMapKey, toMapKey } from '../../src/base/bytes.js';
 import {
   commitThrough,
   emptyLedger,
+  expiredSessionsMax,
   type StoreChanges,
   sortExpired,
   stageBlock,
 } from '../../src/chain/ledger/fold.js';
 import type { Ledger } from '../../src/chain/ledger/ledger.js';
-import { expiredSessionsMax } from '../../src/chain/ledger/limits.js';
 import {
   crowdedSilenceMs,
   expiredInEntryMax,

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { fromMapKey, noBytes, toMapKey } from '../../src/base/bytes.js';
 import { commitThrough, emptyLedger, stageBlock } from '../../src/chain/ledger/fold.js';
-import { CommitChanges } from '../../src/chain/store/commit-changes.js';
+import { CommitChanges } from '../../src/chain/store/node-log.js';
 import { DecisionState, StoredState } from '../../src/chain/store/stored-state.js';
 import { versionRecordsOf } from '../../src/chain/store/version-record.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';

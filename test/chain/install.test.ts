@@ -1,6 +1,6 @@
 import t from 'tap';
-import { CommitChanges } from '../../src/chain/store/commit-changes.js';
 import { Installer } from '../../src/chain/store/install.js';
+import { CommitChanges } from '../../src/chain/store/node-log.js';
 import { watermarkKey } from '../../src/chain/store/node-store.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
 import { MemoryEngine } from '../../src/log/memory-engine.js';

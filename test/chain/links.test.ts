@@ -164,8 +164,6 @@ t.test('a fault that each time passes does not add up', async (t) => {
 t.test(
   'a follower that needs what was dropped meanwhile asks again, and nothing is damaged',
   async (t) => {
-    t.same(await fedFrom(new BlocksDropped(origin, { generation: 1, index: 9 })), [
-      'DownLinkClosed',
-    ]);
+    t.same(await fedFrom(new BlocksDropped('dropped')), ['DownLinkClosed']);
   },
 );

@@ -98,7 +98,7 @@ t.test(
     const engine = await stored('a b');
     const before = await open(engine);
     engine.lose(blockKey(2));
-    await engine.writeHighWater(noBytes);
+    engine.writeHighWater(noBytes);
     const after = await open(engine);
     t.match(after.notices, [/the log ends at entry 1; entry 2 was committed here/]);
     t.equal(after.last, 0, 'it is emptied and synced anew');
@@ -109,7 +109,7 @@ t.test(
 t.test('the last copy of a chain is not emptied, even if it is damaged', async (t) => {
   const engine = await stored('a');
   engine.lose(blockKey(2));
-  await engine.writeHighWater(noBytes);
+  engine.writeHighWater(noBytes);
   await t.rejects(open(engine), { message: /a is the last that served this chain/ });
   t.ok(await engine.get(blockKey(1)), 'nothing was changed');
 });

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { systemRandom } from '../../src/base/random.js';
 import { startNode } from '../../src/chain/runtime.js';
-import { unstoredEntriesMax } from '../../src/chain/store/limits.js';
+import { unstoredEntriesMax } from '../../src/chain/store/node-log.js';
 import { watermarkKey } from '../../src/chain/store/node-store.js';
 import { NodeMeter } from '../../src/chain/telemetry/meter.js';
 import type { FollowDown, FollowUp, PeerMessage } from '../../src/gen/keychaindb/v1/chain.js';

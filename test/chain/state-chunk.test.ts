@@ -8,12 +8,17 @@ import { KeychainError } from '../../src/base/errors.js';
 import { commitThrough, cutSuffix, emptyLedger, stageBlock } from '../../src/chain/ledger/fold.js';
 import { comparePaceDefault } from '../../src/chain/protocol/comparison.js';
 import type { ChainInput } from '../../src/chain/protocol/inputs.js';
-import { BaseTally } from '../../src/chain/store/base-tally.js';
-import { CommitChanges } from '../../src/chain/store/commit-changes.js';
+import { CommitChanges } from '../../src/chain/store/node-log.js';
 import { rememberLedger } from '../../src/chain/store/node-store.js';
 import { Replay } from '../../src/chain/store/replay.js';
-import { StateChunk, stateEnd } from '../../src/chain/store/state-chunk.js';
-import { StateScan } from '../../src/chain/store/state-scan.js';
+import { BaseTally } from '../../src/chain/store/state-hash.js';
+import {
+  hashChunk,
+  readChunk,
+  type StateChunk,
+  StateScan,
+  stateEnd,
+} from '../../src/chain/store/state-scan.js';
 import { StoredState } from '../../src/chain/store/stored-state.js';
 import { encodeVersion, versionRecordsOf } from '../../src/chain/store/version-record.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
@@ -88,7 +93,7 @@ class Store {
 
   read(from = objectPrefix, records = 1_000, to = stateEnd): Promise<StateChunk> {
     const limits = { records, bytes: 1 << 20 };
-    return StateChunk.read(this.log, from, to, limits, this.committed);
+    return readChunk(this.log, { from, to }, limits, this.committed);
   }
 }
 
@@ -230,8 +235,8 @@ t.test('parts that were read at any moments amid commits hash the same at one en
       const at = newer(own.range.through, theirs.range.through);
       const { to } = theirs.range;
       const [a, b] = await Promise.all([
-        theirs.hashAt(stores[0].log, at),
-        own.hashAt(stores[1].log, at, to),
+        hashChunk(stores[0].log, theirs, at),
+        hashChunk(stores[1].log, own, at, to),
       ]);
       if (at.index > own.range.through.index) rolled += 1;
       t.ok(a?.hash !== undefined && a.hash === b?.hash, `seed ${seed}, part ${part}`);
@@ -261,7 +266,7 @@ t.test('R18: a node hashes its own part at the entry that its neighbour names', 
   await firstValueFrom(inputs);
   store.commit(store.ledger.last);
   await store.log.settled();
-  const theirs = await (await store.read()).hashAt(store.log, store.ledger.last);
+  const theirs = await hashChunk(store.log, await store.read(), store.ledger.last);
   assert(theirs !== undefined, 'the log reaches back');
   effects.rollRange({ type: 'rollRange', nonce: 1, theirs });
   t.match(await firstValueFrom(inputs), { type: 'RangeRolled', own: theirs });
@@ -340,7 +345,7 @@ t.test('one object that is another one, or is missing, makes another hash', asyn
     // No tally is stored for this entry, so the index takes the records as they are.
     await store.versions.open(store.ledger.last.index + 1);
     const chunk = await store.read();
-    hashes.add((await chunk.hashAt(store.log, chunk.range.through))?.hash ?? '');
+    hashes.add((await hashChunk(store.log, chunk, chunk.range.through))?.hash ?? '');
   }
   t.equal(hashes.size, 4);
 });
@@ -355,7 +360,7 @@ t.test('a damaged record is named; a log that lost its beginning gives no hash',
   store.commit(blocks[9]?.end ?? emptyLedger().last);
   store.log.drop(blocks[7]?.end ?? emptyLedger().last);
   await store.log.settled();
-  await t.rejects(chunk.hashAt(store.log, store.ledger.watermark), { name: 'BlocksDropped' });
+  await t.rejects(hashChunk(store.log, chunk, store.ledger.watermark), { name: 'BlocksDropped' });
   store.engine.flipByte(store.anObject(), 1);
   await t.rejects(store.read(), refusal('CORRUPT'));
 });

@@ -65,15 +65,9 @@ t.test('the order in which objects came doesn’t matter, nor what came and went
   const gone = objectDigest(key('gone'), object);
   hash.add(gone);
   hash.add(objectDigest(key('a'), object));
-  hash.remove(gone);
-  const copy = new StateHash();
-  copy.addAll(hash);
+  hash.add(gone, -1);
   t.equal(
     hash.with({ watermark, sessions: none, leases, committedUsers: noUsers, tokens: new Map() }),
-    hashOf([a]),
-  );
-  t.equal(
-    copy.with({ watermark, sessions: none, leases, committedUsers: noUsers, tokens: new Map() }),
     hashOf([a]),
   );
 });

@@ -4,10 +4,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import type { StorageEngine } from '../../src/log/engine.js';
-import { type EventLog, type LogBlock, origin } from '../../src/log/event-log.js';
-import { HighWater } from '../../src/log/high-water.js';
+import { type EventLog, type LogBlock, markersMax, origin } from '../../src/log/event-log.js';
+import { decodeHighWater } from '../../src/log/high-water.js';
 import { blockKey, markerKey, metaKey } from '../../src/log/keys.js';
-import { markersMax } from '../../src/log/limits.js';
 import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { behindOf, type Damage, openLog } from '../../src/log/open-log.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
@@ -196,7 +195,7 @@ t.test('a torn or missing high-water proves nothing', async (t) => {
   t.match(await damageOf(engine), { kind: 'behind-high-water' });
   const whole = (await engine.readHighWater()) ?? key('');
   for (const torn of [whole.slice(0, -1), whole.slice(0, 2), key('')]) {
-    await engine.writeHighWater(torn);
+    engine.writeHighWater(torn);
     t.equal(await damageOf(engine), undefined);
   }
 });
@@ -209,7 +208,7 @@ t.test('a log that was cut on purpose is not behind', async (t) => {
     log.cut(after === 0 ? origin : { generation: 1, index: after });
     await log.settled();
     t.equal(await damageOf(engine), undefined);
-    await engine.writeHighWater(old);
+    engine.writeHighWater(old);
     t.equal(await damageOf(engine), undefined, 'even if a power cut brought the old one back');
     engine.lose(blockKey(after));
     t.equal((await damageOf(engine)) === undefined, after === 0, 'but below the cut it is');
@@ -237,9 +236,9 @@ t.test('a log that begins anew after a snapshot may be longer, and of an older t
   const synced = { entry: id(5, 10), marker: 2 };
   t.equal(behindOf(id(4, 20), markers, synced), undefined);
   t.equal(behindOf(id(6, 21), markers, synced), undefined);
-  t.match(behindOf(id(4, 19), markers, synced), { kind: 'behind-high-water' });
+  t.match(behindOf(id(4, 19), markers, synced), /high-water/);
   const before = { ...markers, cuts: [] };
-  t.match(behindOf(id(4, 20), before, synced), { kind: 'behind-high-water' });
+  t.match(behindOf(id(4, 20), before, synced), /high-water/);
 });
 
 t.test('an old high-water proves nothing when cuts since then are forgotten', async (t) => {
@@ -250,7 +249,7 @@ t.test('an old high-water proves nothing when cuts since then are forgotten', as
   await log.settled();
   for (let i = 0; i < markersMax; i += 1) await vote(log, 'c', false);
   t.equal(await engine.get(markerKey(3)), undefined, 'the marker of the cut is not kept');
-  await engine.writeHighWater(old);
+  engine.writeHighWater(old);
   t.equal(await damageOf(engine), undefined);
 });
 
@@ -275,7 +274,7 @@ t.test('a cut and what was appended in its batch, lost as one, is damage', async
   log.cut({ generation: 1, index: 7 });
   log.append([block({ generation: 1, index: 7 }, 1, 2)]);
   await log.settled();
-  await before.writeHighWater((await engine.readHighWater()) ?? key(''));
+  before.writeHighWater((await engine.readHighWater()) ?? key(''));
   t.match(await damageOf(before), {
     kind: 'behind-high-water',
     message: 'the log ends at entry 10 of generation 1; it was synced through 8 of 2',
@@ -304,7 +303,8 @@ async function writtenFolders(t: Test, prepare: (dir: string) => Promise<void>):
   }
   await vote(log, lastVote);
   // The high-water file is rewritten after the sync: a kill in between leaves it a batch behind.
-  while ((await HighWater.read(engine))?.marker !== 21) await new Promise(setImmediate);
+  while (decodeHighWater(await engine.readHighWater())?.marker !== 21)
+    await new Promise(setImmediate);
   await cp(closed, killed, { recursive: true });
   await log.close();
   // Opening the store again moves the write-ahead log to a table.

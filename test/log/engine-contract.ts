@@ -225,7 +225,7 @@ function endings(test: Test): void {
   test('what was written is there after close and reopen', async (t, { engine, reopen }) => {
     await engine.write([put('a', '1'), put('b', '1')], synced);
     await engine.write([del('a'), put('c', '1')], unsynced);
-    await engine.writeHighWater(key('high'));
+    engine.writeHighWater(key('high'));
     await engine.close();
     const again = await reopen();
     t.same(await pairs(again, everything), ['b=1', 'c=1']);
@@ -240,7 +240,7 @@ function endings(test: Test): void {
 
   test('the high-water is the last one written, shorter or longer', async (t, { engine }) => {
     for (const value of ['some', 'longer than that', 'short', '']) {
-      await engine.writeHighWater(key(value));
+      engine.writeHighWater(key(value));
       t.same(await engine.readHighWater(), key(value));
     }
     t.same(await pairs(engine, everything), [], 'it stands beside the store');

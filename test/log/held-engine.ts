@@ -68,8 +68,8 @@ export class HeldEngine implements StorageEngine {
     return this.memory.readHighWater();
   }
 
-  writeHighWater(value: Uint8Array): Promise<void> {
-    return this.memory.writeHighWater(value);
+  writeHighWater(value: Uint8Array): void {
+    this.memory.writeHighWater(value);
   }
 
   close(): Promise<void> {

@@ -1,7 +1,6 @@
 import t from 'tap';
 import { type LogBlock, origin } from '../../src/log/event-log.js';
-import { recentBlocksMax, recentBytesMax } from '../../src/log/limits.js';
-import { RecentBlocks } from '../../src/log/recent-blocks.js';
+import { RecentBlocks, recentBlocksMax, recentBytesMax } from '../../src/log/recent-blocks.js';
 import { block, blocks, ends } from './support.js';
 
 const everything = Number.POSITIVE_INFINITY;
@@ -13,7 +12,7 @@ function recentOf(all: readonly LogBlock[], synced = everything): RecentBlocks {
 }
 
 function next(recent: RecentBlocks, after: number): LogBlock | undefined {
-  return recent.between({ after, through: everything, limit: 1 })[0];
+  return recent.after(after);
 }
 
 t.test('an older block is decoded again from its bytes, and the newest block is not', async (t) => {
@@ -37,11 +36,9 @@ t.test('the oldest blocks leave above the bounds, but only once the disk has the
   }
 });
 
-t.test('a reader gets no block that was cut or dropped, and none beyond its range', async (t) => {
+t.test('a reader gets no block that was cut', async (t) => {
   const recent = recentOf(blocks(origin, 6));
-  recent.dropThrough(1);
   recent.cutAfter(3);
   for (const each of blocks({ generation: 1, index: 3 }, 2, { generation: 2 })) recent.add(each, 3);
-  t.equal(next(recent, 0), undefined);
-  t.equal(ends(recent.between({ after: 1, through: 4, limit: 10 })), '1/2 1/3 2/4');
+  t.equal(ends([1, 2, 3, 4, 5].flatMap((after) => next(recent, after) ?? [])), '1/2 1/3 2/4 2/5');
 });

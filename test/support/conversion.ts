@@ -1,16 +1,15 @@
 import { toMapKey } from '../../src/base/bytes.js';
 import { systemRandom } from '../../src/base/random.js';
-import { BaseTally } from '../../src/chain/store/base-tally.js';
 import { rememberLedger } from '../../src/chain/store/node-store.js';
 import { openStore } from '../../src/chain/store/open-store.js';
-import { replay } from '../../src/chain/store/replay.js';
-import { hashStored } from '../../src/chain/store/store-hasher.js';
+import { BaseTally, hashStored } from '../../src/chain/store/state-hash.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
 import { DataFolder, readIdentity } from '../../src/log/data-folder.js';
 import type { EventLog } from '../../src/log/event-log.js';
 import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { unseal } from '../../src/log/record.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
+import { replay } from '../../tools/lab/chain/replay.js';
 
 const fatal = (error: unknown): never => {
   throw error;

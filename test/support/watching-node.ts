@@ -4,7 +4,7 @@ import { tokenTtlMsDefault } from '../../src/auth/token.js';
 import { noBytes } from '../../src/base/bytes.js';
 import { commitThrough, cutSuffix, stageBlock } from '../../src/chain/ledger/fold.js';
 import { startState } from '../../src/chain/protocol/start.js';
-import { CommitChanges } from '../../src/chain/store/commit-changes.js';
+import { CommitChanges } from '../../src/chain/store/node-log.js';
 import { versionRecordsOf } from '../../src/chain/store/version-record.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
 import { Watches } from '../../src/chain/watches/watches.js';

@@ -17,12 +17,12 @@ import type { EntryId, SnapshotBase } from '../../src/gen/keychaindb/v1/log.js';
 import { type Identity, readIdentity, refuseNewer } from '../../src/log/data-folder.js';
 import type { StorageEngine } from '../../src/log/engine.js';
 import { type LogBlock, origin } from '../../src/log/event-log.js';
-import { HighWater, type SyncedThrough } from '../../src/log/high-water.js';
+import { decodeHighWater, type SyncedThrough } from '../../src/log/high-water.js';
 import {
-  blockIndexOf,
   blockKey,
   blockPrefix,
   endOfPrefix,
+  numberOf,
   objectPrefix,
   parseVersionKey,
   versionKey,
@@ -35,9 +35,9 @@ import {
   gapBefore,
   readLogStart,
 } from '../../src/log/open-log.js';
-import { nameOf, unseal } from '../../src/log/record.js';
+import { getChecked, nameOf, unseal } from '../../src/log/record.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
-import { decodeStoredBlock, versionsIn } from '../../src/log/stored-block.js';
+import { decodeStoredBlock } from '../../src/log/stored-block.js';
 
 /** A damaged record of the log, or missing entries. */
 export interface LogDamage {
@@ -151,9 +151,8 @@ export class LogFolder {
   }
 
   /** A checked record; throws CORRUPT. */
-  async get(key: Uint8Array): Promise<Uint8Array | undefined> {
-    const sealed = await this.engine.get(key);
-    return sealed === undefined ? undefined : unseal(key, sealed);
+  get(key: Uint8Array): Promise<Uint8Array | undefined> {
+    return getChecked(this.engine, key);
   }
 
   /** Records from one prefix through another, as they are stored. */
@@ -202,7 +201,7 @@ export class LogFolder {
   /** Index of the newest entry; 0 if there never was one. */
   async lastIndex(): Promise<number> {
     for await (const [key] of this.engine.scan({ ...allBlocks, reverse: true, limit: 1 })) {
-      return Math.max(this.#start.index, blockIndexOf(key));
+      return Math.max(this.#start.index, numberOf(key));
     }
     return this.#start.index;
   }
@@ -211,7 +210,7 @@ export class LogFolder {
   async loss(end?: EntryId): Promise<string | undefined> {
     const last = end ?? (await this.blockOf(await this.lastIndex()))?.end ?? this.#start;
     const markers = await checkMarkers(this.engine);
-    return this.highWater && behindOf(last, markers, this.highWater)?.message;
+    return this.highWater && behindOf(last, markers, this.highWater);
   }
 
   /** The block that holds an entry; undefined if the log ends before the entry, or begins after it. Throws CORRUPT. */
@@ -219,7 +218,7 @@ export class LogFolder {
     if (index <= this.#start.index) return undefined;
     const range = { gte: blockKey(index), lt: endOfPrefix(blockPrefix), limit: 1 };
     for await (const [key, sealed] of this.engine.scan(range)) {
-      const block = await decodeStoredBlock(versionsIn(this.engine), unseal(key, sealed));
+      const block = await decodeStoredBlock(this.engine, unseal(key, sealed));
       return block.previous.index < index ? block : undefined;
     }
     return undefined;
@@ -233,7 +232,7 @@ export class LogFolder {
     for await (const [key, sealed] of this.engine.scan(range)) {
       const block = await decoded(this.engine, key, sealed);
       if ('message' in block) {
-        const index = blockIndexOf(key);
+        const index = numberOf(key);
         const first = (last?.index ?? index - 1) + 1;
         const { message } = block;
         const damage = {
@@ -302,7 +301,7 @@ async function decoded(
   sealed: Uint8Array,
 ): Promise<LogBlock | { readonly message: string }> {
   try {
-    return await decodeStoredBlock(versionsIn(engine), unseal(key, sealed));
+    return await decodeStoredBlock(engine, unseal(key, sealed));
   } catch (error) {
     return { message: damageOf(error).message };
   }
@@ -348,7 +347,9 @@ async function openStill(
 ): Promise<{ readonly engine: StorageEngine; readonly highWater: SyncedThrough | undefined }> {
   for (let tries = 1; ; tries += 1) {
     const before = await filesOf(dir);
-    const highWater = await HighWater.read(await fileBeside(dir));
+    const highWater = decodeHighWater(
+      await readFile(join(dir, 'high-water')).catch(() => undefined),
+    );
     const engine = await RocksEngine.open(dir, { readOnly: true }).catch((error: unknown) => {
       if (tries >= triesMax) throw error;
       return undefined;
@@ -372,12 +373,6 @@ async function filesOf(dir: string): Promise<string> {
   }
 }
 
-/** The high-water file as an engine would give it. */
-async function fileBeside(dir: string): Promise<Pick<StorageEngine, 'readHighWater'>> {
-  const bytes = await readFile(join(dir, 'high-water')).catch(() => undefined);
-  return { readHighWater: () => Promise.resolve(bytes) };
-}
-
 /** Undefined also if the base can't be read: the check of all records names it. */
 async function baseOf(folder: LogFolder): Promise<SnapshotBase | undefined> {
   if (folder.identity.kind !== 'node') return undefined;
@@ -386,7 +381,7 @@ async function baseOf(folder: LogFolder): Promise<SnapshotBase | undefined> {
 
 /** `origin` also if the record can't be read: the gap before the first block then shows the damage. */
 async function startOf({ engine }: LogFolder): Promise<EntryId> {
-  return readLogStart((key) => engine.get(key)).catch(() => origin);
+  return readLogStart(engine).catch(() => origin);
 }
 
 /** Applies a version record to the entries that wrote the live keys. Throws CORRUPT if the deletion of a range is damaged. */

@@ -91,10 +91,11 @@ async function* tailed(
       for await (const changes of log.added()) {
         // The batch of a block has its values, too.
         const batch = new Map(changes.map(({ key, value }) => [toMapKey(key), value]));
+        const get = (key: Uint8Array) => Promise.resolve(batch.get(toMapKey(key)));
         for (const { key, value } of changes) {
           // Deletes are ignored: a cut shows when another block comes in the place of the deleted one.
           if (!fits || key[0] !== blockPrefix[0] || value === undefined) continue;
-          const block = await decodeStoredBlock(() => Promise.resolve(batch), unseal(key, value));
+          const block = await decodeStoredBlock({ get }, unseal(key, value));
           if (sameEntry(block.previous, last)) {
             blocks.push(block);
             last = block.end;

@@ -4,7 +4,7 @@ import { emptyLedger, revisionOf } from '../../src/chain/ledger/fold.js';
 import type { Leases, Ledger, Session } from '../../src/chain/ledger/ledger.js';
 import { entryOf, incompleteKey } from '../../src/chain/store/base.js';
 import { rememberRecord } from '../../src/chain/store/node-store.js';
-import { entryBlock, Replay, type ReplayedObject } from '../../src/chain/store/replay.js';
+import { Replay, type ReplayedObject } from '../../src/chain/store/replay.js';
 import { objectDigest } from '../../src/chain/store/state-hash.js';
 import { type Write, writesOf } from '../../src/data/records.js';
 import {
@@ -43,9 +43,7 @@ export class NodeCheck implements LogCheck {
     const { record } = ChainRecord.decode(entry.payload);
     const writes = record === undefined ? [] : writesOf(record);
     const before = writes.map(({ key }) => objects.get(toMapKey(key)));
-    const single = entryBlock(block, entry, this.#replay.ledger.last);
-    this.#replay.stage(single);
-    this.#replay.commit(single.end);
+    this.#replay.apply(block, entry);
     for (const [i, write] of writes.entries()) {
       // A transaction may delete a key and put it: then the key begins anew.
       const isAnew = record?.$case === 'txn' && write.version === 1 && write.value !== undefined;

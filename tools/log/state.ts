@@ -1,6 +1,6 @@
 import { fromMapKey, toHex, toMapKey } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
-import { entryBlock, Replay, type ReplayedObject } from '../../src/chain/store/replay.js';
+import { Replay, type ReplayedObject } from '../../src/chain/store/replay.js';
 import type { RegistryState } from '../../src/coordinator/registry/registry-state.js';
 import { emptyRegistry } from '../../src/coordinator/registry/registry-state.js';
 import { decodeRegistry } from '../../src/coordinator/registry/snapshot.js';
@@ -81,9 +81,7 @@ class ChainLogState implements LogState {
   }
 
   apply(block: LogBlock, entry: Envelope): StateChange {
-    const single = entryBlock(block, entry, this.at);
-    this.replay.stage(single);
-    const [change] = this.replay.commit(single.end);
+    const [change] = this.replay.apply(block, entry);
     return {
       before: objectPart(change?.before),
       after: objectPart(change?.after),

@@ -5,6 +5,7 @@ import { copyEvery, youngMap } from '../../base/young-copy.js';
 import { namesOf } from '../../data/key-range.js';
 import type { KeyValue } from '../../data/key-value.js';
 import {
+  changesKey,
   deletedRangesOf,
   fingerprintOfRecord,
   resultOf,
@@ -21,16 +22,17 @@ import {
   type SessionRecord,
   type TokensProlonged,
 } from '../../gen/keychaindb/v1/log.js';
-import { type LogBlock, origin } from '../../log/event-log.js';
+import { type LogBlock, origin, sameEntry } from '../../log/block.js';
 import { cutAfter, extend, idAt } from './epoch-ranges.js';
 import {
   commitAttachment,
   commitLease,
   detachRange,
   emptyLeases,
-  type LeaseChanges,
+  push,
   stageAttachment,
   stageLease,
+  take,
   unstageAttachment,
   unstageLease,
 } from './leases.js';
@@ -38,36 +40,17 @@ import type {
   Ledger,
   Session,
   StagedBlock,
-  StagedDeletion,
   StagedEntry,
   StagedVersion,
   StagedWrite,
+  StoreChanges,
 } from './ledger.js';
-import { expiredSessionsMax } from './limits.js';
 
+/** Expired clients that are remembered; the oldest are forgotten first. */
+export const expiredSessionsMax = 65_536;
+
+export type { StoreChanges };
 export type ToldOutcome = Omit<Outcome, 'fingerprint'>;
-
-/** The changes that a commit makes in the store, in order; the fold calls these methods. */
-export interface StoreChanges extends LeaseChanges {
-  /** @param mapKey `toMapKey(key)`, if the caller has that string already */
-  object(key: Uint8Array, version: StagedVersion, mapKey?: string): void;
-  deleteRange(deletion: StagedDeletion): void;
-  /** An outcome to keep; undefined: forget it. */
-  outcome(clientId: string, seq: number, outcome: Outcome | undefined): void;
-  /** A session as it is now; undefined: this node has forgotten the client. */
-  session(clientId: string, record: SessionRecord | undefined): void;
-  /** Absent: as for leases. */
-  users?(users: Users): void;
-  /** @param expiresAt undefined: the token has expired */
-  token?(id: string, expiresAt: number | undefined): void;
-}
-
-const nowhere: StoreChanges = {
-  object: () => undefined,
-  deleteRange: () => undefined,
-  outcome: () => undefined,
-  session: () => undefined,
-};
 
 /** Of the empty state: to clients of etcd, 0 means "now" or "absent". */
 export const emptyRevision = 1;
@@ -101,50 +84,56 @@ export function emptyLedger(): Ledger {
 
 /** Appends a block: its versions and outcomes are staged, kept apart from committed ones (R12). */
 export function stageBlock(ledger: Ledger, block: LogBlock): void {
-  assert(
-    block.previous.index === ledger.last.index &&
-      block.previous.generation === ledger.last.generation,
-    'a block follows the end of the one before',
-    { previous: block.previous, last: ledger.last },
-  );
-  const entries: StagedEntry[] = [];
-  const before = ledger.revision;
-  for (const envelope of block.entries) {
-    const { record } = ChainRecord.decode(envelope.payload);
-    assert(record !== undefined, 'an entry has a record', { index: envelope.index });
-    entries.push(stageEntry(ledger, envelope, record));
-  }
+  const { previous, end } = block;
+  const { last, revision: before } = ledger;
+  assert(sameEntry(previous, last), 'a block follows the end of the one before', {
+    previous,
+    last,
+  });
+  const entries = block.entries.map(decodeEntry);
+  for (const entry of entries) stageEntry(ledger, entry);
+  const bytes = block.bytes.length;
   ledger.staged.push({
-    previous: block.previous,
-    end: block.end,
+    previous,
+    end,
     revisions: { before, after: ledger.revision },
-    bytes: block.bytes.byteLength,
+    bytes,
     entries,
   });
-  ledger.bytes += block.bytes.byteLength;
-  ledger.stagedBytes += block.bytes.byteLength;
+  ledger.bytes += bytes;
+  ledger.stagedBytes += bytes;
   ledger.stagedEntries += entries.length;
-  extend(ledger.epochRanges, block.end.generation, block.previous.index + 1, block.end.index);
-  ledger.last = block.end;
+  extend(ledger.epochRanges, end.generation, previous.index + 1, end.index);
+  ledger.last = end;
 }
 
 export const tombstone = { value: undefined, createRevision: 0, version: 0, replaced: undefined };
 
+export function decodeEntry(envelope: Envelope): StagedEntry {
+  const { index, request, payload } = envelope;
+  const { record } = ChainRecord.decode(payload);
+  assert(record !== undefined, 'an entry has a record', { index });
+  const revision = revisionOf(envelope);
+  const writes = writesOf(record).map((write) => stagedWriteOf(write, revision, index));
+  return { envelope, revision, record, writes, client: request && toMapKey(request.clientId) };
+}
+
 function stageEntry(
   ledger: Ledger,
-  envelope: Envelope,
-  record: StagedEntry['record'],
-): StagedEntry {
+  { envelope, revision, record, writes, client }: StagedEntry,
+): void {
   const { generation, index, request } = envelope;
   ledger.lastAt = Math.max(ledger.lastAt, envelope.at);
-  const revision = revisionOf(envelope);
   assert(
     envelope.revision === undefined || revision === revisionAfter(ledger.revision, record),
     'an entry raises the revision by one if it changes a key, else not',
     { index, revision, before: ledger.revision },
   );
   ledger.revision = revision;
-  const writes = writesOf(record).map((write) => stageWrite(ledger, write, { revision, index }));
+  for (const write of writes) {
+    push(ledger.dirty, write.mapKey, write);
+    stageAttachment(ledger.leases, write);
+  }
   for (const range of deletedRangesOf(record)) {
     ledger.deletions = [...ledger.deletions, { ...tombstone, ...namesOf(range), revision, index }];
   }
@@ -153,11 +142,9 @@ function stageEntry(
   if (record.$case === 'sessionsExpired') {
     for (const id of record.value.clientIds) ledger.expiring.add(toMapKey(id));
   }
-  const client = request === undefined ? undefined : toMapKey(request.clientId);
   if (request !== undefined && client !== undefined) {
     sessionOf(ledger, client).staged.set(request.seq, { generation, index });
   }
-  return { envelope, revision, record, writes, client };
 }
 
 /** Of the data after an entry. An entry of 0.1.0 names none: there the revision was the index. */
@@ -165,31 +152,21 @@ export function revisionOf({ revision, index }: Pick<Envelope, 'revision' | 'ind
   return revision ?? index;
 }
 
-function stageWrite(
-  { dirty, leases }: Ledger,
-  write: Write,
-  at: { readonly revision: number; readonly index: number },
-): StagedWrite {
-  const { key, value, createRevision = 0, version = 0, replaced, lease } = write;
-  const mapKey = toMapKey(key);
-  const { revision, index } = at;
+function stagedWriteOf(write: Write, revision: number, index: number): StagedWrite {
   // Named one by one: on Node 20 each property after a spread takes a microsecond.
-  const staged: StagedWrite = {
+  return {
     revision,
     index,
-    value,
-    createRevision,
-    version,
-    replaced,
-    lease,
-    key,
-    mapKey,
+    value: write.value,
+    createRevision: write.createRevision ?? 0,
+    version: write.version ?? 0,
+    replaced: write.replaced,
+    lease: write.lease,
+    encoded: undefined,
+    key: write.key,
+    mapKey: toMapKey(write.key),
+    isChange: changesKey(write),
   };
-  const versions = dirty.get(mapKey);
-  if (versions === undefined) dirty.set(mapKey, [staged]);
-  else versions.push(staged);
-  stageAttachment(leases, staged);
-  return staged;
 }
 
 /** @param fingerprint only a stored outcome needs a fingerprint, which takes a pass over the whole value */
@@ -221,11 +198,9 @@ export function indexOf({ index, revision }: Pick<Outcome, 'index' | 'revision'>
 }
 
 /** Of the data before an entry. */
-export function revisionBefore({ revision, index, payload }: Envelope): number {
-  if (revision === undefined) return index - 1;
-  const { record } = ChainRecord.decode(payload);
-  assert(record !== undefined, 'an entry has a record', { index });
-  return revision - revisionAfter(0, record);
+export function revisionBefore(entry: Envelope): number {
+  if (entry.revision === undefined) return entry.index - 1;
+  return entry.revision - revisionAfter(0, decodeEntry(entry).record);
 }
 
 /** The session of a client; a new session if the client has none. */
@@ -288,14 +263,10 @@ function unstageEntry(ledger: Ledger, { envelope, record, writes, client }: Stag
   }
   unstageLease(ledger.leases, record);
   for (const write of writes.toReversed()) {
-    const { mapKey } = write;
     unstageAttachment(ledger.leases, write);
-    const versions = ledger.dirty.get(mapKey);
-    assert(versions?.at(-1)?.index === envelope.index, 'the newest version is cut first', {
-      index: envelope.index,
-    });
-    versions.pop();
-    if (versions.length === 0) ledger.dirty.delete(mapKey);
+    const { index } = write;
+    const newest = take(ledger.dirty, write.mapKey, 'newest');
+    assert(newest?.index === index, 'the newest version is cut first', { index });
   }
   if (envelope.request === undefined || client === undefined) return;
   const session = ledger.sessions.get(client);
@@ -306,11 +277,7 @@ function unstageEntry(ledger: Ledger, { envelope, record, writes, client }: Stag
 }
 
 /** Commits every block up to `through`, a block's end that is in the log. */
-export function commitThrough(
-  ledger: Ledger,
-  through: EntryId,
-  changes: StoreChanges = nowhere,
-): void {
+export function commitThrough(ledger: Ledger, through: EntryId, changes: StoreChanges = {}): void {
   assert(through.index <= ledger.last.index, 'only what is in the log is committed', {
     through,
     last: ledger.last,
@@ -336,9 +303,11 @@ function commitBlock(ledger: Ledger, block: StagedBlock, changes: StoreChanges):
   for (const entry of block.entries) {
     const { envelope, record, writes, client } = entry;
     for (const write of writes) {
-      commitWrite(ledger, write);
+      const { index } = write;
+      const oldest = take(ledger.dirty, write.mapKey, 'oldest');
+      assert(oldest?.index === index, 'versions are committed in order', { index });
       commitAttachment(ledger.leases, write, changes);
-      changes.object(write.key, write, write.mapKey);
+      changes.object?.(write.key, write, write.mapKey);
     }
     if (ledger.deletions[0]?.index === envelope.index) commitDeletions(ledger, envelope, changes);
     commitLease(ledger.leases, record, changes);
@@ -365,7 +334,7 @@ function commitBlock(ledger: Ledger, block: StagedBlock, changes: StoreChanges):
       touched.add(client);
     }
   }
-  for (const client of touched) changes.session(client, recordOf(sessionOf(ledger, client)));
+  for (const client of touched) changes.session?.(client, recordOf(sessionOf(ledger, client)));
   ledger.stagedBytes -= block.bytes;
   ledger.stagedEntries -= block.entries.length;
   ledger.watermark = block.end;
@@ -376,7 +345,7 @@ function commitBlock(ledger: Ledger, block: StagedBlock, changes: StoreChanges):
 function commitDeletions(ledger: Ledger, { index }: Envelope, changes: StoreChanges): void {
   for (const deletion of ledger.deletions.filter((each) => each.index === index)) {
     detachRange(ledger.leases, deletion, changes);
-    changes.deleteRange(deletion);
+    changes.deleteRange?.(deletion);
   }
   ledger.deletions = ledger.deletions.filter((each) => each.index > index);
 }
@@ -403,14 +372,6 @@ function copyMaps(ledger: Ledger, clients: ReadonlySet<string>): void {
   }
 }
 
-/** The version is the oldest staged one of its key: it is committed now. */
-function commitWrite({ dirty }: Ledger, { mapKey, index }: StagedWrite): void {
-  const versions = dirty.get(mapKey);
-  assert(versions?.[0]?.index === index, 'versions are committed in order', { index });
-  if (versions.length === 1) dirty.delete(mapKey);
-  else versions.shift();
-}
-
 function recordOutcome(
   ledger: Ledger,
   client: string,
@@ -432,7 +393,7 @@ function recordOutcome(
   session.lastAt = Math.max(session.lastAt, envelope.at);
   // The head may have forgotten the expiry and accepted the request. The client then counts again at every node.
   ledger.expired.delete(client);
-  changes.outcome(client, request.seq, outcome);
+  changes.outcome?.(client, request.seq, outcome);
   if (request.answeredBelow > session.answeredBelow) {
     session.answeredBelow = request.answeredBelow;
     // Outcomes stand in order of commit, so nearly in order of seq. A later commit forgets the outcomes that this loop misses.
@@ -440,7 +401,7 @@ function recordOutcome(
       if (seq >= session.answeredBelow) break;
       session.outcomes.delete(seq);
       ledger.outcomeCount -= 1;
-      changes.outcome(client, seq, undefined);
+      changes.outcome?.(client, seq, undefined);
     }
   }
 }
@@ -454,7 +415,7 @@ function expire(ledger: Ledger, client: string, at: number, changes: StoreChange
   ledger.expiring.delete(client);
   const session = ledger.sessions.get(client);
   if (session !== undefined) {
-    for (const seq of session.outcomes.keys()) changes.outcome(client, seq, undefined);
+    for (const seq of session.outcomes.keys()) changes.outcome?.(client, seq, undefined);
     ledger.outcomeCount -= session.outcomes.size;
     session.outcomes.clear();
     session.answeredBelow = 1;
@@ -464,13 +425,13 @@ function expire(ledger: Ledger, client: string, at: number, changes: StoreChange
   }
   ledger.expired.delete(client);
   ledger.expired.set(client, at);
-  changes.session(client, { answeredBelow: 1, lastAt: 0, expired: true, expiredAt: at });
+  changes.session?.(client, { answeredBelow: 1, lastAt: 0, expired: true, expiredAt: at });
   for (const [oldest] of ledger.expired) {
     if (ledger.expired.size <= expiredSessionsMax) break;
     ledger.expired.delete(oldest);
     // A log of 0.1.0 may hold a write of a client after its expiry.
     const left = ledger.sessions.get(oldest);
-    changes.session(oldest, left && recordOf(left));
+    changes.session?.(oldest, left && recordOf(left));
   }
 }
 

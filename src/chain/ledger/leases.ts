@@ -3,12 +3,13 @@ import { fromMapKey } from '../../base/bytes.js';
 import type { FoundLeases } from '../../data/found.js';
 import { isIn, type NameRange } from '../../data/key-range.js';
 import type { LogRecord } from '../../data/records.js';
-import type { DeleteRecord, StoredLease, Version } from '../../gen/keychaindb/v1/log.js';
+import type { DeleteRecord, Version } from '../../gen/keychaindb/v1/log.js';
 import {
   type LeaseChange,
   type Leases,
   type Ledger,
   type StagedWrite,
+  type StoreChanges,
   stagedVersionsOf,
 } from './ledger.js';
 
@@ -20,14 +21,6 @@ import {
  * not know without complaint, and `protocol/invariants.ts` checks that keys and leases belong together.
  */
 
-/** The changes that a commit makes in the stored leases. Absent: the caller keeps none in a store. */
-export interface LeaseChanges {
-  /** @param lease undefined: the lease has ended */
-  lease?(id: string, lease: StoredLease | undefined): void;
-  /** @param version the newest one of the key; undefined: the key belongs to this lease no longer */
-  attached?(id: string, key: Uint8Array, version: Version | undefined): void;
-}
-
 export function emptyLeases(): Leases {
   return {
     granted: new Map(),
@@ -38,22 +31,8 @@ export function emptyLeases(): Leases {
   };
 }
 
-export function copyOfLeases({ granted, attached, staged, attaching, bytes }: Leases): Leases {
-  const lists = <Item>(all: ReadonlyMap<string, readonly Item[]>): Map<string, Item[]> =>
-    new Map([...all].map(([id, list]) => [id, [...list]]));
-  return {
-    granted: new Map(
-      [...granted].map(([id, lease]) => [id, { ...lease, keys: new Set(lease.keys) }]),
-    ),
-    attached: new Map(attached),
-    staged: lists(staged),
-    attaching: lists(attaching),
-    bytes: new Map(bytes),
-  };
-}
-
 /** Is there such a lease after the newest entry? */
-export function hasLease({ granted, staged }: Leases, id: string): boolean {
+function hasLease({ granted, staged }: Leases, id: string): boolean {
   const newest = staged.get(id)?.at(-1);
   return newest === undefined ? granted.has(id) : newest !== 'ended';
 }
@@ -106,12 +85,12 @@ export function stageLease({ staged }: Leases, record: LogRecord): void {
 
 /** The record is cut: it is the newest one. */
 export function unstageLease({ staged }: Leases, record: LogRecord): void {
-  for (const [id, change] of leaseChangesOf(record)) take(staged, id, change, 'newest');
+  for (const [id, change] of leaseChangesOf(record)) takeItem(staged, id, change, 'newest');
 }
 
 /** The record is committed, and its writes are. */
-export function commitLease(leases: Leases, record: LogRecord, changes: LeaseChanges): void {
-  for (const [id, change] of leaseChangesOf(record)) take(leases.staged, id, change, 'oldest');
+export function commitLease(leases: Leases, record: LogRecord, changes: StoreChanges): void {
+  for (const [id, change] of leaseChangesOf(record)) takeItem(leases.staged, id, change, 'oldest');
   if (record.$case === 'leaseGranted') {
     const { id, ttlSeconds } = record.value;
     leases.granted.set(id, { ttlSeconds, checkpointMs: undefined, keys: new Set() });
@@ -131,7 +110,7 @@ function setCheckpoint(
   { granted }: Leases,
   id: string,
   checkpointMs: number | undefined,
-  changes: LeaseChanges,
+  changes: StoreChanges,
 ): void {
   const lease = granted.get(id);
   if (lease === undefined || lease.checkpointMs === checkpointMs) return;
@@ -147,14 +126,14 @@ export function stageAttachment(leases: Leases, { lease, mapKey }: StagedWrite):
 
 export function unstageAttachment(leases: Leases, { lease, mapKey }: StagedWrite): void {
   if (lease === undefined) return;
-  take(leases.attaching, lease, mapKey, 'newest');
+  takeItem(leases.attaching, lease, mapKey, 'newest');
   addBytes(leases, lease, -bytesOf(mapKey));
 }
 
-export function commitAttachment(leases: Leases, write: StagedWrite, changes: LeaseChanges): void {
+export function commitAttachment(leases: Leases, write: StagedWrite, changes: StoreChanges): void {
   const { lease, mapKey, key, revision, index } = write;
   if (lease === undefined && leases.attached.size === 0) return;
-  if (lease !== undefined) take(leases.attaching, lease, mapKey, 'oldest');
+  if (lease !== undefined) takeItem(leases.attaching, lease, mapKey, 'oldest');
   const before = leases.attached.get(mapKey);
   detach(leases, mapKey);
   if (before !== undefined && before.lease !== lease) {
@@ -167,7 +146,7 @@ export function commitAttachment(leases: Leases, write: StagedWrite, changes: Le
 }
 
 /** The deletion of a range is committed. */
-export function detachRange(leases: Leases, range: NameRange, changes: LeaseChanges): void {
+export function detachRange(leases: Leases, range: NameRange, changes: StoreChanges): void {
   for (const [name, { lease }] of leases.attached) {
     if (!isIn(range, name)) continue;
     detach(leases, name);
@@ -210,20 +189,23 @@ function addBytes({ bytes }: Leases, id: string, more: number): void {
   else bytes.delete(id);
 }
 
-function push<Item>(lists: Map<string, Item[]>, id: string, item: Item): void {
+/** Adds to the staged items of a key or a lease. */
+export function push<Item>(lists: Map<string, Item[]>, id: string, item: Item): void {
   const list = lists.get(id);
   if (list === undefined) lists.set(id, [item]);
   else list.push(item);
 }
 
-function take<Item>(
-  lists: Map<string, Item[]>,
-  id: string,
-  item: Item,
-  end: 'oldest' | 'newest',
-): void {
+/** A commit takes the oldest staged item, and a cut the newest. */
+export function take<Item>(lists: Map<string, Item[]>, id: string, end: End): Item | undefined {
   const list = lists.get(id);
-  const taken = end === 'oldest' ? list?.shift() : list?.pop();
+  if (list?.length === 1) lists.delete(id);
+  return end === 'oldest' ? list?.shift() : list?.pop();
+}
+
+type End = 'oldest' | 'newest';
+
+function takeItem<Item>(lists: Map<string, Item[]>, id: string, item: Item, end: End): void {
+  const taken = take(lists, id, end);
   assert(taken === item, 'changes of a lease are committed, and cut, in order', { lease: id });
-  if (list?.length === 0) lists.delete(id);
 }

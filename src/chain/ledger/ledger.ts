@@ -6,6 +6,8 @@ import type {
   Envelope,
   EpochRange,
   Outcome,
+  SessionRecord,
+  StoredLease,
   Version,
 } from '../../gen/keychaindb/v1/log.js';
 
@@ -42,6 +44,8 @@ export interface StagedVersion {
   readonly replaced: Version | undefined;
   /** The lease that the key belongs to. */
   readonly lease?: string | undefined;
+  /** Its record, from the append on: the commit puts the same bytes into the cache. */
+  encoded?: Uint8Array | undefined;
 }
 
 /** A version in its entry; `dirty` has the same object. */
@@ -49,6 +53,8 @@ export interface StagedWrite extends StagedVersion {
   readonly key: Uint8Array;
   /** The key as in `dirty`. */
   readonly mapKey: string;
+  /** False: the deletion of an absent key. */
+  readonly isChange: boolean;
 }
 
 /** The deletion of a range, and the tombstone that it gives each of its keys. */
@@ -130,6 +136,24 @@ export interface Ledger {
   readonly tokens: Map<string, number>;
   /** The newest time of an entry in the log, so that times never go back. */
   lastAt: number;
+}
+
+/** The changes that a commit makes in a store, in order. A caller has the methods for the records that it keeps. */
+export interface StoreChanges {
+  /** @param mapKey `toMapKey(key)`, if the caller has that string already */
+  object?(key: Uint8Array, version: StagedVersion, mapKey?: string): void;
+  deleteRange?(deletion: StagedDeletion): void;
+  /** An outcome to keep; undefined: forget it. */
+  outcome?(clientId: string, seq: number, outcome: Outcome | undefined): void;
+  /** A session as it is now; undefined: this node has forgotten the client. */
+  session?(clientId: string, record: SessionRecord | undefined): void;
+  users?(users: Users): void;
+  /** @param expiresAt undefined: the token has expired */
+  token?(id: string, expiresAt: number | undefined): void;
+  /** @param lease undefined: the lease has ended */
+  lease?(id: string, lease: StoredLease | undefined): void;
+  /** @param version the newest one of the key; undefined: the key belongs to this lease no longer */
+  attached?(id: string, key: Uint8Array, version: Version | undefined): void;
 }
 
 /** The versions of a key above the watermark, oldest first. Undefined: the key is clean. */

@@ -6,7 +6,7 @@ import {
   SnapshotChunk,
   type SnapshotRecord,
 } from '../../gen/keychaindb/v1/log.js';
-import type { ScanRange, WriteOp } from '../../log/engine.js';
+import { del, put, type ScanRange, type StoredRecord, type WriteOp } from '../../log/engine.js';
 import { type EventLog, origin, sameEntry } from '../../log/event-log.js';
 import { baseKey, chunkKey, metaKey } from '../../log/keys.js';
 import { emptyRevision } from '../ledger/fold.js';
@@ -15,6 +15,9 @@ import { emptyRevision } from '../ledger/fold.js';
  * A base is the committed state at the entry before history begins, without the keys: users, tokens, leases and sessions. The keys of
  * that state are the version records through that entry. So a base is small, and one batch replaces it.
  */
+
+/** Bytes of the records of one chunk of a base. */
+export const chunkBytesMax = 256 << 10;
 
 /** This record exists while a store holds only a part of a snapshot, or is being emptied (R17). */
 export const incompleteKey = metaKey('incomplete');
@@ -29,20 +32,21 @@ export interface WholeBase {
 }
 
 /** Undefined: the log has everything. Throws KeychainError CORRUPT. */
-export async function readBase(records: Pick<Records, 'get'>): Promise<SnapshotBase | undefined> {
-  const bytes = await records.get(baseKey);
-  return bytes === undefined ? undefined : SnapshotBase.decode(bytes);
+export async function readBase(
+  records: Pick<Records, 'get'>,
+  key = baseKey,
+): Promise<SnapshotBase | undefined> {
+  const bytes = await records.get(key);
+  return bytes && SnapshotBase.decode(bytes);
 }
 
 /** The base with its records, from one scan. Throws KeychainError CORRUPT. */
 export async function readWholeBase(store: Pick<Records, 'scan'>): Promise<WholeBase | undefined> {
-  const values: Uint8Array[] = [];
-  for await (const [key, value] of store.scan(baseKey)) {
-    if (values.length > 0 || key.length === baseKey.length) values.push(value);
-  }
-  const [first, ...chunks] = values;
-  if (first === undefined) return undefined;
-  const base = SnapshotBase.decode(first);
+  const found: StoredRecord[] = [];
+  for await (const record of store.scan(baseKey)) found.push(record);
+  const [first, ...chunks] = found;
+  if (first?.[0].length !== baseKey.length) return undefined;
+  const base = SnapshotBase.decode(first[1]);
   const records: SnapshotRecord[] = [];
   for await (const record of checkedRecords(base, chunks)) records.push(record);
   return { base, records };
@@ -56,13 +60,13 @@ export function recordBase(
 ): readonly WriteOp[] {
   const parts = [...inChunks(records, chunkBytes)];
   const value = SnapshotBase.encode({ ...base, chunks: parts.length, stateHash: '' }).finish();
-  const ops: WriteOp[] = [{ type: 'put', key: baseKey, value }];
+  const ops: WriteOp[] = [put(baseKey, value)];
   for (const [sequence, part] of parts.entries()) {
     const chunk = chunkOf(entryOf(base), sequence, parts.length, part);
-    ops.push({ type: 'put', key: chunkKey(sequence), value: SnapshotChunk.encode(chunk).finish() });
+    ops.push(put(chunkKey(sequence), SnapshotChunk.encode(chunk).finish()));
   }
   for (let sequence = parts.length; sequence < (old?.chunks ?? 0); sequence += 1) {
-    ops.push({ type: 'del', key: chunkKey(sequence) });
+    ops.push(del(chunkKey(sequence)));
   }
   return ops;
 }
@@ -105,10 +109,10 @@ export function revisionOfBase(base: SnapshotBase | undefined): number {
 /** The records in the encoded chunks of a base. Throws KeychainError CORRUPT if a chunk is missing or changed. */
 export async function* checkedRecords(
   base: SnapshotBase,
-  chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+  chunks: Iterable<StoredRecord> | AsyncIterable<StoredRecord>,
 ): AsyncIterable<SnapshotRecord> {
   let count = 0;
-  for await (const bytes of chunks) {
+  for await (const [, bytes] of chunks) {
     if (count === base.chunks) break;
     const chunk = SnapshotChunk.decode(bytes);
     const wrong = faultOf(chunk, entryOf(base), count);
@@ -131,7 +135,7 @@ function corrupt(base: SnapshotBase, what: string): KeychainError {
   return new KeychainError('CORRUPT', `the base at entry ${entryOf(base).index}: ${what}`);
 }
 
-export function checksumOf(records: readonly SnapshotRecord[]): number {
+function checksumOf(records: readonly SnapshotRecord[]): number {
   let sum = 0;
   for (const { key, value } of records) {
     sum = crc32(key, sum);
@@ -141,30 +145,22 @@ export function checksumOf(records: readonly SnapshotRecord[]): number {
   return sum;
 }
 
-/** Records that one batch deletes. */
-const deleteMax = 1_024;
-
 /**
- * Deletes the records of a range in batches, damaged ones too. Returns their bytes.
+ * Deletes the records of a range, damaged ones too, one page in a batch. Returns their bytes.
  * @param isStill asked before each batch; false ends the deletion
  */
 export async function deleteRecords(
-  log: Pick<EventLog, 'sealedPages' | 'record' | 'settled'>,
-  range: Pick<ScanRange, 'gte' | 'lt'>,
+  log: EventLog,
+  range: ScanRange,
   isStill: () => boolean | Promise<boolean> = () => true,
 ): Promise<number> {
   let bytes = 0;
   for await (const page of log.sealedPages(range)) {
-    for (let at = 0; at < page.length; at += deleteMax) {
-      if (!(await isStill())) return bytes;
-      const records = page.slice(at, at + deleteMax);
-      for (const [key, value] of records) bytes += key.length + value.length;
-      log.record(
-        records.map(([key]) => ({ type: 'del', key })),
-        { sync: false },
-      );
-      await log.settled();
-    }
+    if (!(await isStill())) break;
+    for (const [key, value] of page) bytes += key.length + value.length;
+    const ops = page.map(([key]) => del(key));
+    log.record(ops, { sync: false });
+    await log.settled();
   }
   return bytes;
 }

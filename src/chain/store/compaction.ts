@@ -1,13 +1,14 @@
-import { fromMapKey, toMapKey } from '../../base/bytes.js';
+import { fromMapKey, noBytes, toMapKey } from '../../base/bytes.js';
 import type { Clock } from '../../base/clock.js';
 import { Pace } from '../../base/pace.js';
-import { deletedRangesOf, leap, type Write, writesOf } from '../../data/records.js';
-import { ChainRecord, type Envelope } from '../../gen/keychaindb/v1/log.js';
+import { deletedRangesOf, leap } from '../../data/records.js';
+import { type Envelope, SnapshotBase } from '../../gen/keychaindb/v1/log.js';
 import { type EventLog, isDamage, type LogBlock } from '../../log/event-log.js';
-import { blockKey, blockPrefix, rangeOfPrefix, versionPrefix } from '../../log/keys.js';
+import { blockPrefix, blocksBetween, rangeOfPrefix, versionPrefix } from '../../log/keys.js';
 import { cutAfter } from '../ledger/epoch-ranges.js';
 import {
   commitThrough,
+  decodeEntry,
   emptyRevision,
   revisionOf,
   sortExpired,
@@ -20,9 +21,9 @@ import { logBoundsDefault } from '../protocol/limits.js';
 import { fillOf, isBaseDue, isWorthBase } from '../protocol/retention.js';
 import { canRewrite, isTight } from '../protocol/space.js';
 import type { NodeState } from '../protocol/state.js';
-import { deleteRecords, readWholeBase, recordBase, type WholeBase } from './base.js';
-import { type CommittedPart, RecordChanges } from './commit-changes.js';
-import { chunkBytesMax, compactionShareDefault } from './limits.js';
+import { chunkBytesMax, deleteRecords, readWholeBase, recordBase, type WholeBase } from './base.js';
+import { compactionShareDefault } from './limits.js';
+import { type CommittedPart, RecordChanges } from './node-log.js';
 import { ledgerAt, rememberRecord } from './node-store.js';
 import { holdMs, type VersionStore } from './version-store.js';
 
@@ -49,7 +50,7 @@ export const compactionDefault: CompactionOptions = {
   chunkBytes: chunkBytesMax,
 };
 
-export interface CompactionParts {
+interface CompactionParts {
   readonly state: NodeState;
   readonly log: EventLog;
   readonly versions: VersionStore;
@@ -222,9 +223,15 @@ export class Compaction {
     let { bytes } = state.kept.base;
     await stored();
     const old = await readWholeBase(log);
-    const folded = await this.#ledgerOf(old);
+    const folded = ledgerAt(old?.base);
+    folded.epochRanges = cutAfter(this.#ledger.epochRanges, folded.last.index);
+    for (const [at, { key, value }] of (old?.records ?? []).entries()) {
+      if (at % 256 === 0 && !(await this.#goesOn())) return;
+      rememberRecord(folded, key, value);
+    }
+    if (this.#isOver) return;
+    sortExpired(folded);
     const changes = new RecordChanges();
-    if (folded === undefined) return;
     const from = folded.last.index;
     for await (const block of log.read(folded.last)) {
       if (!(await this.#goesOn())) return;
@@ -241,18 +248,6 @@ export class Compaction {
     if (this.#isOver) return;
     const base = { id: folded.last, bytes, revision: folded.revision };
     give({ type: 'BaseWritten', base, now: clock.monotonic() });
-  }
-
-  /** Undefined: the run is over. */
-  async #ledgerOf(old: WholeBase | undefined): Promise<Ledger | undefined> {
-    const ledger = ledgerAt(old?.base);
-    ledger.epochRanges = cutAfter(this.#ledger.epochRanges, ledger.last.index);
-    for (const [at, { key, value }] of (old?.records ?? []).entries()) {
-      if (at % 256 === 0 && !(await this.#goesOn())) return undefined;
-      rememberRecord(ledger, key, value);
-    }
-    sortExpired(ledger);
-    return this.#isOver ? undefined : ledger;
   }
 
   /** A watch may begin with the first revision of history, so the log keeps the writes of that revision (R24). */
@@ -285,9 +280,9 @@ export class Compaction {
     const { start } = log;
     this.#hasDropped = false;
     if (start.index === 0) return;
-    const blocks = { gte: blockKey(0), lt: blockKey(start.index + 1) };
-    const blockBytes = await deleteRecords(log, blocks, () => this.#goesOn());
-    this.#deletedBytes += blockBytes;
+    this.#deletedBytes += await deleteRecords(log, blocksBetween(0, start.index), () =>
+      this.#goesOn(),
+    );
     if (this.#isOver) return;
     for await (const bytes of versions.sweep(start.index)) {
       this.#deletedBytes += bytes;
@@ -297,11 +292,10 @@ export class Compaction {
 }
 
 /** Does an entry delete a range, or with `isAll` any key? */
-function frees({ payload }: Envelope, isAll: boolean): boolean {
-  const { record } = ChainRecord.decode(payload);
-  if (record === undefined) return false;
-  const isDeletion = (write: Write): boolean => write.value === undefined && write.existed;
-  return deletedRangesOf(record).length > 0 || (isAll && writesOf(record).some(isDeletion));
+function frees(entry: Envelope, isAll: boolean): boolean {
+  const { record, writes } = decodeEntry(entry);
+  if (deletedRangesOf(record).length > 0) return true;
+  return isAll && writes.some(({ value, isChange }) => value === undefined && isChange);
 }
 
 function baseOf(folded: Ledger, old: WholeBase | undefined, changes: RecordChanges): WholeBase {
@@ -314,14 +308,12 @@ function baseOf(folded: Ledger, old: WholeBase | undefined, changes: RecordChang
   const { last: at, lastAt: time, revision, epochRanges, sessions } = folded;
   return {
     base: {
+      ...SnapshotBase.decode(noBytes),
       at,
       time,
       revision,
       epochRanges,
       sessions: sessions.size,
-      chunks: 0,
-      objects: 0,
-      stateHash: '',
     },
     records: sorted.map(([name, value]) => ({ key: fromMapKey(name), value })),
   };

@@ -1,16 +1,16 @@
 import { KeychainError } from '../../base/errors.js';
 import {
   EntryId,
-  EpochRanges,
   type SnapshotBase,
   type SnapshotChunk,
   type SnapshotRecord,
 } from '../../gen/keychaindb/v1/log.js';
-import type { WriteOp } from '../../log/engine.js';
+import { del, put } from '../../log/engine.js';
 import { type EventLog, origin } from '../../log/event-log.js';
 import { baseKey, rangeOfPrefix, sessionPrefix, usersKey, versionPrefix } from '../../log/keys.js';
 import type { ChainInput } from '../protocol/inputs.js';
 import {
+  chunkBytesMax,
   deleteRecords,
   entryOf,
   faultOf,
@@ -18,11 +18,23 @@ import {
   recordBase,
   revisionOfBase,
 } from './base.js';
-import { BaseTally } from './base-tally.js';
-import { chunkBytesMax } from './limits.js';
-import { epochRangesKey, recordWatermark, rememberLedger, watermarkKey } from './node-store.js';
+import {
+  epochRangesKey,
+  recordEpochRanges,
+  recordWatermark,
+  rememberLedger,
+  watermarkKey,
+} from './node-store.js';
+import { BaseTally } from './state-hash.js';
 import { objectIn, putObject } from './version-record.js';
 import type { VersionStore } from './version-store.js';
+
+/** The records of a state: versions, the base, and those of the ledger. */
+const stateRanges = [
+  rangeOfPrefix(versionPrefix),
+  rangeOfPrefix(baseKey),
+  rangeOfPrefix(usersKey, sessionPrefix),
+];
 
 interface Install {
   readonly dial: number;
@@ -49,90 +61,68 @@ interface InstallerParts {
  */
 export class Installer {
   readonly #parts: InstallerParts;
-  readonly #log: EventLog;
   #present: Install | undefined;
   /** The steps run one after the other. */
   #work: Promise<void> = Promise.resolve();
 
   constructor(parts: InstallerParts) {
     this.#parts = parts;
-    this.#log = parts.log;
   }
 
   /** From now on nothing in this store counts. An earlier install stops. */
   begin(dial: number, base: SnapshotBase): void {
+    const { log, versions, forget } = this.#parts;
     this.#present = { dial, base, tally: new BaseTally(), records: [] };
     // Set the mark and clear the log in one batch, so that a crash cannot leave one without the other.
-    const gone = [watermarkKey, epochRangesKey, baseKey];
-    this.#log.record(
-      [
-        { type: 'put', key: incompleteKey, value: EntryId.encode(entryOf(base)).finish() },
-        ...gone.map((key): WriteOp => ({ type: 'del', key })),
-      ],
-      { sync: true },
-    );
-    this.#log.reset(origin);
-    this.#parts.forget();
-    this.#parts.versions.clear();
-    this.#then(dial, () => this.#empty(dial));
+    const mark = put(incompleteKey, EntryId.encode(entryOf(base)).finish());
+    log.record([mark, del(watermarkKey), del(epochRangesKey), del(baseKey)], { sync: true });
+    log.reset(origin);
+    forget();
+    versions.clear();
+    for (const range of stateRanges) {
+      this.#then(dial, () => deleteRecords(log, range, () => this.#isNow(dial)));
+    }
   }
 
   store(dial: number, chunk: SnapshotChunk): void {
-    this.#then(dial, async ({ base, tally, records }) => {
-      const at = entryOf(base);
-      const wrong = faultOf(chunk, at, chunk.sequence);
+    const { log, give, now } = this.#parts;
+    this.#then(dial, ({ base, tally, records }) => {
+      const wrong = faultOf(chunk, entryOf(base), chunk.sequence);
       if (wrong !== undefined) throw new KeychainError('CORRUPT', wrong);
-      const ops = chunk.records.map((record): WriteOp => {
-        const found = objectIn(record);
-        if (found !== undefined) {
-          tally.takeObject(...found);
-          return putObject(...found);
-        }
+      const ops = chunk.records.map((record) => {
         if (!tally.take(record)) throw new KeychainError('CORRUPT', 'no record of a base');
+        const found = objectIn(record);
+        if (found !== undefined) return putObject(...found);
         records.push(record);
-        return { type: 'put', ...record };
+        return put(record.key, record.value);
       });
-      this.#log.record(ops, { sync: false });
-      await this.#log.settled();
-      const chunks = chunk.sequence + 1;
-      if (this.#isNow(dial)) {
-        this.#parts.give({ type: 'ChunksStored', dial, chunks, now: this.#parts.now() });
-      }
+      log.record(ops, { sync: false });
     });
+    const chunks = chunk.sequence + 1;
+    this.#then(dial, () => give({ type: 'ChunksStored', dial, chunks, now: now() }));
   }
 
   /** The last step: the store is whole, and its log goes on after the snapshot. */
   complete(dial: number): void {
-    this.#then(dial, async ({ base, tally, records }) => {
-      const at = entryOf(base);
+    const { log, versions, give, now } = this.#parts;
+    this.#then(dial, ({ base, tally, records }) => {
+      const [at, revision] = [entryOf(base), revisionOfBase(base)];
       const hash = tally.hashAt(at);
       if (hash !== base.stateHash) {
         const what = `the snapshot at entry ${at.index} has hash ${hash}, not ${base.stateHash}`;
         throw new KeychainError('CORRUPT', what);
       }
-      this.#log.record(
-        [
-          ...recordBase({ base, records }, undefined, chunkBytesMax),
-          recordWatermark(at, revisionOfBase(base), revisionOfBase(base)),
-          {
-            type: 'put',
-            key: epochRangesKey,
-            value: EpochRanges.encode({ epochRanges: base.epochRanges }).finish(),
-          },
-          { type: 'del', key: incompleteKey },
-        ],
-        { sync: true },
-      );
-      this.#log.reset(at);
-      await this.#log.settled();
-      if (!this.#isNow(dial)) return;
-      // The ledger that a start would load.
-      const ledger = await rememberLedger(this.#log);
-      if (!this.#isNow(dial)) return;
-      const damage = await this.#parts.versions.open(at.index);
+      const ops = recordBase({ base, records }, undefined, chunkBytesMax);
+      const marks = [recordWatermark(at, revision, revision), recordEpochRanges(base)];
+      log.record([...ops, ...marks, del(incompleteKey)], { sync: true });
+      log.reset(at);
+    });
+    this.#then(dial, async ({ base }) => {
+      const damage = await versions.open(entryOf(base).index);
       if (damage !== undefined) throw new KeychainError('CORRUPT', damage);
-      if (!this.#isNow(dial)) return;
-      this.#parts.give({ type: 'SnapshotInstalled', dial, ledger, now: this.#parts.now() });
+      // The ledger that a start would load.
+      const ledger = await rememberLedger(log);
+      if (this.#isNow(dial)) give({ type: 'SnapshotInstalled', dial, ledger, now: now() });
     });
   }
 
@@ -146,10 +136,11 @@ export class Installer {
     return this.#present?.dial === dial;
   }
 
-  /** Runs `work` after the earlier steps, if the install of this dial still goes on. */
-  #then(dial: number, work: (present: Install) => Promise<void>): void {
+  /** Runs `work` when the earlier steps are written, if the install of this dial still goes on. */
+  #then(dial: number, work: (present: Install) => unknown): void {
     this.#work = this.#work
       .then(async () => {
+        await this.#parts.log.settled();
         const present = this.#present;
         if (present?.dial === dial) await work(present);
       })
@@ -158,18 +149,5 @@ export class Installer {
         this.#present = undefined;
         this.#parts.failed(KeychainError.from(error).message);
       });
-  }
-
-  async #empty(dial: number): Promise<void> {
-    await this.#log.settled();
-    const isStill = (): boolean => this.#isNow(dial);
-    for (const range of [
-      rangeOfPrefix(versionPrefix),
-      rangeOfPrefix(baseKey),
-      rangeOfPrefix(usersKey, sessionPrefix),
-    ]) {
-      await deleteRecords(this.#log, range, isStill);
-      if (!isStill()) return;
-    }
   }
 }

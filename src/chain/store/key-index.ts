@@ -1,6 +1,9 @@
 import { noBytes } from '../../base/bytes.js';
 import type { NameRange } from '../../data/key-range.js';
 import type { KeyValue } from '../../data/key-value.js';
+import type { Version } from '../../gen/keychaindb/v1/log.js';
+import { tombstone } from '../ledger/fold.js';
+import type { Written } from './version-record.js';
 
 /*
  * Every key in order, with all its committed versions that the store keeps, and without values.
@@ -17,36 +20,19 @@ import type { KeyValue } from '../../data/key-value.js';
 export type Row = number;
 export const noRow: Row = 0;
 
-/** One write of a key. */
-export interface IndexedVersion {
-  readonly revision: number;
-  /** Log index of the entry that wrote it. */
-  readonly entry: number;
-  readonly createRevision: number;
-  /** 0: a deletion. */
-  readonly version: number;
-  readonly lease: string | undefined;
-  /** Size of its record; 0: the record is damaged, and only the entry is certain. */
-  readonly bytes: number;
-  readonly valueBytes: number;
-}
-
-/** The figures of a deletion without a record. */
-export const noRecord = {
-  createRevision: 0,
-  version: 0,
-  lease: undefined,
-  bytes: 0,
-  valueBytes: 0,
-};
-
 /** A version that has left the index. */
 export interface Pruned {
   readonly name: string;
   readonly entry: number;
   readonly isDeletion: boolean;
+  readonly bytes: number;
 }
 
+/** Versions that one step of `prune` removes, and leaves that it visits. */
+const prunedMax = 1_024;
+const prunedLeavesMax = 64;
+
+/** The columns of a row: of 64 bits, and of 32 bits. `Rows.add` writes them in this order. */
 const wide = { revision: 0, entry: 1, createRevision: 2, version: 3, cached: 4 } as const;
 const narrow = {
   bytes: 0,
@@ -61,7 +47,7 @@ const chunkBits = 12;
 const chunkMask = (1 << chunkBits) - 1;
 
 /** The table of versions. Row 0 holds zeros, so it reads as a deletion before the first revision. */
-export class Rows {
+class Rows {
   /** Versions that the table holds. */
   size = 0;
   readonly #wide: Float64Array[] = [];
@@ -86,6 +72,7 @@ export class Rows {
     return this.#getWide(row, wide.version) > 0;
   }
 
+  /** Size of its record; 0: it has none, or the record is damaged and only the entry is certain. */
   bytes(row: Row): number {
     return this.#getNarrow(row, narrow.bytes);
   }
@@ -131,21 +118,20 @@ export class Rows {
     this.#setWide(row, wide.cached, place);
   }
 
-  add(version: IndexedVersion, previous: Row): Row {
+  add(written: Written, bytes: number, previous: Row): Row {
+    const { revision, index, createRevision, version, value, lease } = written;
     const row = this.#allocate();
-    this.size += 1;
-    this.#setWide(row, wide.revision, version.revision);
-    this.#setWide(row, wide.entry, version.entry);
-    this.#setWide(row, wide.createRevision, version.createRevision);
-    this.#setWide(row, wide.version, version.version);
-    this.#setNarrow(row, narrow.bytes, version.bytes);
-    this.#setNarrow(row, narrow.valueBytes, version.valueBytes);
-    const lease = version.lease === undefined ? undefined : BigInt(version.lease);
-    this.#setNarrow(row, narrow.leaseHigh, lease === undefined ? 0 : Number(lease >> 32n));
-    this.#setNarrow(row, narrow.leaseLow, lease === undefined ? 0 : Number(lease & 0xffffffffn));
-    this.#setNarrow(row, narrow.previous, previous);
-    this.#setNarrow(row, narrow.next, noRow);
+    const chunk = row >>> chunkBits;
+    const at = row & chunkMask;
+    const high = lease === undefined ? 0 : Number(BigInt(lease) >> 32n);
+    const low = lease === undefined ? 0 : Number(BigInt(lease) & 0xffffffffn);
+    this.#wide[chunk]?.set([revision, index, createRevision, version, 0], at * wideColumns);
+    this.#narrow[chunk]?.set(
+      [bytes, value?.length ?? 0, high, low, previous, noRow],
+      at * narrowColumns,
+    );
     if (previous !== noRow) this.#setNarrow(previous, narrow.next, row);
+    this.size += 1;
     return row;
   }
 
@@ -186,8 +172,8 @@ export class Rows {
   }
 
   #setWide(row: Row, column: number, value: number): void {
-    (this.#wide[row >>> chunkBits] as Float64Array)[(row & chunkMask) * wideColumns + column] =
-      value;
+    const chunk = this.#wide[row >>> chunkBits] as Float64Array;
+    chunk[(row & chunkMask) * wideColumns + column] = value;
   }
 
   #setNarrow(row: Row, column: number, value: number): void {
@@ -212,7 +198,7 @@ interface Leaf extends Tally {
   /** The newest revision that created or deleted a key of this leaf. */
   countedAt: number;
   /** A deletion of all its keys that the rows don't show yet. */
-  deletion: IndexedVersion | undefined;
+  deletion: Written | undefined;
 }
 
 function leafOf(names: string[], rows: Row[], countedAt: number): Leaf {
@@ -257,16 +243,16 @@ export class KeyIndex {
     return this.#visible(this.newest(name), revision);
   }
 
-  /** Adds the newest version of a key. */
-  add(name: string, version: IndexedVersion): Row {
+  /** Adds the newest version of a key. @param bytes of its record */
+  add(name: string, version: Written, bytes: number): Row {
     const unsettled = this.#unsettled.pop();
     if (unsettled !== undefined) this.#settle(unsettled);
     const place = search(this.#bounds, name);
     const leaf = this.#leaf(place);
     const at = search(leaf.names, name);
     const previous = leaf.names[at] === name ? (leaf.rows[at] ?? noRow) : noRow;
-    const row = this.rows.add(version, previous);
-    this.bytes += version.bytes;
+    const row = this.rows.add(version, bytes, previous);
+    this.bytes += bytes;
     this.#tally(leaf, previous, -1);
     this.#tally(leaf, row, 1);
     if (this.rows.exists(row) !== this.rows.exists(previous)) {
@@ -282,8 +268,9 @@ export class KeyIndex {
   }
 
   /** Deletes the keys of a range. Their tombstones have no records of their own. */
-  deleteRange(range: NameRange, revision: number, entry: number): void {
-    const deletion = { ...noRecord, revision, entry };
+  deleteRange(range: NameRange & Version): void {
+    const { revision, index } = range;
+    const deletion = { ...tombstone, revision, index };
     const { first, last } = this.#placesOf(range);
     for (let place = first; place <= last; place += 1) {
       const leaf = this.#leaves[place] as Leaf;
@@ -342,30 +329,43 @@ export class KeyIndex {
   }
 
   /**
-   * Removes the versions that neither the state after an entry nor any later state shows. Yields each key's versions oldest first,
-   * and undefined after each leaf. The index may change between two steps.
+   * Removes the versions that neither the state after an entry nor any later state shows, in steps, and each key's versions oldest
+   * first. The index may change between two steps.
    */
-  *prune(entry: number): Generator<Pruned | undefined, void> {
-    for (let from: string | undefined = ''; from !== undefined; ) {
+  *prune(entry: number): Iterable<readonly Pruned[]> {
+    const { rows } = this;
+    const pruned: Pruned[] = [];
+    for (let from: string | undefined = '', leaves = 1; from !== undefined; leaves += 1) {
       const place: number = search(this.#bounds, from);
       const bound: string | undefined = this.#bounds[place];
       from = bound === undefined ? undefined : `${bound}\0`;
-      for (const [name, newest] of this.#detach(place, entry)) yield* this.#free(name, newest);
-      yield undefined;
+      for (let [name, row] of this.#detach(place, entry)) {
+        while (rows.previous(row) !== noRow) row = rows.previous(row);
+        while (row !== noRow) {
+          const bytes = rows.bytes(row);
+          const next = rows.next(row);
+          pruned.push({ name, entry: rows.entry(row), isDeletion: !rows.exists(row), bytes });
+          this.bytes -= bytes;
+          rows.free(row);
+          row = next;
+          if (pruned.length === prunedMax) yield pruned.splice(0);
+        }
+      }
+      if (leaves % prunedLeavesMax === 0 || from === undefined) yield pruned.splice(0);
     }
   }
 
-  /** Returns the newest row of each list that was detached. */
-  #detach(place: number, entry: number): readonly (readonly [name: string, newest: Row])[] {
+  /** Returns the newest detached row of each key. */
+  #detach(place: number, entry: number): ReadonlyMap<string, Row> {
     const { rows } = this;
     const leaf = this.#leaf(place);
-    const detached: (readonly [string, Row])[] = [];
+    const detached = new Map<string, Row>();
     for (let at = leaf.names.length - 1; at >= 0; at -= 1) {
       let row = leaf.rows[at] ?? noRow;
       while (rows.entry(row) > entry) row = rows.previous(row);
       if (rows.exists(row)) row = rows.previous(row);
       if (row === noRow) continue;
-      detached.push([leaf.names[at] ?? '', row]);
+      detached.set(leaf.names[at] ?? '', row);
       if (rows.next(row) !== noRow) rows.unlinkBefore(rows.next(row));
       else {
         leaf.names.splice(at, 1);
@@ -377,20 +377,6 @@ export class KeyIndex {
       this.#bounds.splice(place, 1);
     }
     return detached;
-  }
-
-  *#free(name: string, newest: Row): Generator<Pruned, void> {
-    const { rows } = this;
-    let row = newest;
-    while (rows.previous(row) !== noRow) row = rows.previous(row);
-    while (row !== noRow) {
-      const pruned = { name, entry: rows.entry(row), isDeletion: !rows.exists(row) };
-      const next = rows.next(row);
-      this.bytes -= rows.bytes(row);
-      rows.free(row);
-      row = next;
-      yield pruned;
-    }
   }
 
   #placesOf({ from, to }: NameRange): { readonly first: number; readonly last: number } {
@@ -410,10 +396,10 @@ export class KeyIndex {
     leaf.deletion = undefined;
   }
 
-  #addTombstones(leaf: Leaf, deletion: IndexedVersion, { begin, end }: Slice): void {
+  #addTombstones(leaf: Leaf, deletion: Written, { begin, end }: Slice): void {
     for (let at = begin; at < end; at += 1) {
       const row = leaf.rows[at] ?? noRow;
-      if (this.rows.exists(row)) leaf.rows[at] = this.rows.add(deletion, row);
+      if (this.rows.exists(row)) leaf.rows[at] = this.rows.add(deletion, 0, row);
     }
   }
 
@@ -427,7 +413,8 @@ export class KeyIndex {
   /** Adds a version to the figures of the newest state, or takes it out of them. */
   #tally(leaf: Leaf, row: Row, sign: 1 | -1): void {
     if (!this.rows.exists(row)) return;
-    const [bytes, entry] = [sign * this.rows.bytes(row), sign * (this.rows.entry(row) >>> 0)];
+    const bytes = sign * this.rows.bytes(row);
+    const entry = sign * (this.rows.entry(row) >>> 0);
     addTo(leaf, sign, bytes, entry);
     addTo(this.live, sign, bytes, entry);
   }

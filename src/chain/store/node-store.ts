@@ -16,8 +16,8 @@ import {
   StoredWatermark,
   Version,
 } from '../../gen/keychaindb/v1/log.js';
-import type { WriteOp } from '../../log/engine.js';
-import { type EventLog, isDamage, type LogBlock } from '../../log/event-log.js';
+import { put, type WriteOp } from '../../log/engine.js';
+import { type EventLog, leaveDamage } from '../../log/event-log.js';
 import {
   leasePrefix,
   metaKey,
@@ -47,21 +47,17 @@ import { entryOf, incompleteKey, readBase, revisionOfBase } from './base.js';
 export const watermarkKey = metaKey('watermark');
 export const epochRangesKey = metaKey('epochRanges');
 export const seenKey = metaKey('seen');
-
-const names = {
-  seen: seenKey,
-  readLeaseMax: metaKey('lease-max'),
-  served: metaKey('served'),
-  watermark: watermarkKey,
-  epochRanges: epochRangesKey,
-  /** The name under which 0.1.0 stores the epoch ranges. */
-  spans: metaKey('spans'),
-};
+/** The largest read lease that the store has ever promised (R5). */
+export const readLeaseMaxKey = metaKey('lease-max');
+/** The newest epoch in which this store serves: it reveals an older copy of the folder (R10). */
+export const servedKey = metaKey('served');
+/** The name under which 0.1.0 stores the epoch ranges. */
+const spansKey = metaKey('spans');
 
 /** Loads the state for a start: the ledger as it was at the stored watermark, with the log above it staged. */
 export async function remember(log: EventLog): Promise<Remembered> {
-  const readLeaseMaxMs = await rememberNumber(log, names.readLeaseMax);
-  const servedEpoch = await rememberNumber(log, names.served);
+  const readLeaseMaxMs = await rememberNumber(log, readLeaseMaxKey);
+  const servedEpoch = await rememberNumber(log, servedKey);
   if ((await log.get(incompleteKey)) !== undefined) {
     throw new KeychainError('CORRUPT', 'it holds a part of a snapshot');
   }
@@ -74,8 +70,7 @@ export async function remember(log: EventLog): Promise<Remembered> {
 
 /** 0 if there is no record. */
 async function rememberNumber(log: EventLog, key: Uint8Array): Promise<number> {
-  const bytes = await log.get(key);
-  return bytes === undefined ? 0 : Number(new TextDecoder().decode(bytes));
+  return Number(toMapKey((await log.get(key)) ?? noBytes));
 }
 
 /** Blocks that are read to estimate the size of a log: reading the whole log would take too long. */
@@ -88,10 +83,8 @@ async function rememberKept(log: EventLog, ledger: Ledger): Promise<Kept> {
   const at = base === undefined ? start : entryOf(base);
   const isLost = base === undefined && start.index > 0;
   if (isLost || at.index < start.index || at.index > ledger.watermark.index) {
-    throw new KeychainError(
-      'CORRUPT',
-      `the log begins after entry ${start.index}, and the base is of ${at.index}`,
-    );
+    const what = `the log begins after entry ${start.index}, and the base is of ${at.index}`;
+    throw new KeychainError('CORRUPT', what);
   }
   const perEntry = await sampleBytes(log, start.index, ledger.watermark.index);
   const bytes = ({ index }: EntryId): number =>
@@ -101,66 +94,55 @@ async function rememberKept(log: EventLog, ledger: Ledger): Promise<Kept> {
   return { start: start.index === at.index ? mark : before, base: mark };
 }
 
-/** The block of an entry; undefined if it can't be read: a reader that needs the block reports the damage. */
-async function readableBlock(log: EventLog, index: number): Promise<LogBlock | undefined> {
-  try {
-    return await log.blockOf(index);
-  } catch (error) {
-    if (!isDamage(error)) throw error;
-  }
-  return undefined;
-}
-
 /** Bytes of an entry in its block, on average. */
 async function sampleBytes(log: EventLog, after: number, through: number): Promise<number> {
   const step = Math.max(1, Math.ceil((through - after) / samplesMax));
   let [bytes, entries] = [0, 0];
   for (let index = after + 1; index <= through; index += step) {
-    const block = await readableBlock(log, index);
+    // A reader that needs a damaged block reports the damage.
+    const block = await log.blockOf(index).catch(leaveDamage);
     bytes += block?.bytes.byteLength ?? 0;
     entries += block?.entries.length ?? 0;
   }
   return entries === 0 ? 0 : bytes / entries;
 }
 
+/** Zeros if nothing is committed. */
+export async function readWatermark(log: EventLog): Promise<StoredWatermark> {
+  return StoredWatermark.decode((await log.get(watermarkKey)) ?? noBytes);
+}
+
 /** The newest view that this store has seen. */
 export async function rememberSeen(log: Pick<EventLog, 'get'>): Promise<View | undefined> {
-  const bytes = await log.get(names.seen);
+  const bytes = await log.get(seenKey);
   return bytes === undefined ? undefined : View.decode(bytes);
 }
 
 /** The ledger as it was at the stored watermark, with the log above it staged. */
 export async function rememberLedger(log: EventLog): Promise<Ledger> {
-  const ledger = emptyLedger();
-  let historyFrom = 0;
-  const watermark = await log.get(names.watermark);
-  if (watermark !== undefined) {
-    const { compacted, revision: _, ...id } = StoredWatermark.decode(watermark);
-    historyFrom = compacted;
-    if (id.index > log.last.index) {
-      // The end of the log is gone, and the high-water file is too old to tell.
-      throw new KeychainError(
-        'CORRUPT',
-        `the log ends at entry ${log.last.index}; entry ${id.index} was committed here`,
-      );
-    }
-    ledger.watermark = id;
-    ledger.last = id;
-    ledger.epochRanges = await rememberEpochRanges(log, id);
+  const { generation, index, compacted } = await readWatermark(log);
+  if (index > log.last.index) {
+    // The end of the log is gone, and the high-water file is too old to tell.
+    const what = `the log ends at entry ${log.last.index}; entry ${index} was committed here`;
+    throw new KeychainError('CORRUPT', what);
   }
+  const ledger = emptyLedger();
+  ledger.watermark = { generation, index };
+  ledger.last = ledger.watermark;
+  if (index > 0) ledger.epochRanges = await rememberEpochRanges(log, ledger.watermark);
   for await (const [key, value] of log.scan(usersKey, sessionPrefix)) {
     // These records are written in one batch with a watermark.
-    if (watermark === undefined) throw missingRecord(names.watermark, 'committed state');
+    if (index === 0) throw missingRecord(watermarkKey, 'committed state');
     rememberRecord(ledger, key, value);
   }
   sortExpired(ledger);
   // Times never go back, and perhaps no session has the time of the newest committed entry.
-  const newest = (await log.blockEndingAt(ledger.watermark.index))?.entries.at(-1);
+  const newest = (await log.blockEndingAt(index))?.entries.at(-1);
   const base = newest === undefined ? await readBase(log) : undefined;
   ledger.lastAt = Math.max(ledger.lastAt, newest?.at ?? base?.time ?? 0);
   ledger.revision = newest === undefined ? revisionOfBase(base) : revisionOf(newest);
   ledger.committedRevision = ledger.revision;
-  ledger.historyFrom = historyFrom === 0 ? ledger.revision : historyFrom;
+  ledger.historyFrom = compacted === 0 ? ledger.revision : compacted;
   for await (const block of log.read(ledger.watermark)) stageBlock(ledger, block);
   ledger.synced = ledger.last;
   return ledger;
@@ -172,7 +154,7 @@ export async function rememberLedger(log: EventLog): Promise<Ledger> {
  */
 async function rememberEpochRanges(log: EventLog, watermark: EntryId): Promise<EpochRange[]> {
   const { start } = log;
-  const stored = await readEpochRanges(log, names.epochRanges, watermark);
+  const stored = await readEpochRanges(log, epochRangesKey, watermark);
   const reachesBack = start.index === 0 ? stored[0]?.first === 1 : holds(stored, start);
   if (reachesBack && holds(stored, watermark)) return stored;
   const ranges = await rangesBeforeLog(log);
@@ -187,7 +169,7 @@ async function rememberEpochRanges(log: EventLog, watermark: EntryId): Promise<E
 async function rangesBeforeLog(log: EventLog): Promise<EpochRange[]> {
   const { start } = log;
   if (start.index === 0) return [];
-  for (const key of [names.spans, names.epochRanges]) {
+  for (const key of [spansKey, epochRangesKey]) {
     const ranges = await readEpochRanges(log, key, start);
     if (holds(ranges, start)) return ranges;
   }
@@ -273,28 +255,13 @@ function rememberSession(ledger: Ledger, key: Uint8Array, value: Uint8Array): vo
  * @param revision of the data; 0: it is not known
  */
 export function recordWatermark(at: EntryId, historyFrom: number, revision = 0): WriteOp {
-  const value = encoded(StoredWatermark, { ...at, compacted: historyFrom, revision });
-  return { type: 'put', key: watermarkKey, value };
+  return put(watermarkKey, encoded(StoredWatermark, { ...at, compacted: historyFrom, revision }));
 }
 
 export function recordSeen(view: View): readonly WriteOp[] {
-  return [{ type: 'put', key: names.seen, value: View.encode(view).finish() }];
+  return [put(seenKey, encoded(View, view))];
 }
 
-export function recordReadLeaseMax(readLeaseMs: number): readonly WriteOp[] {
-  return [recordNumber(names.readLeaseMax, readLeaseMs)];
-}
-
-/** The newest epoch in which this store serves: it reveals an older copy of the folder (R10). */
-export function recordServed(epoch: number): readonly WriteOp[] {
-  return [recordNumber(names.served, epoch)];
-}
-
-function recordNumber(key: Uint8Array, value: number): WriteOp {
-  return { type: 'put', key, value: new TextEncoder().encode(String(value)) };
-}
-
-export function recordSpans(ledger: Ledger): readonly WriteOp[] {
-  const value = EpochRanges.encode({ epochRanges: ledger.epochRanges }).finish();
-  return [{ type: 'put', key: names.epochRanges, value }];
+export function recordEpochRanges({ epochRanges }: Pick<SnapshotBase, 'epochRanges'>): WriteOp {
+  return put(epochRangesKey, encoded(EpochRanges, { epochRanges }));
 }

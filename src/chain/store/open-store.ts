@@ -1,20 +1,18 @@
 import { noBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import type { DataFolder } from '../../log/data-folder.js';
-import type { StorageEngine, WriteOp } from '../../log/engine.js';
-import { type EventLog, isDamage } from '../../log/event-log.js';
-import { metaKey } from '../../log/keys.js';
-import { type Damage, openLog } from '../../log/open-log.js';
-import { missingRecord, seal, unseal } from '../../log/record.js';
+import { del, put, type WriteOp } from '../../log/engine.js';
+import { type EventLog, isDamage, leaveDamage } from '../../log/event-log.js';
+import { type Damage, damageOf, openLog } from '../../log/open-log.js';
+import { missingRecord, putSealed, unseal } from '../../log/record.js';
 import { servingOf } from '../protocol/views.js';
 import { incompleteKey } from './base.js';
-import { remember, rememberSeen, seenKey } from './node-store.js';
-import { convert, deleteConverted, deleteOldLayout, LayoutsDiffer } from './old-layout.js';
+import { readLeaseMaxKey, remember, rememberSeen, seenKey } from './node-store.js';
+import { convert, deleteOldLayout } from './old-layout.js';
 
-/** Milliseconds: no cluster runs with longer read leases. */
+/** Milliseconds: no cluster runs with longer read leases. A store that can't read what it has promised takes this (R5). */
 const readLeaseMsMax = 60_000;
-/** R5 also counts the read leases that the store promised before it was emptied. */
-const readLeaseMaxKey = metaKey('lease-max');
+const longestReadLease = putSealed(readLeaseMaxKey, Buffer.from(String(readLeaseMsMax)));
 
 export interface OpenStoreOptions {
   readonly folder: DataFolder;
@@ -35,12 +33,12 @@ export interface OpenStoreOptions {
  * for another reason, e.g. too many open files, the call rejects and changes nothing.
  */
 export async function openStore(options: OpenStoreOptions): Promise<EventLog> {
-  const { folder, fatal, notice } = options;
+  const { folder, fatal } = options;
   const { engine, dir } = folder;
-  await mendReadLeaseLimit(engine, notice);
+  await repairReadLeaseLimit(options);
   const { log, damage: ofLog } = await openLog({ engine, fatal });
-  // A part of a snapshot is no copy.
-  if (await holdsPart(engine)) {
+  // A snapshot was interrupted, or the emptying of this store: nothing in it counts (R17).
+  if ((await engine.get(incompleteKey).catch(leaveDamage)) !== undefined) {
     return emptyAndSay(log, `the store in ${dir} holds a part of a snapshot only`, options);
   }
   const damage = ofLog ?? (await damageOfState(log, options));
@@ -79,94 +77,54 @@ async function emptyAndSay(
   return emptied;
 }
 
-/** As emptyStore. Throws KeychainError CORRUPT if only the next start can empty the store. `what`: the damage, for people. */
+/**
+ * Empties the store of a node, but for the largest read lease that it has promised (R5). Throws CORRUPT if only the next start can
+ * empty the store. `what`: the damage, for people.
+ */
 export async function emptyDamaged(
   log: EventLog,
   what: string,
   { folder, id, fatal, emptyAtNextOpen }: Omit<OpenStoreOptions, 'notice'>,
 ): Promise<EventLog> {
+  const { engine } = folder;
   try {
-    return await emptyStore(log, folder, fatal);
+    await log.release();
+    // A crash in the middle leaves objects without their log: because of this record the next start doesn't use them.
+    await engine.write([putSealed(incompleteKey, noBytes)], { sync: true });
+    await folder.wipe([readLeaseMaxKey, incompleteKey]);
+    await folder.switchToVersions();
+    await engine.write([del(incompleteKey)], { sync: true });
+    return (await openLog({ engine, fatal })).log;
   } catch (error) {
     // The binding can't scan a damaged table, nor close a store that has one: the next start empties it.
-    await emptyAtNextOpen(await readLeaseLimit(folder));
-    throw new KeychainError(
-      'CORRUPT',
-      `${what}. It can't be emptied while it is open: start ${id} again; it then empties the store and resyncs from the chain`,
-      {},
-      error,
-    );
+    const promised = await engine.get(readLeaseMaxKey).catch(() => undefined);
+    await emptyAtNextOpen([promised ? put(readLeaseMaxKey, promised) : longestReadLease]);
+    const message = `${what}. It can't be emptied while it is open: start ${id} again; it then empties the store and resyncs from the chain`;
+    throw new KeychainError('CORRUPT', message, {}, error);
   }
 }
 
-/** Was a snapshot interrupted, or the emptying of this store? Then nothing in the store counts (R17). */
-async function holdsPart(engine: StorageEngine): Promise<boolean> {
-  const stored = await engine.get(incompleteKey).catch(leaveDamage);
-  return stored !== undefined;
-}
-
-/** Empties the store of a node: its content is no part of the chain any more. */
-export async function emptyStore(
-  log: EventLog,
-  folder: DataFolder,
-  fatal: (error: unknown) => void,
-): Promise<EventLog> {
-  await log.release();
-  // A crash in the middle leaves objects without their log: because of this record the next start doesn't use them.
-  const value = seal(incompleteKey, noBytes);
-  await folder.engine.write([{ type: 'put', key: incompleteKey, value }], { sync: true });
-  await folder.wipe([readLeaseMaxKey, incompleteKey]);
-  await folder.switchToVersions();
-  await folder.engine.write([{ type: 'del', key: incompleteKey }], { sync: true });
-  return (await openLog({ engine: folder.engine, fatal })).log;
-}
-
-/**
- * If the record of the largest promised read lease can't be read, the longest possible read lease takes its place (R5). The node still has
- * its data, and serves after that time.
- */
-async function mendReadLeaseLimit(
-  engine: StorageEngine,
-  notice: (text: string) => void,
-): Promise<void> {
-  const stored = await engine.get(readLeaseMaxKey).catch(leaveDamage);
-  if (stored === undefined) return;
+/** A node that can't read the largest read lease that it has promised still has its data, and serves after the longest one. */
+async function repairReadLeaseLimit({ folder, notice }: OpenStoreOptions): Promise<void> {
+  const stored = await folder.engine.get(readLeaseMaxKey).catch(leaveDamage);
   try {
-    unseal(readLeaseMaxKey, stored);
+    if (stored !== undefined) unseal(readLeaseMaxKey, stored);
   } catch {
-    await engine.write([longestReadLease], { sync: true });
+    await folder.engine.write([longestReadLease], { sync: true });
     const seconds = readLeaseMsMax / 1_000;
     notice(`what this store has promised can't be read any more: it may serve after ${seconds} s`);
   }
 }
 
-/** Ignores damage, which opening the log reports. Any other error ends this start: the next one may succeed. */
-function leaveDamage(error: unknown): undefined {
-  if (!isDamage(error)) throw error;
-}
-
-const longestReadLease = {
-  type: 'put' as const,
-  key: readLeaseMaxKey,
-  value: seal(readLeaseMaxKey, new TextEncoder().encode(String(readLeaseMsMax))),
-};
-
-/** The largest read lease that this store ever promised (R5); the longest possible one if the record can't be read. */
-async function readLeaseLimit({ engine }: DataFolder): Promise<readonly WriteOp[]> {
-  const stored = await engine.get(readLeaseMaxKey).catch(() => undefined);
-  return [stored === undefined ? longestReadLease : { ...longestReadLease, value: stored }];
-}
-
 /** Looks for damage in the records that a node starts from besides its log: the view, the watermark, sessions. Converts an old store. */
 async function damageOfState(
   log: EventLog,
-  options: OpenStoreOptions,
+  { folder, beforeConversion }: OpenStoreOptions,
 ): Promise<Damage | undefined> {
-  const { folder, beforeConversion } = options;
   try {
     if (!folder.hasVersions) {
       if (log.last.index > 0) await beforeConversion?.();
-      await convert(log);
+      await convert(log, folder.dir);
     }
     const { seen } = await remember(log);
     // R1: a node stores a view before it takes an entry in it.
@@ -175,15 +133,7 @@ async function damageOfState(
     }
     return undefined;
   } catch (error) {
-    if (error instanceof LayoutsDiffer) {
-      await deleteConverted(log);
-      const what = `the store in ${folder.dir} can't be converted: ${error.message}`;
-      const way =
-        'The older program still opens it. If other members serve, start this one with an empty data directory';
-      throw new KeychainError('INTERNAL', `${what}. ${way}`);
-    }
-    if (!isDamage(error)) throw error;
-    return { kind: 'checksum', message: KeychainError.from(error).message };
+    return damageOf(error);
   }
 }
 

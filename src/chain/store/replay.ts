@@ -9,18 +9,9 @@ import type {
   SnapshotBase,
   SnapshotRecord,
 } from '../../gen/keychaindb/v1/log.js';
-import type { EventLog, LogBlock } from '../../log/event-log.js';
+import type { LogBlock } from '../../log/block.js';
 import { parseVersionKey, versionPrefix } from '../../log/keys.js';
-import {
-  commitThrough,
-  emptyLedger,
-  type StoreChanges,
-  sortExpired,
-  stageBlock,
-  tombstone,
-} from '../ledger/fold.js';
-import { copyOfLeases } from '../ledger/leases.js';
-import type { StagedVersion } from '../ledger/ledger.js';
+import { commitThrough, emptyLedger, objectOf, sortExpired, stageBlock } from '../ledger/fold.js';
 import { entryOf, type Records, readWholeBase } from './base.js';
 import { ledgerAt, rememberRecord } from './node-store.js';
 import { type ObjectDigest, objectDigest, StateHash } from './state-hash.js';
@@ -35,10 +26,15 @@ export interface ReplayedObject extends Omit<KeyValue, 'value'> {
 }
 
 /** The change that a commit made to one key. */
-export interface ObjectChange {
-  readonly key: Uint8Array;
+interface ObjectChange {
   readonly before: ReplayedObject | undefined;
   readonly after: ReplayedObject | undefined;
+}
+
+interface ReplayOptions {
+  readonly keepsValues?: boolean;
+  /** The replay ignores the objects of other keys. */
+  readonly covers?: (name: string) => boolean;
 }
 
 /**
@@ -46,21 +42,19 @@ export interface ObjectChange {
  * hundred bytes a key, however large the log is.
  */
 export class Replay {
-  readonly ledger = emptyLedger();
+  ledger = emptyLedger();
   /** Committed objects by map key. */
   readonly objects = new Map<string, ReplayedObject>();
   readonly #hash = new StateHash();
-  readonly #keepsValues: boolean;
-  #changes: ObjectChange[] = [];
-  readonly #store: StoreChanges = {
-    object: (key, version) => this.#write(key, version),
-    deleteRange: (range) => this.#deleteRange(range),
-    outcome: () => undefined,
-    session: () => undefined,
-  };
+  readonly #options: ReplayOptions;
 
-  constructor({ keepsValues = false }: { readonly keepsValues?: boolean } = {}) {
-    this.#keepsValues = keepsValues;
+  constructor(options: ReplayOptions = {}) {
+    this.#options = options;
+  }
+
+  /** The hash of the state at the watermark. */
+  get hash(): string {
+    return this.#hash.with(this.ledger);
   }
 
   stage(block: LogBlock): void {
@@ -70,36 +64,41 @@ export class Replay {
 
   /** Commits the staged blocks through a block's end. Returns the changes, in order. */
   commit(through: EntryId): readonly ObjectChange[] {
-    this.#changes = [];
-    commitThrough(this.ledger, through, this.#store);
-    return this.#changes;
+    const changes: ObjectChange[][] = [];
+    commitThrough(this.ledger, through, {
+      object: (key, version) => changes.push([this.write(key, objectOf(version))]),
+      deleteRange: (range) => changes.push(this.#deleteRange(range)),
+    });
+    return changes.flat();
+  }
+
+  /** Stages and commits one entry of a block, so that a fold can stop at any entry. */
+  apply({ chainId }: LogBlock, entry: Envelope): readonly ObjectChange[] {
+    const end = { generation: entry.generation, index: entry.index };
+    this.stage({
+      bytes: entry.payload,
+      chainId,
+      previous: this.ledger.last,
+      end,
+      entries: [entry],
+    });
+    return this.commit(end);
   }
 
   /** An independent copy of the state; nothing may be staged. */
-  copy(): Replay {
+  copy(options = this.#options): Replay {
     assert(this.ledger.staged.length === 0, 'what is staged is not copied');
-    const copy = new Replay({ keepsValues: this.#keepsValues });
-    const { sessions, expired, epochRanges, ...rest } = this.ledger;
-    const own = {
-      epochRanges: [...epochRanges],
-      staged: [],
-      dirty: new Map(),
-      expiring: new Set(),
-      leases: copyOfLeases(this.ledger.leases),
-      tokens: new Map(this.ledger.tokens),
-    };
-    Object.assign(copy.ledger, rest, own);
-    for (const [client, session] of sessions) {
-      const outcomes = new Map(session.outcomes);
-      copy.ledger.sessions.set(client, { ...session, outcomes, staged: new Map() });
+    const copy = new Replay(options);
+    // Users never change in place, and `noUsers` is known by its identity.
+    const { users, committedUsers, ...rest } = this.ledger;
+    copy.ledger = { ...structuredClone(rest), users, committedUsers };
+    for (const [name, object] of this.objects) {
+      if (options.covers?.(name) !== false) copy.#set(name, object);
     }
-    for (const [client, at] of expired) copy.ledger.expired.set(client, at);
-    for (const [key, object] of this.objects) copy.objects.set(key, object);
-    copy.#hash.addAll(this.#hash);
     return copy;
   }
 
-  /** Begins with the base of a store, which replaces the dropped part of the log. Call this first. Throws KeychainError CORRUPT. */
+  /** Begins with the base of a store, which replaces the dropped part of the log. Call this first. Throws CORRUPT. */
   async begin(store: Pick<Records, 'scan'>): Promise<void> {
     const whole = await readWholeBase(store);
     if (whole === undefined) return;
@@ -108,7 +107,7 @@ export class Replay {
       const { entry, name, isDeletion, isRange } = parseVersionKey(key);
       if (entry > entryOf(whole.base).index) break;
       if (isRange) this.#deleteRange(decodeRangeDeletion(record, entry));
-      else this.#take(fromMapKey(name), decodeVersion(record, entry), isDeletion);
+      else this.write(fromMapKey(name), isDeletion ? undefined : decodeVersion(record, entry));
     }
   }
 
@@ -117,83 +116,43 @@ export class Replay {
     base: SnapshotBase,
     records: Iterable<SnapshotRecord> | AsyncIterable<SnapshotRecord>,
   ): Promise<void> {
-    const { ledger } = this;
-    assert(ledger.last.index === 0, 'a base is where a replay begins');
-    Object.assign(ledger, ledgerAt(base));
+    assert(this.ledger.last.index === 0, 'a base is where a replay begins');
+    this.ledger = ledgerAt(base);
     for await (const record of records) {
       const found = objectIn(record);
-      if (found === undefined) rememberRecord(ledger, record.key, record.value);
-      else this.#take(found[0], found[1], false);
+      if (found === undefined) rememberRecord(this.ledger, record.key, record.value);
+      else this.write(...found);
     }
-    sortExpired(ledger);
+    sortExpired(this.ledger);
     if (base.stateHash === '' || this.hash === base.stateHash) return;
-    throw new KeychainError(
-      'CORRUPT',
-      `the base at entry ${entryOf(base).index} has hash ${this.hash}; it was made with ${base.stateHash}`,
-    );
+    const what = `has hash ${this.hash}; it was made with ${base.stateHash}`;
+    throw new KeychainError('CORRUPT', `the base at entry ${entryOf(base).index} ${what}`);
   }
 
-  #take(key: Uint8Array, found: KeyValue, isDeletion: boolean): void {
-    const { modRevision: revision, index = revision } = found;
-    const value = isDeletion ? undefined : found.value;
-    this.#write(key, { ...found, value, revision, index, replaced: undefined });
-    this.#changes = [];
-  }
-
-  /** The hash of the state at the watermark. */
-  get hash(): string {
-    return this.#hash.with(this.ledger);
-  }
-
-  #deleteRange(range: NameRange): void {
-    for (const name of [...this.objects.keys()].filter((each) => isIn(range, each)).sort()) {
-      this.#write(fromMapKey(name), { ...tombstone, revision: 0, index: 0 });
-    }
-  }
-
-  #write(key: Uint8Array, staged: StagedVersion): void {
-    const { revision, value, createRevision, version, index, replaced, lease } = staged;
+  /** Gives a key its object; undefined deletes the key. */
+  write(key: Uint8Array, object: KeyValue | undefined): ObjectChange {
+    const { keepsValues, covers } = this.#options;
     const name = toMapKey(key);
+    if (object === undefined || covers?.(name) === false) return this.#set(name, undefined);
+    // The value is a view of its block: without a copy the whole block would stay in memory.
+    const value = keepsValues ? new Uint8Array(object.value) : undefined;
+    const digest = objectDigest(key, object);
+    return this.#set(name, { ...object, value, valueBytes: object.value.length, digest });
+  }
+
+  #deleteRange(range: NameRange): ObjectChange[] {
+    const names = [...this.objects.keys()].filter((name) => isIn(range, name));
+    return names.sort().map((name) => this.#set(name, undefined));
+  }
+
+  #set(name: string, after: ReplayedObject | undefined): ObjectChange {
     const before = this.objects.get(name);
-    if (before !== undefined) this.#hash.remove(before.digest);
-    if (value === undefined) {
-      this.objects.delete(name);
-      this.#changes.push({ key, before, after: undefined });
-      return;
+    if (before !== undefined) this.#hash.add(before.digest, -1);
+    if (after === undefined) this.objects.delete(name);
+    else {
+      this.#hash.add(after.digest);
+      this.objects.set(name, after);
     }
-    const found = { value, createRevision, modRevision: revision, version, lease };
-    const digest = objectDigest(key, found);
-    const after: ReplayedObject = {
-      createRevision,
-      modRevision: revision,
-      version,
-      index,
-      replaced,
-      lease,
-      valueBytes: value.byteLength,
-      digest,
-      // The value is a view of its block: without a copy the whole block would stay in memory.
-      value: this.#keepsValues ? new Uint8Array(value) : undefined,
-    };
-    this.#hash.add(digest);
-    this.objects.set(name, after);
-    this.#changes.push({ key, before, after });
+    return { before, after };
   }
-}
-
-/** A block of one entry, so that a fold can stop at any entry. */
-export function entryBlock(block: LogBlock, entry: Envelope, previous: EntryId): LogBlock {
-  const end = { generation: entry.generation, index: entry.index };
-  return { bytes: entry.payload, chainId: block.chainId, previous, end, entries: [entry] };
-}
-
-/** Folds the whole kept log, from the base on if the log has lost its beginning, and commits through `watermark`. */
-export async function replay(log: EventLog, watermark: EntryId): Promise<Replay> {
-  const replayed = new Replay({ keepsValues: true });
-  if (log.start.index > 0) await replayed.begin(log);
-  for await (const block of log.read(replayed.ledger.last)) {
-    replayed.stage(block);
-    if (block.end.index <= watermark.index) replayed.commit(block.end);
-  }
-  return replayed;
 }

@@ -1,18 +1,23 @@
 import { createHash } from 'node:crypto';
 import { noUsers, toState } from '../../auth/users.js';
-import { fromMapKey } from '../../base/bytes.js';
+import { equalBytes, fromMapKey } from '../../base/bytes.js';
 import { encoded } from '../../base/message-writer.js';
 import type { KeyValue } from '../../data/key-value.js';
 import { AuthState } from '../../gen/keychaindb/v1/auth.js';
+import { type EntryId, type SnapshotRecord, StoredWatermark } from '../../gen/keychaindb/v1/log.js';
+import { BlocksDropped, type EventLog, origin, refuseDropped } from '../../log/event-log.js';
+import { metaPrefix, sessionPrefix, usersKey } from '../../log/keys.js';
+import { emptyLedger } from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';
+import { rememberRecord, watermarkKey } from './node-store.js';
+import { pagesOfState, StoredState } from './stored-state.js';
+import { objectIn } from './version-record.js';
+import type { VersionStore } from './version-store.js';
 
 /** SHA-256 of one object: 32 characters, a byte each. */
 export type ObjectDigest = string;
 
-export function objectDigest(
-  key: Uint8Array,
-  found: Pick<KeyValue, 'value' | 'createRevision' | 'modRevision' | 'version' | 'lease'>,
-): ObjectDigest {
+export function objectDigest(key: Uint8Array, found: KeyValue): ObjectDigest {
   const { createRevision, modRevision, version, value, lease } = found;
   const ofLease = lease === undefined ? '' : `${lease} `;
   return createHash('sha256')
@@ -23,13 +28,7 @@ export function objectDigest(
     .digest('binary');
 }
 
-/** The part of a ledger that is hashed. */
-export type HashedLedger = Pick<
-  Ledger,
-  'watermark' | 'sessions' | 'leases' | 'committedUsers' | 'tokens'
->;
-
-const lanes = 8;
+type HashedLedger = Pick<Ledger, 'watermark' | 'sessions' | 'leases' | 'committedUsers' | 'tokens'>;
 
 /**
  * The hash of a node's replayable state: committed objects, watermark, leases, the sessions' outcomes. Equal at two
@@ -38,24 +37,13 @@ const lanes = 8;
  * Clarke et al. 2003, §5; it detects faults, but does not withstand an attacker).
  */
 export class StateHash {
-  readonly #sum = new Uint32Array(lanes);
+  readonly #sum = new Uint32Array(8);
 
-  add(digest: ObjectDigest): void {
-    for (let lane = 0; lane < lanes; lane += 1) {
-      this.#sum[lane] = (this.#sum[lane] ?? 0) + wordOf(digest, lane);
-    }
-  }
-
-  remove(digest: ObjectDigest): void {
-    for (let lane = 0; lane < lanes; lane += 1) {
-      this.#sum[lane] = (this.#sum[lane] ?? 0) - wordOf(digest, lane);
-    }
-  }
-
-  /** Adds all objects of another hash. */
-  addAll(other: StateHash): void {
-    this.#sum.forEach((word, lane) => {
-      this.#sum[lane] = word + (other.#sum[lane] ?? 0);
+  /** @param sign -1 takes the object out */
+  add(digest: ObjectDigest, sign: 1 | -1 = 1): void {
+    const words = Buffer.from(digest, 'latin1');
+    this.#sum.forEach((sum, lane) => {
+      this.#sum[lane] = sum + sign * words.readUInt32LE(lane * 4);
     });
   }
 
@@ -95,12 +83,95 @@ export class StateHash {
   }
 }
 
-function wordOf(digest: ObjectDigest, lane: number): number {
-  const at = lane * 4;
-  return (
-    digest.charCodeAt(at) |
-    (digest.charCodeAt(at + 1) << 8) |
-    (digest.charCodeAt(at + 2) << 16) |
-    (digest.charCodeAt(at + 3) << 24)
-  );
+/** Counts and hashes the records of a whole state, and keeps no object. */
+export class BaseTally {
+  readonly #hash = new StateHash();
+  readonly #ledger = emptyLedger();
+  objects = 0;
+
+  takeObject(key: Uint8Array, object: KeyValue): void {
+    this.#hash.add(objectDigest(key, object));
+    this.objects += 1;
+  }
+
+  /** False: a state can't have this record. */
+  take(record: SnapshotRecord): boolean {
+    const found = objectIn(record);
+    if (found !== undefined) this.takeObject(...found);
+    else if (isOfLedger(record.key)) rememberRecord(this.#ledger, record.key, record.value);
+    else return false;
+    return true;
+  }
+
+  get sessions(): number {
+    return this.#ledger.sessions.size;
+  }
+
+  hashAt(watermark: EntryId): string {
+    return this.#hash.with({ ...this.#ledger, watermark });
+  }
+}
+
+/** Users, tokens, leases and sessions have consecutive prefixes. */
+function isOfLedger([prefix = 0]: Uint8Array): boolean {
+  return prefix >= (usersKey[0] as number) && prefix <= (sessionPrefix[0] as number);
+}
+
+export interface StoredHash {
+  readonly hash: string;
+  /** The stored watermark: the hash is that of the state at this entry. */
+  readonly watermark: EntryId;
+}
+
+/** Hashes a node's store. There is one scan at a time: callers that come meanwhile share its result. */
+export class StoreHasher {
+  readonly #log: EventLog;
+  readonly #versions: VersionStore;
+  readonly #stored: () => Promise<void>;
+  #running: Promise<StoredHash> | undefined;
+
+  /** @param stored resolves when everything that is committed by now is in the store */
+  constructor(log: EventLog, versions: VersionStore, stored: () => Promise<void>) {
+    this.#log = log;
+    this.#versions = versions;
+    this.#stored = stored;
+  }
+
+  hash(): Promise<StoredHash> {
+    this.#running ??= this.#run().finally(() => {
+      this.#running = undefined;
+    });
+    return this.#running;
+  }
+
+  async #run(): Promise<StoredHash> {
+    for (;;) {
+      await this.#stored();
+      try {
+        return await hashStored(this.#log, this.#versions);
+      } catch (error) {
+        if (!(error instanceof BlocksDropped)) throw error;
+      }
+    }
+  }
+}
+
+/** Throws BlocksDropped if a compaction overtakes the scan. */
+export async function hashStored(log: EventLog, versions: VersionStore): Promise<StoredHash> {
+  const tally = new BaseTally();
+  let [watermark, revision] = [origin, 0];
+  for await (const [key, value] of log.scan(metaPrefix, sessionPrefix)) {
+    if (equalBytes(key, watermarkKey)) {
+      const stored = StoredWatermark.decode(value);
+      watermark = { generation: stored.generation, index: stored.index };
+      // 0.1.0 names no revision: there it was the index.
+      revision = stored.revision || stored.index;
+    } else if (isOfLedger(key)) tally.take({ key, value });
+  }
+  const state = new StoredState(versions, revision);
+  const check = (): void => refuseDropped(log, watermark);
+  for await (const page of pagesOfState(state, { isFromDisk: true }, check)) {
+    for (const [key, object] of page) tally.takeObject(key, object);
+  }
+  return { hash: tally.hashAt(watermark), watermark };
 }

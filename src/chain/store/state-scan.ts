@@ -1,21 +1,36 @@
+import { noUsers } from '../../auth/users.js';
+import { fromMapKey, toMapKey } from '../../base/bytes.js';
 import type { Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import type { OfKind, Subscribers } from '../../flow/subscribers.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
-import { type EventLog, isDamage } from '../../log/event-log.js';
-import { objectPrefix } from '../../log/keys.js';
-import type { AskedRange, ComparePace, RangeHash } from '../protocol/comparison.js';
+import { type EventLog, isDamage, type LogBlock, sameEntry } from '../../log/event-log.js';
+import {
+  endOfPrefix,
+  leaseKey,
+  objectKey,
+  objectPrefix,
+  ownerOf,
+  sessionKey,
+  sessionPrefix,
+  tokenRecordKey,
+  usersKey,
+} from '../../log/keys.js';
+import { revisionBefore } from '../ledger/fold.js';
+import type { AskedRange, ComparePace, RangeHash, StateRange } from '../protocol/comparison.js';
 import type { ChainEffect, ChainInput } from '../protocol/inputs.js';
-import { StateChunk, stateEnd } from './state-chunk.js';
+import { readWatermark, rememberRecord } from './node-store.js';
+import { Replay } from './replay.js';
 import type { StoredState } from './stored-state.js';
 
-type ScanEffect = OfKind<ChainEffect, 'readRange' | 'hashRange' | 'rollRange'>;
+/** The end of the keys that hold a node's state: objects, then users, leases and sessions. */
+export const stateEnd = endOfPrefix(sessionPrefix);
 
 /** Parts of the state that are read for neighbours at a time; further requests are not answered. */
 const hashedMax = 2;
 
 /** What is committed at a node. */
-export interface Committed {
+interface Committed {
   /** The newest entry that is known to be committed, stored or not. */
   watermark(): EntryId;
   /** The keys at that entry. */
@@ -34,7 +49,7 @@ export class StateScan {
   /** The own part of the present round. */
   #own: { readonly nonce: number; readonly chunk: StateChunk } | undefined;
   #hashing = 0;
-  readonly effects: Subscribers<ScanEffect> = {
+  readonly effects: Subscribers<OfKind<ChainEffect, 'readRange' | 'hashRange' | 'rollRange'>> = {
     readRange: ({ nonce, from }) => void this.#read(nonce, from),
     hashRange: ({ asked }) => void this.#hash(asked),
     rollRange: ({ nonce, theirs }) => void this.#roll(nonce, theirs),
@@ -58,12 +73,7 @@ export class StateScan {
     this.#own = undefined;
     const chunk = await this.#unlessDamaged(() => this.#chunk(from, stateEnd));
     if (chunk !== undefined) this.#own = { nonce, chunk };
-    this.#give({
-      type: 'RangeRead',
-      nonce,
-      range: chunk?.range,
-      now: this.#clock.monotonic(),
-    });
+    this.#give({ type: 'RangeRead', nonce, range: chunk?.range, now: this.#clock.monotonic() });
   }
 
   async #hash(asked: AskedRange): Promise<void> {
@@ -74,7 +84,7 @@ export class StateScan {
     const hash = await this.#unlessDamaged(async () => {
       const chunk = await this.#chunk(from, to);
       const { through } = chunk.range;
-      return chunk.hashAt(this.#log, through.index > atLeast.index ? through : atLeast);
+      return hashChunk(this.#log, chunk, through.index > atLeast.index ? through : atLeast);
     });
     this.#hashing -= 1;
     this.#give({ type: 'RangeHashed', asked, hash, now: this.#clock.monotonic() });
@@ -84,7 +94,7 @@ export class StateScan {
     const own = this.#own;
     const hash =
       own?.nonce === nonce
-        ? await this.#unlessDamaged(() => own.chunk.hashAt(this.#log, theirs.at, theirs.to))
+        ? await this.#unlessDamaged(() => hashChunk(this.#log, own.chunk, theirs.at, theirs.to))
         : undefined;
     this.#give({ type: 'RangeRolled', nonce, theirs, own: hash, now: this.#clock.monotonic() });
   }
@@ -92,7 +102,7 @@ export class StateScan {
   async #chunk(from: Uint8Array, to: Uint8Array): Promise<StateChunk> {
     // Commits that are not in the store would have to be folded from the log, all in one turn.
     await this.#committed.stored();
-    return StateChunk.read(this.#log, from, to, this.#pace, this.#committed);
+    return readChunk(this.#log, { from, to }, this.#pace, this.#committed);
   }
 
   /** Undefined after an error. Reports a damaged record; a log that doesn't reach back is no damage. */
@@ -107,4 +117,107 @@ export class StateScan {
       return undefined;
     }
   }
+}
+
+/**
+ * A part of the state, read while commits went on. It has every write through the watermark of its ledger, no write after
+ * `range.through`, and any of the writes in between. An entry names the resulting value, so these writes can be applied again: the log
+ * brings the part to the state after any entry from `range.through` on.
+ */
+export interface StateChunk {
+  readonly range: StateRange;
+  readonly part: Replay;
+}
+
+/**
+ * Throws CORRUPT if a record is damaged.
+ * @param limits how much is read, about, if the part doesn't end at `to` before; a part never ends within a lease or a session
+ */
+export async function readChunk(
+  log: EventLog,
+  { from, to }: Pick<StateRange, 'from' | 'to'>,
+  limits: Pick<ComparePace, 'records' | 'bytes'>,
+  committed: Omit<Committed, 'stored'>,
+): Promise<StateChunk> {
+  const part = new Replay();
+  const { generation, index } = await readWatermark(log);
+  part.ledger.watermark = { generation, index };
+  let [records, bytes] = [0, 0];
+  let end: Uint8Array | undefined;
+  if (from[0] === objectPrefix[0]) {
+    const last = to[0] === objectPrefix[0] ? to.subarray(1) : undefined;
+    const options = { limit: limits.records, bytesMax: limits.bytes };
+    const page = await committed.state().page({ from: from.subarray(1), to: last }, options, true);
+    for (const [key, object] of page.found) {
+      part.write(key, object);
+      bytes += key.length + object.value.length;
+    }
+    records = page.keys;
+    end = page.next && objectKey(page.next);
+  }
+  let owner = '';
+  const first = Buffer.compare(from, usersKey) > 0 ? from : usersKey;
+  for await (const [key, value] of end === undefined ? log.scan(first, sessionPrefix) : []) {
+    if (Buffer.compare(key, to) >= 0) break;
+    const of = toMapKey(ownerOf(key));
+    if (of !== owner && (records >= limits.records || bytes >= limits.bytes)) {
+      end = fromMapKey(of);
+      break;
+    }
+    rememberRecord(part.ledger, key, value);
+    owner = of;
+    records += 1;
+    bytes += key.length + value.length;
+  }
+  const isLast = end === undefined && Buffer.compare(to, stateEnd) === 0;
+  return { part, range: { from, to: end ?? to, isLast, through: committed.watermark() } };
+}
+
+/**
+ * The hash of a part, or of its beginning up to `to`, as of the entry `at`: a committed block's end, at or after `range.through`.
+ * Undefined if the log lacks blocks for it. Throws CORRUPT if the log is damaged.
+ */
+export async function hashChunk(
+  log: EventLog,
+  { part, range }: StateChunk,
+  at: EntryId,
+  to: Uint8Array = range.to,
+): Promise<RangeHash | undefined> {
+  const blocks = await blocksThrough(log, part.ledger.watermark, at);
+  if (blocks === undefined) return undefined;
+  const covers = (key: Uint8Array): boolean =>
+    Buffer.compare(key, range.from) >= 0 && Buffer.compare(key, to) < 0;
+  const replay = part.copy({ covers: (name) => covers(objectKey(fromMapKey(name))) });
+  const { ledger } = replay;
+  ledger.last = ledger.watermark;
+  const entries = blocks.flatMap((block) => block.entries);
+  if (entries[0] !== undefined) ledger.revision = revisionBefore(entries[0]);
+  // The part may have outcomes that these entries record.
+  for (const { request } of entries) {
+    if (request) ledger.sessions.get(toMapKey(request.clientId))?.outcomes.delete(request.seq);
+  }
+  for (const block of blocks) replay.stage(block);
+  if (blocks.length > 0) replay.commit(at);
+  const keepCovered = (map: Map<string, unknown>, keyOf: (id: string) => Uint8Array): void => {
+    for (const id of map.keys()) if (!covers(keyOf(id))) map.delete(id);
+  };
+  keepCovered(ledger.sessions, (client) => sessionKey(fromMapKey(client)));
+  keepCovered(ledger.leases.granted, leaseKey);
+  keepCovered(ledger.tokens, tokenRecordKey);
+  if (!covers(usersKey)) ledger.committedUsers = noUsers;
+  return { at, to, hash: replay.hash };
+}
+
+/** The durable blocks after one entry through another; undefined if some of them are missing. */
+async function blocksThrough(
+  log: EventLog,
+  after: EntryId,
+  through: EntryId,
+): Promise<readonly LogBlock[] | undefined> {
+  const blocks: LogBlock[] = [];
+  for await (const block of after.index < through.index ? log.read(after) : []) {
+    blocks.push(block);
+    if (block.end.index >= through.index) break;
+  }
+  return sameEntry(blocks.at(-1)?.end ?? after, through) ? blocks : undefined;
 }

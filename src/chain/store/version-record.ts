@@ -2,33 +2,28 @@ import { noBytes } from '../../base/bytes.js';
 import { encoded } from '../../base/message-writer.js';
 import { type NameRange, namesOf } from '../../data/key-range.js';
 import type { KeyValue } from '../../data/key-value.js';
-import { changesKey, deletedRangesOf, writesOf } from '../../data/records.js';
-import {
-  ChainRecord,
-  type SnapshotRecord,
-  StoredObject,
-  type Version,
-} from '../../gen/keychaindb/v1/log.js';
+import { deletedRangesOf } from '../../data/records.js';
+import { type SnapshotRecord, StoredObject, type Version } from '../../gen/keychaindb/v1/log.js';
 import { KeyValue as WireKeyValue } from '../../gen/mvccpb/kv.js';
-import type { WriteOp } from '../../log/engine.js';
-import type { LogBlock, VersionRecord } from '../../log/event-log.js';
+import type { LogBlock } from '../../log/block.js';
+import { put, type WriteOp } from '../../log/engine.js';
 import { objectKey, objectPrefix, rangeDeletionKey, versionKey } from '../../log/keys.js';
-import { revisionOf } from '../ledger/fold.js';
+import type { VersionRecord } from '../../log/stored-block.js';
+import { decodeEntry } from '../ledger/fold.js';
+import type { StagedEntry, StagedVersion } from '../ledger/ledger.js';
 
 /*
  * The record of a version holds the bytes of etcd's `mvccpb.KeyValue`, so a list is answered by copying records. The record of a
  * deletion has only the key and the revision, as in etcd's events. The deletion of a range has its first key, and its end as the value.
  */
 
-/** A put, or a deletion, which has no value. */
-interface Written {
-  readonly value?: Uint8Array | undefined;
-  readonly createRevision?: number | undefined;
-  readonly version?: number | undefined;
-  readonly lease?: string | undefined;
-}
+export type Written = Omit<StagedVersion, 'replaced'>;
 
-export function encodeVersion(key: Uint8Array, modRevision: number, written: Written): Buffer {
+export function encodeVersion(
+  key: Uint8Array,
+  modRevision: number,
+  written: Partial<Pick<Written, 'value' | 'createRevision' | 'version' | 'lease'>>,
+): Buffer {
   const { value = noBytes, createRevision = 0, version = 0, lease } = written;
   const signed = lease === undefined ? '0' : String(BigInt.asIntN(64, BigInt(lease)));
   return encoded(WireKeyValue, { key, createRevision, modRevision, version, value, lease: signed });
@@ -52,43 +47,40 @@ export function valueEndOf(recordBytes: number, lease: string | undefined): numb
   return recordBytes - 1 - Math.ceil(BigInt(lease).toString(2).length / 7);
 }
 
-export function versionRecordOf(
-  { revision, index }: { readonly revision: number; readonly index: number },
-  write: Written & { readonly key: Uint8Array },
-): VersionRecord {
-  const { key, value, lease } = write;
-  const bytes = encodeVersion(key, revision, write);
-  const valueBytes = value?.length ?? 0;
-  const valueStart = valueEndOf(bytes.length, lease) - valueBytes;
-  return { key: versionKey(index, key, value === undefined), bytes, valueStart, valueBytes };
-}
-
-/** The records of all versions that a block writes, in its order. */
-export function versionRecordsOf({ entries }: LogBlock): readonly VersionRecord[] {
+/** The records of all versions that a block writes, in its order. A node passes the entries that it has staged. */
+export function versionRecordsOf(
+  block: LogBlock,
+  entries: readonly StagedEntry[] = block.entries.map(decodeEntry),
+): readonly VersionRecord[] {
   const records: VersionRecord[] = [];
-  for (const entry of entries) {
-    const { record } = ChainRecord.decode(entry.payload);
-    if (record === undefined) continue;
-    const at = { revision: revisionOf(entry), index: entry.index };
-    for (const write of writesOf(record)) {
-      if (changesKey(write)) records.push(versionRecordOf(at, write));
+  for (const { envelope, revision, record, writes } of entries) {
+    for (const write of writes) {
+      if (!write.isChange) continue;
+      const bytes = encodeVersion(write.key, revision, write);
+      write.encoded = bytes;
+      const valueBytes = write.value?.length ?? 0;
+      const valueStart = valueEndOf(bytes.length, write.lease) - valueBytes;
+      const key = versionKey(write.index, write.key, write.value === undefined);
+      records.push({ key, bytes, valueStart, valueBytes });
     }
     for (const { from, to } of deletedRangesOf(record)) {
-      const bytes = encodeVersion(from, at.revision, { value: to });
-      records.push({ key: rangeDeletionKey(at.index, from), bytes, valueStart: 0, valueBytes: 0 });
+      const bytes = encodeVersion(from, revision, { value: to });
+      const key = rangeDeletionKey(envelope.index, from);
+      records.push({ key, bytes, valueStart: 0, valueBytes: 0 });
     }
   }
   return records;
 }
 
-export function putVersion({ key, bytes }: VersionRecord): WriteOp {
-  return { type: 'put', key, value: bytes };
+/** Stores the versions of a block that is in the log already. */
+export function putVersions(block: LogBlock): readonly WriteOp[] {
+  return versionRecordsOf(block).map(({ key, bytes }) => put(key, bytes));
 }
 
 /** Stores an object that came without its entry: from a snapshot, a backup or an older store. */
 export function putObject(key: Uint8Array, object: KeyValue): WriteOp {
-  const { modRevision: revision, index = revision } = object;
-  return putVersion(versionRecordOf({ revision, index }, { ...object, key }));
+  const { modRevision, index = modRevision } = object;
+  return put(versionKey(index, key, false), encodeVersion(key, modRevision, object));
 }
 
 /** An object as snapshots carry it, and as the old layout stores it. */
@@ -101,17 +93,8 @@ export function objectRecordOf(key: Uint8Array, object: KeyValue): SnapshotRecor
 /** Undefined: the record is no object. */
 export function objectIn(record: SnapshotRecord): readonly [Uint8Array, KeyValue] | undefined {
   if (record.key[0] !== objectPrefix[0]) return undefined;
-  const { value, createRevision, modRevision, version, index, lease } = StoredObject.decode(
-    record.value,
-  );
+  const { replaced: _, ...object } = StoredObject.decode(record.value);
   // 0.1.0 names no entry: there the revision was the index.
-  const object = {
-    value,
-    createRevision,
-    modRevision,
-    version,
-    index: index || modRevision,
-    lease,
-  };
+  object.index ||= object.modRevision;
   return [record.key.subarray(objectPrefix.length), object];
 }

@@ -1,9 +1,10 @@
 import { fromMapKey, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
+import type { NameRange } from '../../data/key-range.js';
 import type { KeyValue } from '../../data/key-value.js';
 import type { Version } from '../../gen/keychaindb/v1/log.js';
-import type { WriteOp } from '../../log/engine.js';
-import { type EventLog, isDamage } from '../../log/event-log.js';
+import { del, put, type WriteOp } from '../../log/engine.js';
+import type { EventLog } from '../../log/event-log.js';
 import {
   metaKey,
   parseVersionKey,
@@ -12,23 +13,25 @@ import {
   versionsBetween,
 } from '../../log/keys.js';
 import { nameOf, unseal } from '../../log/record.js';
-import type { StagedDeletion, StagedVersion } from '../ledger/ledger.js';
-import { KeyIndex, noRecord, type Row } from './key-index.js';
+import { tombstone } from '../ledger/fold.js';
+import type { StagedVersion } from '../ledger/ledger.js';
+import { KeyIndex, type Row } from './key-index.js';
 import { ValueCache } from './value-cache.js';
-import { decodeRangeDeletion, decodeVersion, encodeVersion, valueEndOf } from './version-record.js';
+import {
+  decodeRangeDeletion,
+  decodeVersion,
+  encodeVersion,
+  valueEndOf,
+  type Written,
+} from './version-record.js';
 
 /** Figures of the newest state, stored with the watermark. An iterator skips damaged parts of a table without an error. */
 const tallyKey = metaKey('version-tally');
 
-/** Records that one batch deletes, or leaves that one step of a sweep visits. */
-const sweepStepMax = 1_024;
-const stepsOfLeaf = 16;
+/** Versions of a busy key that are passed on the way to an old one. Beyond them the disk is faster. */
+const walkMax = 1_024;
 
-export type VersionLog = Pick<EventLog, 'get' | 'sealedPages' | 'record' | 'settled'>;
-
-type RangeDeletion = Pick<StagedDeletion, 'from' | 'to' | 'revision' | 'index'>;
-
-export interface VersionStoreOptions {
+interface VersionStoreOptions {
   /** Limit of the value cache; 0: no value is kept in memory. */
   readonly cacheBytes: number;
   readonly leafKeys?: number | undefined;
@@ -62,14 +65,14 @@ export class VersionStore {
   readonly holds = new Holds();
   hits = 0;
   misses = 0;
-  readonly #log: VersionLog;
+  readonly #log: EventLog;
   readonly #options: VersionStoreOptions;
   #cache: ValueCache;
   /** The deletions of ranges that have a record, oldest first. */
-  #rangeDeletions: RangeDeletion[] = [];
+  #rangeDeletions: (NameRange & Version)[] = [];
   readonly #loads = new Set<Promise<unknown>>();
 
-  constructor(log: VersionLog, options: VersionStoreOptions) {
+  constructor(log: EventLog, options: VersionStoreOptions) {
     this.#log = log;
     this.#options = options;
     this.index = new KeyIndex(options.leafKeys);
@@ -95,26 +98,34 @@ export class VersionStore {
   async open(watermark: number): Promise<string | undefined> {
     this.clear();
     const { index } = this;
-    const cache = this.#cache;
     let damage: string | undefined;
     let revision = 0;
     for await (const page of this.#log.sealedPages(versionsBetween(0, watermark))) {
+      if (index !== this.index) throw replaced();
       for (const [key, sealed] of page) {
         const { entry, name, isDeletion, isRange } = parseVersionKey(key);
-        if (isRange) {
-          if (index === this.index)
-            this.deleteRange(decodeRangeDeletion(unseal(key, sealed), entry));
+        let record: Uint8Array;
+        try {
+          record = unseal(key, sealed);
+        } catch (error) {
+          if (isRange) throw error;
+          damage ??= KeychainError.from(error).message;
+          index.add(name, { ...tombstone, revision, index: entry, version: isDeletion ? 0 : 1 }, 0);
           continue;
         }
-        const record = unsealOrDamage(key, sealed);
-        if (typeof record === 'string') {
-          damage ??= record;
-          index.add(name, { ...noRecord, revision, entry, version: isDeletion ? 0 : 1 });
-          continue;
+        if (isRange) this.deleteRange(decodeRangeDeletion(record, entry));
+        else {
+          const { value, createRevision, modRevision, version, lease } = decodeVersion(
+            record,
+            entry,
+          );
+          revision = modRevision;
+          this.#add(
+            name,
+            { revision, index: entry, value, createRevision, version, lease },
+            record,
+          );
         }
-        const found = decodeVersion(record, entry);
-        revision = found.modRevision;
-        add(index, cache, name, { ...found, revision, index: entry }, record);
       }
     }
     const stored = await this.#log.get(tallyKey);
@@ -128,18 +139,23 @@ export class VersionStore {
 
   /** The record that lets the next start check its index; it belongs into the batch of the watermark. */
   recordTally(watermark: number): WriteOp {
-    return { type: 'put', key: tallyKey, value: fromMapKey(tallyOf(this.index, watermark)) };
+    return put(tallyKey, fromMapKey(tallyOf(this.index, watermark)));
   }
 
   /** Takes a committed write. Its record went to the log with its block. */
   commit(key: Uint8Array, version: StagedVersion, name = toMapKey(key)): void {
     const { index } = this;
     if (version.value === undefined && !index.rows.exists(index.newest(name))) return;
-    add(index, this.#cache, name, version, encodeVersion(key, version.revision, version));
+    this.#add(name, version, version.encoded ?? encodeVersion(key, version.revision, version));
   }
 
-  deleteRange(deletion: RangeDeletion): void {
-    this.index.deleteRange(deletion, deletion.revision, deletion.index);
+  #add(name: string, written: Written, record: Uint8Array): void {
+    const row = this.index.add(name, written, record.length);
+    if (written.version > 0) this.#cache.put(row, record);
+  }
+
+  deleteRange(deletion: NameRange & Version): void {
+    this.index.deleteRange(deletion);
     this.#rangeDeletions.push(deletion);
   }
 
@@ -212,35 +228,25 @@ export class VersionStore {
    */
   async *sweep(entry: number): AsyncGenerator<number, void> {
     const { index } = this;
-    const pruning = index.prune(entry);
-    for (let isDone = false; !isDone; ) {
-      const { bytes } = index;
-      const ops: WriteOp[] = [];
-      for (let steps = 0; steps < sweepStepMax && !isDone; ) {
-        const { done, value } = pruning.next();
-        isDone = done === true;
-        steps += value === undefined ? stepsOfLeaf : 1;
-        if (value === undefined) continue;
-        const key = versionKey(value.entry, fromMapKey(value.name), value.isDeletion);
-        ops.push({ type: 'del', key });
-      }
-      while (
-        isDone &&
-        (this.#rangeDeletions[0]?.index ?? Infinity) <= entry &&
-        index === this.index
-      ) {
-        const { from, index: at } = this.#rangeDeletions.shift() as RangeDeletion;
-        ops.push({ type: 'del', key: rangeDeletionKey(at, fromMapKey(from)) });
-      }
-      const freed = bytes - index.bytes;
+    for (const pruned of index.prune(entry)) {
+      const keys = pruned.map((it) => versionKey(it.entry, fromMapKey(it.name), it.isDeletion));
       await Promise.allSettled([...this.#loads]);
       if (index !== this.index) return;
-      if (ops.length > 0) {
-        this.#log.record(ops, { sync: false });
-        await this.#log.settled();
-      }
-      yield freed;
+      await this.#delete(keys);
+      yield pruned.reduce((sum, { bytes }) => sum + bytes, 0);
     }
+    if (index !== this.index) return;
+    const ranges = this.#rangeDeletions.filter((range) => range.index <= entry);
+    this.#rangeDeletions.splice(0, ranges.length);
+    await this.#delete(
+      ranges.map((range) => rangeDeletionKey(range.index, fromMapKey(range.from))),
+    );
+  }
+
+  async #delete(keys: readonly Uint8Array[]): Promise<void> {
+    if (keys.length === 0) return;
+    this.#log.record(keys.map(del), { sync: false });
+    await this.#log.settled();
   }
 
   /** The version that a later write has replaced; undefined: it was swept. Throws CORRUPT. */
@@ -258,39 +264,6 @@ export class VersionStore {
       row = rows.previous(row);
     }
     return rows.entry(row) === replaced.index ? this.object(name, row, true) : undefined;
-  }
-}
-
-/** Versions of a busy key that are passed on the way to an old one. Beyond them the disk is faster. */
-const walkMax = 1_024;
-
-function add(
-  index: KeyIndex,
-  cache: ValueCache,
-  name: string,
-  written: Omit<StagedVersion, 'replaced'>,
-  record: Uint8Array,
-): void {
-  const { revision, index: entry, createRevision, version, lease, value } = written;
-  const [bytes, valueBytes] = [record.length, value?.length ?? 0];
-  const row = index.add(name, {
-    revision,
-    entry,
-    createRevision,
-    version,
-    lease,
-    bytes,
-    valueBytes,
-  });
-  if (version > 0) cache.put(row, record);
-}
-
-function unsealOrDamage(key: Uint8Array, sealed: Uint8Array): Uint8Array | string {
-  try {
-    return unseal(key, sealed);
-  } catch (error) {
-    if (!isDamage(error)) throw error;
-    return KeychainError.from(error).message;
   }
 }
 

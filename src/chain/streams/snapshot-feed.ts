@@ -13,7 +13,7 @@ import {
   revisionOfBase,
   type WholeBase,
 } from '../store/base.js';
-import { BaseTally } from '../store/base-tally.js';
+import { BaseTally } from '../store/state-hash.js';
 import { pagesOfState, StoredState } from '../store/stored-state.js';
 import { objectRecordOf } from '../store/version-record.js';
 import type { VersionStore } from '../store/version-store.js';

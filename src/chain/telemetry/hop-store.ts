@@ -2,7 +2,7 @@ import type { Cancel, Clock } from '../../base/clock.js';
 import { HopRecord } from '../../gen/keychaindb/v1/log.js';
 import type { WriteOp } from '../../log/engine.js';
 import type { EventLog } from '../../log/event-log.js';
-import { hopIndexOf, hopKey, hopPrefix } from '../../log/keys.js';
+import { hopKey, hopPrefix, numberOf } from '../../log/keys.js';
 
 /** Hop records that a node keeps on its disk. */
 const hopRecordsMax = 16_384;
@@ -56,7 +56,7 @@ export class HopStore {
 
   async #look(): Promise<void> {
     const stored: number[] = [];
-    for await (const [key] of this.#log.scan(hopPrefix)) stored.push(hopIndexOf(key));
+    for await (const [key] of this.#log.scan(hopPrefix)) stored.push(numberOf(key));
     this.#stored = [...stored, ...(this.#stored ?? [])];
   }
 }

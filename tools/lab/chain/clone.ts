@@ -1,5 +1,4 @@
-import { copyOfLeases } from '../../../src/chain/ledger/leases.js';
-import type { Lease, Ledger, Session } from '../../../src/chain/ledger/ledger.js';
+import type { Lease, Leases, Ledger, Session } from '../../../src/chain/ledger/ledger.js';
 import type { LeaseTime, NodeState } from '../../../src/chain/protocol/state.js';
 
 /*
@@ -79,5 +78,19 @@ export function cloneNode(state: NodeState): NodeState {
       marks: [...state.silence.marks],
       found: [...state.silence.found],
     },
+  };
+}
+
+function copyOfLeases({ granted, attached, staged, attaching, bytes }: Leases): Leases {
+  const lists = <Item>(all: ReadonlyMap<string, readonly Item[]>): Map<string, Item[]> =>
+    new Map([...all].map(([id, list]) => [id, [...list]]));
+  return {
+    granted: new Map(
+      [...granted].map(([id, lease]) => [id, { ...lease, keys: new Set(lease.keys) }]),
+    ),
+    attached: new Map(attached),
+    staged: lists(staged),
+    attaching: lists(attaching),
+    bytes: new Map(bytes),
   };
 }

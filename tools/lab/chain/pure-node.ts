@@ -11,7 +11,7 @@ import type { NodeIdentity, NodeState } from '../../../src/chain/protocol/state.
 import { upMessage } from '../../../src/chain/protocol/upstream.js';
 import { isSpareIn, type Name, sameName } from '../../../src/chain/protocol/views.js';
 import { revisionOfBase } from '../../../src/chain/store/base.js';
-import { stateEnd } from '../../../src/chain/store/state-chunk.js';
+import { stateEnd } from '../../../src/chain/store/state-scan.js';
 import type { FollowDown } from '../../../src/gen/keychaindb/v1/chain.js';
 import type { EntryId, SnapshotChunk } from '../../../src/gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../../src/log/event-log.js';

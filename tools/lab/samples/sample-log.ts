@@ -1,6 +1,6 @@
 import { toMapKey } from '../../../src/base/bytes.js';
 import { commitThrough, emptyLedger, stageBlock } from '../../../src/chain/ledger/fold.js';
-import { CommitChanges } from '../../../src/chain/store/commit-changes.js';
+import { CommitChanges } from '../../../src/chain/store/node-log.js';
 import { recordSeen } from '../../../src/chain/store/node-store.js';
 import { versionRecordsOf } from '../../../src/chain/store/version-record.js';
 import { VersionStore } from '../../../src/chain/store/version-store.js';

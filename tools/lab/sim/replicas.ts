@@ -1,10 +1,9 @@
 import { servingOf, sparesOf } from '../../../src/chain/protocol/views.js';
-import { replay } from '../../../src/chain/store/replay.js';
 import { decodeRegistry } from '../../../src/coordinator/registry/snapshot.js';
 import { replayEntries } from '../../../src/coordinator/replay.js';
 import { readIdentity } from '../../../src/log/data-folder.js';
 import type { EventLog } from '../../../src/log/event-log.js';
-import { HighWater } from '../../../src/log/high-water.js';
+import { decodeHighWater } from '../../../src/log/high-water.js';
 import { openLog } from '../../../src/log/open-log.js';
 import { readDurable } from '../../../src/raft/durable-record.js';
 import { snapshotId } from '../../../src/raft/state.js';
@@ -12,6 +11,7 @@ import { LogFolder } from '../../log/folder.js';
 import { verifyFolder } from '../../log/verify.js';
 import { check } from '../base/check.js';
 import { KeptOutput } from '../base/kept-output.js';
+import { replay } from '../chain/replay.js';
 import type { SimCluster } from './cluster.js';
 import type { Place } from './place.js';
 
@@ -52,7 +52,7 @@ async function verifyDisks(cluster: SimCluster): Promise<void> {
   for (const { id, disk } of [...left, ...cluster.remains]) {
     // The process ended before it had written its identity.
     if ((await readIdentity(disk)) === undefined) continue;
-    const folder = await LogFolder.over(id, disk, await HighWater.read(disk));
+    const folder = await LogFolder.over(id, disk, decodeHighWater(await disk.readHighWater()));
     const kept = new KeptOutput();
     const flags = { output: 'table', skipDamaged: true } as const;
     const code = await kept.run((io) => verifyFolder(folder, flags, io));

@@ -76,14 +76,14 @@ export const redundant: readonly (Mutant & { readonly why: string })[] = [
     rule: 'R18',
     edits: [
       {
-        file: 'chain/store/state-chunk.ts',
-        find: 'const stored = await log.get(watermarkKey);',
-        put: 'const early = committed.watermark(); const stored = await log.get(watermarkKey);',
+        file: 'chain/store/state-scan.ts',
+        find: 'const part = new Replay();',
+        put: 'const early = committed.watermark(); const part = new Replay();',
       },
       {
-        file: 'chain/store/state-chunk.ts',
-        find: 'through: committed.watermark(),',
-        put: 'through: early,',
+        file: 'chain/store/state-scan.ts',
+        find: 'through: committed.watermark()',
+        put: 'through: early',
       },
     ],
     why: 'what is committed is stored just before a part is read (decision 15), and hardly ever anything more in the moment between: the store holds nothing newer than the watermark was',

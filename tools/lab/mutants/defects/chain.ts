@@ -5,15 +5,15 @@ const comparison: readonly Mutant[] = [
     'states are compared at two entries',
     'R18',
     'chain/store/state-scan.ts',
-    'own.chunk.hashAt(this.#log, theirs.at, theirs.to)',
-    'own.chunk.hashAt(this.#log, own.chunk.range.through, theirs.to)',
+    'hashChunk(this.#log, own.chunk, theirs.at, theirs.to)',
+    'hashChunk(this.#log, own.chunk, own.chunk.range.through, theirs.to)',
   ),
   one(
     'what was read is not brought to the entry that is agreed on',
     'R18',
-    'chain/store/state-chunk.ts',
-    'if (blocks.length > 0) commitThrough(ledger, at, store);',
-    'if (blocks.length > 0) void [commitThrough, at, store];',
+    'chain/store/state-scan.ts',
+    'if (blocks.length > 0) replay.commit(at);',
+    'ledger.watermark = at;',
   ),
   one(
     'a difference is not seen',
@@ -196,8 +196,8 @@ export const chain: readonly Mutant[] = [
     'a snapshot is put over what was there',
     'R17, mutant 19',
     'chain/store/install.ts',
-    'this.#then(dial, () => this.#empty(dial));',
-    'void this.#empty;',
+    'for (const range of stateRanges) {',
+    'for (const range of stateRanges.slice(0, 0)) {',
   ),
   one(
     'a snapshot leaves out what requests have come to',
@@ -210,8 +210,8 @@ export const chain: readonly Mutant[] = [
     'a store does not say that it holds a part of a snapshot',
     'R10, R17, mutant 19',
     'chain/store/install.ts',
-    "{ type: 'put', key: incompleteKey, value: EntryId.encode(entryOf(base)).finish() },",
-    '',
+    'put(incompleteKey, EntryId.encode(entryOf(base)).finish())',
+    'del(incompleteKey)',
   ),
   {
     name: 'a store that holds a part of a snapshot goes on after a restart',
@@ -219,8 +219,8 @@ export const chain: readonly Mutant[] = [
     edits: [
       {
         file: 'chain/store/open-store.ts',
-        find: 'return stored !== undefined;',
-        put: 'return stored !== undefined && false;',
+        find: 'if ((await engine.get(incompleteKey).catch(leaveDamage)) !== undefined) {',
+        put: 'if ((await engine.get(incompleteKey).catch(leaveDamage)) === noBytes) {',
       },
       // `remember` looks for the part once more.
       {
@@ -444,8 +444,8 @@ export const chain: readonly Mutant[] = [
     'a deletion leaves no version record',
     'R20',
     'chain/store/version-record.ts',
-    'if (changesKey(write))',
-    'if (changesKey(write) && write.value !== undefined)',
+    'if (!write.isChange) continue;',
+    'if (write.value === undefined) continue;',
   ),
   one(
     'a sweep deletes versions that history needs',
@@ -626,7 +626,7 @@ export const chain: readonly Mutant[] = [
   one(
     'a view that was seen is not on the disk',
     'R1',
-    'chain/store/seen-views.ts',
+    'chain/store/node-log.ts',
     'this.#log.record([...recordSeen(view), ...served], { sync: true });',
     'void [recordSeen, served];',
   ),

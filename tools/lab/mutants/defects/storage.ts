@@ -4,16 +4,16 @@ export const log: readonly Mutant[] = [
   one(
     'sync is switched off',
     'log',
-    'log/durable-log.ts',
-    'await this.#engine.write(ops, { sync: batch.sync });',
-    'await this.#engine.write(ops, { sync: false });',
+    'log/event-log.ts',
+    'return this.#engine.write(ops, { sync });',
+    'return this.#engine.write(ops, { sync: sync && false });',
   ),
   one(
     'a hole in the log is not noticed at open',
     'log',
     'log/open-log.ts',
-    'if (sameEntry(previous, last) && end.index === blockIndexOf(key)) return undefined;',
-    'if (end.index === blockIndexOf(key)) return undefined;',
+    'if (sameEntry(previous, last) && end.index === numberOf(key)) return undefined;',
+    'if (end.index === numberOf(key)) return undefined;',
   ),
   one(
     'a checksum is not looked at',
@@ -25,9 +25,9 @@ export const log: readonly Mutant[] = [
   one(
     'a cut leaves its blocks on the disk',
     'R6',
-    'log/durable-log.ts',
-    "for await (const [key] of this.#engine.scan(range)) dels.push({ type: 'del', key });",
-    "for await (const [key] of this.#engine.scan({ ...range, limit: 0 })) dels.push({ type: 'del', key });",
+    'log/event-log.ts',
+    'for await (const [key] of this.#engine.scan(range)) ops.push(del(key));',
+    'for await (const [key] of this.#engine.scan({ ...range, limit: 0 })) ops.push(del(key));',
   ),
   one(
     'the cache moves the place of a value, and not its bytes',
@@ -46,14 +46,14 @@ export const log: readonly Mutant[] = [
   one(
     'a cut leaves its versions on the disk',
     'R6',
-    'log/durable-log.ts',
-    'const versions = batch.isReset ? []',
-    'const versions = batch.sync ? []',
+    'log/event-log.ts',
+    'if (!isReset) ranges.push(',
+    'if (isReset && !isReset) ranges.push(',
   ),
   one(
     'a commit is not atomic: the watermark is written without the outcomes',
     'R12',
-    'chain/store/commit-changes.ts',
+    'chain/store/node-log.ts',
     '[...this.take(), mark, tally]',
     '[...this.take().slice(1), mark, tally]',
   ),
@@ -101,8 +101,9 @@ export const store: readonly Mutant[] = [
     'store: the deletion of a range is swept before its keys',
     'R17',
     'chain/store/version-store.ts',
-    'isDone &&\n',
-    '',
+    'for (const pruned of index.prune(entry)) {',
+    `await this.#delete(this.#rangeDeletions.map((it) => rangeDeletionKey(it.index, fromMapKey(it.from))));
+    for (const pruned of index.prune(entry)) {`,
   ),
   one(
     'store: a version without its record reads as empty',
@@ -129,14 +130,14 @@ export const store: readonly Mutant[] = [
     'store: versions of one entry share their record',
     'R12',
     'chain/store/version-record.ts',
-    'versionKey(index, key, value === undefined)',
-    'versionKey(index, key.subarray(0, 1), value === undefined)',
+    'versionKey(write.index, write.key,',
+    'versionKey(write.index, write.key.subarray(0, 1),',
   ),
   one(
     'store: the id of a lease has 32 bits',
     'R25',
     'chain/store/key-index.ts',
-    'Number(lease >> 32n)',
+    'Number(BigInt(lease) >> 32n)',
     '0',
   ),
   one(
