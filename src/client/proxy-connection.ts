@@ -18,7 +18,7 @@ import {
   type WatchRequest,
   type WatchResponse,
 } from '../gen/keychaindb/v1/kv.js';
-import { openBidi, StreamConnection } from '../net/dial/connections.js';
+import { openGrpc } from '../net/dial/connections.js';
 import {
   clientOptions,
   failureOf,
@@ -185,13 +185,11 @@ export class ProxyConnection implements Connection {
   }
 
   dial(handler: ChannelHandler<SessionResponse>): Channel<SessionRequest> {
-    const connection = new StreamConnection(this.#calls);
-    return openBidi(connection, KVService.session, handler, this.address);
+    return openGrpc(this.#calls, KVService.session, handler, this.address);
   }
 
   watch(handler: ChannelHandler<WatchResponse>): Channel<WatchRequest> {
-    const connection = new StreamConnection(this.#calls);
-    return openBidi(connection, KVService.watch, handler, this.address);
+    return openGrpc(this.#calls, KVService.watch, handler, this.address);
   }
 
   /** Asks on a separate stream, where no large message delays the answer. */

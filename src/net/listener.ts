@@ -42,11 +42,7 @@ export async function listen(options: ListenOptions): Promise<Listener> {
     http?.address === undefined
       ? undefined
       : await open(http.address, '--http', { http1, http2: drop, frames: drop });
-  const port = await open(address, flag, {
-    http1,
-    http2: (socket) => http2.take(socket),
-    frames: (socket) => framed.take(socket),
-  });
+  const port = await open(address, flag, { http1, http2: http2.take, frames: framed.take });
 
   return {
     address: port.address,

@@ -1,9 +1,13 @@
+import { createServer as createHttp2Server } from 'node:http2';
 import type { Socket } from 'node:net';
-import { createServer, type Server, type TLSSocket } from 'node:tls';
-import { KeychainError } from '../base/errors.js';
+import { createServer as createTlsServer } from 'node:tls';
+import { httpNumber, KeychainError } from '../base/errors.js';
 import type { Access } from '../rpc/access.js';
-import { Refusals } from './refusals.js';
+import { closingOf, FrameConnection } from './frames/connection.js';
+import { errorHeaders } from './grpc/errors.js';
+import { lastResponse } from './http/malformed.js';
 import type { Protocols, TakeConnection, TlsConnections } from './shared-port.js';
+import { endGently, lingerMs, takeOver } from './sockets.js';
 import type { Certificates } from './tls/certificates.js';
 import { peerOf } from './tls/peer.js';
 
@@ -19,58 +23,71 @@ export interface PortSecurity {
 }
 
 /** The protocols of an address behind TLS. */
-export function secured(protocols: Protocols, security: PortSecurity): Protocols {
-  const tls = new TlsTermination(security.certificates, protocols);
-  return { ...(security.acceptsPlain ? protocols : refusePlain()), tls };
+export function secured(inside: Protocols, security: PortSecurity): Protocols {
+  const tls = { inside, open: terminator(security.certificates) };
+  return { ...(security.acceptsPlain ? inside : plainRefusals()), tls };
 }
 
-function refusePlain(): Protocols {
-  const message =
-    'this address speaks TLS only: connect with TLS and the CA of the cluster (keychaindb: --cacert FILE; over HTTP: https://)';
-  return new Refusals(new KeychainError('TLS_NEEDED', message));
-}
-
-class TlsTermination implements TlsConnections {
-  readonly inside: Protocols;
-  readonly #server: Server;
+function terminator(certificates: Certificates): TlsConnections['open'] {
   /** Connections that are shaking hands, by the address of the client. */
-  readonly #opening = new Map<string, TakeConnection>();
-
-  constructor(certificates: Certificates, inside: Protocols) {
-    this.inside = inside;
-    const { contents } = certificates;
-    this.#server = createServer(
-      {
-        ...contents,
-        // Clients that speak both, such as curl, want HTTP and not gRPC. Clients of gRPC offer h2 alone.
-        ALPNProtocols: ['http/1.1', 'h2'],
-        handshakeTimeout: handshakeMs,
-        requestCert: contents.ca !== undefined,
-        // `Access` refuses a wrong certificate with a reason: a client would learn nothing from a handshake that fails.
-        rejectUnauthorized: false,
-      },
-      (opened) => this.#opened(opened),
-    );
-    this.#server.on('tlsClientError', (_error, socket) => socket.destroy());
-    certificates.whenChanged(() => this.#server.setSecureContext(certificates.contents));
-  }
-
-  open(socket: Socket, opened: TakeConnection): void {
-    const client = addressOf(socket);
-    this.#opening.set(client, opened);
-    socket.once('close', () => this.#opening.delete(client));
-    this.#server.emit('connection', socket);
-  }
-
-  #opened(socket: TLSSocket): void {
-    const take = this.#opening.get(addressOf(socket));
+  const opening = new Map<string, TakeConnection>();
+  const addressOf = (socket: Socket): string => `${socket.remoteAddress} ${socket.remotePort}`;
+  const server = createTlsServer({
+    ...certificates.contents,
+    // Clients that speak both, such as curl, want HTTP and not gRPC. Clients of gRPC offer h2 alone.
+    ALPNProtocols: ['http/1.1', 'h2'],
+    handshakeTimeout: handshakeMs,
+    requestCert: certificates.contents.ca !== undefined,
+    // `Access` refuses a wrong certificate with a reason: a client would learn nothing from a handshake that fails.
+    rejectUnauthorized: false,
+  });
+  server.on('secureConnection', (socket) => {
+    const take = opening.get(addressOf(socket));
     // Read now: this also clears the error that OpenSSL keeps of an untrusted certificate, which would fail the first read.
     peerOf(socket);
     if (take === undefined) socket.destroy();
     else take(socket);
-  }
+  });
+  server.on('tlsClientError', (_error, socket) => socket.destroy());
+  certificates.whenChanged(() => server.setSecureContext(certificates.contents));
+  return (socket, opened) => {
+    const client = addressOf(socket);
+    opening.set(client, opened);
+    socket.once('close', () => opening.delete(client));
+    server.emit('connection', socket);
+  };
 }
 
-function addressOf({ remoteAddress, remotePort }: Socket): string {
-  return `${remoteAddress} ${remotePort}`;
+/** Answers every request without TLS with the same error, in the words of each protocol. */
+function plainRefusals(): Protocols {
+  const error = new KeychainError(
+    'TLS_NEEDED',
+    'this address speaks TLS only: connect with TLS and the CA of the cluster (keychaindb: --cacert FILE; over HTTP: https://)',
+  );
+  const ignore = (): void => undefined;
+  const http2 = createHttp2Server({ settings: { maxConcurrentStreams: 16 } });
+  http2.on('session', (session) => {
+    session.setTimeout(lingerMs, () => session.destroy());
+    session.on('error', ignore);
+  });
+  http2.on('stream', (stream) => {
+    const head = { ':status': 200, 'content-type': 'application/grpc+proto' };
+    stream.on('error', ignore).respond({ ...head, ...errorHeaders(error) }, { endStream: true });
+    // The rest of the request is not read.
+    stream.close();
+    stream.session?.close();
+  });
+  return {
+    http2: (socket) => http2.emit('connection', socket),
+    http1: (socket) => {
+      socket.on('error', ignore).resume();
+      socket.write(lastResponse(`${httpNumber[error.status]} ${error.status}`, error));
+      endGently(socket);
+    },
+    frames: (socket) => {
+      const handler = { frame: ignore, closed: ignore, lost: ignore };
+      const connection = new FrameConnection((take) => takeOver(socket, take), handler);
+      connection.close(closingOf(error.message, error));
+    },
+  };
 }

@@ -1,9 +1,10 @@
 import { lookup } from 'node:dns/promises';
-import { createServer, type Server, type Socket } from 'node:net';
+import { once } from 'node:events';
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { addressOf } from '../base/address.js';
 import { afterArrivals, systemClock } from '../base/clock.js';
-import { bindError } from './bind-error.js';
-import { isFrameKind } from './frames/frame.js';
+import { KeychainError } from '../base/errors.js';
+import { isFrameKind } from './frames/connection.js';
 
 /** Serves the connections of one protocol. The bytes that told the protocol can be read again. */
 export type TakeConnection = (socket: Socket) => void;
@@ -44,9 +45,12 @@ const absentAddress = new Set(['EADDRNOTAVAIL', 'EAFNOSUPPORT']);
 /** One address for all protocols: the first bytes of a connection tell which protocol it speaks. */
 export class SharedPort {
   /** host:port where it listens. */
-  readonly address: string;
-  readonly #servers: readonly Server[];
-  readonly #silent: Set<Socket>;
+  address = '';
+  readonly #protocols: Protocols;
+  readonly #limits: SilenceLimits;
+  readonly #servers: Server[] = [];
+  /** Oldest first. */
+  readonly #silent = new Set<Socket>();
 
   /**
    * Listens at every address that the host name has. Rejects with ADDRESS_IN_USE, naming the flag.
@@ -58,35 +62,21 @@ export class SharedPort {
     protocols: Protocols,
     limits = silenceLimits,
   ): Promise<SharedPort> {
+    const shared = new SharedPort(protocols, limits);
     const { host, port } = addressOf(address);
-    const silent = new Set<Socket>();
-    const servers: Server[] = [];
-    let bound = port;
-    let absent: unknown;
     try {
-      for (const each of await addressesOf(host)) {
-        const server = newServer(silent, protocols, limits);
-        try {
-          bound = await bind(server, each, bound);
-          servers.push(server);
-        } catch (error) {
-          if (!absentAddress.has(String((error as NodeJS.ErrnoException).code))) throw error;
-          absent = error;
-        }
-      }
-      if (servers.length === 0) throw absent;
+      const bound = await shared.#bindAll(host, port);
+      shared.address = `${address.slice(0, address.lastIndexOf(':'))}:${bound}`;
+      return shared;
     } catch (error) {
-      for (const server of servers) server.close();
+      for (const server of shared.#servers) server.close();
       throw bindError(error as Error, address, flag);
     }
-    const name = address.slice(0, address.lastIndexOf(':'));
-    return new SharedPort(`${name}:${bound}`, servers, silent);
   }
 
-  private constructor(address: string, servers: readonly Server[], silent: Set<Socket>) {
-    this.address = address;
-    this.#servers = servers;
-    this.#silent = silent;
+  private constructor(protocols: Protocols, limits: SilenceLimits) {
+    this.#protocols = protocols;
+    this.#limits = limits;
   }
 
   /** Takes no new connections. Resolves when every connection that has arrived by now was given to its protocol. */
@@ -97,101 +87,106 @@ export class SharedPort {
     await arrived();
     for (const socket of this.#silent) socket.destroy();
   }
+
+  /** Returns the port. */
+  async #bindAll(name: string, asked: number): Promise<number> {
+    let port = asked;
+    let absent: unknown;
+    for (const host of new Set((await lookup(name, { all: true })).map(({ address }) => address))) {
+      // A client of HTTP/1.1 may end its side after the request, and still wait for the answer.
+      const server = createServer({ allowHalfOpen: true, noDelay: true, keepAlive: true });
+      server.on('connection', (socket) => {
+        const [oldest] = this.#silent;
+        if (this.#silent.size >= this.#limits.silentMax) oldest?.destroy();
+        this.#hear(socket, this.#protocols);
+      });
+      try {
+        await once(server.listen({ host, port }), 'listening');
+        port = (server.address() as AddressInfo).port;
+        this.#servers.push(server);
+      } catch (error) {
+        if (!absentAddress.has(String((error as NodeJS.ErrnoException).code))) throw error;
+        absent = error;
+      }
+    }
+    if (this.#servers.length === 0) throw absent;
+    return port;
+  }
+
+  /** Gives the connection to its protocol as soon as its first bytes tell it. */
+  #hear(socket: Socket, protocols: Protocols): void {
+    this.#silent.add(socket);
+    let begin = noBytes;
+    const heard = (): void => {
+      const chunk: Buffer | null = socket.read();
+      if (chunk === null) return;
+      begin = Buffer.concat([begin, chunk]);
+      const take = protocolOf(begin, protocols);
+      if (take === undefined) return;
+      over();
+      socket.unshift(begin);
+      if (typeof take !== 'function') this.#shakeHands(socket, take);
+      else {
+        socket.allowHalfOpen = take === protocols.http1;
+        take(socket);
+      }
+    };
+    const ended = (): void => void socket.destroy();
+    // If this process was late itself, the first bytes may wait in the kernel: they are read first.
+    const late = (): void => void setImmediate(() => this.#silent.has(socket) && socket.destroy());
+    const events = {
+      readable: heard,
+      end: ended,
+      error: ended,
+      timeout: late,
+      close: () => over(),
+    };
+    const over = (): void => {
+      this.#silent.delete(socket);
+      socket.setTimeout(0);
+      for (const [event, listener] of Object.entries(events)) socket.off(event, listener);
+    };
+    for (const [event, listener] of Object.entries(events)) socket.on(event, listener);
+    socket.setTimeout(this.#limits.silentMs);
+  }
+
+  /** The connection counts as silent until both ends have shaken hands. */
+  #shakeHands(socket: Socket, tls: TlsConnections): void {
+    this.#silent.add(socket);
+    socket.once('close', () => this.#silent.delete(socket));
+    tls.open(socket, (opened) => {
+      this.#silent.delete(socket);
+      this.#hear(opened, tls.inside);
+    });
+  }
 }
 
 function arrived(): Promise<void> {
   return new Promise((resolve) => afterArrivals(systemClock, resolve));
 }
 
-async function addressesOf(host: string): Promise<readonly string[]> {
-  const all = await lookup(host, { all: true });
-  return [...new Set(all.map(({ address }) => address))];
-}
-
-function bind(server: Server, host: string, port: number): Promise<number> {
-  return new Promise((resolve, reject) => {
-    server.once('error', reject);
-    server.listen({ host, port }, () => {
-      server.off('error', reject);
-      const bound = server.address();
-      resolve(typeof bound === 'object' && bound !== null ? bound.port : port);
-    });
-  });
-}
-
-function newServer(silent: Set<Socket>, protocols: Protocols, limits: SilenceLimits): Server {
-  // A client of HTTP/1.1 may end its side after the request, and still wait for the answer.
-  return createServer({ allowHalfOpen: true, noDelay: true, keepAlive: true }, (socket) => {
-    const [oldest] = silent;
-    if (oldest !== undefined && silent.size >= limits.silentMax) oldest.destroy();
-    hear(socket, silent, protocols, limits);
-  });
-}
-
-/** Gives the connection to its protocol as soon as its first bytes tell it. */
-function hear(
-  socket: Socket,
-  silent: Set<Socket>,
-  protocols: Protocols,
-  limits: SilenceLimits,
-): void {
-  silent.add(socket);
-  let begin = noBytes;
-  const heard = (): void => {
-    const chunk: Buffer | null = socket.read();
-    if (chunk === null) return;
-    begin = Buffer.concat([begin, chunk]);
-    const take = protocolOf(begin, protocols);
-    if (take === undefined) return;
-    over();
-    socket.unshift(begin);
-    if (take === 'tls') {
-      openTls(socket, silent, protocols, limits);
-      return;
-    }
-    socket.allowHalfOpen = take === protocols.http1;
-    take(socket);
-  };
-  const ended = (): void => void socket.destroy();
-  // If this process was late itself, the first bytes may wait in the kernel: they are read first.
-  const late = (): void => void setImmediate(() => silent.has(socket) && socket.destroy());
-  const events = {
-    readable: heard,
-    end: ended,
-    error: ended,
-    timeout: late,
-    close: () => over(),
-  };
-  const over = (): void => {
-    silent.delete(socket);
-    socket.setTimeout(0);
-    for (const [event, listener] of Object.entries(events)) socket.off(event, listener);
-  };
-  for (const [event, listener] of Object.entries(events)) socket.on(event, listener);
-  socket.setTimeout(limits.silentMs);
-}
-
-/** The connection counts as silent until both ends have shaken hands. */
-function openTls(
-  socket: Socket,
-  silent: Set<Socket>,
-  { tls }: Protocols,
-  limits: SilenceLimits,
-): void {
-  const over = (): void => void silent.delete(socket);
-  silent.add(socket);
-  socket.once('close', over);
-  tls?.open(socket, (opened) => {
-    over();
-    hear(opened, silent, tls.inside, limits);
-  });
-}
-
 /** Undefined while more bytes are needed. */
-function protocolOf(begin: Buffer, protocols: Protocols): TakeConnection | 'tls' | undefined {
-  if (begin[0] === tlsBegin && protocols.tls !== undefined) return 'tls';
+function protocolOf(
+  begin: Buffer,
+  protocols: Protocols,
+): TakeConnection | TlsConnections | undefined {
+  if (begin[0] === tlsBegin && protocols.tls !== undefined) return protocols.tls;
   if (isFrameKind(begin[0])) return protocols.frames;
   const known = Math.min(begin.byteLength, http2Begin.byteLength);
   if (begin.compare(http2Begin, 0, known, 0, known) !== 0) return protocols.http1;
   return known < http2Begin.byteLength ? undefined : protocols.http2;
+}
+
+/** Says why a process can't listen, and which flag gives it another address. */
+function bindError(error: Error, address: string, flag: string): KeychainError {
+  const isInUse = /EADDRINUSE/.test(error.message);
+  const message = isInUse
+    ? `${address} is in use by another process: choose another address with ${flag}`
+    : `can't listen on ${address} (${flag}): ${error.message}`;
+  return new KeychainError(
+    isInUse ? 'ADDRESS_IN_USE' : 'BAD_REQUEST',
+    message,
+    { flag, address },
+    error,
+  );
 }

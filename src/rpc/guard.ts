@@ -139,7 +139,7 @@ export class Guard {
   }
 }
 
-function shuttingDown(): KeychainError {
+export function shuttingDown(): KeychainError {
   return new KeychainError('SHUTTING_DOWN', 'this process is shutting down');
 }
 

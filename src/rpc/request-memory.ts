@@ -58,6 +58,18 @@ export class RequestMemory {
     if (this.#bytes > this.limit) this.#makeRoom();
   }
 
+  /**
+   * For a stream, in which each message has its own time to arrive.
+   * @param bytes memory of the incomplete message; 0: there is none
+   * @param isNew the message before it is complete
+   */
+  holdsMessage(arrival: Arrival, bytes: number, isNew: boolean): void {
+    if (isNew) this.end(arrival);
+    if (bytes === 0) return;
+    if (!this.#arrivals.has(arrival)) this.begin(arrival);
+    this.holds(arrival, bytes);
+  }
+
   /** The request is complete, or given up. Calling this twice is harmless. */
   end(arrival: Arrival): void {
     if (!this.#arrivals.delete(arrival)) return;

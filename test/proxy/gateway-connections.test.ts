@@ -1,7 +1,6 @@
 import { connect } from 'node:net';
 import t from 'tap';
 import { type Clock, systemClock } from '../../src/base/clock.js';
-import { pipelinedMax } from '../../src/net/http/pipeline.js';
 import { RequestMemory } from '../../src/rpc/request-memory.js';
 import { keyOf } from '../support/operations.js';
 import { ask, startFake } from './fake-gateway.js';
@@ -94,9 +93,9 @@ t.test('requests that come without waiting are worked on a few at a time, in ord
   for (let i = 0; i < count; i += 1) {
     socket.write(`GET /v1/keys/${i} HTTP/1.1\r\nhost: h\r\n\r\n`);
   }
-  while (fake.operations.length < pipelinedMax) await new Promise(setImmediate);
+  while (fake.operations.length < 1) await new Promise(setImmediate);
   await ask(fake, 'GET', '/livez');
-  t.equal(fake.operations.length, pipelinedMax);
+  t.equal(fake.operations.length, 1);
   release();
   let answered = 0;
   await new Promise<void>((resolve) => {

@@ -10,7 +10,7 @@ import {
 } from '../../src/gen/keychaindb/v1/chain.js';
 import { CoordinatorService, NodeHeartbeat } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { RaftMessage, RaftService } from '../../src/gen/keychaindb/v1/raft.js';
-import { dialBidi } from '../../src/net/dial/connections.js';
+import { dialGrpc } from '../../src/net/dial/connections.js';
 import { dialStream } from '../../src/net/dial/framed-dialer.js';
 import { SocketNetwork } from '../../src/net/dial/network.js';
 import { Certificates } from '../../src/net/tls/certificates.js';
@@ -259,7 +259,7 @@ t.test('no process can speak for another one', async (t) => {
       `a message of a came with the certificate of keychaindb://${role}/b`,
     );
     t.match(await make({ method, at, by: other, message }), refusal);
-    const overGrpc = await make({ method, at, by: own, message }, dialBidi);
+    const overGrpc = await make({ method, at, by: own, message }, dialGrpc);
     t.match(overGrpc, /comes as frames, not over gRPC/, 'there is no way around the check');
   }
 });

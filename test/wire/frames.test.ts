@@ -10,9 +10,9 @@ import {
   type FrameKind,
   frameHeadBytes,
   frameKind,
+  frameReader,
   writeHead,
-} from '../../src/net/frames/frame.js';
-import { FrameReader } from '../../src/net/frames/frame-reader.js';
+} from '../../src/net/frames/connection.js';
 import { stream } from '../../src/rpc/method.js';
 import { RequestMemory } from '../../src/rpc/request-memory.js';
 import { ResponseMemory } from '../../src/rpc/response-budget.js';
@@ -71,11 +71,12 @@ function dial(t: Test, { address }: Served): Socket {
 
 /** The frames that come until the other end closes the connection. */
 async function answersOn(socket: Socket): Promise<readonly Frame[]> {
-  const reader = new FrameReader(messageBytesMax);
+  const reader = frameReader();
   const frames: Frame[] = [];
   socket.on('data', (chunk: Buffer) => {
     reader.add(chunk);
-    for (let frame = reader.next(); frame !== undefined; frame = reader.next()) frames.push(frame);
+    while (reader.next())
+      frames.push({ kind: reader.bytes[reader.head] ?? 0, body: reader.payload });
   });
   await once(socket, 'end');
   return frames;
@@ -88,13 +89,11 @@ t.test('frames are the same however their bytes are cut', async (t) => {
   const bodies = [0, 1, 4, 5, 300, 0].map((length, index) => Buffer.alloc(length, index + 1));
   const bytes = Buffer.concat(bodies.map((body) => framed(frameKind.message, body)));
   for (let size = 1; size <= bytes.byteLength; size += 1) {
-    const reader = new FrameReader(300);
+    const reader = frameReader();
     const found: Buffer[] = [];
     for (let at = 0; at < bytes.byteLength; at += size) {
       reader.add(bytes.subarray(at, at + size));
-      for (let frame = reader.next(); frame !== undefined; frame = reader.next()) {
-        found.push(frame.body);
-      }
+      while (reader.next()) found.push(reader.payload);
     }
     if (!Buffer.concat(found).equals(Buffer.concat(bodies)) || found.length !== bodies.length) {
       t.fail(`pieces of ${size} bytes`);

@@ -4,7 +4,7 @@ import { systemClock } from '../../src/base/clock.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { RaftMessage, type RaftServer, RaftService } from '../../src/gen/keychaindb/v1/raft.js';
 import { type TelemetryServer, TelemetryService } from '../../src/gen/keychaindb/v1/telemetry.js';
-import { Connections, dialBidi } from '../../src/net/dial/connections.js';
+import { Connections, dialGrpc } from '../../src/net/dial/connections.js';
 import { dialStream } from '../../src/net/dial/framed-dialer.js';
 import { headersIn, metadataOf } from '../../src/net/dial/grpc-call.js';
 import { SocketNetwork } from '../../src/net/dial/network.js';
@@ -114,7 +114,7 @@ function eachDialer(
   title: string,
   test: (t: Test, dial: typeof dialStream) => Promise<void>,
 ): void {
-  t.test(`gRPC: ${title}`, (t) => test(t, dialBidi));
+  t.test(`gRPC: ${title}`, (t) => test(t, dialGrpc));
   t.test(`frames: ${title}`, (t) => test(t, dialStream));
 }
 

@@ -5,7 +5,7 @@ import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { KVService } from '../../src/gen/keychaindb/v1/kv.js';
 import { encodedHeaders } from '../../src/net/hpack/header-encoder.js';
-import { flag, frameType } from '../../src/net/http2/codes.js';
+import { flag, frameType } from '../../src/net/http2/frames.js';
 import { Http2Server, type OpenStream } from '../../src/net/http2/server.js';
 import type { Http2Stream } from '../../src/net/http2/stream.js';
 import { unary } from '../../src/rpc/method.js';

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { encodedHeaders, type Header } from '../../src/net/hpack/header-encoder.js';
-import { errorCode, flag, frameType } from '../../src/net/http2/codes.js';
 import { Http2Connection } from '../../src/net/http2/connection.js';
+import { errorCode, flag, frameType } from '../../src/net/http2/frames.js';
 import type { Http2Stream, StreamOwner } from '../../src/net/http2/stream.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import {
@@ -225,25 +225,7 @@ t.test('a client may not send frames without content for ever', async (t) => {
   }
 });
 
-t.test('a client that ignores windows or limits of frames is cut off', async (t) => {
-  const part = frame(frameType.data, 0, 1, Buffer.alloc(16_384));
-  const greedy = new Conversation();
-  greedy.call(1, [], 0);
-  const stream = greedy.opened[0];
-  if (stream !== undefined) stream.isPaced = true;
-  for (let count = 0; count < 20; count += 1) greedy.send(part);
-  t.equal(greedy.output.streams.get(1)?.code, errorCode.flowControl);
-  t.equal(greedy.output.fault, undefined, 'the connection goes on');
-  const all = new Conversation();
-  for (let id = 1; id < 12; id += 2) {
-    all.call(id, [], 0);
-    const paced = all.opened.at(-1);
-    if (paced !== undefined) paced.isPaced = true;
-    for (let count = 0; count < 12; count += 1) {
-      all.send(frame(frameType.data, 0, id, Buffer.alloc(16_384)));
-    }
-  }
-  t.equal(all.output.fault, errorCode.flowControl, 'streams together');
+t.test('a client that ignores the limit of frames is cut off', async (t) => {
   const large = new Conversation();
   large.call(1, [], 0);
   large.send(frame(frameType.data, 0, 1, Buffer.alloc(16_385)));

@@ -2,7 +2,7 @@ import t, { type Test } from 'tap';
 import { systemClock } from '../../src/base/clock.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { RaftMessage, RaftService } from '../../src/gen/keychaindb/v1/raft.js';
-import { Connections, dialBidi } from '../../src/net/dial/connections.js';
+import { Connections, dialGrpc } from '../../src/net/dial/connections.js';
 import { dialStream } from '../../src/net/dial/framed-dialer.js';
 import { stream } from '../../src/rpc/method.js';
 import {
@@ -20,7 +20,7 @@ import { Relay } from '../../tools/lab/processes/relay.js';
 
 type Accept = Acceptor<RaftMessage, RaftMessage>;
 
-const adapters = { gRPC: dialBidi, frames: dialStream };
+const adapters = { gRPC: dialGrpc, frames: dialStream };
 const nothing = RaftMessage.decode(new Uint8Array(0));
 const saying = (from: string, bytes = 0): RaftMessage => ({
   ...nothing,
@@ -30,10 +30,10 @@ const saying = (from: string, bytes = 0): RaftMessage => ({
 
 function eachAdapter(
   title: string,
-  test: (t: Test, dial: typeof dialBidi, name: keyof typeof adapters) => Promise<void>,
+  test: (t: Test, dial: typeof dialGrpc, name: keyof typeof adapters) => Promise<void>,
 ): void {
   for (const name of ['gRPC', 'frames'] as const) {
-    t.test(`${name}: ${title}`, (t) => test(t, adapters[name] as typeof dialBidi, name));
+    t.test(`${name}: ${title}`, (t) => test(t, adapters[name] as typeof dialGrpc, name));
   }
 }
 

@@ -1,10 +1,17 @@
+import type { Socket } from 'node:net';
 import fc from 'fast-check';
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
+import { messageBytesMax } from '../../src/base/limits.js';
 import { MessageWriter } from '../../src/base/message-writer.js';
 import { GetResponse } from '../../src/gen/keychaindb/v1/kv.js';
-import { parseGrpcTimeout } from '../../src/net/grpc/timeout.js';
-import { UnaryMessage } from '../../src/net/grpc/unary-message.js';
+import { parseGrpcTimeout } from '../../src/net/grpc/call.js';
+import { serveGrpc } from '../../src/net/grpc/server.js';
+import { headerField } from '../../src/net/hpack/header-table.js';
+import type { Http2Stream } from '../../src/net/http2/stream.js';
+import { Guard } from '../../src/rpc/guard.js';
+import { type Definition, unary } from '../../src/rpc/method.js';
+import { guardParts } from '../../tools/lab/base/listener.js';
 
 function frame(message: Uint8Array): Buffer {
   const head = Buffer.alloc(5);
@@ -12,7 +19,32 @@ function frame(message: Uint8Array): Buffer {
   return Buffer.concat([head, message]);
 }
 
-t.test('a message is the same however its frame is cut', async () => {
+/** Sends the body of a unary call in these chunks, whose memory is used again afterwards, as that of a socket is. */
+function called(chunks: readonly Buffer[]): { request?: Buffer; trailers?: string } {
+  const seen: ReturnType<typeof called> = {};
+  const path = '/lab.Echo/Say';
+  const definition = { path, requestDeserialize: (bytes: Buffer) => bytes } as Definition<Buffer>;
+  const method = unary(definition, (_call, request) => {
+    seen.request = request;
+    return new Promise(() => undefined);
+  });
+  const end = (trailers: Buffer): void => {
+    seen.trailers = decodeURI(trailers.toString('latin1'));
+  };
+  const fields = [headerField('content-type', 'application/grpc')];
+  const serve = serveGrpc(new Guard({ ...guardParts('echo'), methods: [method] }));
+  const head = { path, authority: '', contentLength: undefined, fields };
+  const owner = serve({ end } as unknown as Http2Stream, head, {} as Socket);
+  for (const chunk of chunks) {
+    const read = Buffer.from(chunk);
+    owner.data(read);
+    read.fill(0);
+  }
+  owner.ended();
+  return seen;
+}
+
+t.test('a message is the same however its frame is cut, and holds no view of a chunk', async () => {
   fc.assert(
     fc.property(
       fc.uint8Array({ maxLength: 40 }),
@@ -20,15 +52,8 @@ t.test('a message is the same however its frame is cut', async () => {
       (message, cuts) => {
         const body = frame(message);
         const ends = [...cuts, body.byteLength].sort((a, b) => a - b);
-        const unary = new UnaryMessage(40);
-        let from = 0;
-        for (const end of ends) {
-          if (from === body.byteLength) break;
-          const arrived = unary.add(body.subarray(from, end));
-          from = Math.min(end, body.byteLength);
-          if (arrived !== (from === body.byteLength ? 'message' : 'more')) return false;
-        }
-        return Buffer.from(message).equals(unary.message ?? Buffer.from('nothing'));
+        const { request } = called(ends.map((end, i) => body.subarray(ends[i - 1] ?? 0, end)));
+        return request?.equals(message) === true;
       },
     ),
   );
@@ -37,21 +62,16 @@ t.test('a message is the same however its frame is cut', async () => {
 t.test('a second message is seen however the body is cut', async (t) => {
   const two = Buffer.concat([frame(Buffer.from('one')), frame(Buffer.from('two'))]);
   for (let cut = 1; cut < two.byteLength; cut += 1) {
-    const unary = new UnaryMessage(40);
-    unary.add(two.subarray(0, cut));
-    t.equal(unary.add(two.subarray(cut)), 'second message', `cut at ${cut}`);
+    const { trailers } = called([two.subarray(0, cut), two.subarray(cut)]);
+    t.match(trailers, /a second request message/, `cut at ${cut}`);
   }
 });
 
 t.test('a message too large is refused by its head, before its bytes are kept', async (t) => {
-  const unary = new UnaryMessage(40);
-  t.equal(unary.add(Buffer.from([0, 0, 0])), 'more');
-  t.equal(unary.add(Buffer.from([0, 41])), 'too large');
-  t.equal(unary.length, 41);
-  const atOnce = new UnaryMessage(40);
-  t.equal(atOnce.add(frame(Buffer.alloc(41))), 'too large');
-  t.equal(atOnce.length, 41);
-  t.equal(atOnce.message, undefined);
+  const head = Buffer.alloc(5);
+  head.writeUInt32BE(messageBytesMax + 1, 1);
+  t.match(called([head]).trailers, /larger than max/);
+  t.match(called([head.subarray(0, 3), head.subarray(3)]).trailers, /larger than max/);
 });
 
 t.test('a number is written as the generated code writes it', async () => {
@@ -63,14 +83,6 @@ t.test('a number is written as the generated code writes it', async () => {
       return Buffer.from(GetResponse.encode(message).finish()).equals(ours);
     }),
   );
-});
-
-t.test('a message holds no view of what else was read with it', async (t) => {
-  const read = Buffer.concat([frame(Buffer.from('one'))]);
-  const unary = new UnaryMessage(40);
-  unary.add(read);
-  read.fill(0);
-  t.equal(Buffer.from(unary.message ?? '').toString(), 'one');
 });
 
 t.test('grpc-timeout: at most eight digits and a unit', async (t) => {

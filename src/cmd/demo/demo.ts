@@ -13,7 +13,7 @@ import {
   MemberState,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { Connections, dialServerStream } from '../../net/dial/connections.js';
+import { Connections, dialGrpc } from '../../net/dial/connections.js';
 import { clientConnector } from '../../net/tls/secure-connector.js';
 import { isReplica } from '../../proxy/participants.js';
 import type { DemoFlags } from '../flags/role-flags.js';
@@ -254,7 +254,7 @@ class Demo {
     const nodes = this.#processes
       .filter(({ role }) => role === 'node' || role === 'server')
       .map(({ id, peer, grpc }) => ({ id, address: peer ?? grpc }));
-    const dialer = dialServerStream(connections, CoordinatorService.watchViews);
+    const dialer = dialGrpc(connections, CoordinatorService.watchViews);
     return new Promise<View>((resolve) => {
       let most = 0;
       let furthest = 0;

@@ -7,13 +7,20 @@ import { fromAnswerer, wrongAnswerer } from '../../rpc/access.js';
 import type { Peer } from '../../rpc/identity.js';
 import { connectMs, type Dialer } from '../../wire/channel.js';
 import { type MessageStream, StreamChannel } from '../../wire/stream-channel.js';
-import { type Frame, frameKind } from '../frames/frame.js';
-import { FrameConnection, type FrameHandler } from '../frames/frame-connection.js';
-import { readsTo, type TakeChunk } from '../frames/shared-reads.js';
-import { errorOf, FramedStream, introductionOf, saidIn } from '../frames/stream.js';
+import {
+  errorOf,
+  type Frame,
+  FrameConnection,
+  FramedStream,
+  type FrameHandler,
+  frameKind,
+  introductionOf,
+  saidIn,
+} from '../frames/connection.js';
+import { readsTo, type TakeChunk } from '../sockets.js';
 import { peerOf } from '../tls/peer.js';
 import type { SecureConnector } from '../tls/secure-connector.js';
-import { type Connections, dialBidi, dialServerStream } from './connections.js';
+import { type Connections, dialGrpc } from './connections.js';
 
 /**
  * Dials a stream between our own processes. It is carried by frames, or by gRPC if the other end is a former release
@@ -23,7 +30,7 @@ export function dialStream<Out, In>(
   connections: Connections,
   method: MethodDefinition<Out, In>,
 ): Dialer<Out, In> {
-  const viaGrpc = (method.requestStream ? dialBidi : dialServerStream)(connections, method);
+  const viaGrpc = dialGrpc(connections, method);
   return {
     dial(address, handler) {
       if (connections.isClosed) return viaGrpc.dial(address, handler);
@@ -120,7 +127,7 @@ class Dialing<Out, In> implements FrameHandler {
     const { method, connections, channel } = this.#options;
     const connection = new FrameConnection(open, this);
     const release = connections.hold(() => channel.close('this process is shutting down'));
-    connection.whenClosed(release);
+    connection.socket.once('close', release);
     this.#connection = connection;
     const { handshake } = connections;
     const process = handshake && introductionOf(handshake.said);

@@ -3,48 +3,45 @@ import { KeychainError } from '../../base/errors.js';
 import { type StreamClosing, StreamOpened, StreamOpening } from '../../gen/keychaindb/v1/stream.js';
 import { type Call, PlainCall } from '../../rpc/call.js';
 import { isProxy } from '../../rpc/certified-user.js';
-import type { Guard } from '../../rpc/guard.js';
+import { type Guard, shuttingDown } from '../../rpc/guard.js';
 import { headersOf } from '../../rpc/handshake.js';
 import type { Peer } from '../../rpc/identity.js';
 import type { StreamMethod } from '../../rpc/method.js';
 import type { Arrival } from '../../rpc/request-memory.js';
 import { ruleFor } from '../../rpc/rules.js';
 import { StreamChannel } from '../../wire/stream-channel.js';
+import { OpenConnections, takeOver } from '../sockets.js';
 import { peerOf } from '../tls/peer.js';
-import { type Frame, frameKind } from './frame.js';
-import { FrameConnection, type FrameHandler } from './frame-connection.js';
-import { takeOver } from './shared-reads.js';
-import { closingOf, FramedStream, introductionOf, saidIn } from './stream.js';
+import {
+  closingOf,
+  type Frame,
+  FrameConnection,
+  FramedStream,
+  type FrameHandler,
+  frameKind,
+  introductionOf,
+  saidIn,
+} from './connection.js';
 
 /** Serves the streams of a guard to processes that send them as frames. */
 export class FramedServer {
   readonly #guard: Guard;
-  readonly #accepted = new Set<Accepted>();
-  #emptied: () => void = () => undefined;
+  readonly #accepted = new OpenConnections<Accepted>();
 
   constructor(guard: Guard) {
     this.#guard = guard;
   }
 
   /** Takes a connection that begins with a frame. */
-  take(socket: Socket): void {
+  readonly take = (socket: Socket): void => {
     const accepted = new Accepted(socket, this.#guard);
-    this.#accepted.add(accepted);
-    accepted.connection.whenClosed(() => {
-      this.#accepted.delete(accepted);
-      if (this.#accepted.size === 0) this.#emptied();
-    });
-  }
+    this.#accepted.keep(accepted.connection.socket, accepted);
+  };
 
   /** Ends the streams that are still open. Resolves when every connection is closed: the other ends know by then. */
-  async close(): Promise<void> {
-    if (this.#accepted.size === 0) return;
-    const emptied = new Promise<void>((resolve) => {
-      this.#emptied = resolve;
-    });
-    const why = new KeychainError('SHUTTING_DOWN', 'this process is shutting down');
-    for (const accepted of this.#accepted) accepted.refuse(why);
-    await emptied;
+  close(): Promise<void> {
+    for (const accepted of this.#accepted.values()) accepted.refuse(shuttingDown());
+    return this.#accepted.emptied();
   }
 }
 
@@ -78,13 +75,8 @@ class Accepted implements FrameHandler, Arrival {
     this.#channel.ended(why);
   }
 
-  /** Each message has its own time to arrive. */
   holds(bytes: number, isNew: boolean): void {
-    const { requests } = this.#guard.options.memory;
-    if (isNew) requests.end(this);
-    if (bytes === 0) return;
-    if (isNew) requests.begin(this);
-    requests.holds(this, bytes);
+    this.#guard.options.memory.requests.holdsMessage(this, bytes, isNew);
   }
 
   refuse(error: KeychainError): void {
@@ -104,7 +96,7 @@ class Accepted implements FrameHandler, Arrival {
     const guard = this.#guard;
     const connection = guard.connect(this.#peer, (error) => this.refuse(error));
     const call = new PlainCall('frames', connection, headersOf(saidIn(process)));
-    this.connection.whenClosed(() => call.gone());
+    this.connection.socket.once('close', () => call.gone());
     const method = guard.find(path);
     const refusal = guard.admit(call, path, ruleFor(path));
     if (refusal !== undefined) this.refuse(refusal);

@@ -1,15 +1,14 @@
 import { status } from '@grpc/grpc-js';
+import { noBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { messageBytesMax } from '../../base/limits.js';
 import { Call, type Connection } from '../../rpc/call.js';
 import { type Definition, EncodedMessage, StatusError } from '../../rpc/method.js';
 import { encodedHeaders, type Header } from '../hpack/header-encoder.js';
-import { errorCode } from '../http2/codes.js';
+import { errorCode } from '../http2/frames.js';
 import { headerOf, type RequestHead } from '../http2/request-head.js';
 import type { Http2Stream } from '../http2/stream.js';
 import { errorHeaders } from './errors.js';
-import { parseGrpcTimeout } from './timeout.js';
-import { frameHeadBytes } from './unary-message.js';
 
 const firstHeaders: readonly Header[] = [
   [':status', '200'],
@@ -18,8 +17,12 @@ const firstHeaders: readonly Header[] = [
 const responseHead = encodedHeaders(firstHeaders);
 const okTrailers = encodedHeaders([['grpc-status', '0']]);
 
-/** Messages of at most this many bytes are copied behind their frame head. Larger ones follow it as they are. */
-const copiedBytesMax = 16 << 10;
+/** Bytes before a message: whether it is compressed, and its length (gRPC over HTTP/2). */
+export const messageHeadBytes = 5;
+const messageHead = new Uint8Array(messageHeadBytes);
+const messageHeadView = new DataView(messageHead.buffer);
+/** A larger message is not copied behind its head. If it is the encoded response of a unary call, it leaves in pieces. */
+const wholeBytesMax = 16 << 10;
 /** Bytes of an encoded message that go to the socket at a time, and milliseconds in which the client must take them. */
 const pieceBytes = 240 << 10;
 const stallMsMax = 60_000;
@@ -48,7 +51,10 @@ export class GrpcCall extends Call {
       return;
     }
     this.#deadline = Date.now() + timeoutMs;
-    this.#timer = setTimeout(expire, timeoutMs, this);
+    // Node makes a list for each duration, and keeps that of an unreferenced timer. So similar deadlines share a duration.
+    const delayMs =
+      timeoutMs < 1_000 ? timeoutMs : Math.min(Math.ceil(timeoutMs / 100) * 100, longestMs);
+    this.#timer = setTimeout(expire, delayMs, this).unref();
   }
 
   get authority(): string {
@@ -83,7 +89,7 @@ export class GrpcCall extends Call {
   respond(definition: Definition, response: unknown): void {
     if (this.#isOver) return;
     if (!(response instanceof EncodedMessage)) this.write(definition, response, messageBytesMax);
-    else if (response.parts instanceof Uint8Array && response.bytes <= copiedBytesMax) {
+    else if (response.parts instanceof Uint8Array && response.bytes <= wholeBytesMax) {
       this.#send(response.parts);
     } else {
       this.#sendInPieces(response).catch(() => this.#reset());
@@ -135,19 +141,17 @@ export class GrpcCall extends Call {
     super.gone();
   }
 
-  #send(message: Uint8Array, taken?: () => void): void {
-    const { byteLength } = message;
-    const isCopied = byteLength <= copiedBytesMax;
-    const frame = frameOf(byteLength, isCopied ? byteLength : 0);
+  /** @param length of the whole message, if these are only its first bytes */
+  #send(message: Uint8Array, taken?: () => void, length = message.length): void {
     this.begin();
-    if (isCopied) frame.set(message, frameHeadBytes);
-    else this.stream.send(frame);
-    this.stream.send(isCopied ? frame : message, taken);
+    messageHeadView.setUint32(1, length);
+    const isLarge = message.length > wholeBytesMax;
+    if (isLarge) this.stream.send(noBytes, undefined, messageHead);
+    this.stream.send(message, taken, isLarge ? noBytes : messageHead);
   }
 
   async #sendInPieces({ bytes, parts }: EncodedMessage): Promise<void> {
-    this.begin();
-    this.stream.send(frameOf(bytes, 0));
+    this.#send(noBytes, undefined, bytes);
     const stall = setTimeout(() => this.#reset(), stallMsMax).unref();
     let wake = (): void => undefined;
     this.whenGone(() => wake());
@@ -195,14 +199,29 @@ export class GrpcCall extends Call {
   }
 }
 
-/** The head of a message of `length` bytes, with space for so many of them. */
-function frameOf(length: number, spaceBytes: number): Buffer {
-  const frame = Buffer.allocUnsafe(frameHeadBytes + spaceBytes);
-  frame[0] = 0;
-  frame.writeUInt32BE(length, 1);
-  return frame;
-}
-
 function expire(call: GrpcCall): void {
   call.break(status.DEADLINE_EXCEEDED, 'Deadline exceeded');
+}
+
+/** Milliseconds of each unit of `grpc-timeout`. */
+const unitMs: Readonly<Record<string, number>> = {
+  H: 3_600_000,
+  M: 60_000,
+  S: 1_000,
+  m: 1,
+  u: 0.001,
+  n: 0.000_001,
+};
+
+/** The longest that a timer of Node takes. */
+const longestMs = 2 ** 31 - 1;
+
+/**
+ * Whole milliseconds of a `grpc-timeout`: at most eight digits and a unit (gRPC over HTTP/2, section requests). Undefined
+ * for any other header.
+ */
+export function parseGrpcTimeout(header: string): number | undefined {
+  const unit = unitMs[header.slice(-1)];
+  if (unit === undefined || !/^\d{1,8}.$/.test(header)) return undefined;
+  return Math.min(Math.trunc(Number.parseInt(header, 10) * unit), longestMs);
 }

@@ -33,15 +33,18 @@ export function fromServiceError(error: ServiceError): KeychainError | undefined
   const [bytes] = error.metadata?.get(detailsHeader) ?? [];
   if (!(bytes instanceof Uint8Array)) return undefined;
   try {
-    const info = decodeStatus(bytes);
-    if (info === undefined || info.domain !== domain || !isReason(info.reason)) return undefined;
-    return new KeychainError(info.reason, error.details, info.metadata);
+    const details = fieldsIn(bytes, 3).findLast((any) => textIn(any, 1) === errorInfoUrl);
+    const [info = noBytes] = fieldsIn(details ?? noBytes, 2);
+    const reason = textIn(info, 1);
+    if (textIn(info, 2) !== domain || !isReason(reason)) return undefined;
+    const metadata = fieldsIn(info, 3).map((entry) => [textIn(entry, 1), textIn(entry, 2)]);
+    return new KeychainError(reason, error.details, Object.fromEntries(metadata));
   } catch {
     return undefined;
   }
 }
 
-/** google.rpc.Status {1: code, 2: message, 3: repeated Any {1: type_url, 2: value}}. */
+/** google.rpc.Status {1: code, 2: message, 3: repeated Any {1: type_url, 2: ErrorInfo {1: reason, 2: domain, 3: map<string, string>}}}. */
 function encodeStatus(code: number, error: KeychainError): Uint8Array {
   const info = new BinaryWriter();
   info.uint32(10).string(error.reason).uint32(18).string(domain);
@@ -54,59 +57,17 @@ function encodeStatus(code: number, error: KeychainError): Uint8Array {
   return status.finish();
 }
 
-interface ErrorInfo {
-  reason: string;
-  domain: string;
-  metadata: Record<string, string>;
-}
-
-function decodeStatus(bytes: Uint8Array): ErrorInfo | undefined {
-  let found: ErrorInfo | undefined;
-  eachField(bytes, (field, reader) => {
-    if (field !== 3) return false;
-    const any: { url: string; value: Uint8Array } = { url: '', value: noBytes };
-    eachField(reader.bytes(), (inner, anyReader) => {
-      if (inner === 1) any.url = anyReader.string();
-      else if (inner === 2) any.value = anyReader.bytes();
-      else return false;
-      return true;
-    });
-    if (any.url === errorInfoUrl) found = decodeInfo(any.value);
-    return true;
-  });
+/** The contents of all fields with this number. */
+function fieldsIn(message: Uint8Array, number: number): Uint8Array[] {
+  const found: Uint8Array[] = [];
+  for (const reader = new BinaryReader(message); reader.pos < reader.len; ) {
+    const [field, wireType] = reader.tag();
+    if (field === number) found.push(reader.bytes());
+    else reader.skip(wireType);
+  }
   return found;
 }
 
-/** google.rpc.ErrorInfo {1: reason, 2: domain, 3: map<string, string>}. */
-function decodeInfo(bytes: Uint8Array): ErrorInfo {
-  const info: ErrorInfo = { reason: '', domain: '', metadata: {} };
-  eachField(bytes, (field, reader) => {
-    if (field === 1) info.reason = reader.string();
-    else if (field === 2) info.domain = reader.string();
-    else if (field === 3) {
-      let key = '';
-      let value = '';
-      eachField(reader.bytes(), (inner, entry) => {
-        if (inner === 1) key = entry.string();
-        else if (inner === 2) value = entry.string();
-        else return false;
-        return true;
-      });
-      info.metadata[key] = value;
-    } else return false;
-    return true;
-  });
-  return info;
-}
-
-/** Calls `take` for every field. False: `take` has not read the field, so the field is skipped. */
-function eachField(
-  bytes: Uint8Array,
-  take: (field: number, reader: BinaryReader) => boolean,
-): void {
-  const reader = new BinaryReader(bytes);
-  while (reader.pos < reader.len) {
-    const [field, wireType] = reader.tag();
-    if (!take(field, reader)) reader.skip(wireType);
-  }
+function textIn(message: Uint8Array, number: number): string {
+  return Buffer.from(fieldsIn(message, number).at(-1) ?? noBytes).toString();
 }

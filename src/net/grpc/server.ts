@@ -1,24 +1,22 @@
 import type { Socket } from 'node:net';
 import { gunzipSync, inflateSync } from 'node:zlib';
 import { status } from '@grpc/grpc-js';
-import { asBuffer } from '../../base/bytes.js';
-import type { KeychainError } from '../../base/errors.js';
+import { KeychainError } from '../../base/errors.js';
 import { messageBytesMax } from '../../base/limits.js';
 import type { Connection } from '../../rpc/call.js';
 import type { Guard } from '../../rpc/guard.js';
-import { type Method, StatusError, type StreamMethod } from '../../rpc/method.js';
+import { type Method, StatusError, type StreamMethod, type UnaryMethod } from '../../rpc/method.js';
 import type { Arrival } from '../../rpc/request-memory.js';
 import { isOfEtcd } from '../../rpc/rules.js';
 import { StreamChannel } from '../../wire/stream-channel.js';
+import { FrameCutter } from '../frame-cutter.js';
 import { encodedHeaders } from '../hpack/header-encoder.js';
-import { errorCode } from '../http2/codes.js';
+import { errorCode } from '../http2/frames.js';
 import { headerOf } from '../http2/request-head.js';
 import type { OpenStream } from '../http2/server.js';
 import type { StreamOwner } from '../http2/stream.js';
 import { peerOf } from '../tls/peer.js';
-import { GrpcCall } from './call.js';
-import { GrpcMessages } from './messages.js';
-import { UnaryMessage } from './unary-message.js';
+import { GrpcCall, messageHeadBytes } from './call.js';
 
 const otherMedia = encodedHeaders([[':status', '415']]);
 const answered: StreamOwner = {
@@ -49,34 +47,34 @@ export function serveGrpc(guard: Guard): OpenStream {
     if (refusal !== undefined) call.refuse(refusal);
     else if (method === undefined) {
       call.break(status.UNIMPLEMENTED, `The server does not implement the method ${head.path}`);
-    } else if (!call.isOver) {
-      return method.kind === 'stream' && method.definition.requestStream
-        ? new ManyRequests(guard, method, call)
-        : new OneRequest(guard, method, call);
-    }
+    } else if (!call.isOver) return new Requests(guard, method, call);
     return answered;
   };
 }
 
-/** The receiving side of a call with one request message. */
-class OneRequest implements Arrival, StreamOwner {
+/** The receiving side of a call. */
+class Requests implements Arrival, StreamOwner {
   readonly #guard: Guard;
   readonly #method: Method;
   readonly #call: GrpcCall;
   readonly #bytesMax: number;
-  readonly #body: UnaryMessage;
+  readonly #reader = new FrameCutter(messageHeadBytes, (bytes, at) => this.#lengthAt(bytes, at));
+  /** Of a method with many requests. The one request of any other method waits for the end of the body. */
+  readonly #channel: StreamChannel<unknown, unknown> | undefined;
+  #request: unknown;
+  #requestBytes = 0;
+  #isRunning = false;
   heldBytes = 0;
   begunAtTick = 0;
-  #request: unknown;
-  #isRunning = false;
 
   constructor(guard: Guard, method: Method, call: GrpcCall) {
     this.#guard = guard;
     this.#method = method;
     this.#call = call;
     this.#bytesMax = (method.kind === 'unary' && method.limit?.bytesMax) || messageBytesMax;
-    this.#body = new UnaryMessage(this.#bytesMax);
-    guard.options.memory.requests.begin(this);
+    if (method.kind === 'stream' && method.definition.requestStream) {
+      this.#channel = openChannel(guard, method, call);
+    } else guard.options.memory.requests.begin(this);
   }
 
   get connection(): object {
@@ -84,42 +82,37 @@ class OneRequest implements Arrival, StreamOwner {
   }
 
   data(part: Buffer): void {
-    const call = this.#call;
-    const arrived = this.#body.add(part);
-    this.#guard.options.memory.requests.holds(this, this.#body.heldBytes);
-    if (call.isOver) return;
-    const { message, isCompressed } = this.#body;
-    if (arrived === 'too large') this.#refuseLarge();
-    else if (arrived === 'second message') this.#refuseCount('a second');
-    else if (message !== undefined) {
-      this.#request ??= decoded(call, this.#method, message, isCompressed, this.#bytesMax);
+    const reader = this.#reader;
+    let isNew = false;
+    reader.add(part);
+    for (let request = this.#next(part); request !== undefined; request = this.#next(part)) {
+      isNew = true;
+      if (this.#channel !== undefined) this.#channel.arrived(request);
+      else if (this.#request !== undefined) this.#refuseCount('a second');
+      else {
+        this.#request = request;
+        this.#requestBytes = reader.end - reader.begin;
+      }
     }
+    if (this.#call.isOver) reader.clear();
+    const { requests } = this.#guard.options.memory;
+    if (this.#channel === undefined) requests.holds(this, reader.heldBytes + this.#requestBytes);
+    else requests.holdsMessage(this, reader.heldBytes, isNew);
   }
 
   ended(): void {
-    this.#guard.options.memory.requests.end(this);
     const method = this.#method;
-    const call = this.#call;
-    if (this.#request === undefined) this.#refuseCount('no');
-    if (call.isOver) return;
-    if (method.kind === 'stream') {
-      openChannel(this.#guard, method, call).arrived(this.#request);
-      return;
-    }
-    this.#isRunning = true;
-    try {
-      Promise.resolve(this.#guard.run(method, call, this.#request)).then(
-        (response) => this.#ran().respond(method.definition, response),
-        (thrown: unknown) => this.#ran().refuse(thrown),
-      );
-    } catch (thrown) {
-      this.#ran().refuse(thrown);
-    }
+    this.#guard.options.memory.requests.end(this);
+    if (this.#call.isOver) return;
+    if (this.#channel !== undefined) this.#channel.finished();
+    else if (this.#request === undefined) this.#refuseCount('no');
+    else if (method.kind === 'unary') void this.#run(method);
+    else openChannel(this.#guard, method, this.#call).arrived(this.#request);
   }
 
   closed(): void {
     this.#guard.options.memory.requests.end(this);
-    this.#body.drop();
+    this.#reader.clear();
     // A method that runs on counts like an open stream, so that a client can't start any number of them by cancelling each.
     if (this.#isRunning) this.#call.stream.connection.abandoned += 1;
     this.#call.gone();
@@ -129,105 +122,59 @@ class OneRequest implements Arrival, StreamOwner {
     this.#call.refuse(error);
   }
 
+  async #run(method: UnaryMethod): Promise<void> {
+    this.#isRunning = true;
+    try {
+      const response = await this.#guard.run(method, this.#call, this.#request);
+      this.#ran().respond(method.definition, response);
+    } catch (thrown) {
+      this.#ran().refuse(thrown);
+    }
+  }
+
   #ran(): GrpcCall {
+    if (this.#isRunning && this.#call.isGone) this.#call.stream.connection.abandoned -= 1;
     this.#isRunning = false;
-    if (this.#call.isGone) this.#call.stream.connection.abandoned -= 1;
     return this.#call;
+  }
+
+  /** Undefined if no further message is complete, or if it is unreadable: the call is refused then. */
+  #next(part: Buffer): unknown {
+    const call = this.#call;
+    const reader = this.#reader;
+    try {
+      if (call.isOver || !reader.next()) return undefined;
+      const isCompressed = reader.bytes[reader.head] === 1;
+      const encoding = (isCompressed && call.header('grpc-encoding')) || 'identity';
+      // A request refers to its bytes, and the part belongs to the socket.
+      const message = reader.bytes === part ? Buffer.from(reader.payload) : reader.payload;
+      const { definition } = this.#method;
+      return definition.requestDeserialize(decompressed(message, encoding, this.#bytesMax));
+    } catch (thrown) {
+      if (thrown instanceof StatusError || thrown instanceof KeychainError) call.refuse(thrown);
+      else call.break(status.INTERNAL, 'Error deserializing request');
+      return undefined;
+    }
+  }
+
+  /** A message that is too large is refused by its head, before its bytes are kept. */
+  #lengthAt(bytes: Buffer, head: number): number {
+    const length = bytes.readUInt32BE(head + 1);
+    if (length <= this.#bytesMax) return length;
+    if (this.#method.kind === 'unary' && this.#method.limit && length <= messageBytesMax) {
+      throw this.#method.limit.refusal(length, bytes.subarray(head + messageHeadBytes));
+    }
+    const why = `Received message larger than max (${length} vs ${messageBytesMax})`;
+    throw new StatusError(status.RESOURCE_EXHAUSTED, why);
   }
 
   #refuseCount(count: 'no' | 'a second'): void {
     const why = `Received ${count} request message for server streaming method ${this.#call.head.path}`;
     this.#call.break(status.UNIMPLEMENTED, why);
   }
-
-  #refuseLarge(): void {
-    const { length, part } = this.#body;
-    const limit = this.#method.kind === 'unary' ? this.#method.limit : undefined;
-    if (limit !== undefined && length <= messageBytesMax) this.refuse(limit.refusal(length, part));
-    else {
-      const why = `Received message larger than max (${length} vs ${messageBytesMax})`;
-      this.#call.break(status.RESOURCE_EXHAUSTED, why);
-    }
-  }
 }
 
-/** The receiving side of a call with many request messages. */
-class ManyRequests implements Arrival, StreamOwner {
-  readonly #guard: Guard;
-  readonly #method: StreamMethod;
-  readonly #call: GrpcCall;
-  readonly #channel: StreamChannel<unknown, unknown>;
-  readonly #messages = new GrpcMessages();
-  heldBytes = 0;
-  begunAtTick = 0;
-  #isCounted = false;
-
-  constructor(guard: Guard, method: StreamMethod, call: GrpcCall) {
-    this.#guard = guard;
-    this.#method = method;
-    this.#call = call;
-    this.#channel = openChannel(guard, method, call);
-  }
-
-  get connection(): object {
-    return this.#call.connection;
-  }
-
-  data(part: Buffer): void {
-    this.#messages.add(part);
-    for (let request = this.#next(); request !== undefined; request = this.#next()) {
-      this.#channel.arrived(request);
-    }
-    const { heldBytes } = this.#messages;
-    if (this.#call.isOver || heldBytes === 0) return;
-    const { requests } = this.#guard.options.memory;
-    if (!this.#isCounted) requests.begin(this);
-    this.#isCounted = true;
-    requests.holds(this, heldBytes);
-  }
-
-  ended(): void {
-    this.#uncount();
-    this.#channel.finished();
-  }
-
-  closed(): void {
-    this.#uncount();
-    this.#messages.clear();
-    this.#call.gone();
-  }
-
-  refuse(error: KeychainError): void {
-    this.#call.refuse(error);
-  }
-
-  #next(): unknown {
-    if (this.#call.isOver) return undefined;
-    try {
-      const message = this.#messages.next();
-      if (message === undefined) return undefined;
-      // Each message has its own time to arrive.
-      this.#uncount();
-      return decoded(
-        this.#call,
-        this.#method,
-        message.bytes,
-        message.isCompressed,
-        messageBytesMax,
-      );
-    } catch (thrown) {
-      this.#call.refuse(thrown);
-      return undefined;
-    }
-  }
-
-  #uncount(): void {
-    if (this.#isCounted) this.#guard.options.memory.requests.end(this);
-    this.#isCounted = false;
-  }
-}
-
-/** Gives a stream to its method. One message is in the transport at a time, and the others wait in the channel. */
+/** Gives a stream to its method. Its messages of one turn leave in one write; if the client falls behind, they wait in the channel. */
 function openChannel(
   guard: Guard,
   method: StreamMethod,
@@ -241,7 +188,7 @@ function openChannel(
   try {
     channel.attach(
       {
-        hasRoom: (underway) => underway === 0,
+        hasRoom: (underway) => underway === 0 || call.stream.hasRoom,
         write: (message, taken) => call.write(method.definition, message, Infinity, taken),
         end: (_reason, error) => {
           call.ending = error ?? 'complete';
@@ -257,31 +204,13 @@ function openChannel(
   return channel;
 }
 
-/** Undefined if the message is unreadable: the call is refused then. */
-function decoded(
-  call: GrpcCall,
-  { definition }: Method,
-  message: Uint8Array,
-  isCompressed: boolean,
-  bytesMax: number,
-): unknown {
-  try {
-    const encoding = (isCompressed && call.header('grpc-encoding')) || 'identity';
-    return definition.requestDeserialize(asBuffer(decompressed(message, encoding, bytesMax)));
-  } catch (thrown) {
-    if (thrown instanceof StatusError) call.refuse(thrown);
-    else call.break(status.INTERNAL, 'Error deserializing request');
-    return undefined;
-  }
-}
-
 const decompressors = new Map([
   ['gzip', gunzipSync],
   ['deflate', inflateSync],
 ]);
 
 /** Throws StatusError. @param bytesMax the work ends here, since a few bytes may stand for millions */
-function decompressed(message: Uint8Array, encoding: string, bytesMax: number): Uint8Array {
+function decompressed(message: Buffer, encoding: string, bytesMax: number): Buffer {
   if (encoding === 'identity') return message;
   const decompress = decompressors.get(encoding);
   if (decompress === undefined) {

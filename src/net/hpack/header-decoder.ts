@@ -1,5 +1,4 @@
-import { fieldKind, type HeaderField, headerField } from './header-field.js';
-import { bytesOf, HeaderTable } from './header-table.js';
+import { bytesOf, fieldKind, type HeaderField, HeaderTable, headerField } from './header-table.js';
 import { huffmanDecoded } from './huffman.js';
 
 /** Bytes of headers that the other end may name by number; the default of HTTP/2. */

@@ -1,4 +1,4 @@
-import { staticFields, staticIndex } from './static-table.js';
+import { staticFields } from './header-table.js';
 
 export type Header = readonly [name: string, value: string];
 
@@ -13,9 +13,8 @@ export function encodedHeaders(headers: readonly Header[]): Buffer {
 function encodedHeader([name, value]: Header): readonly Uint8Array[] {
   const whole = staticFields.findIndex((field) => field.name === name && field.value === value);
   if (whole >= 0 && value !== '') return [integer(0x80, 0x7f, whole + 1)];
-  const index = staticIndex.get(name);
-  if (index !== undefined) return [integer(0, 0x0f, index), ...text(value)];
-  return [integer(0, 0x0f, 0), ...text(name), ...text(value)];
+  const index = staticFields.findIndex((field) => field.name === name) + 1;
+  return [integer(0, 0x0f, index), ...(index === 0 ? text(name) : []), ...text(value)];
 }
 
 function text(value: string): readonly Uint8Array[] {

@@ -43,14 +43,21 @@ export function refuseMalformed(
     '400 Bad Request',
     `this is no HTTP request: ${error.message}`,
   ];
-  const body = errorJson(new KeychainError('BAD_REQUEST', message));
+  socket.end(lastResponse(status, new KeychainError('BAD_REQUEST', message)));
+  socket.once(
+    'close',
+    clock.after(lingerMs, () => socket.destroy()),
+  );
+}
+
+/** A whole response that closes its connection, for a socket that Node's server does not answer on. */
+export function lastResponse(status: string, error: KeychainError): string {
+  const body = errorJson(error);
   const head = [
     `HTTP/1.1 ${status}`,
     'content-type: application/json',
     `content-length: ${Buffer.byteLength(body)}`,
     'connection: close',
   ];
-  socket.end(`${head.join('\r\n')}\r\n\r\n${body}`);
-  const cancel = clock.after(lingerMs, () => socket.destroy());
-  socket.once('close', cancel);
+  return `${head.join('\r\n')}\r\n\r\n${body}`;
 }

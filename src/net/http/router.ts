@@ -6,10 +6,10 @@ import { KeychainError } from '../../base/errors.js';
 import type { Connection } from '../../rpc/call.js';
 import type { Guard } from '../../rpc/guard.js';
 import { forAnybody, forClients, ruleFor } from '../../rpc/rules.js';
+import { OpenConnections } from '../sockets.js';
 import { peerOf } from '../tls/peer.js';
 import type { HttpEndpoint } from './endpoint.js';
 import { refuseMalformed } from './malformed.js';
-import { Pipeline } from './pipeline.js';
 import { HttpCall, type HttpReply, type Route, refusal } from './route.js';
 import { allowPage, foreignPage, normalizedRules, type PageRules } from './web-pages.js';
 
@@ -30,9 +30,8 @@ export class Router {
   readonly #pages: PageRules | undefined;
   readonly #clock: Clock;
   readonly #server: Server;
-  readonly #served = new Map<Socket, Served>();
+  readonly #served = new OpenConnections<Served>();
   #isClosing = false;
-  #emptied: () => void = () => undefined;
 
   /** Throws BAD_REQUEST if the rules for pages are malformed. */
   constructor(guard: Guard, endpoint: HttpEndpoint, clock: Clock) {
@@ -52,12 +51,8 @@ export class Router {
 
   readonly take = (socket: Socket): void => {
     const connection = this.#guard.connect(peerOf(socket), () => socket.destroy());
-    this.#served.set(socket, { connection, requests: new Pipeline(socket) });
-    socket.once('close', () => {
-      connection.budget.close();
-      this.#served.delete(socket);
-      if (this.#served.size === 0) this.#emptied();
-    });
+    socket.once('close', () => connection.budget.close());
+    this.#served.keep(socket, { connection, requests: new Pipeline(socket) });
     this.#server.emit('connection', socket);
   };
 
@@ -67,10 +62,7 @@ export class Router {
     const cancel = this.#clock.after(withinMs, () => this.#server.closeAllConnections());
     await new Promise<void>((resolve) => afterArrivals(this.#clock, resolve));
     this.#server.close();
-    await new Promise<void>((resolve) => {
-      this.#emptied = resolve;
-      if (this.#served.size === 0) resolve();
-    });
+    await this.#served.emptied();
     cancel();
   }
 
@@ -146,16 +138,15 @@ export class Router {
  */
 export function originForm(target: string): string {
   if (target.startsWith('/')) return target;
-  const [url = '', ...rest] = /^https?:\/\/[^/?]*(.*)$/i.exec(target) ?? [];
-  if (url === '') return target;
-  const [path = ''] = rest;
+  const path = /^https?:\/\/[^/?]*(.*)$/i.exec(target)?.[1];
+  if (path === undefined) return target;
   return path.startsWith('/') ? path : `/${path}`;
 }
 
 /** Compares the path as it was sent: nothing is decoded or normalised. */
 function matches(route: Route, path: string): boolean {
-  const isPrefix = route.path !== '/' && route.path.endsWith('/');
-  return isPrefix ? path.startsWith(route.path) : path === route.path;
+  if (!path.startsWith(route.path)) return false;
+  return path === route.path || (route.path !== '/' && route.path.endsWith('/'));
 }
 
 function notFound(routes: readonly Route[], { method }: IncomingMessage, path: string): HttpReply {
@@ -189,4 +180,42 @@ function send(response: ServerResponse, reply: HttpReply, isLast: boolean): void
     response.end(body, 'latin1');
   } else response.end(body);
   if (!message.complete && !unread) message.resume();
+}
+
+/**
+ * The requests of one connection run one at a time. Answers go out in order: the answer to a later request would hold memory that the
+ * first request may wait for. While requests wait, nothing more is read from the connection.
+ */
+class Pipeline {
+  readonly #socket: Socket;
+  #isBusy = false;
+  #waiting: (() => void)[] = [];
+
+  constructor(socket: Socket) {
+    this.#socket = socket;
+    // Node's server resumes reading after each request that it has read.
+    socket.on('resume', () => {
+      if (this.#waiting.length > 0) socket.pause();
+    });
+  }
+
+  /** Calls `begin` when it is the request's turn. Call `ended` once for each request that has begun. */
+  add(begin: () => void): void {
+    if (!this.#isBusy) {
+      this.#isBusy = true;
+      begin();
+      return;
+    }
+    this.#waiting.push(begin);
+    this.#socket.pause();
+  }
+
+  ended(): void {
+    this.#isBusy = false;
+    if (this.#socket.destroyed) this.#waiting = [];
+    const next = this.#waiting.shift();
+    if (next === undefined) return;
+    if (this.#waiting.length === 0) this.#socket.resume();
+    this.add(next);
+  }
 }

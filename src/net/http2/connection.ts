@@ -1,24 +1,26 @@
 import { HpackError } from '../hpack/header-decoder.js';
-import { ClientSettings } from './client-settings.js';
 import {
   ConnectionError,
   type ErrorCode,
   errorCode,
+  FrameReader,
   flag,
+  frameBytesDefault,
   frameType,
   setting,
   tooWide,
   windowDefault,
   windowMax,
-} from './codes.js';
-import { Patience } from './flood-limit.js';
-import { FrameReader } from './frame-reader.js';
-import { type ArrivedHeaders, HeaderBlocks, refuseCircle } from './header-blocks.js';
+} from './frames.js';
 import { Output } from './output.js';
-import type { RequestHead } from './request-head.js';
-import { Sender } from './sender.js';
-import type { Http2Stream, StreamOwner } from './stream.js';
-import { connectionWindow, Streams, streamWindow } from './streams.js';
+import {
+  type ArrivedHeaders,
+  HeaderBlocks,
+  type RequestHead,
+  refuseCircle,
+} from './request-head.js';
+import { type Http2Stream, Sender, type StreamOwner } from './stream.js';
+import { connectionWindow, Patience, Streams, streamWindow } from './streams.js';
 
 export interface ConnectionLimits {
   readonly streamsMax: number;
@@ -39,10 +41,13 @@ export interface ConnectionPort {
 const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 /** A client that grants fewer bytes at a time makes work without content. */
 const tinyGrant = 1 << 10;
+const settingBytes = 6;
+const frameBytesMax = 0xff_ffff;
 const lastPing = Buffer.from('goodbye!');
 /**
  * grpc-go sends this ping after each response, to size its window. Each ping wakes the server, and each reply the client. So the reply
- * waits until the window may matter, or until a request comes after this many milliseconds. Meanwhile grpc-go sends no further one.
+ * waits until the window may matter, or until a request comes after this many milliseconds, and then leaves with the next response.
+ * Meanwhile grpc-go sends no further one.
  */
 const windowPing = Buffer.from([2, 4, 16, 16, 9, 14, 7, 7]);
 const windowPingMs = 100;
@@ -55,7 +60,6 @@ export class Http2Connection {
   readonly #port: ConnectionPort;
   readonly #reader = new FrameReader();
   readonly #headers: HeaderBlocks;
-  readonly #settings = new ClientSettings();
   readonly #patience = new Patience();
   /** When the window ping came that has no reply yet. */
   #windowPingAt: number | undefined;
@@ -72,7 +76,9 @@ export class Http2Connection {
     this.#output = output;
     this.sender = new Sender(output);
     this.streams = new Streams({
-      ...{ sender: this.sender, patience: this.#patience, streamsMax },
+      sender: this.sender,
+      patience: this.#patience,
+      streamsMax,
       opened: (stream, head) => port.opened(stream, head),
       closed: () => this.#endIfIdle(),
       end: (code, message) => this.end(code, message),
@@ -111,9 +117,7 @@ export class Http2Connection {
 
   /** @param payload eight bytes */
   ping(payload: Uint8Array): void {
-    if (this.#isOver) return;
-    this.#output.frame(frameType.ping, 0, 0, 8);
-    this.#output.add(payload);
+    if (!this.#isOver) this.#output.ping(0, payload);
   }
 
   /** Gives up all streams, and tells the client why. */
@@ -176,7 +180,7 @@ export class Http2Connection {
         return;
       case frameType.ping:
         expect(frame, 8, false);
-        this.#pinged(bytes.subarray(begin, end), isAck);
+        this.#pinged(frame.payload, isAck);
         return;
       case frameType.goaway:
         expect(frame, Math.max(8, end - begin), false);
@@ -190,17 +194,27 @@ export class Http2Connection {
   }
 
   #settingsOf(frame: FrameReader): void {
-    this.#settings.read(frame);
+    const { bytes, begin, end } = frame;
+    if ((end - begin) % settingBytes !== 0) {
+      throw new ConnectionError(errorCode.frameSize, 'settings have a broken length');
+    }
+    let window: number | undefined;
+    for (let at = begin; at < end; at += settingBytes) {
+      const id = bytes.readUInt16BE(at);
+      const value = bytes.readUInt32BE(at + 2);
+      checkSetting(id, value);
+      if (id === setting.initialWindowSize) window = value;
+    }
     this.#isGreeted = true;
     this.#output.frame(frameType.settings, flag.ack, 0, 0);
-    this.streams.resize(this.#settings.window);
+    if (window !== undefined) this.streams.resize(window);
   }
 
   #pinged(payload: Buffer, isAck: boolean): void {
     if (!isAck && payload.equals(windowPing)) {
       this.#answerWindowPing();
       this.#windowPingAt = this.#patience.now;
-    } else if (!isAck) this.#answerPing(payload);
+    } else if (!isAck) this.#output.ping(flag.ack, payload);
     else if (this.#isDraining && !this.streams.isFinal && payload.equals(lastPing)) {
       // All requests that were sent before the client heard of the end have arrived.
       this.streams.isFinal = true;
@@ -210,13 +224,8 @@ export class Http2Connection {
   }
 
   #answerWindowPing(): void {
-    if (this.#windowPingAt !== undefined) this.#answerPing(windowPing);
+    if (this.#windowPingAt !== undefined) this.#output.ping(flag.ack, windowPing, true);
     this.#windowPingAt = undefined;
-  }
-
-  #answerPing(payload: Buffer): void {
-    this.#output.frame(frameType.ping, flag.ack, 0, 8);
-    this.#output.add(payload);
   }
 
   #windowUpdate(frame: FrameReader): void {
@@ -259,5 +268,18 @@ function expect(frame: FrameReader, length: number, hasStream: boolean | undefin
   }
   if (end - begin !== length) {
     throw new ConnectionError(errorCode.frameSize, 'a frame has a wrong length');
+  }
+}
+
+/** Only the window changes how a client is answered. The other settings are only checked. */
+function checkSetting(id: number, value: number): void {
+  if (id === setting.initialWindowSize && value > windowMax) {
+    throw new ConnectionError(errorCode.flowControl, 'a window is too large');
+  }
+  if (id === setting.enablePush && value > 1) {
+    throw new ConnectionError(errorCode.protocol, 'ENABLE_PUSH is neither 0 nor 1');
+  }
+  if (id === setting.maxFrameSize && (value < frameBytesDefault || value > frameBytesMax)) {
+    throw new ConnectionError(errorCode.protocol, 'MAX_FRAME_SIZE is out of its range');
   }
 }

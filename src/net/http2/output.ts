@@ -1,9 +1,9 @@
-import { flag, frameBytesDefault, frameHeadBytes, frameType } from './codes.js';
+import { flag, frameBytesDefault, frameHeadBytes, frameType } from './frames.js';
 
 const firstBytes = 1 << 10;
 /** A larger buffer is given back after each turn. */
 const keptBytes = 64 << 10;
-/** Holds the frames of a full turn (sender.ts). */
+/** Holds the frames of a full turn (stream.ts). */
 const largeBytes = 320 << 10;
 /** Large buffers that all connections share: a new one would cost a page fault for every 4 KiB of a list. */
 const spares: Buffer<ArrayBuffer>[] = [];
@@ -17,7 +17,7 @@ export class Output {
   #filled = 0;
   readonly #begun: () => void;
 
-  /** @param begun called for the first frame of a turn */
+  /** @param begun called for each frame that must leave soon */
   constructor(begun: () => void) {
     this.#begun = begun;
   }
@@ -43,17 +43,22 @@ export class Output {
 
   /** Adds the head of a frame. The caller adds the payload with `add` or `add32`. */
   frame(type: number, flags: number, streamId: number, length: number): void {
-    if (this.#filled === 0) this.#begun();
+    this.#begun();
+    this.#head(type, flags, streamId, length);
+  }
+
+  /** @param isLazy it causes no write, and leaves with the next frame */
+  ping(flags: number, payload: Uint8Array, isLazy = false): void {
+    if (!isLazy) this.#begun();
+    this.#head(frameType.ping, flags, 0, 8);
+    this.add(payload);
+  }
+
+  #head(type: number, flags: number, streamId: number, length: number): void {
     const end = this.#filled + frameHeadBytes + length;
     if (end > this.#room.byteLength) this.#grow(end);
-    const room = this.#room;
-    const at = this.#filled;
-    room[at] = length >>> 16;
-    room[at + 1] = length >>> 8;
-    room[at + 2] = length;
-    room[at + 3] = type;
-    room[at + 4] = flags;
-    this.#filled = at + 5;
+    this.add32((length << 8) | type);
+    this.#room[this.#filled++] = flags;
     this.add32(streamId);
   }
 
@@ -73,28 +78,22 @@ export class Output {
   }
 
   setting(id: number, value: number): void {
-    this.#room[this.#filled] = 0;
-    this.#room[this.#filled + 1] = id;
-    this.#filled += 2;
+    this.#filled = this.#room.writeUInt16BE(id, this.#filled);
     this.add32(value);
   }
 
   /** @param block encoded headers; cut into several frames if they are long */
   headers(streamId: number, block: Uint8Array, isLast: boolean): void {
-    const frameBytesMax = frameBytesDefault;
-    const end = isLast ? flag.endStream : 0;
-    if (block.byteLength <= frameBytesMax) {
-      this.frame(frameType.headers, end | flag.endHeaders, streamId, block.byteLength);
-      this.add(block);
-      return;
-    }
-    for (let at = 0; at < block.byteLength; at += frameBytesMax) {
-      const part = block.subarray(at, at + frameBytesMax);
+    let at = 0;
+    do {
+      const part =
+        block.length > frameBytesDefault ? block.subarray(at, at + frameBytesDefault) : block;
       const type = at === 0 ? frameType.headers : frameType.continuation;
-      const last = at + frameBytesMax >= block.byteLength ? flag.endHeaders : 0;
-      this.frame(type, (at === 0 ? end : 0) | last, streamId, part.byteLength);
+      const ends = at === 0 && isLast ? flag.endStream : 0;
+      at += part.length;
+      this.frame(type, ends | (at === block.length ? flag.endHeaders : 0), streamId, part.length);
       this.add(part);
-    }
+    } while (at < block.length);
   }
 
   windowUpdate(streamId: number, bytes: number): void {

@@ -1,14 +1,15 @@
-import { fieldKind, type HeaderField } from '../hpack/header-field.js';
+import { asBuffer } from '../../base/bytes.js';
+import { GatheredBytes } from '../../base/gathered-bytes.js';
+import { HeaderDecoder, type HeaderLimits } from '../hpack/header-decoder.js';
+import { fieldKind, type HeaderField } from '../hpack/header-table.js';
+import { ConnectionError, errorCode, type FrameReader, flag, frameType } from './frames.js';
 
 /** The headers of a request. */
 export interface RequestHead {
-  readonly method: string;
   readonly path: string;
-  readonly scheme: string;
   readonly authority: string;
   /** Bytes of the body, if the client has named them. */
   readonly contentLength: number | undefined;
-  /** Those without a colon. */
   readonly fields: readonly HeaderField[];
 }
 
@@ -19,24 +20,20 @@ export function headerOf({ fields }: RequestHead, name: string): string | undefi
 }
 
 /** Undefined if a rule of HTTP/2 is broken (RFC 9113, section 8.3). */
-export function requestHeadOf(all: readonly HeaderField[]): RequestHead | undefined {
+export function requestHeadOf(fields: readonly HeaderField[]): RequestHead | undefined {
   let method: string | undefined;
   let path: string | undefined;
   let scheme: string | undefined;
   let authority: string | undefined;
   let contentLength: number | undefined;
-  const fields: HeaderField[] = [];
-  for (const field of all) {
-    const { kind, value } = field;
-    if (kind === fieldKind.plain) fields.push(field);
-    else if (kind === fieldKind.te) {
-      if (value !== 'trailers') return undefined;
-      fields.push(field);
-    } else if (kind === fieldKind.contentLength) {
-      if (!/^\d{1,15}$/.test(value)) return undefined;
+  let hasPlain = false;
+  for (const { kind, value } of fields) {
+    if (kind === fieldKind.plain || (kind === fieldKind.te && value === 'trailers'))
+      hasPlain = true;
+    else if (kind === fieldKind.contentLength && /^\d{1,15}$/.test(value)) {
       contentLength = Number(value);
-      fields.push(field);
-    } else if (fields.length > 0) {
+      hasPlain = true;
+    } else if (hasPlain) {
       // Headers with a colon come first.
       return undefined;
     } else if (kind === fieldKind.method && method === undefined) method = value;
@@ -48,10 +45,95 @@ export function requestHeadOf(all: readonly HeaderField[]): RequestHead | undefi
   if (method === undefined || scheme === undefined || path === undefined || path === '') {
     return undefined;
   }
-  return { method, path, scheme, authority: authority ?? '', contentLength, fields };
+  return { path, authority: authority ?? '', contentLength, fields };
 }
 
 /** Headers after a body have no colon. */
 export function areTrailers(all: readonly HeaderField[]): boolean {
   return all.every(({ kind }) => kind === fieldKind.plain || kind === fieldKind.contentLength);
+}
+
+/** Frames in which the headers of one request may come. */
+const framesMax = 16;
+
+export interface ArrivedHeaders {
+  readonly streamId: number;
+  readonly isLast: boolean;
+  /** Undefined: they are larger than the limits. */
+  readonly fields: readonly HeaderField[] | undefined;
+}
+
+/** Puts the headers of a request together, which may come in several frames. */
+export class HeaderBlocks {
+  readonly #decoder: HeaderDecoder;
+  readonly #bytesMax: number;
+  readonly #begun = new GatheredBytes();
+  #frames = 0;
+  #streamId = 0;
+  #isLast = false;
+
+  constructor(limits: HeaderLimits) {
+    this.#decoder = new HeaderDecoder(limits);
+    this.#bytesMax = limits.bytesMax;
+  }
+
+  /** The next frame must continue the headers. */
+  get isOpen(): boolean {
+    return this.#frames > 0;
+  }
+
+  /** Takes HEADERS. Undefined: more must come. */
+  begin(frame: FrameReader): ArrivedHeaders | undefined {
+    frame.unpad();
+    const { flags, streamId, bytes } = frame;
+    if ((flags & flag.priority) !== 0) {
+      if (frame.end - frame.begin < 5) {
+        throw new ConnectionError(errorCode.protocol, 'headers are shorter than their priority');
+      }
+      refuseCircle(bytes.readUInt32BE(frame.begin), streamId);
+      frame.begin += 5;
+    }
+    if (streamId % 2 === 0) {
+      throw new ConnectionError(errorCode.protocol, 'streams of clients have odd numbers');
+    }
+    this.#streamId = streamId;
+    this.#isLast = (flags & flag.endStream) !== 0;
+    return this.#add(frame);
+  }
+
+  /** Takes the frame after unfinished headers. */
+  continue(frame: FrameReader): ArrivedHeaders | undefined {
+    if (frame.type !== frameType.continuation || frame.streamId !== this.#streamId) {
+      throw new ConnectionError(errorCode.protocol, 'headers are not continued');
+    }
+    return this.#add(frame);
+  }
+
+  #add({ bytes, flags, begin, end }: FrameReader): ArrivedHeaders | undefined {
+    const isWhole = (flags & flag.endHeaders) !== 0;
+    const isFirst = this.#frames === 0;
+    if (isWhole && isFirst) return this.#decode(bytes, begin, end);
+    this.#frames += 1;
+    this.#begun.add(bytes.subarray(begin, end));
+    if (this.#frames > framesMax || this.#begun.byteLength > this.#bytesMax) {
+      const message = `headers have more than ${this.#bytesMax} bytes or ${framesMax} frames`;
+      throw new ConnectionError(errorCode.enhanceYourCalm, message);
+    }
+    if (!isWhole) return undefined;
+    const block = asBuffer(this.#begun.bytes);
+    this.#frames = 0;
+    this.#begun.clear();
+    return this.#decode(block, 0, block.byteLength);
+  }
+
+  #decode(bytes: Buffer, begin: number, end: number): ArrivedHeaders {
+    const fields = this.#decoder.decode(bytes, begin, end);
+    return { streamId: this.#streamId, isLast: this.#isLast, fields };
+  }
+}
+
+/** @param dependency the stream that it depends on, and one bit more */
+export function refuseCircle(dependency: number, streamId: number): void {
+  if ((dependency & 0x7fff_ffff) !== streamId) return;
+  throw new ConnectionError(errorCode.protocol, `stream ${streamId} depends on itself`);
 }

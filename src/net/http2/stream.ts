@@ -1,6 +1,12 @@
-import { Allowance } from './allowance.js';
-import { type ErrorCode, errorCode } from './codes.js';
-import { Outgoing, type Sender } from './sender.js';
+import { noBytes } from '../../base/bytes.js';
+import {
+  type ErrorCode,
+  errorCode,
+  frameBytesDefault,
+  frameType,
+  windowDefault,
+} from './frames.js';
+import type { Output } from './output.js';
 
 /** Serves a stream. Nothing is called after `closed`. */
 export interface StreamOwner {
@@ -21,65 +27,175 @@ export interface StreamConnection {
   end(code: ErrorCode, message: string): void;
   /** Requests that run on though their clients have cancelled them. They count like open streams. */
   abandoned: number;
-  /** The client may send so many more bytes. */
-  grant(stream: Http2Stream, bytes: number): void;
 }
 
 /** One request and its answer. */
 export class Http2Stream {
   readonly id: number;
   readonly connection: StreamConnection;
-  readonly outgoing: Outgoing;
   owner: StreamOwner | undefined;
-  readonly allowance: Allowance;
   /** Bytes that the client has announced and not sent yet. */
   bodyBytes: number | undefined;
-  /** The owner grants bytes itself, with `took`: so a slow owner makes its client wait. */
-  isPaced = false;
-  /** Bytes that a slow owner has not taken. */
-  untaken = 0;
+  /** Bytes that have arrived since the last grant. */
+  ungranted = 0;
   /** The client has ended its side. */
   isWhole = false;
   /** Both sides are over. */
   isClosed = false;
-  /** Headers were sent. */
-  isBegun = false;
+  /** Bytes that the client takes now. */
+  window: number;
+  /** Messages that wait for a window or for the socket, and the bytes of the first one that have left. */
+  readonly parts: Part[] = [];
+  offset = 0;
+  trailers: Uint8Array | undefined;
 
-  constructor(id: number, connection: StreamConnection, receives: number, sends: number) {
+  constructor(id: number, connection: StreamConnection, window: number) {
     this.id = id;
     this.connection = connection;
-    this.allowance = new Allowance(receives);
-    this.outgoing = new Outgoing(id, sends, () => connection.finish(this, errorCode.none));
+    this.window = window;
+  }
+
+  /** No message waits, and the next one can leave in this turn if the windows allow. */
+  get hasRoom(): boolean {
+    return !this.isClosed && this.parts.length === 0 && this.connection.sender.hasRoom;
   }
 
   /** Sends the first headers. */
   begin(headers: Uint8Array): void {
-    if (this.isClosed) return;
-    this.isBegun = true;
-    this.connection.sender.output.headers(this.id, headers, false);
+    if (!this.isClosed) this.connection.sender.output.headers(this.id, headers, false);
   }
 
   /**
    * @param bytes must not change any more
    * @param taken called in a later turn, when the bytes have gone to the socket or the stream is over
+   * @param head a few bytes to send first; both are copied at once then
    */
-  send(bytes: Uint8Array, taken?: () => void): void {
-    if (!this.isClosed) this.connection.sender.send(this.outgoing, bytes, taken);
+  send(bytes: Uint8Array, taken?: () => void, head: Uint8Array = noBytes): void {
+    if (!this.isClosed) this.connection.sender.send(this, head, bytes, taken);
   }
 
   /** @param trailers the last headers; also the first ones if there is no message */
   end(trailers: Uint8Array): void {
-    if (!this.isClosed) this.connection.sender.end(this.outgoing, trailers);
+    if (!this.isClosed) this.connection.sender.end(this, trailers);
   }
 
   reset(code: ErrorCode): void {
     if (!this.isClosed) this.connection.finish(this, code);
   }
+}
 
-  /** For a paced stream: the owner has used so many bytes. */
-  took(bytes: number): void {
-    if (this.isClosed) return;
-    this.untaken -= bytes;
-    this.connection.grant(this, bytes);
+/** Bytes of messages that leave in one write; the rest follows when the socket has taken them. */
+const turnBytesMax = 256 << 10;
+
+interface Part {
+  readonly bytes: Uint8Array;
+  readonly taken: (() => void) | undefined;
+}
+
+/** Sends the messages of one connection, as its windows and its socket allow; the streams take turns. */
+export class Sender {
+  readonly output: Output;
+  /** Bytes that the client takes now, on all streams together. */
+  window = windowDefault;
+  /** The socket takes nothing more for the moment. */
+  isBlocked = false;
+  readonly #ready = new Set<Http2Stream>();
+  #taken: (() => void)[] = [];
+
+  constructor(output: Output) {
+    this.output = output;
+  }
+
+  get hasRoom(): boolean {
+    return !this.isBlocked && this.output.byteLength < turnBytesMax;
+  }
+
+  /** `flushed` or `pump` may have work. */
+  get isWaiting(): boolean {
+    return this.#taken.length > 0 || this.#ready.size > 0;
+  }
+
+  send(stream: Http2Stream, head: Uint8Array, bytes: Uint8Array, taken?: () => void): void {
+    const isFirst = stream.parts.length === 0;
+    const length = head.length + bytes.length;
+    const isShort = length <= frameBytesDefault && length <= this.window && length <= stream.window;
+    if (isFirst && isShort && this.hasRoom) {
+      this.#frame(stream, length);
+      this.output.add(head);
+      this.output.add(bytes);
+      this.#later(taken);
+      return;
+    }
+    stream.parts.push({ bytes: head.length === 0 ? bytes : Buffer.concat([head, bytes]), taken });
+    if (isFirst) this.resume(stream);
+  }
+
+  /** Ends the stream when its messages have left. */
+  end(stream: Http2Stream, trailers: Uint8Array): void {
+    stream.trailers = trailers;
+    if (stream.parts.length === 0) this.#finish(stream);
+  }
+
+  /** The stream may have room for its next message. */
+  resume(stream: Http2Stream): void {
+    if (stream.parts.length === 0) return;
+    this.#ready.add(stream);
+    this.pump();
+  }
+
+  /** The stream is over. */
+  drop(stream: Http2Stream): void {
+    if (stream.parts.length === 0) return;
+    this.#ready.delete(stream);
+    for (const { taken } of stream.parts.splice(0)) this.#later(taken);
+  }
+
+  /** Sends as much as windows and socket allow, one frame of each stream in turn. */
+  pump(): void {
+    for (const stream of this.#ready) {
+      if (this.window <= 0 || !this.hasRoom) return;
+      this.#ready.delete(stream);
+      this.#next(stream);
+      if (stream.parts.length > 0 && stream.window > 0) this.#ready.add(stream);
+    }
+  }
+
+  /** Call this when the output has gone to the socket. */
+  flushed(): void {
+    for (const each of this.#taken.splice(0)) each();
+  }
+
+  #next(stream: Http2Stream): void {
+    const [part] = stream.parts;
+    if (part === undefined) return;
+    const { bytes, taken } = part;
+    const from = stream.offset;
+    const left = bytes.byteLength - from;
+    const length = Math.min(left, frameBytesDefault, this.window, stream.window);
+    if (length <= 0 && left > 0) return;
+    stream.offset = from + length;
+    this.#frame(stream, length);
+    this.output.add(bytes.subarray(from, from + length));
+    if (length < left) return;
+    stream.parts.shift();
+    stream.offset = 0;
+    this.#later(taken);
+    if (stream.parts.length === 0) this.#finish(stream);
+  }
+
+  #frame(stream: Http2Stream, length: number): void {
+    this.window -= length;
+    stream.window -= length;
+    this.output.frame(frameType.data, 0, stream.id, length);
+  }
+
+  #finish(stream: Http2Stream): void {
+    if (stream.trailers === undefined) return;
+    this.output.headers(stream.id, stream.trailers, true);
+    stream.reset(errorCode.none);
+  }
+
+  #later(taken: (() => void) | undefined): void {
+    if (taken !== undefined) this.#taken.push(taken);
   }
 }

@@ -1,21 +1,21 @@
 import { copyEvery, youngMap } from '../../base/young-copy.js';
-import { Allowance } from './allowance.js';
-import { ClosedStreams } from './closed-streams.js';
 import {
   ConnectionError,
   type ErrorCode,
   errorCode,
+  type FrameReader,
   flag,
   tooWide,
   windowDefault,
   windowMax,
-} from './codes.js';
-import type { Patience } from './flood-limit.js';
-import { type FrameReader, unpadded } from './frame-reader.js';
-import type { ArrivedHeaders } from './header-blocks.js';
-import { areTrailers, type RequestHead, requestHeadOf } from './request-head.js';
-import type { Sender } from './sender.js';
-import { Http2Stream, type StreamConnection, type StreamOwner } from './stream.js';
+} from './frames.js';
+import {
+  type ArrivedHeaders,
+  areTrailers,
+  type RequestHead,
+  requestHeadOf,
+} from './request-head.js';
+import { Http2Stream, type Sender, type StreamConnection, type StreamOwner } from './stream.js';
 
 /** Bytes that a client may send before it is granted more: on one stream, and on the connection. */
 export const streamWindow = 256 << 10;
@@ -40,10 +40,10 @@ export class Streams implements StreamConnection {
   #open = new Map<number, Http2Stream>();
   #opened = 0;
   readonly #closed = new ClosedStreams();
-  readonly #allowance = new Allowance(connectionWindow);
+  /** Bytes that have arrived on all streams since the last grant. */
+  #ungranted = 0;
   /** Bytes that each new stream may send at first. */
   #sends = windowDefault;
-  #isGone = false;
   lastId = 0;
   abandoned = 0;
   /** New streams are refused. */
@@ -64,7 +64,6 @@ export class Streams implements StreamConnection {
 
   /** The connection is gone. */
   closeAll(): void {
-    this.#isGone = true;
     for (const stream of [...this.#open.values()]) this.#close(stream, false);
   }
 
@@ -75,22 +74,15 @@ export class Streams implements StreamConnection {
     this.#close(stream, isCut);
   }
 
-  grant(stream: Http2Stream, bytes: number): void {
-    this.#grantAll(bytes);
-    if (stream.isWhole || stream.isClosed) return;
-    const granted = stream.allowance.free(bytes);
-    if (granted > 0) this.sender.output.windowUpdate(stream.id, granted);
-  }
-
   /** The client has changed the window of all its streams. */
   resize(window: number): void {
     const more = window - this.#sends;
     this.#sends = window;
     if (more === 0) return;
-    for (const { outgoing } of this.#open.values()) {
-      outgoing.window += more;
-      if (outgoing.window > windowMax) tooWide();
-      if (outgoing.window > 0) this.sender.resume(outgoing);
+    for (const stream of this.#open.values()) {
+      stream.window += more;
+      if (stream.window > windowMax) tooWide();
+      if (stream.window > 0) this.sender.resume(stream);
     }
   }
 
@@ -119,31 +111,26 @@ export class Streams implements StreamConnection {
   }
 
   data(frame: FrameReader): void {
-    const { streamId, flags, bytes } = frame;
+    const { streamId, flags } = frame;
+    const padded = frame.end - frame.begin;
+    frame.unpad();
     const length = frame.end - frame.begin;
-    if (!this.#allowance.use(length)) tooWide();
-    const { begin, end } = unpadded(frame);
+    this.#ungranted = this.#grant(0, this.#ungranted + padded, connectionWindow);
     const stream = this.#open.get(streamId);
     if (stream === undefined || stream.isWhole) {
-      this.#grantAll(length);
       this.#late(streamId, stream);
       return;
     }
     const isLast = (flags & flag.endStream) !== 0;
-    const { patience } = this.#port;
-    if (end > begin) patience.worked();
-    else if (!isLast) patience.idle();
-    const isAllowed = stream.allowance.use(length);
-    if (stream.bodyBytes !== undefined) stream.bodyBytes -= end - begin;
-    if (!isAllowed || (stream.bodyBytes ?? 0) < 0) {
-      this.#grantAll(length);
-      stream.reset(isAllowed ? errorCode.protocol : errorCode.flowControl);
+    if (length > 0) this.#port.patience.worked();
+    else if (!isLast) this.#port.patience.idle();
+    if (stream.bodyBytes !== undefined) stream.bodyBytes -= length;
+    if ((stream.bodyBytes ?? 0) < 0) {
+      stream.reset(errorCode.protocol);
       return;
     }
-    const kept = stream.isPaced ? end - begin : 0;
-    stream.untaken += kept;
-    if (length > kept) this.grant(stream, length - kept);
-    if (end > begin) stream.owner?.data(bytes.subarray(begin, end));
+    stream.ungranted = this.#grant(streamId, stream.ungranted + padded, streamWindow);
+    if (length > 0) stream.owner?.data(frame.payload);
     if (isLast && !stream.isClosed) this.#whole(stream);
   }
 
@@ -156,11 +143,10 @@ export class Streams implements StreamConnection {
   widen(streamId: number, bytes: number): void {
     const stream = this.#known(streamId);
     if (stream === undefined) return;
-    const { outgoing } = stream;
-    outgoing.window += bytes;
+    stream.window += bytes;
     if (bytes === 0) stream.reset(errorCode.protocol);
-    else if (outgoing.window > windowMax) stream.reset(errorCode.flowControl);
-    else this.sender.resume(outgoing);
+    else if (stream.window > windowMax) stream.reset(errorCode.flowControl);
+    else this.sender.resume(stream);
   }
 
   /** Undefined if the stream is over. */
@@ -176,7 +162,7 @@ export class Streams implements StreamConnection {
   }
 
   #begin(streamId: number, head: RequestHead, isLast: boolean): void {
-    const stream = new Http2Stream(streamId, this, streamWindow, this.#sends);
+    const stream = new Http2Stream(streamId, this, this.#sends);
     stream.bodyBytes = head.contentLength;
     this.#open.set(streamId, stream);
     // A client may choose any ids, so the streams are counted.
@@ -205,9 +191,14 @@ export class Streams implements StreamConnection {
     }
   }
 
-  #grantAll(bytes: number): void {
-    const granted = this.#allowance.free(bytes);
-    if (granted > 0 && !this.#isGone) this.sender.output.windowUpdate(0, granted);
+  /**
+   * Owners take all data at once, and count the memory of incomplete requests themselves. So a window opens again when half of it is
+   * used, and no frame can exceed it. Returns the bytes that stay ungranted.
+   */
+  #grant(streamId: number, ungranted: number, window: number): number {
+    if (ungranted < window / 2) return ungranted;
+    this.sender.output.windowUpdate(streamId, ungranted);
+    return 0;
   }
 
   /** @param isReset by the server */
@@ -215,9 +206,55 @@ export class Streams implements StreamConnection {
     if (!this.#open.delete(stream.id)) return;
     stream.isClosed = true;
     this.#closed.add(stream.id, isReset);
-    this.sender.drop(stream.outgoing);
-    this.#grantAll(stream.untaken);
+    this.sender.drop(stream);
     stream.owner?.closed();
     this.#port.closed();
+  }
+}
+
+/** The newest streams that are over. Frames of a client that arrive after a stream was reset are no fault of the client. */
+class ClosedStreams {
+  /** Odd numbers, as clients use them; plus one if the server has reset the stream. */
+  readonly #ids = new Int32Array(256);
+  #next = 0;
+
+  add(id: number, isReset: boolean): void {
+    this.#ids[this.#next] = isReset ? id + 1 : id;
+    this.#next = (this.#next + 1) % this.#ids.length;
+  }
+
+  isReset(id: number): boolean {
+    return this.#ids.includes(id + 1);
+  }
+
+  has(id: number): boolean {
+    return this.#ids.includes(id) || this.isReset(id);
+  }
+}
+
+/** Frames without content that a client may send in a row, and the milliseconds after which they are forgotten. */
+const idleFramesMax = 10_000;
+const forgottenMs = 10_000;
+
+/** Bounds the frames that cost work and carry nothing: pings, settings, resets, empty data, tiny windows. */
+export class Patience {
+  /** Milliseconds that never go back. */
+  now = 0;
+  #frames = 0;
+  #since = 0;
+
+  /** Throws ConnectionError when there are too many. */
+  idle(): void {
+    if (this.now - this.#since > forgottenMs) this.worked();
+    this.#frames += 1;
+    if (this.#frames <= idleFramesMax) return;
+    const message = `more than ${idleFramesMax} frames without content`;
+    throw new ConnectionError(errorCode.enhanceYourCalm, message);
+  }
+
+  /** A call was answered, or a part of a message has arrived. */
+  worked(): void {
+    this.#frames = 0;
+    this.#since = this.now;
   }
 }

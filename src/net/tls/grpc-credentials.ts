@@ -8,7 +8,7 @@ type Target = Parameters<ChannelCredentials['_createSecureConnector']>[0];
  * Lets clients of grpc-js connect as `SecureConnector` does. Their own credentials keep one certificate for ever, and know no way to
  * connect without TLS where there is none.
  */
-export class GrpcCredentials extends ChannelCredentials {
+class GrpcCredentials extends ChannelCredentials {
   readonly #connector: SecureConnector;
 
   constructor(connector: SecureConnector) {

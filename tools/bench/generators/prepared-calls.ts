@@ -1,15 +1,15 @@
 import { connect, type Socket } from 'node:net';
 import { addressOf } from '../../../src/base/address.js';
-import { readsTo } from '../../../src/net/frames/shared-reads.js';
 import {
+  FrameReader,
   flag,
   frameBytesDefault,
   frameType,
   windowDefault,
   windowMax,
-} from '../../../src/net/http2/codes.js';
-import { FrameReader } from '../../../src/net/http2/frame-reader.js';
+} from '../../../src/net/http2/frames.js';
 import { Output } from '../../../src/net/http2/output.js';
+import { readsTo } from '../../../src/net/sockets.js';
 import { grpcFrame } from '../protocols/frame.js';
 import type { Generated } from './generator.js';
 

@@ -1,5 +1,5 @@
 import { encodedHeaders, type Header } from '../../../src/net/hpack/header-encoder.js';
-import { frameHeadBytes, frameType, setting } from '../../../src/net/http2/codes.js';
+import { frameHeadBytes, frameType, setting } from '../../../src/net/http2/frames.js';
 
 export const preface: Buffer = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 

@@ -1,5 +1,5 @@
-import { errorCode, flag, frameType } from '../../../src/net/http2/codes.js';
 import { Http2Connection } from '../../../src/net/http2/connection.js';
+import { errorCode, flag, frameType } from '../../../src/net/http2/frames.js';
 import type { RequestHead } from '../../../src/net/http2/request-head.js';
 import type { Http2Stream } from '../../../src/net/http2/stream.js';
 import type { SeededRandom } from '../base/seeded-random.js';

@@ -1,7 +1,12 @@
 import { asBuffer } from '../../../src/base/bytes.js';
 import { HeaderDecoder } from '../../../src/net/hpack/header-decoder.js';
-import { errorCode, flag, frameType, windowDefault } from '../../../src/net/http2/codes.js';
-import { FrameReader } from '../../../src/net/http2/frame-reader.js';
+import {
+  errorCode,
+  FrameReader,
+  flag,
+  frameType,
+  windowDefault,
+} from '../../../src/net/http2/frames.js';
 
 /** What a client has seen of one stream. */
 export interface SeenStream {

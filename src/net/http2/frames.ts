@@ -1,3 +1,5 @@
+import { FrameCutter } from '../frame-cutter.js';
+
 /** Numbers of HTTP/2 (RFC 9113). */
 export const frameType = {
   data: 0,
@@ -58,4 +60,40 @@ export class ConnectionError extends Error {
 
 export function tooWide(): never {
   throw new ConnectionError(errorCode.flowControl, 'a window is too large, or was ignored');
+}
+
+/** Also reads the head of each frame. `next` throws ConnectionError if the next frame is too long. */
+export class FrameReader extends FrameCutter {
+  type = 0;
+  flags = 0;
+  streamId = 0;
+
+  constructor() {
+    super(frameHeadBytes, lengthAt);
+  }
+
+  override next(): boolean {
+    if (!super.next()) return false;
+    const { bytes, head } = this;
+    this.type = bytes[head + 3] ?? 0;
+    this.flags = bytes[head + 4] ?? 0;
+    this.streamId = bytes.readUInt32BE(head + 5) & 0x7fff_ffff;
+    return true;
+  }
+
+  /** Takes the padding off the payload of DATA or HEADERS. */
+  unpad(): void {
+    if ((this.flags & flag.padded) === 0) return;
+    this.end -= this.bytes[this.begin] ?? 0;
+    this.begin += 1;
+    if (this.begin <= this.end) return;
+    throw new ConnectionError(errorCode.protocol, 'a frame has more padding than bytes');
+  }
+}
+
+function lengthAt(bytes: Buffer, head: number): number {
+  const length = bytes.readUInt32BE(head) >>> 8;
+  if (length <= frameBytesDefault) return length;
+  const message = `a frame has ${length} bytes and the limit is ${frameBytesDefault}`;
+  throw new ConnectionError(errorCode.frameSize, message);
 }

@@ -1,0 +1,95 @@
+import { asBuffer } from '../base/bytes.js';
+import { GatheredBytes } from '../base/gathered-bytes.js';
+
+const nothing: Buffer = Buffer.alloc(0);
+
+/** Reads the length of the payload from the head at `head`. Throws if the frame is not acceptable. */
+export type LengthAt = (bytes: Buffer, head: number) => number;
+
+/**
+ * Cuts chunks into frames that begin with a head of a fixed size: those of HTTP/2, our own, and the messages of gRPC. After `add`, call
+ * `next` until it returns false; the chunk is not needed any more then. The fields locate the frame that `next` has found.
+ */
+export class FrameCutter {
+  /** The chunk itself, or memory of its own for a frame that came in several chunks. */
+  bytes = nothing;
+  /** Offsets in `bytes`: of the head, and of both ends of the payload. */
+  head = 0;
+  begin = 0;
+  end = 0;
+  readonly #headBytes: number;
+  readonly #lengthAt: LengthAt;
+  /** The frame that the last chunks have begun. */
+  readonly #begun = new GatheredBytes();
+  #chunk = nothing;
+  #at = 0;
+
+  constructor(headBytes: number, lengthAt: LengthAt) {
+    this.#headBytes = headBytes;
+    this.#lengthAt = lengthAt;
+  }
+
+  /** Not a copy. */
+  get payload(): Buffer {
+    return this.bytes.subarray(this.begin, this.end);
+  }
+
+  /** Memory for an incomplete frame. */
+  get heldBytes(): number {
+    return this.#begun.heldBytes;
+  }
+
+  add(chunk: Buffer): void {
+    this.#chunk = chunk;
+    this.#at = 0;
+  }
+
+  next(): boolean {
+    const chunk = this.#chunk;
+    const begun = this.#begun;
+    const at = this.#at;
+    if (begun.byteLength === 0 && chunk.length - at >= this.#headBytes) {
+      const end = at + this.#headBytes + this.#lengthAt(chunk, at);
+      if (end <= chunk.length) {
+        this.#at = end;
+        return this.#found(chunk, at, end);
+      }
+    }
+    if (at < chunk.length && this.#gather(this.#headBytes)) {
+      const end = this.#headBytes + this.#lengthAt(asBuffer(begun.bytes), 0);
+      if (this.#gather(end)) {
+        const whole = asBuffer(begun.bytes);
+        begun.clear();
+        return this.#found(whole, 0, end);
+      }
+    }
+    this.#chunk = nothing;
+    this.bytes = nothing;
+    return false;
+  }
+
+  /** Frees an incomplete frame, and drops the rest of the chunk. */
+  clear(): void {
+    this.#begun.clear();
+    this.#chunk = nothing;
+    this.bytes = nothing;
+  }
+
+  /** Moves bytes of the chunk to the frame that has begun. True: that frame has `wanted` bytes now. */
+  #gather(wanted: number): boolean {
+    const lacks = wanted - this.#begun.byteLength;
+    if (lacks <= 0) return true;
+    const part = this.#chunk.subarray(this.#at, this.#at + lacks);
+    this.#at += part.length;
+    this.#begun.add(part, wanted);
+    return part.length === lacks;
+  }
+
+  #found(bytes: Buffer, head: number, end: number): true {
+    this.bytes = bytes;
+    this.head = head;
+    this.begin = head + this.#headBytes;
+    this.end = end;
+    return true;
+  }
+}

@@ -1,0 +1,255 @@
+import type { Socket } from 'node:net';
+import { KeychainError } from '../../base/errors.js';
+import { messageBytesMax } from '../../base/limits.js';
+import { type ProcessIntroduction, StreamClosing } from '../../gen/keychaindb/v1/stream.js';
+import type { Said } from '../../rpc/handshake.js';
+import type { CloseReason } from '../../wire/channel.js';
+import { fromOperationError, toOperationError } from '../../wire/operation-error.js';
+import type { MessageStream, StreamChannel } from '../../wire/stream-channel.js';
+import { FrameCutter } from '../frame-cutter.js';
+import { endGently, owned, type TakeChunk } from '../sockets.js';
+
+/**
+ * The kinds of frames, by their first byte. HTTP/1.1, HTTP/2 and TLS begin with other bytes, in both directions: so each end
+ * of a connection sees at the first byte whether the other end speaks frames.
+ */
+export const frameKind = { opening: 1, opened: 2, message: 3, closing: 4 } as const;
+
+export type FrameKind = (typeof frameKind)[keyof typeof frameKind];
+
+export interface Frame {
+  readonly kind: number;
+  readonly body: Buffer;
+}
+
+/** One byte for the kind, four for the length of the body. */
+export const frameHeadBytes = 5;
+
+export function isFrameKind(byte: number | undefined): boolean {
+  return byte !== undefined && byte >= frameKind.opening && byte <= frameKind.closing;
+}
+
+/** Writes a head at the start of `target`. */
+export function writeHead(target: Buffer, kind: FrameKind, bodyBytes: number): void {
+  target[0] = kind;
+  target.writeUInt32BE(bodyBytes, 1);
+}
+
+/** Its `next` throws BAD_REQUEST if the bytes can't be read any further. */
+export function frameReader(): FrameCutter {
+  return new FrameCutter(frameHeadBytes, (bytes, head) => {
+    if (!isFrameKind(bytes[head])) {
+      throw new KeychainError('BAD_REQUEST', 'the other end sends no frames');
+    }
+    const length = bytes.readUInt32BE(head + 1);
+    if (length <= messageBytesMax) return length;
+    const message = `a message has ${length} bytes and the limit is ${messageBytesMax}: send less at once`;
+    throw new KeychainError('BAD_REQUEST', message);
+  });
+}
+
+/** How the owner of a connection handles its events. Nothing is called after `closed` or `lost`, or after the owner closed. */
+export interface FrameHandler {
+  frame(frame: Frame): void;
+  /** The other end has closed the stream, and says why. All of its frames have arrived. */
+  closed(closing: StreamClosing): void;
+  /** The connection ended without a reason from the other end, or the other end sends no frames. */
+  lost(why: string): void;
+  /**
+   * Called for each chunk that ends inside a frame, and when this frame is complete.
+   * @param bytes memory that the incomplete frame holds; 0: there is none
+   * @param isNew the frame began in the last chunk
+   */
+  holds?(bytes: number, isNew: boolean): void;
+}
+
+/** Bytes that may wait in the socket before further messages wait in their channel. */
+const unsentBytesMax = 64 << 10;
+/** A frame below this many bytes is copied to one buffer with its head: a system call takes fewer buffers then. */
+const copiedBytesMax = 4 << 10;
+/** Milliseconds of silence after which the kernel asks whether the other machine is still there. */
+const keepAliveMs = 10_000;
+
+/** A TCP connection that carries frames. The frames of one turn leave in one write. */
+export class FrameConnection {
+  readonly socket: Socket;
+  readonly #handler: FrameHandler;
+  readonly #reader = frameReader();
+  #isOver = false;
+  #isHolding = false;
+  readonly #taken: (() => void)[] = [];
+
+  /** @param open returns a socket that gives the connection its chunks */
+  constructor(open: (take: TakeChunk) => Socket, handler: FrameHandler) {
+    const socket = open((chunk) => this.#arrived(chunk));
+    this.socket = socket;
+    this.#handler = handler;
+    socket.setNoDelay(true);
+    socket.setKeepAlive(true, keepAliveMs);
+    socket.on('end', () => this.#lose('the other process has ended the connection'));
+    socket.on('error', (error) => this.#lose(error.message));
+    socket.on('close', () => this.#lose('the connection is closed'));
+  }
+
+  get hasRoom(): boolean {
+    return this.socket.writableLength < unsentBytesMax;
+  }
+
+  /**
+   * @param taken called in a later turn, when the kernel has the frame or the connection is over: so a sender that waits for
+   * this call puts all that it has in one turn into one message
+   */
+  send(kind: FrameKind, body: Uint8Array, taken?: () => void): void {
+    const socket = this.socket;
+    if (socket.writableCorked === 0) {
+      socket.cork();
+      process.nextTick(this.#uncork);
+    }
+    const isCopied = body.byteLength < copiedBytesMax;
+    const head = Buffer.allocUnsafe(frameHeadBytes + (isCopied ? body.byteLength : 0));
+    writeHead(head, kind, body.byteLength);
+    if (isCopied) head.set(body, frameHeadBytes);
+    else socket.write(head);
+    socket.write(isCopied ? head : body, taken && (() => this.#later(taken)));
+  }
+
+  readonly #uncork = (): void => this.socket.uncork();
+
+  #later(taken: () => void): void {
+    if (this.#taken.push(taken) > 1) return;
+    setImmediate(() => {
+      for (const each of this.#taken.splice(0)) each();
+    });
+  }
+
+  /** Ends the connection. Frames that were sent before, and the reason, arrive first. */
+  close(closing: StreamClosing): void {
+    if (this.#isOver) return;
+    this.#over();
+    this.send(frameKind.closing, StreamClosing.encode(closing).finish());
+    endGently(this.socket);
+  }
+
+  /** Ends the connection at once. */
+  destroy(): void {
+    this.#over();
+    this.socket.destroy();
+  }
+
+  #over(): void {
+    this.#isOver = true;
+    this.#hold(0, false);
+  }
+
+  #lose(why: string): void {
+    if (this.#isOver) return;
+    this.#over();
+    this.socket.destroy();
+    this.#handler.lost(why);
+  }
+
+  #arrived(chunk: Buffer): void {
+    if (this.#isOver) return;
+    const reader = this.#reader;
+    reader.add(chunk);
+    let isNew = !this.#isHolding;
+    while (!this.#isOver && this.#next()) {
+      isNew = true;
+      const kind = reader.bytes[reader.head] ?? 0;
+      if (kind === frameKind.closing) this.#closedBy(reader.payload);
+      else this.#handler.frame({ kind, body: owned(reader.payload) });
+    }
+    if (!this.#isOver) this.#hold(reader.heldBytes, isNew);
+  }
+
+  #next(): boolean {
+    try {
+      return this.#reader.next();
+    } catch (thrown) {
+      const error = KeychainError.from(thrown);
+      this.close(closingOf(error.message, error));
+      this.#handler.lost(error.message);
+      return false;
+    }
+  }
+
+  #hold(bytes: number, isNew: boolean): void {
+    if (bytes === 0 && !this.#isHolding) return;
+    this.#isHolding = bytes > 0;
+    this.#handler.holds?.(bytes, isNew);
+  }
+
+  #closedBy(body: Buffer): void {
+    let closing: StreamClosing;
+    try {
+      closing = StreamClosing.decode(body);
+    } catch {
+      this.#lose('the other process closed the stream with an unreadable reason');
+      return;
+    }
+    this.#over();
+    endGently(this.socket);
+    this.#handler.closed(closing);
+  }
+}
+
+/** Reads and writes the messages of one end of a stream. */
+export interface MessageCodec<Out, In> {
+  encode(message: Out): Uint8Array;
+  /** Throws if the bytes are no such message. */
+  decode(body: Buffer): In;
+}
+
+/** A stream on a connection of its own: each message is a frame. */
+export class FramedStream<Out, In> implements MessageStream<Out> {
+  readonly #connection: FrameConnection;
+  readonly #codec: MessageCodec<Out, In>;
+
+  constructor(connection: FrameConnection, codec: MessageCodec<Out, In>) {
+    this.#connection = connection;
+    this.#codec = codec;
+  }
+
+  hasRoom(underway: number): boolean {
+    return underway === 0 || this.#connection.hasRoom;
+  }
+
+  write(message: Out, taken: () => void): void {
+    this.#connection.send(frameKind.message, this.#codec.encode(message), taken);
+  }
+
+  end(reason: CloseReason, error?: KeychainError): void {
+    this.#connection.close(closingOf(reason, error));
+  }
+
+  /** Gives the message in a frame to the channel. Closes the channel if the frame holds no such message. */
+  arrived({ kind, body }: Frame, channel: StreamChannel<Out, In>): void {
+    let message: In;
+    try {
+      if (kind !== frameKind.message) throw new Error(`a frame of kind ${kind}`);
+      message = this.#codec.decode(body);
+    } catch (error) {
+      const unreadable = `the other process sent no message of this stream: ${String(error)}`;
+      channel.close(error instanceof KeychainError ? error.message : unreadable);
+      return;
+    }
+    channel.arrived(message);
+  }
+}
+
+export function closingOf(reason: CloseReason, error?: KeychainError): StreamClosing {
+  return { reason, error: error && toOperationError(error) };
+}
+
+/** The error with which the other end closed the stream; undefined: the stream came to its end. */
+export function errorOf({ error }: StreamClosing): KeychainError | undefined {
+  return error && fromOperationError(error);
+}
+
+export function introductionOf({ process, version }: Said): ProcessIntroduction | undefined {
+  return version === undefined ? undefined : { name: process ?? '', version };
+}
+
+export function saidIn(introduction: ProcessIntroduction | undefined): Said {
+  return { process: introduction?.name, version: introduction?.version };
+}

@@ -1,0 +1,80 @@
+import { type OnReadOpts, Socket, type SocketConstructorOpts } from 'node:net';
+import { TLSSocket } from 'node:tls';
+
+/*
+ * All connections of frames and of HTTP/2 read into one piece of memory. If each read of a small message got 64 KiB of its own, as it usually
+ * does, this would take most of the CPU of the message.
+ */
+const memory = Buffer.allocUnsafeSlow(64 << 10);
+
+/** Gets the bytes of each read. The next read may write over them: see `owned`. */
+export type TakeChunk = (chunk: Buffer) => void;
+
+/** Bytes of a chunk that may be kept. */
+export function owned(part: Buffer): Buffer {
+  return part.buffer === memory.buffer ? Buffer.from(part) : part;
+}
+
+/** An option for a new socket. */
+export function readsTo(take: TakeChunk): { readonly onread: OnReadOpts } {
+  const callback = (bytes: number): boolean => {
+    take(memory.subarray(0, bytes));
+    return true;
+  };
+  return { onread: { buffer: memory, callback } };
+}
+
+/**
+ * The same connection with such reads; the given socket is of no use any more. Only a new socket can have them, so this needs
+ * the handle, which is not a public part of Node. Without a handle, and with TLS, the given socket is returned, and reads as usual.
+ */
+export function takeOver(socket: Socket, take: TakeChunk): Socket {
+  const internal = socket as unknown as { _handle?: object | null };
+  const handle = internal._handle;
+  if (typeof handle !== 'object' || handle === null || socket instanceof TLSSocket) {
+    socket.on('data', take);
+    return socket;
+  }
+  const begin: Buffer | null = socket.read();
+  internal._handle = null;
+  socket.destroy();
+  const options = { handle, allowHalfOpen: socket.allowHalfOpen, ...readsTo(take) };
+  const same = new Socket(options as SocketConstructorOpts);
+  if (begin !== null) process.nextTick(take, begin);
+  same.resume();
+  return same;
+}
+
+/** Milliseconds for which an ended connection may make no progress with its last bytes. */
+export const lingerMs = 2_000;
+
+/**
+ * Ends a connection after the bytes that were written. What still arrives is read and dropped: if a socket is closed with unread bytes,
+ * the kernel may take back what the other end has not read yet.
+ */
+export function endGently(socket: Socket): void {
+  socket.end();
+  socket.setTimeout(lingerMs, () => socket.destroy());
+}
+
+/** The connections of one protocol at a listener, each with what serves it. */
+export class OpenConnections<Served> extends Map<Socket, Served> {
+  #emptied: () => void = () => undefined;
+
+  /** Keeps the connection until its socket is closed. */
+  keep(socket: Socket, served: Served): void {
+    this.set(socket, served);
+    socket.once('close', () => {
+      this.delete(socket);
+      if (this.size === 0) this.#emptied();
+    });
+  }
+
+  /** Resolves when all are closed. */
+  emptied(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#emptied = resolve;
+      if (this.size === 0) resolve();
+    });
+  }
+}
