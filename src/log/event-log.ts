@@ -7,6 +7,7 @@ import {
   type DiskSpace,
   del,
   type Page,
+  put,
   type ScanRange,
   type StorageEngine,
   type StoredRecord,
@@ -180,7 +181,7 @@ export class EventLog {
         last: this.#last,
       });
       const versions = versionsOf?.(block) ?? [];
-      for (const { key, bytes } of versions) batch.ops.push(putSealed(key, bytes));
+      for (const { key, sealed } of versions) batch.ops.push(put(key, sealed));
       batch.ops.push(putSealed(blockKey(block.end.index), encodeStoredBlock(block, versions)));
       batch.blocks.push(block);
       this.#last = block.end;

@@ -1,9 +1,9 @@
 import { decodeBlock, type LogBlock } from './block.js';
 
 /** Bytes of newest blocks kept in memory, so that a follower that keeps up reads no disk. */
-export const recentBytesMax = 8 << 20;
-/** The number of these blocks: a small block keeps a larger buffer alive, which it shares with other messages. */
-export const recentBlocksMax = 2_048;
+export const recentBytesMax = 4 << 20;
+/** The number of these blocks: a small block keeps a buffer of 64 KiB alive, which it shares with other messages. */
+export const recentBlocksMax = 256;
 /** The newest block keeps its decoded entries, and so do earlier blocks up to this many bytes. */
 const decodedBytesMax = 128 << 10;
 

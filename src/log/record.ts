@@ -1,6 +1,8 @@
 import { crc32 } from 'node:zlib';
+import type { BinaryWriter } from '@bufbuild/protobuf/wire';
 import { asBuffer } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
+import { encoded } from '../base/message-writer.js';
 import { put, type StorageEngine, type WriteOp } from './engine.js';
 
 /*
@@ -8,12 +10,28 @@ import { put, type StorageEngine, type WriteOp } from './engine.js';
  * (iterators don't verify, a damaged write-ahead log opens with a hole), so we don't trust it.
  */
 const checksumBytes = 4;
+const room = new Uint8Array(checksumBytes);
 
 export function seal(key: Uint8Array, value: Uint8Array): Uint8Array {
   const sealed = Buffer.allocUnsafe(value.length + checksumBytes);
   sealed.set(value);
   sealed.writeUInt32BE(checksumOf(key, value), value.length);
   return sealed;
+}
+
+/** Encodes a message with room for its checksum, so that sealing copies no value. `bytes` is a view of `sealed`. */
+export function encodeSealed<Message>(
+  key: Uint8Array,
+  type: { encode(message: Message, writer: BinaryWriter): BinaryWriter },
+  message: Message,
+): { readonly bytes: Uint8Array; readonly sealed: Uint8Array } {
+  const sealed = encoded(
+    { encode: (_, writer) => type.encode(message, writer).raw(room) },
+    message,
+  );
+  const bytes = sealed.subarray(0, -checksumBytes);
+  sealed.writeUInt32BE(checksumOf(key, bytes), bytes.length);
+  return { bytes, sealed };
 }
 
 export function putSealed(key: Uint8Array, value: Uint8Array): WriteOp {

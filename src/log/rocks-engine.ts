@@ -19,7 +19,7 @@ import { databaseAt } from './rocks-binding.js';
 import { isNotFound, openError, readError, writeError } from './rocks-status.js';
 
 /** Bytes of RocksDB's block cache, which holds little that is read twice: a node caches its values itself. */
-const cacheBytes = 8 << 20;
+const cacheBytes = 1 << 20;
 const writeBufferBytes = 16 << 20;
 /** Bytes of the largest write that goes through the kept batch. The batch never gives memory back. */
 const keptBytesMax = 4 << 20;

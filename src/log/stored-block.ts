@@ -17,8 +17,8 @@ import { nameOf, unseal } from './record.js';
 export interface VersionRecord {
   /** From `versionKey`. */
   readonly key: Uint8Array;
-  readonly bytes: Uint8Array;
-  /** The place of the value in `bytes`: the stored block need not repeat it. */
+  readonly sealed: Uint8Array;
+  /** The place of the value in the record: the stored block need not repeat it. */
   readonly valueStart: number;
   readonly valueBytes: number;
 }
@@ -32,10 +32,10 @@ export function encodeStoredBlock(block: LogBlock, versions: readonly VersionRec
   const pieces: Uint8Array[] = [];
   const gaps: BlockGap[] = [];
   let [from, at] = [0, 0];
-  for (const { key, bytes: record, valueStart: start, valueBytes: length } of versions) {
+  for (const { key, sealed, valueStart: start, valueBytes: length } of versions) {
     if (length <= key.length + gapBytes) continue;
     // Any place with these bytes will do. The versions are in the order of the block, so the search is short.
-    const found = bytes.indexOf(record.subarray(start, start + length), from);
+    const found = bytes.indexOf(sealed.subarray(start, start + length), from);
     if (found < 0) continue;
     pieces.push(bytes.subarray(from, found));
     at += found - from;

@@ -204,13 +204,13 @@ t.test('a value that comes from the disk late is not cached for another version'
   const { versions } = store;
   const { index } = versions;
   const row = index.find('a', 2);
-  index.rows.setCached(row, 0);
+  index.rows.cached.set(row, 0);
   const loading = versions.load('a', row);
   for (const _ of index.prune(2));
   const version = { createRevision: 2, version: 3, replaced: undefined, revision: 4, index: 3 };
   versions.commit(Buffer.from('b'), { ...version, value: Buffer.from('bbb') });
   t.equal(index.newest('b'), row, 'the row is used again');
-  index.rows.setCached(row, 0);
+  index.rows.cached.set(row, 0);
   await loading;
   t.equal(versions.cachedObject(row), undefined);
 });

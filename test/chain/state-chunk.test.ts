@@ -88,7 +88,7 @@ class Store {
     const names = Array.from({ length: 12 }, (_, i) => `key-${i}`);
     const name = names.find((each) => index.rows.exists(index.newest(each)));
     if (name === undefined) throw new Error('there is none');
-    return versionKey(index.rows.entry(index.newest(name)), Buffer.from(name), false);
+    return versionKey(index.rows.entry.of(index.newest(name)), Buffer.from(name), false);
   }
 
   read(from = objectPrefix, records = 1_000, to = stateEnd): Promise<StateChunk> {

@@ -21,7 +21,7 @@ export type Row = number;
 export const noRow: Row = 0;
 
 /** A version that has left the index. */
-export interface Pruned {
+interface Pruned {
   readonly name: string;
   readonly entry: number;
   readonly isDeletion: boolean;
@@ -32,153 +32,101 @@ export interface Pruned {
 const prunedMax = 1_024;
 const prunedLeavesMax = 64;
 
-/** The columns of a row: of 64 bits, and of 32 bits. `Rows.add` writes them in this order. */
-const wide = { revision: 0, entry: 1, createRevision: 2, version: 3, cached: 4 } as const;
-const narrow = {
-  bytes: 0,
-  valueBytes: 1,
-  leaseHigh: 2,
-  leaseLow: 3,
-  previous: 4,
-  next: 5,
-} as const;
-const [wideColumns, narrowColumns] = [5, 6];
 const chunkBits = 12;
 const chunkMask = (1 << chunkBits) - 1;
+
+/** One number of each row. It grows in chunks, so that no number is ever copied. */
+class Column {
+  readonly #chunks: (Float64Array | Uint32Array)[] = [];
+  readonly #Chunk: Float64ArrayConstructor | Uint32ArrayConstructor;
+
+  constructor(Chunk: Float64ArrayConstructor | Uint32ArrayConstructor) {
+    this.#Chunk = Chunk;
+    this.set(noRow, 0);
+  }
+
+  of(row: Row): number {
+    return this.#chunks[row >>> chunkBits]?.[row & chunkMask] ?? 0;
+  }
+
+  set(row: Row, value: number): void {
+    if (row >>> chunkBits === this.#chunks.length)
+      this.#chunks.push(new this.#Chunk(1 << chunkBits));
+    (this.#chunks[row >>> chunkBits] as Float64Array)[row & chunkMask] = value;
+  }
+}
 
 /** The table of versions. Row 0 holds zeros, so it reads as a deletion before the first revision. */
 class Rows {
   /** Versions that the table holds. */
   size = 0;
-  readonly #wide: Float64Array[] = [];
-  readonly #narrow: Uint32Array[] = [];
-  #count = 0;
+  readonly revision = new Column(Float64Array);
+  /** Log index of the entry that wrote the version. */
+  readonly entry = new Column(Float64Array);
+  /** Size of its record; 0: it has none, or the record is damaged and only the entry is certain. */
+  readonly bytes = new Column(Uint32Array);
+  readonly valueBytes = new Column(Uint32Array);
+  /** The versions of the same key before and after this one. */
+  readonly previous = new Column(Uint32Array);
+  readonly next = new Column(Uint32Array);
+  /** The place of its record in the value cache; 0: the cache does not have it. */
+  readonly cached = new Column(Float64Array);
+  readonly #createRevision = new Column(Float64Array);
+  readonly #version = new Column(Float64Array);
+  readonly #leaseHigh = new Column(Uint32Array);
+  readonly #leaseLow = new Column(Uint32Array);
   /** The first of the free rows, which are linked by `previous`. */
   #free = noRow;
 
-  constructor() {
-    this.#allocate();
-  }
-
-  revision(row: Row): number {
-    return this.#getWide(row, wide.revision);
-  }
-
-  entry(row: Row): number {
-    return this.#getWide(row, wide.entry);
-  }
-
   exists(row: Row): boolean {
-    return this.#getWide(row, wide.version) > 0;
-  }
-
-  /** Size of its record; 0: it has none, or the record is damaged and only the entry is certain. */
-  bytes(row: Row): number {
-    return this.#getNarrow(row, narrow.bytes);
-  }
-
-  valueBytes(row: Row): number {
-    return this.#getNarrow(row, narrow.valueBytes);
+    return this.#version.of(row) > 0;
   }
 
   lease(row: Row): string | undefined {
-    const high = this.#getNarrow(row, narrow.leaseHigh);
-    const low = this.#getNarrow(row, narrow.leaseLow);
+    const high = this.#leaseHigh.of(row);
+    const low = this.#leaseLow.of(row);
     return high === 0 && low === 0 ? undefined : String((BigInt(high) << 32n) | BigInt(low));
   }
 
   describe(row: Row, value?: Uint8Array): KeyValue {
     return {
       value: value ?? noBytes,
-      valueBytes: value === undefined ? this.valueBytes(row) : undefined,
-      createRevision: this.#getWide(row, wide.createRevision),
-      modRevision: this.revision(row),
-      version: this.#getWide(row, wide.version),
-      index: this.entry(row),
+      valueBytes: value === undefined ? this.valueBytes.of(row) : undefined,
+      createRevision: this.#createRevision.of(row),
+      modRevision: this.revision.of(row),
+      version: this.#version.of(row),
+      index: this.entry.of(row),
       lease: this.lease(row),
     };
   }
 
-  /** The version of the same key before this one. */
-  previous(row: Row): Row {
-    return this.#getNarrow(row, narrow.previous);
-  }
-
-  /** The version of the same key after this one. */
-  next(row: Row): Row {
-    return this.#getNarrow(row, narrow.next);
-  }
-
-  /** The place of its record in the value cache; 0: the cache does not have it. */
-  cached(row: Row): number {
-    return this.#getWide(row, wide.cached);
-  }
-
-  setCached(row: Row, place: number): void {
-    this.#setWide(row, wide.cached, place);
-  }
-
   add(written: Written, bytes: number, previous: Row): Row {
-    const { revision, index, createRevision, version, value, lease } = written;
-    const row = this.#allocate();
-    const chunk = row >>> chunkBits;
-    const at = row & chunkMask;
-    const high = lease === undefined ? 0 : Number(BigInt(lease) >> 32n);
-    const low = lease === undefined ? 0 : Number(BigInt(lease) & 0xffffffffn);
-    this.#wide[chunk]?.set([revision, index, createRevision, version, 0], at * wideColumns);
-    this.#narrow[chunk]?.set(
-      [bytes, value?.length ?? 0, high, low, previous, noRow],
-      at * narrowColumns,
-    );
-    if (previous !== noRow) this.#setNarrow(previous, narrow.next, row);
+    const { lease } = written;
     this.size += 1;
+    // Without a free row, the rows from 1 on are all in use.
+    const row = this.#free === noRow ? this.size : this.#free;
+    this.#free = this.previous.of(this.#free);
+    this.revision.set(row, written.revision);
+    this.entry.set(row, written.index);
+    this.bytes.set(row, bytes);
+    this.valueBytes.set(row, written.value?.length ?? 0);
+    this.previous.set(row, previous);
+    this.next.set(row, noRow);
+    this.cached.set(row, 0);
+    this.#createRevision.set(row, written.createRevision);
+    this.#version.set(row, written.version);
+    this.#leaseHigh.set(row, lease === undefined ? 0 : Number(BigInt(lease) >> 32n));
+    this.#leaseLow.set(row, lease === undefined ? 0 : Number(BigInt(lease) & 0xffffffffn));
+    if (previous !== noRow) this.next.set(previous, row);
     return row;
-  }
-
-  /** Separates the versions before this one from it. They keep their own links. */
-  unlinkBefore(row: Row): void {
-    this.#setNarrow(this.previous(row), narrow.next, noRow);
-    this.#setNarrow(row, narrow.previous, noRow);
   }
 
   free(row: Row): void {
     this.size -= 1;
-    this.#setWide(row, wide.entry, 0);
-    this.setCached(row, 0);
-    this.#setNarrow(row, narrow.previous, this.#free);
+    this.entry.set(row, 0);
+    this.cached.set(row, 0);
+    this.previous.set(row, this.#free);
     this.#free = row;
-  }
-
-  #allocate(): Row {
-    const row = this.#free;
-    if (row !== noRow) {
-      this.#free = this.previous(row);
-      return row;
-    }
-    if (this.#count >>> chunkBits === this.#wide.length) {
-      this.#wide.push(new Float64Array(wideColumns << chunkBits));
-      this.#narrow.push(new Uint32Array(narrowColumns << chunkBits));
-    }
-    this.#count += 1;
-    return this.#count - 1;
-  }
-
-  #getWide(row: Row, column: number): number {
-    return this.#wide[row >>> chunkBits]?.[(row & chunkMask) * wideColumns + column] ?? 0;
-  }
-
-  #getNarrow(row: Row, column: number): number {
-    return this.#narrow[row >>> chunkBits]?.[(row & chunkMask) * narrowColumns + column] ?? 0;
-  }
-
-  #setWide(row: Row, column: number, value: number): void {
-    const chunk = this.#wide[row >>> chunkBits] as Float64Array;
-    chunk[(row & chunkMask) * wideColumns + column] = value;
-  }
-
-  #setNarrow(row: Row, column: number, value: number): void {
-    const chunk = this.#narrow[row >>> chunkBits] as Uint32Array;
-    chunk[(row & chunkMask) * narrowColumns + column] = value;
   }
 }
 
@@ -284,7 +232,7 @@ export class KeyIndex {
       }
       const { begin, end } = sliceOf(leaf, range);
       for (const row of leaf.rows.slice(begin, end)) this.#tally(leaf, row, -1);
-      this.#addTombstones(leaf, deletion, { begin, end });
+      this.#addTombstones(leaf, deletion, begin, end);
     }
   }
 
@@ -340,11 +288,11 @@ export class KeyIndex {
       const bound: string | undefined = this.#bounds[place];
       from = bound === undefined ? undefined : `${bound}\0`;
       for (let [name, row] of this.#detach(place, entry)) {
-        while (rows.previous(row) !== noRow) row = rows.previous(row);
+        while (rows.previous.of(row) !== noRow) row = rows.previous.of(row);
         while (row !== noRow) {
-          const bytes = rows.bytes(row);
-          const next = rows.next(row);
-          pruned.push({ name, entry: rows.entry(row), isDeletion: !rows.exists(row), bytes });
+          const bytes = rows.bytes.of(row);
+          const next = rows.next.of(row);
+          pruned.push({ name, entry: rows.entry.of(row), isDeletion: !rows.exists(row), bytes });
           this.bytes -= bytes;
           rows.free(row);
           row = next;
@@ -362,11 +310,13 @@ export class KeyIndex {
     const detached = new Map<string, Row>();
     for (let at = leaf.names.length - 1; at >= 0; at -= 1) {
       let row = leaf.rows[at] ?? noRow;
-      while (rows.entry(row) > entry) row = rows.previous(row);
-      if (rows.exists(row)) row = rows.previous(row);
+      while (rows.entry.of(row) > entry) row = rows.previous.of(row);
+      if (rows.exists(row)) row = rows.previous.of(row);
       if (row === noRow) continue;
       detached.set(leaf.names[at] ?? '', row);
-      if (rows.next(row) !== noRow) rows.unlinkBefore(rows.next(row));
+      const kept = rows.next.of(row);
+      rows.next.set(row, noRow);
+      if (kept !== noRow) rows.previous.set(kept, noRow);
       else {
         leaf.names.splice(at, 1);
         leaf.rows.splice(at, 1);
@@ -392,11 +342,11 @@ export class KeyIndex {
 
   #settle(leaf: Leaf): void {
     if (leaf.deletion === undefined) return;
-    this.#addTombstones(leaf, leaf.deletion, { begin: 0, end: leaf.rows.length });
+    this.#addTombstones(leaf, leaf.deletion, 0, leaf.rows.length);
     leaf.deletion = undefined;
   }
 
-  #addTombstones(leaf: Leaf, deletion: Written, { begin, end }: Slice): void {
+  #addTombstones(leaf: Leaf, deletion: Written, begin: number, end: number): void {
     for (let at = begin; at < end; at += 1) {
       const row = leaf.rows[at] ?? noRow;
       if (this.rows.exists(row)) leaf.rows[at] = this.rows.add(deletion, 0, row);
@@ -406,15 +356,15 @@ export class KeyIndex {
   #visible(newest: Row, revision: number): Row {
     const { rows } = this;
     let row = newest;
-    while (rows.revision(row) > revision) row = rows.previous(row);
+    while (rows.revision.of(row) > revision) row = rows.previous.of(row);
     return rows.exists(row) ? row : noRow;
   }
 
   /** Adds a version to the figures of the newest state, or takes it out of them. */
   #tally(leaf: Leaf, row: Row, sign: 1 | -1): void {
     if (!this.rows.exists(row)) return;
-    const bytes = sign * this.rows.bytes(row);
-    const entry = sign * (this.rows.entry(row) >>> 0);
+    const bytes = sign * this.rows.bytes.of(row);
+    const entry = sign * (this.rows.entry.of(row) >>> 0);
     addTo(leaf, sign, bytes, entry);
     addTo(this.live, sign, bytes, entry);
   }
@@ -432,13 +382,8 @@ export class KeyIndex {
   }
 }
 
-/** Places in a leaf, without the end. */
-interface Slice {
-  readonly begin: number;
-  readonly end: number;
-}
-
-function sliceOf({ names }: Leaf, { from, to }: NameRange): Slice {
+/** The places of a range in a leaf, without the end. */
+function sliceOf({ names }: Leaf, { from, to }: NameRange): { begin: number; end: number } {
   return { begin: search(names, from), end: to === undefined ? names.length : search(names, to) };
 }
 

@@ -44,7 +44,7 @@ export class StoredState implements StateKeys {
     const { rows } = store.index;
     const { located, next } = this.#locate(range, options);
     const objects = located.map(([name, row]) => {
-      if (isFromDisk) return store.objectFromDisk(name, rows.entry(row));
+      if (isFromDisk) return store.objectFromDisk(name, rows.entry.of(row));
       if (!options.keysOnly) return store.cachedObject(row) ?? store.object(name, row, true);
       store.refuseDamaged(name, row);
       return rows.describe(row);
@@ -60,12 +60,12 @@ export class StoredState implements StateKeys {
     const { rows } = store.index;
     const { located, next } = this.#locate(range, options);
     const found = Buffer.allocUnsafe(
-      located.reduce((sum, [, row]) => sum + fieldBytes(rows.bytes(row)), 0),
+      located.reduce((sum, [, row]) => sum + fieldBytes(rows.bytes.of(row)), 0),
     );
     const loads: Promise<void>[] = [];
     let end = 0;
     for (const [name, row] of located) {
-      const bytes = rows.bytes(row);
+      const bytes = rows.bytes.of(row);
       const at = writeFieldHead(found, end, bytes);
       end = at + bytes;
       const cached = store.cachedRecord(row);
@@ -81,7 +81,7 @@ export class StoredState implements StateKeys {
     const { index } = this.#store;
     let [bytes, keys] = [0, 0];
     index.scan(namesOf(range), this.revision, reverse, (_, row) => {
-      bytes += fieldBytes(index.rows.bytes(row));
+      bytes += fieldBytes(index.rows.bytes.of(row));
       keys += 1;
       return keys < limit;
     });
@@ -99,22 +99,22 @@ export class StoredState implements StateKeys {
     const name = toMapKey(key);
     const versions: Promise<KeyVersion>[] = [];
     let row = through < historyFrom ? noRow : this.#store.index.newest(name);
-    while (rows.revision(row) > through) row = rows.previous(row);
+    while (rows.revision.of(row) > through) row = rows.previous.of(row);
     let [bytes, more] = [0, false];
-    while (rows.exists(row) || rows.revision(row) > historyFrom) {
+    while (rows.exists(row) || rows.revision.of(row) > historyFrom) {
       more = versions.length >= limit || bytes >= bytesMax;
       if (more) break;
-      const revision = rows.revision(row);
+      const revision = rows.revision.of(row);
       const loading = rows.exists(row) ? this.#store.object(name, row, true) : undefined;
       versions.push(Promise.resolve(loading).then((object) => ({ revision, object })));
-      bytes += rows.valueBytes(row);
-      row = revision > historyFrom ? rows.previous(row) : noRow;
+      bytes += rows.valueBytes.of(row);
+      row = revision > historyFrom ? rows.previous.of(row) : noRow;
     }
     return { versions: await Promise.all(versions), more };
   }
 
   async #loadInto(target: Uint8Array, name: string, row: Row): Promise<void> {
-    const entry = this.#store.index.rows.entry(row);
+    const entry = this.#store.index.rows.entry.of(row);
     const record = await this.#store.load(name, row, true);
     if (record.length !== target.length) throw damaged(name, entry, 'has another size than it had');
     target.set(record);
@@ -131,7 +131,7 @@ export class StoredState implements StateKeys {
     index.scan(namesOf(range), this.revision, reverse, (name, row) => {
       if (located.length >= limit || bytes >= bytesMax) next = name;
       else located.push([name, row]);
-      bytes += name.length + (keysOnly ? 0 : index.rows.valueBytes(row));
+      bytes += name.length + (keysOnly ? 0 : index.rows.valueBytes.of(row));
       return next === undefined;
     });
     return { located, next: next === undefined ? undefined : keyOf(next) };
@@ -169,13 +169,13 @@ export class DecisionState implements StoredKeys {
     if (row === noRow) return undefined;
     if (!withValue) return this.#describe(name, row);
     const loaded = this.#loaded?.get(name);
-    if (loaded?.index === store.index.rows.entry(row)) return loaded;
+    if (loaded?.index === store.index.rows.entry.of(row)) return loaded;
     return store.cachedObject(row) ?? this.#miss(name, row);
   }
 
   valueBytes(name: string): number {
     const { index } = this.#store;
-    return index.rows.valueBytes(index.find(name, this.#revision()));
+    return index.rows.valueBytes.of(index.find(name, this.#revision()));
   }
 
   count(range: NameRange): number {
@@ -210,13 +210,13 @@ export class DecisionState implements StoredKeys {
 
   #describe(name: string, row: Row): KeyValue {
     const { rows } = this.#store.index;
-    return rows.bytes(row) === 0 ? this.#miss(name, row) : rows.describe(row);
+    return rows.bytes.of(row) === 0 ? this.#miss(name, row) : rows.describe(row);
   }
 
   #miss(name: string, row: Row): KeyValue {
     const { rows } = this.#store.index;
     this.#missing ??= new Map();
-    if (!this.#missing.has(name)) this.missingBytes += rows.bytes(row);
+    if (!this.#missing.has(name)) this.missingBytes += rows.bytes.of(row);
     this.#missing.set(name, row);
     return rows.describe(row);
   }

@@ -8,9 +8,8 @@ import { type KeyIndex, noRow, type Row } from './key-index.js';
 
 const segmentBytesMax = 4 << 20;
 const segmentsMin = 4;
-/** The ring may have this many times the bytes of the live data, and some segments more. */
-const spareFactor = 1.25;
-const spareSegments = 2;
+/** The ring may have this many times the bytes of the live data, and one segment more. */
+const spareFactor = 1.125;
 
 interface Segment {
   readonly number: number;
@@ -46,21 +45,21 @@ export class ValueCache {
   /** The record of a version. The next `put` may move the bytes: copy them at once. */
   find(row: Row): Buffer | undefined {
     const { rows } = this.#index;
-    const place = rows.cached(row) - 1;
+    const place = rows.cached.of(row) - 1;
     if (place < 0) return undefined;
     const offset = place % this.#segmentBytes;
     const segment = this.#segments[(place - offset) / this.#segmentBytes];
-    return segment?.bytes.subarray(offset, offset + rows.bytes(row));
+    return segment?.bytes.subarray(offset, offset + rows.bytes.of(row));
   }
 
   put(row: Row, record: Uint8Array): void {
-    if (record.length > this.#segmentBytes || this.#index.rows.cached(row) !== 0) return;
+    if (record.length > this.#segmentBytes || this.#index.rows.cached.of(row) !== 0) return;
     const segment = this.#segmentFor(record.length);
     segment.bytes.set(record, this.#place(segment, row));
   }
 
   get #wantedBytes(): number {
-    return this.#index.live.bytes * spareFactor + spareSegments * this.#segmentBytes;
+    return this.#index.live.bytes * spareFactor + this.#segmentBytes;
   }
 
   #segmentFor(bytes: number): Segment {
@@ -95,11 +94,11 @@ export class ValueCache {
       const row = listed[at] ?? noRow;
       const from = listed[at + 1] ?? 0;
       // The row may belong to another version by now.
-      if (rows.cached(row) !== this.#placeOf(segment, from)) continue;
-      if (!keepsNewest || rows.next(row) !== noRow || !rows.exists(row)) rows.setCached(row, 0);
+      if (rows.cached.of(row) !== this.#placeOf(segment, from)) continue;
+      if (!keepsNewest || rows.next.of(row) !== noRow || !rows.exists(row)) rows.cached.set(row, 0);
       else {
         const to = this.#place(segment, row);
-        if (to !== from) segment.bytes.copyWithin(to, from, from + rows.bytes(row));
+        if (to !== from) segment.bytes.copyWithin(to, from, from + rows.bytes.of(row));
       }
     }
   }
@@ -108,9 +107,9 @@ export class ValueCache {
   #place(segment: Segment, row: Row): number {
     const { rows } = this.#index;
     const offset = segment.filled;
-    rows.setCached(row, this.#placeOf(segment, offset));
+    rows.cached.set(row, this.#placeOf(segment, offset));
     segment.listed.push(row, offset);
-    segment.filled += rows.bytes(row);
+    segment.filled += rows.bytes.of(row);
     return offset;
   }
 

@@ -8,6 +8,7 @@ import { KeyValue as WireKeyValue } from '../../gen/mvccpb/kv.js';
 import type { LogBlock } from '../../log/block.js';
 import { put, type WriteOp } from '../../log/engine.js';
 import { objectKey, objectPrefix, rangeDeletionKey, versionKey } from '../../log/keys.js';
+import { encodeSealed, unseal } from '../../log/record.js';
 import type { VersionRecord } from '../../log/stored-block.js';
 import { decodeEntry } from '../ledger/fold.js';
 import type { StagedEntry, StagedVersion } from '../ledger/ledger.js';
@@ -19,14 +20,16 @@ import type { StagedEntry, StagedVersion } from '../ledger/ledger.js';
 
 export type Written = Omit<StagedVersion, 'replaced'>;
 
-export function encodeVersion(
-  key: Uint8Array,
-  modRevision: number,
-  written: Partial<Pick<Written, 'value' | 'createRevision' | 'version' | 'lease'>>,
-): Buffer {
-  const { value = noBytes, createRevision = 0, version = 0, lease } = written;
+type Content = Partial<Pick<Written, 'value' | 'createRevision' | 'version' | 'lease'>>;
+
+export function encodeVersion(key: Uint8Array, modRevision: number, content: Content): Buffer {
+  return encoded(WireKeyValue, wireOf(key, modRevision, content));
+}
+
+function wireOf(key: Uint8Array, modRevision: number, content: Content): WireKeyValue {
+  const { value = noBytes, createRevision = 0, version = 0, lease } = content;
   const signed = lease === undefined ? '0' : String(BigInt.asIntN(64, BigInt(lease)));
-  return encoded(WireKeyValue, { key, createRevision, modRevision, version, value, lease: signed });
+  return { key, createRevision, modRevision, version, value, lease: signed };
 }
 
 /** The value is a view of the record. A deletion has version 0. */
@@ -56,17 +59,17 @@ export function versionRecordsOf(
   for (const { envelope, revision, record, writes } of entries) {
     for (const write of writes) {
       if (!write.isChange) continue;
-      const bytes = encodeVersion(write.key, revision, write);
+      const key = versionKey(write.index, write.key, write.value === undefined);
+      const { bytes, sealed } = encodeSealed(key, WireKeyValue, wireOf(write.key, revision, write));
       write.encoded = bytes;
       const valueBytes = write.value?.length ?? 0;
       const valueStart = valueEndOf(bytes.length, write.lease) - valueBytes;
-      const key = versionKey(write.index, write.key, write.value === undefined);
-      records.push({ key, bytes, valueStart, valueBytes });
+      records.push({ key, sealed, valueStart, valueBytes });
     }
     for (const { from, to } of deletedRangesOf(record)) {
-      const bytes = encodeVersion(from, revision, { value: to });
       const key = rangeDeletionKey(envelope.index, from);
-      records.push({ key, bytes, valueStart: 0, valueBytes: 0 });
+      const { sealed } = encodeSealed(key, WireKeyValue, wireOf(from, revision, { value: to }));
+      records.push({ key, sealed, valueStart: 0, valueBytes: 0 });
     }
   }
   return records;
@@ -74,7 +77,7 @@ export function versionRecordsOf(
 
 /** Stores the versions of a block that is in the log already. */
 export function putVersions(block: LogBlock): readonly WriteOp[] {
-  return versionRecordsOf(block).map(({ key, bytes }) => put(key, bytes));
+  return versionRecordsOf(block).map(({ key, sealed }) => put(key, unseal(key, sealed)));
 }
 
 /** Stores an object that came without its entry: from a snapshot, a backup or an older store. */

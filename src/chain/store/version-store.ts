@@ -162,7 +162,7 @@ export class VersionStore {
   /** Throws CORRUPT if the record of a version was damaged at the start. */
   refuseDamaged(name: string, row: Row): void {
     const { rows } = this.index;
-    if (rows.bytes(row) === 0) throw damaged(name, rows.entry(row), 'is damaged');
+    if (rows.bytes.of(row) === 0) throw damaged(name, rows.entry.of(row), 'is damaged');
   }
 
   /** The record of a version, if it is in memory. Copy its bytes before anything else is committed or loaded. */
@@ -178,12 +178,12 @@ export class VersionStore {
     if (record === undefined) return undefined;
     const { rows } = this.index;
     const end = valueEndOf(record.length, rows.lease(row));
-    return rows.describe(row, Buffer.from(record.subarray(end - rows.valueBytes(row), end)));
+    return rows.describe(row, Buffer.from(record.subarray(end - rows.valueBytes.of(row), end)));
   }
 
   /** @param isOneOfMany a list would push more useful values out of a cache that can't hold everything */
   async object(name: string, row: Row, isOneOfMany = false): Promise<KeyValue> {
-    const entry = this.index.rows.entry(row);
+    const entry = this.index.rows.entry.of(row);
     return this.cachedObject(row) ?? decodeVersion(await this.load(name, row, isOneOfMany), entry);
   }
 
@@ -191,10 +191,10 @@ export class VersionStore {
   async load(name: string, row: Row, isOneOfMany = false): Promise<Uint8Array> {
     const { rows } = this.index;
     const cache = this.#cache;
-    const entry = rows.entry(row);
+    const entry = rows.entry.of(row);
     this.misses += 1;
     const record = await this.#readRecord(name, entry);
-    const isSame = rows.entry(row) === entry && rows.bytes(row) === record.length;
+    const isSame = rows.entry.of(row) === entry && rows.bytes.of(row) === record.length;
     if (isSame && (cache.holdsAll || !isOneOfMany)) cache.put(row, record);
     return record;
   }
@@ -254,16 +254,16 @@ export class VersionStore {
     const { rows } = this.index;
     const name = toMapKey(key);
     let row = this.index.newest(name);
-    for (let steps = 0; rows.entry(row) > replaced.index; steps += 1) {
+    for (let steps = 0; rows.entry.of(row) > replaced.index; steps += 1) {
       if (steps === walkMax) {
         const record = await this.#log.get(versionKey(replaced.index, key, false));
         if (record !== undefined) return decodeVersion(record, replaced.index);
         row = this.index.find(name, replaced.revision);
         break;
       }
-      row = rows.previous(row);
+      row = rows.previous.of(row);
     }
-    return rows.entry(row) === replaced.index ? this.object(name, row, true) : undefined;
+    return rows.entry.of(row) === replaced.index ? this.object(name, row, true) : undefined;
   }
 }
 

@@ -150,7 +150,10 @@ export class Feed {
       let visited = 0;
       index.scan({ from, to }, revision - 1, false, (name, row) => {
         if (this.watches.of(name).length > 0) {
-          const replaced = { revision: index.rows.revision(row), index: index.rows.entry(row) };
+          const replaced = {
+            revision: index.rows.revision.of(row),
+            index: index.rows.entry.of(row),
+          };
           const write = { key: Buffer.from(name, 'latin1'), existed: true, replaced };
           shares.add({ revision, name, write, entry });
         }

@@ -40,7 +40,7 @@ export const log: readonly Mutant[] = [
     'a write is decided on a loaded value that a commit has replaced',
     'R22',
     'chain/store/stored-state.ts',
-    'loaded?.index === store.index.rows.entry(row)',
+    'loaded?.index === store.index.rows.entry.of(row)',
     'loaded !== undefined',
   ),
   one(
@@ -64,15 +64,15 @@ export const store: readonly Mutant[] = [
     'store: a value is handed out as a slice of the cache',
     'R14',
     'chain/store/version-store.ts',
-    'Buffer.from(record.subarray(end - rows.valueBytes(row), end))',
-    'record.subarray(end - rows.valueBytes(row), end)',
+    'Buffer.from(record.subarray(end - rows.valueBytes.of(row), end))',
+    'record.subarray(end - rows.valueBytes.of(row), end)',
   ),
   one(
     'store: a late load is cached for the next user of its row',
     'R14',
     'chain/store/version-store.ts',
-    'rows.entry(row) === entry && rows.bytes(row) === record.length',
-    'rows.bytes(row) === record.length',
+    'rows.entry.of(row) === entry && rows.bytes.of(row) === record.length',
+    'rows.bytes.of(row) === record.length',
   ),
   one(
     'store: a running list does not hold its state',
@@ -87,13 +87,13 @@ export const store: readonly Mutant[] = [
     edits: [
       {
         file: 'chain/store/key-index.ts',
-        find: 'while (rows.previous(row) !== noRow) row = rows.previous(row);',
+        find: 'while (rows.previous.of(row) !== noRow) row = rows.previous.of(row);',
         put: '',
       },
       {
         file: 'chain/store/key-index.ts',
-        find: 'const next = rows.next(row);',
-        put: 'const next = rows.previous(row);',
+        find: 'const next = rows.next.of(row);',
+        put: 'const next = rows.previous.of(row);',
       },
     ],
   },
