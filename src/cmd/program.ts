@@ -123,7 +123,7 @@ const proxy = command('proxy', {
       process.exit(await runWorkers(flags));
     }
     const { runProxy } = await import('./roles.js');
-    await runProxy({ flags });
+    await runProxy(flags);
     process.exit(exitCodes.ok);
   },
 });

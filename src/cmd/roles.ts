@@ -1,3 +1,4 @@
+import type { BehaviorSubject } from 'rxjs';
 import { dialedHere, isWildcard } from '../base/address.js';
 import { KeychainError } from '../base/errors.js';
 import { exitCodes } from '../base/exit-codes.js';
@@ -22,8 +23,8 @@ import { checkOpenAddress } from './flags/tls-flags.js';
 import { directories, warnIfReadable } from './host/directories.js';
 import { type HostOptions, realHost } from './host/host.js';
 import { announce, untilStopped } from './terminal/process.js';
-import type { WorkerLink } from './workers/worker-link.js';
-import type { WorkerPlan } from './workers/worker-messages.js';
+import { siblingsOf } from './workers/siblings.js';
+import type { WorkerPlan } from './workers/workers.js';
 import { Workers } from './workers/workers.js';
 
 /* The commands that run roles: each turns its flags into a configuration, and serves until a signal comes. */
@@ -49,14 +50,11 @@ export async function runServer(flags: ServerFlags): Promise<number> {
   let exitCode: number = exitCodes.ok;
   const workers = ({ node, nodeReady$, coordinators }: WorkersPlan): ClientWorkers => {
     const server = { ...node, localAddress: dialedHere(peerListen) };
-    const all = new Workers({ flags: { ...flags, coordinators }, server }, log);
+    const all = new Workers({ flags: { ...flags, coordinators }, server }, log, host.telemetry);
     nodeReady$.subscribe((isReady) => all.nodeIsReady(isReady));
     return {
-      siblings: all.answerWith(host.telemetry),
-      start: () =>
-        all
-          .start()
-          .then((started) => (typeof started === 'number' ? process.exit(started) : started)),
+      siblings: siblingsOf(all.askAll),
+      start: () => all.start(),
       stop: async () => {
         exitCode = await all.stop();
       },
@@ -95,11 +93,16 @@ export async function runNode(flags: NodeFlags, protocol?: ProtocolVersion): Pro
   await serve({ id, timing: timingOf(flags), peers, coordinators, node: nodeOf(flags) }, host);
 }
 
-/** @param link set if several processes form one proxy, and this is one of them */
-export async function runProxy(
+export function runProxy(flags: ProxyFlags): Promise<void> {
+  const { config, host } = proxyProcess({ flags });
+  return serve(config, host);
+}
+
+/** A proxy, or one of its workers. @param nearReady$ for a worker of a server: whether the node of that server is ready */
+export function proxyProcess(
   { flags, worker, server }: WorkerPlan,
-  link?: WorkerLink,
-): Promise<void> {
+  nearReady$?: BehaviorSubject<boolean>,
+): { readonly config: ServerConfig; readonly host: Host } {
   const { id, listen, http, coordinators } = flags;
   const host = realHost({ role: 'proxy', flags, worker });
   if (server !== undefined) host.network.streams.reach(server.address, server.localAddress);
@@ -108,15 +111,8 @@ export async function runProxy(
     checkOpenAddress({ clients, processes: {} }, flags, host.telemetry);
   }
   const near = server && { id: server.id, address: server.address };
-  const proxy = { ...proxyOf(flags), near, nearReady$: link?.nodeReady$ };
-  const config = { id, timing: timingOf(flags), coordinators, proxy };
-  if (link === undefined) return serve(config, host);
-
-  link.answersFor(host.telemetry);
-  const running = await startServer(config, { ...host, siblings: link });
-  void link.untilStopped().then(() => running.stop({ leaves: false }));
-  void running.ready.then(({ grpc, http }) => link.listens(grpc, http));
-  await running.exited;
+  const proxy = { ...proxyOf(flags), near, nearReady$ };
+  return { config: { id, timing: timingOf(flags), coordinators, proxy }, host };
 }
 
 async function serve(config: ServerConfig, host: Host): Promise<void> {

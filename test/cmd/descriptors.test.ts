@@ -1,6 +1,6 @@
 import { openSync } from 'node:fs';
 import t from 'tap';
-import { descriptorsNotice, watchDescriptors } from '../../src/cmd/host/descriptors.js';
+import { descriptorsNotice, watchDescriptors } from '../../src/cmd/host/host.js';
 import { ManualClock } from '../support/manual-clock.js';
 
 t.test('a process warns before it has no file descriptor left', async (t) => {

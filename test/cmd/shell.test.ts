@@ -6,7 +6,7 @@ import t from 'tap';
 import { quoted } from '../../src/base/shell-command.js';
 import { program } from '../../src/cmd/program.js';
 import { completeLine } from '../../src/cmd/shell/completion.js';
-import { historyFile, readHistory, writeHistory } from '../../src/cmd/shell/history.js';
+import { historyFile, readHistory, writeHistory } from '../../src/cmd/shell/shell.js';
 import { wordsOf } from '../../src/cmd/shell/words.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { needs } from '../support/programs.js';

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
 import { secureLines } from '../../src/cmd/demo/demo.js';
-import { addDemoUsers } from '../../src/cmd/demo/users.js';
+import { addDemoUsers } from '../../src/cmd/demo/tls.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
 import { needs, programPath } from '../support/programs.js';
 

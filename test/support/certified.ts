@@ -2,12 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import {
-  Authority,
-  type Holder,
-  type Lifetime,
-  lifetimeOf,
-} from '../../src/cmd/verbs/authority.js';
+import { Authority, type Holder, type Lifetime, lifetimeOf } from '../../src/cmd/verbs/certs.js';
 import { Certificates } from '../../src/net/tls/certificates.js';
 import { SecureConnector } from '../../src/net/tls/secure-connector.js';
 

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { createServer } from 'node:tls';
 import { BasicConstraintsExtension, X509CertificateGenerator } from '@peculiar/x509';
 import t, { type Test } from 'tap';
-import { Authority, lifetimeOf } from '../../src/cmd/verbs/authority.js';
+import { Authority, lifetimeOf } from '../../src/cmd/verbs/certs.js';
 import { Certificates } from '../../src/net/tls/certificates.js';
 import { Certified, connectorOf, type Files } from '../support/certified.js';
 

@@ -1,8 +1,10 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import { mkdir, open, rename, writeFile } from 'node:fs/promises';
+import { closeSync, createReadStream, fstatSync, openSync, writeFileSync } from 'node:fs';
+import { mkdir, rename, stat, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { text as textOfStream } from 'node:stream/consumers';
 import { type Cancel, pause, systemClock } from '../../base/clock.js';
-import { KeychainError } from '../../base/errors.js';
+import { isReason, KeychainError } from '../../base/errors.js';
 import { recordLevelKnown } from '../../base/record-level.js';
 import { quoted } from '../../base/shell-command.js';
 import { say } from '../../base/terminal-text.js';
@@ -16,17 +18,15 @@ import {
 import { Connections, dialGrpc } from '../../net/dial/connections.js';
 import { clientConnector } from '../../net/tls/secure-connector.js';
 import { isReplica } from '../../proxy/participants.js';
+import type { ClusterVerbs } from '../../retry/cluster-verbs.js';
 import type { DemoFlags } from '../flags/role-flags.js';
 import { ownName } from '../terminal/local-processes.js';
 import { table } from '../terminal/output.js';
-import { type ReadyNotice, untilStopped } from '../terminal/process.js';
-import { adoptFolders } from './folders.js';
+import { howItEnded, type ReadyNotice, untilStopped } from '../terminal/process.js';
 import { type Jaeger, startJaeger } from './jaeger.js';
-import { lastWords } from './last-words.js';
-import { endAll, refuseHeld, startedByHand } from './leftovers.js';
-import { type DemoProcess, freePorts, hasServers, plan } from './plan.js';
-import { ask, type DemoTls, isReady, makeDemoCerts } from './tls.js';
-import { addDemoUsers, readerOf } from './users.js';
+import { adoptFolders, endAll, endChild, refuseHeld, startedByHand } from './leftovers.js';
+import { type DemoProcess, freePorts, hasServers, isForClients, plan } from './plan.js';
+import { addDemoUsers, ask, type DemoTls, isReady, makeDemoCerts, readerOf } from './tls.js';
 
 /** Milliseconds that one attempt to add a node may take. */
 const addMs = 5_000;
@@ -54,9 +54,12 @@ export async function runDemo(flags: DemoFlags): Promise<void> {
     if (isReady) {
       const proxy = planned.find(isForClients);
       if (tls && proxy && flags.users) await addDemoUsers(proxy.grpc, tls, flags.startTimeout);
-      await writeClusterFile(dir, planned);
+      const cluster = { ready: true, processes: planned };
+      const file = join(dir, 'cluster.json');
+      await writeFile(`${file}.new`, `${JSON.stringify(cluster, undefined, 2)}\n`);
+      await rename(`${file}.new`, file);
       const link = jaeger === undefined ? '' : await firstTrace(planned, jaeger, tls);
-      if (flags.json) process.stdout.write(`${JSON.stringify(clusterJson(planned))}\n`);
+      if (flags.json) process.stdout.write(`${JSON.stringify(cluster)}\n`);
       else process.stdout.write(welcome(planned, tls, flags.users === true));
       if (link !== '') say(`The first write, hop by hop: ${link}`);
       await stopped;
@@ -109,23 +112,8 @@ export async function firstTrace(
   return traceId === '' ? '' : `${page}/trace/${traceId}`;
 }
 
-/** Does a process take requests of clients? */
-function isForClients({ role }: Pick<DemoProcess, 'role'>): boolean {
-  return role === 'proxy' || role === 'server';
-}
-
 function progress(text: string): void {
   say(`[${(performance.now() / 1_000).toFixed(1)} s] ${text}`);
-}
-
-function clusterJson(processes: readonly DemoProcess[]): object {
-  return { ready: true, processes };
-}
-
-async function writeClusterFile(dir: string, processes: readonly DemoProcess[]): Promise<void> {
-  const file = join(dir, 'cluster.json');
-  await writeFile(`${file}.new`, `${JSON.stringify(clusterJson(processes), undefined, 2)}\n`);
-  await rename(`${file}.new`, file);
 }
 
 class Demo {
@@ -133,14 +121,11 @@ class Demo {
   readonly #dir: string;
   readonly #startTimeoutMs: number;
   readonly #tls: DemoTls | undefined;
-  readonly #children = new Map<string, ChildProcess>();
+  readonly #children: ChildProcess[] = [];
   /** Processes that have reported that they listen. */
   readonly #up = new Set<string>();
-  /** By id; each promise resolves when its process listens. */
-  readonly #listening = new Map<string, Promise<void>>();
   #isStopping = false;
   #failed: (error: Error) => void = () => undefined;
-  readonly #failure: Promise<never>;
   /** Ends the sentence "waiting until …" of an error. */
   #awaited = 'the coordinators listen';
   #cancelTimeout: Cancel = () => undefined;
@@ -155,29 +140,18 @@ class Demo {
     this.#processes = processes;
     this.#dir = dir;
     this.#startTimeoutMs = startTimeoutMs;
-    this.#failure = new Promise((_, reject) => {
-      this.#failed = reject;
-    });
-    this.#failure.catch(() => undefined);
   }
 
   /**
    * Resolves when every process listens and every node serves. Separate coordinators start first, alone. Nodes and proxies
    * load while the coordinators elect a leader: they could do nothing before.
    */
-  async start(): Promise<void> {
-    this.#moved();
-    try {
-      const coordinators = this.#processes.filter(isCoordinator);
-      await Promise.all(coordinators.map((process_) => this.#spawn(process_)));
-      const listening = Promise.all(coordinators.map(({ id }) => this.#listening.get(id)));
-      await this.#unlessFailed(listening);
-      const others = this.#processes.filter((process_) => !isCoordinator(process_));
-      await Promise.all(others.map((process_) => this.#spawn(process_)));
-      await this.#ready();
-    } finally {
-      this.#cancelTimeout();
-    }
+  start(): Promise<void> {
+    return new Promise<void>((resolve, reject) => {
+      this.#failed = reject;
+      this.#moved();
+      this.#startAll().then(resolve, reject);
+    }).finally(() => this.#cancelTimeout());
   }
 
   /** The start has made progress: its time-out begins again. */
@@ -190,62 +164,50 @@ class Demo {
     });
   }
 
-  async #ready(): Promise<void> {
-    const addresses = this.#processes.filter(isCoordinator).map(({ peer, grpc }) => peer ?? grpc);
+  async #startAll(): Promise<void> {
+    const coordinators = this.#processes.filter(isCoordinator);
+    await Promise.all(coordinators.map((each) => this.#spawn(each)));
+    if (this.#isStopping) return;
+    for (const each of this.#processes) if (!isCoordinator(each)) void this.#spawn(each);
+
+    const addresses = coordinators.map(({ peer, grpc }) => peer ?? grpc);
     const connector = this.#tls && clientConnector(this.#tls);
     const verbs = clusterVerbs({ addresses, clock: systemClock, connector });
     const connections = new Connections(undefined, connector);
     try {
       this.#awaited = 'the coordinators have a leader';
-      await this.#unlessFailed(this.#addNodes(verbs));
+      // The first node that is added becomes the head. Servers join by themselves.
+      for (const each of this.#processes) if (each.role === 'node') await this.#add(each, verbs);
+      progress('the coordinators have a leader');
       this.#awaited = 'all nodes serve';
-      const view = await this.#unlessFailed(this.#allServe(addresses, connections));
+      const view = await this.#allServe(addresses, connections);
       if (view.length === 0 && view.others.some(isReplica)) {
         const request = { length: view.members.length, expectedEpoch: 0 };
-        await this.#unlessFailed(verbs.setChainLength(request, this.#startTimeoutMs));
+        await verbs.setChainLength(request, this.#startTimeoutMs);
       }
       this.#awaited = 'the proxies answer';
-      await this.#unlessFailed(this.#proxiesAnswer());
+      await this.#proxiesAnswer();
     } finally {
       verbs.close();
       connections.close();
     }
   }
 
-  #of(role: DemoProcess['role']): readonly DemoProcess[] {
-    return this.#processes.filter((process_) => process_.role === role);
-  }
-
-  #unlessFailed<T>(work: Promise<T>): Promise<T> {
-    return Promise.race([work, this.#failure]);
-  }
-
-  /** Adds the nodes in order: the first one becomes the head. Servers join by themselves. */
-  async #addNodes(verbs: ReturnType<typeof clusterVerbs>): Promise<void> {
-    for (const { id, grpc } of this.#of('node')) {
-      // Adding a node twice changes nothing. So ask again while the coordinators have no leader, or a new one.
-      while ((await this.#addNode(verbs, id, grpc)) === 'unknown');
-      this.#moved();
+  /** Adding a node twice changes nothing. So this asks again while the coordinators have no leader, or a new one. */
+  async #add({ id, grpc: address }: DemoProcess, verbs: ClusterVerbs): Promise<void> {
+    for (;;) {
+      try {
+        await verbs.addMember({ id, address, spare: false, expectedEpoch: 0 }, addMs);
+        break;
+      } catch (thrown) {
+        const error = KeychainError.from(thrown);
+        // The node is a member at another address: its process has not yet reported the new one.
+        if (error.reason === 'MEMBER_EXISTS') break;
+        const isPassing = error.status === 'UNAVAILABLE' || error.status === 'DEADLINE_EXCEEDED';
+        if (!isPassing || error.reason === 'SHUTTING_DOWN' || this.#isStopping) throw error;
+      }
     }
-    progress('the coordinators have a leader');
-  }
-
-  async #addNode(
-    verbs: ReturnType<typeof clusterVerbs>,
-    id: string,
-    address: string,
-  ): Promise<'done' | 'unknown'> {
-    try {
-      await verbs.addMember({ id, address, spare: false, expectedEpoch: 0 }, addMs);
-      return 'done';
-    } catch (thrown) {
-      const error = KeychainError.from(thrown);
-      // The node is a member at another address: its process has not yet reported the new one.
-      if (error.reason === 'MEMBER_EXISTS') return 'done';
-      const isPassing = error.status === 'UNAVAILABLE' || error.status === 'DEADLINE_EXCEEDED';
-      if (isPassing && error.reason !== 'SHUTTING_DOWN' && !this.#isStopping) return 'unknown';
-      throw error;
-    }
+    this.#moved();
   }
 
   /** Resolves with the first view in which each node serves, or is a replica. */
@@ -300,21 +262,31 @@ class Demo {
     }
   }
 
-  async #spawn(process_: DemoProcess): Promise<void> {
+  /** Resolves when the process listens. If it ends before, the start has failed. */
+  #spawn(process_: DemoProcess): Promise<void> {
     const { id, argv } = process_;
     const file = join(this.#dir, `${id}.log`);
-    const output = await open(file, 'a');
-    const { size } = await output.stat();
+    const output = openSync(file, 'a');
+    const { size } = fstatSync(output);
     const [command = '', ...args] = argv;
-    // The demo was told to stop meanwhile: nobody would end this process.
-    if (this.#isStopping) return output.close();
     const child = spawn(command, args, {
-      stdio: ['ignore', output.fd, output.fd, 'ipc'],
+      stdio: ['ignore', output, output, 'ipc'],
       env: { ...fewArenas, ...process.env },
     });
-    this.#children.set(id, child);
+    closeSync(output);
+    this.#children.push(child);
     process_.pid = child.pid ?? 0;
-    const listens = new Promise<void>((resolve) => {
+    writeFileSync(join(this.#dir, `${id}.pid`), `${process_.pid}\n`);
+    child.on('exit', async (code, signal) => {
+      if (this.#isStopping) return;
+      const how = `${id} ${howItEnded(code, signal)}`;
+      if (this.#up.has(id))
+        return say(`${how}; it comes back with:\n  ${argv.map(quoted).join(' ')}`);
+      const why = await lastWords(file, size).catch(() => undefined);
+      const message = `${how} while starting: ${why?.message ?? 'it said nothing'} (${file})`;
+      this.#failed(new KeychainError(why?.reason ?? 'INTERNAL', message));
+    });
+    return new Promise((resolve) => {
       child.on('message', (message) => {
         if (!(message as ReadyNotice).ready) return;
         this.#up.add(id);
@@ -322,41 +294,45 @@ class Demo {
         resolve();
       });
     });
-    this.#listening.set(id, listens);
-    child.on('exit', (code, signal) => {
-      this.#children.delete(id);
-      if (this.#isStopping) return;
-      const how = signal === null ? `ended with exit code ${code}` : `was ended by ${signal}`;
-      if (this.#up.has(id))
-        say(`${id} ${how}; it comes back with:\n  ${argv.map(quoted).join(' ')}`);
-      else void this.#didNotStart(id, how, file, size);
-    });
-    await output.close();
-    await writeFile(join(this.#dir, `${id}.pid`), `${process_.pid}\n`);
-  }
-
-  /** @param from byte of its log at which it began */
-  async #didNotStart(id: string, how: string, file: string, from: number): Promise<void> {
-    const why = await lastWords(file, from).catch(() => undefined);
-    const message = `${id} ${how} while starting: ${why?.message ?? 'it said nothing'} (${file})`;
-    this.#failed(new KeychainError(why?.reason ?? 'INTERNAL', message));
   }
 
   /** Ends all processes, including those that were started by hand to replace a killed one. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     this.#cancelTimeout();
-    const children = [...this.#children.values()];
-    const ended = children.map((child) => new Promise((done) => child.once('exit', done)));
     // All processes end, so no node has to leave the chain first, as it does at a SIGTERM.
-    for (const child of children) child.kill('SIGINT');
-    const timer = setTimeout(() => {
-      for (const child of this.#children.values()) child.kill('SIGKILL');
-    }, stopMs);
+    const ended = Promise.all(this.#children.map((child) => endChild(child, 'SIGINT', stopMs)));
     await endAll(await startedByHand(this.#processes), stopMs);
-    await Promise.all(ended);
-    clearTimeout(timer);
+    await ended;
   }
+}
+
+/** Only this many bytes at the end of a log are read. */
+const tailBytes = 8 << 10;
+
+/** Why a process ended, by the last line of its log from byte `from` on; undefined if it logged nothing. */
+async function lastWords(file: string, from: number): Promise<KeychainError | undefined> {
+  const start = Math.max(from, (await stat(file)).size - tailBytes);
+  const lines = (await textOfStream(createReadStream(file, { start }))).split('\n');
+  const last = lines.findLast((line) => line.trim() !== '');
+  return last === undefined ? undefined : errorIn(last);
+}
+
+/** A line is `REASON: message`, or a JSON object of the log. */
+function errorIn(line: string): KeychainError {
+  const said = /^([A-Z_]+): (.+)$/.exec(line);
+  if (said !== null && isReason(said[1] ?? '')) return errorOf(said[1] ?? '', said[2] ?? '');
+  try {
+    const { reason, msg } = JSON.parse(line) as { reason?: unknown; msg?: unknown };
+    if (typeof msg === 'string') return errorOf(String(reason), msg);
+  } catch {
+    // The line is not from our log: e.g. the last line of a crash of Node itself.
+  }
+  return errorOf('', line);
+}
+
+function errorOf(reason: string, message: string): KeychainError {
+  return new KeychainError(isReason(reason) ? reason : 'INTERNAL', message);
 }
 
 function isCoordinator({ role }: DemoProcess): boolean {

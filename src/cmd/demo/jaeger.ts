@@ -4,6 +4,8 @@ import { access, open, writeFile } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { pause, systemClock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
+import { endChild } from './leftovers.js';
+import { ask } from './tls.js';
 
 /** A Jaeger that the demo runs. */
 export interface Jaeger {
@@ -11,17 +13,16 @@ export interface Jaeger {
   readonly otlp: string;
   /** Address of the web page. */
   readonly page: string;
-  readonly pid: number;
   stop(): Promise<void>;
 }
+
+type Ports = Readonly<Record<'otlpPort' | 'pagePort' | 'grpcPort', number>>;
 
 /** Milliseconds until its page must answer. */
 const readyMs = 20_000;
 /** Milliseconds that it may take to end. */
 const stopMs = 3_000;
 const lookMs = 100;
-/** Milliseconds that one answer may take. */
-const answerMs = 2_000;
 
 /** `JAEGER_BIN`, or `jaeger` on the PATH; undefined if there is none. */
 export async function findJaeger(env: NodeJS.ProcessEnv): Promise<string | undefined> {
@@ -41,14 +42,10 @@ export async function findJaeger(env: NodeJS.ProcessEnv): Promise<string | undef
 }
 
 /** Starts a Jaeger v2 with its store in memory. Rejects with BAD_REQUEST if no binary is found. */
-export async function startJaeger(options: {
-  readonly dir: string;
-  readonly env: NodeJS.ProcessEnv;
-  readonly otlpPort: number;
-  readonly pagePort: number;
-  readonly grpcPort: number;
-}): Promise<Jaeger> {
-  const { dir, env, otlpPort, pagePort, grpcPort } = options;
+export async function startJaeger(
+  options: Ports & { readonly dir: string; readonly env: NodeJS.ProcessEnv },
+): Promise<Jaeger> {
+  const { dir, env, otlpPort, pagePort } = options;
   const binary = await findJaeger(env);
   if (binary === undefined) {
     throw new KeychainError(
@@ -58,27 +55,18 @@ export async function startJaeger(options: {
     );
   }
   const config = join(dir, 'jaeger.yaml');
-  await writeFile(config, jaegerConfig({ otlpPort, pagePort, grpcPort }));
+  await writeFile(config, jaegerConfig(options));
   const output = await open(join(dir, 'jaeger.log'), 'a');
   const child = spawn(binary, ['--config', config], { stdio: ['ignore', output.fd, output.fd] });
   await output.close();
   const page = `http://127.0.0.1:${pagePort}`;
   await answers(child, page, dir);
-  return {
-    otlp: `http://127.0.0.1:${otlpPort}`,
-    page,
-    pid: child.pid ?? 0,
-    stop: () => stopped(child),
-  };
+  const stop = (): Promise<void> => endChild(child, 'SIGTERM', stopMs);
+  return { otlp: `http://127.0.0.1:${otlpPort}`, page, stop };
 }
 
 /** Configuration of Jaeger v2. Clock skew isn't adjusted: hops here are shorter than the adjustment would be. */
-export function jaegerConfig(ports: {
-  readonly otlpPort: number;
-  readonly pagePort: number;
-  readonly grpcPort: number;
-}): string {
-  const { otlpPort, pagePort, grpcPort } = ports;
+function jaegerConfig({ otlpPort, pagePort, grpcPort }: Ports): string {
   return `service:
   extensions: [jaeger_storage, jaeger_query]
   pipelines:
@@ -126,25 +114,10 @@ async function answers(child: ChildProcess, page: string, dir: string): Promise<
   });
   const deadline = performance.now() + readyMs;
   while (performance.now() < deadline && failure === undefined) {
-    const signal = AbortSignal.timeout(answerMs);
-    const response = await fetch(page, { signal }).catch(() => undefined);
-    await response?.arrayBuffer().catch(() => undefined);
-    if (response !== undefined) return;
+    if ((await ask(new URL(page).host, '/', {}, undefined)) !== undefined) return;
     await pause(systemClock, lookMs);
   }
   child.kill('SIGKILL');
   const why = failure ?? `its page did not answer within ${readyMs / 1_000} s`;
   throw new KeychainError('INTERNAL', `jaeger did not start: ${why}; look into ${dir}/jaeger.log`);
-}
-
-function stopped(child: ChildProcess): Promise<void> {
-  if (child.exitCode !== null || child.signalCode !== null) return Promise.resolve();
-  return new Promise((resolve) => {
-    const cancel = systemClock.after(stopMs, () => child.kill('SIGKILL'));
-    child.once('exit', () => {
-      cancel();
-      resolve();
-    });
-    child.kill('SIGTERM');
-  });
 }

@@ -1,4 +1,9 @@
+import type { ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { mkdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
+import { addressOf } from '../../base/address.js';
 import { pause, systemClock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { cut, plain } from '../../base/terminal-text.js';
@@ -10,7 +15,7 @@ import {
   portHolder,
   verbOf,
 } from '../terminal/local-processes.js';
-import { type DemoProcess, isFree } from './plan.js';
+import { type DemoProcess, isForClients, isFree } from './plan.js';
 
 /*
  * When a process of a demo was killed, the demo prints how to start it again. A process that was started by hand is no
@@ -72,8 +77,7 @@ function signal(pid: number, name: NodeJS.Signals | 0): boolean {
 /** Rejects with ADDRESS_IN_USE or BAD_REQUEST, naming the process that has a port or a folder of the demo. */
 export async function refuseHeld(planned: readonly DemoProcess[]): Promise<void> {
   for (const { role, grpc, http, peer, dataDir } of planned) {
-    const isForClients = role === 'proxy' || role === 'server';
-    await refusePort(grpc, isForClients ? '--grpc-port' : '--base-port');
+    await refusePort(grpc, isForClients({ role }) ? '--grpc-port' : '--base-port');
     if (http !== grpc) await refusePort(http, '--http-port');
     if (peer !== undefined) await refusePort(peer, '--base-port');
     if (role === 'server') await refuseHeldFolder(join(dataDir, 'node'));
@@ -82,7 +86,7 @@ export async function refuseHeld(planned: readonly DemoProcess[]): Promise<void>
 }
 
 /** Rejects with BAD_REQUEST, naming the process that has a data folder open. */
-export async function refuseHeldFolder(dir: string): Promise<void> {
+async function refuseHeldFolder(dir: string): Promise<void> {
   const holder = await folderHolder(dir);
   if (holder === undefined) return;
   const message = `the directory ${dir} is in use by ${await named(holder)}: end it, or choose another one with --data-dir`;
@@ -90,7 +94,7 @@ export async function refuseHeldFolder(dir: string): Promise<void> {
 }
 
 async function refusePort(address: string, flag: string): Promise<void> {
-  const port = Number(address.slice(address.lastIndexOf(':') + 1));
+  const port = addressOf(address).port;
   if (await isFree(port)) return;
   const message = `${address} is in use by ${await named(await portHolder(port))}: end it, or choose another port with ${flag}`;
   throw new KeychainError('ADDRESS_IN_USE', message, { address, flag });
@@ -101,4 +105,32 @@ async function named(holder: LocalProcess | undefined): Promise<string> {
   const demo = await demoOf(holder);
   if (demo !== undefined) return `the demo that runs as process ${demo.pid}`;
   return `process ${holder.pid} (${cut(plain(holder.argv.join(' ')), commandColumns)})`;
+}
+
+/**
+ * A demo of separate roles has a folder for each coordinator and each node. A demo of servers moves these folders into those
+ * of its servers. The coordinators and nodes keep their names in the cluster.
+ */
+export async function adoptFolders(servers: number, dir: string): Promise<void> {
+  for (let number = 1; number <= servers; number += 1) {
+    for (const role of ['coordinator', 'node']) {
+      const [old, server] = [join(dir, `${role}-${number}`), join(dir, `server-${number}`)];
+      if (!existsSync(join(old, 'store')) || existsSync(join(server, role))) continue;
+      await refuseHeldFolder(old);
+      await mkdir(server, { recursive: true, mode: 0o700 });
+      await rename(old, join(server, role));
+    }
+  }
+}
+
+/** Ends a child process with a signal; kills it if that takes longer than `stopMs`. */
+export async function endChild(
+  child: ChildProcess,
+  signal: NodeJS.Signals,
+  stopMs: number,
+): Promise<void> {
+  if (child.exitCode !== null || child.signalCode !== null) return;
+  const cancel = systemClock.after(stopMs, () => child.kill('SIGKILL'));
+  child.kill(signal);
+  await once(child, 'exit').finally(cancel);
 }

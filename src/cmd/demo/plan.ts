@@ -1,6 +1,9 @@
-import { createServer, type Server } from 'node:net';
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { coordinatorsMax } from '../../server/place.js';
 import type { FlagTable } from '../flags/command.js';
 import { optionsOf } from '../flags/command.js';
 import type { DemoFlags } from '../flags/role-flags.js';
@@ -12,7 +15,7 @@ import {
   timingFlags,
   workersFlags,
 } from '../flags/role-flags.js';
-import { groupFlags } from './group.js';
+import { directories } from '../host/directories.js';
 import { tlsArgs } from './tls.js';
 
 /* The processes of a demo, their addresses, and the command line of each. */
@@ -46,65 +49,96 @@ async function planServers(flags: DemoFlags, dir: string): Promise<readonly Demo
   const { servers, basePort, grpcPort } = flags;
   const port = await portsFrom(servers * 3);
   const places = await Promise.all(
-    Array.from({ length: servers }, async (_, index) => {
+    names('server', servers).map(async (name, index) => {
       const grpc = port(grpcPort, index);
       const http = (await httpForClients(flags, index, port)) ?? grpc;
-      return { id: `server-${index + 1}`, grpc, http, peer: port(basePort, peerStep * index) };
+      return { ...name, grpc, http, peer: port(basePort, peerStep * index) };
     }),
   );
   const groups = await groupFlags(places, dir);
-  return places.map((place, index) => {
-    const { id, peer } = place;
-    const dataDir = join(dir, id);
-    const addresses = [...listenArgs(place), '--peer-listen', peer];
-    const argv = [
-      ...[process.execPath, main, 'server', '--id', id, ...addresses, '--data-dir', dataDir],
-      ...(groups[index] ?? []),
-      ...sharedArgs('server', flags),
-      ...(flags.secure ? tlsArgs(id, dir) : []),
-    ];
-    return { role: 'server', ...place, pid: 0, dataDir, argv };
-  });
+  return places.map((place, index) => processAt(place, groups[index] ?? [], flags, dir));
 }
 
 async function planRoles(flags: DemoFlags, dir: string): Promise<readonly DemoProcess[]> {
   const { coordinators = 3, nodes = 3, proxies = 1, basePort, grpcPort } = flags;
   const port = await portsFrom(coordinators + nodes + proxies * 2);
-  const roles = [
-    ...names('coordinator', coordinators),
-    ...names('node', nodes),
-    ...names('proxy', proxies),
-  ];
-  const placed = await Promise.all(
-    roles.map(async ({ role, id }, place) => {
-      const index = place - coordinators - nodes;
-      const grpc = index < 0 ? port(basePort, peerStep * place) : port(grpcPort, index);
-      const http = await (index < 0
-        ? ifFree(basePort, peerStep * place + 1)
-        : httpForClients(flags, index, port));
-      return { role, id, grpc, http: http ?? grpc };
+  const places = await Promise.all([
+    ...[...names('coordinator', coordinators), ...names('node', nodes)].map(async (name, index) => {
+      const grpc = port(basePort, peerStep * index);
+      return { ...name, grpc, http: (await ifFree(basePort, peerStep * index + 1)) ?? grpc };
     }),
+    ...names('proxy', proxies).map(async (name, index) => {
+      const grpc = port(grpcPort, index);
+      return { ...name, grpc, http: (await httpForClients(flags, index, port)) ?? grpc };
+    }),
+  ]);
+  const group = places.slice(0, coordinators);
+  const founding = ['--initial-cluster', group.map(({ id, grpc }) => `${id}=${grpc}`).join()];
+  const following = ['--coordinators', group.map(({ grpc }) => grpc).join()];
+  return places.map((place) =>
+    processAt(place, group.includes(place) ? founding : following, flags, dir),
   );
-  const group = placed.filter(({ role }) => role === 'coordinator');
-  const initialCluster = group.map(({ id, grpc }) => `${id}=${grpc}`).join(',');
-  const addresses = group.map(({ grpc }) => grpc).join(',');
-  return placed.map((process_) => {
-    const { role, id } = process_;
-    const dataDir = role === 'proxy' ? '' : join(dir, id);
-    const argv = [process.execPath, main, role, '--id', id, ...listenArgs(process_)];
-    if (dataDir !== '') argv.push('--data-dir', dataDir);
-    if (role === 'coordinator') argv.push('--initial-cluster', initialCluster);
-    else argv.push('--coordinators', addresses);
-    argv.push(...sharedArgs(role, flags));
-    if (flags.secure) argv.push(...tlsArgs(id, dir));
-    return { ...process_, pid: 0, dataDir, argv };
-  });
 }
 
-type Role = Exclude<DemoProcess['role'], 'server'>;
+/** @param group the flags that name the coordinators */
+function processAt(
+  place: Omit<DemoProcess, 'pid' | 'dataDir' | 'argv'>,
+  group: readonly string[],
+  flags: DemoFlags,
+  dir: string,
+): DemoProcess {
+  const { role, id, grpc, http, peer } = place;
+  const dataDir = role === 'proxy' ? '' : join(dir, id);
+  const argv = [process.execPath, main, role, '--id', id, '--listen', grpc];
+  if (http !== grpc) argv.push('--http', http);
+  if (peer !== undefined) argv.push('--peer-listen', peer);
+  if (dataDir !== '') argv.push('--data-dir', dataDir);
+  argv.push(...group, ...sharedArgs(role, flags));
+  if (flags.secure) argv.push(...tlsArgs(id, dir));
+  return { ...place, pid: 0, dataDir, argv };
+}
 
-function names(role: Role, count: number): readonly { readonly role: Role; readonly id: string }[] {
+function names(role: DemoProcess['role'], count: number): Pick<DemoProcess, 'role' | 'id'>[] {
   return Array.from({ length: count }, (_, index) => ({ role, id: `${role}-${index + 1}` }));
+}
+
+/** Does a process take requests of clients? */
+export function isForClients({ role }: Pick<DemoProcess, 'role'>): boolean {
+  return role === 'proxy' || role === 'server';
+}
+
+/** The members of a demo with more servers than coordinators. The others are spares. */
+const membersOfMany = 3;
+
+/**
+ * The flags that tell each server of a demo about its group: --initial-cluster for the first servers, and --join for a
+ * server that is new to a cluster which has run before. A server that the cluster knows stays the spare or member that it is.
+ */
+export async function groupFlags(
+  servers: readonly { readonly id: string; readonly peer: string }[],
+  dir: string,
+): Promise<readonly (readonly string[])[]> {
+  const hasRun = existsSync(join(dir, 'cluster.json'));
+  const members = servers.length > coordinatorsMax ? membersOfMany : servers.length;
+  const places = await Promise.all(
+    servers.map(async ({ id, peer }, index) => {
+      // The coordinator of a former demo has a name of its own.
+      const name = (await directories.ownerOf(join(dir, id, 'coordinator')))?.id;
+      const isSpare = index >= members;
+      return {
+        name: name ?? id,
+        peer,
+        isSpare,
+        isFirst: name !== undefined || (!hasRun && !isSpare),
+      };
+    }),
+  );
+  const first = places.filter(({ isFirst }) => isFirst);
+  const founding = ['--initial-cluster', first.map(({ name, peer }) => `${name}=${peer}`).join()];
+  const joining = ['--join', first.map(({ peer }) => peer).join()];
+  return places.map(({ isFirst, isSpare }) =>
+    isFirst ? founding : [...joining, ...(isSpare ? ['--spare'] : [])],
+  );
 }
 
 /** Between the ports of two coordinators or nodes: the port between them is for HTTP alone. */
@@ -144,10 +178,6 @@ async function portsFrom(count: number): Promise<Ports> {
   return (first, distance) => `127.0.0.1:${first === 0 ? free.pop() : first + distance}`;
 }
 
-function listenArgs({ grpc, http }: Pick<DemoProcess, 'grpc' | 'http'>): readonly string[] {
-  return ['--listen', grpc, ...(http === grpc ? [] : ['--http', http])];
-}
-
 const ofNodes = { ...timingFlags(), ...limitFlags, ...compactionFlags, ...cacheFlags };
 
 /** The flags that the demo has in common with each role, besides those of telemetry. */
@@ -173,21 +203,9 @@ function sharedArgs(role: DemoProcess['role'], flags: DemoFlags): readonly strin
 
 /** Ports that were free a moment ago, all different. */
 export async function freePorts(count: number): Promise<number[]> {
-  const servers = await Promise.all(
-    Array.from(
-      { length: count },
-      () =>
-        new Promise<Server>((done, fail) => {
-          const server = createServer();
-          server.once('error', fail);
-          server.listen(0, '127.0.0.1', () => done(server));
-        }),
-    ),
-  );
-  const ports = servers.map((server) => {
-    const address = server.address();
-    return typeof address === 'object' && address !== null ? address.port : 0;
-  });
+  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
+  await Promise.all(servers.map((server) => once(server, 'listening')));
+  const ports = servers.map((server) => (server.address() as AddressInfo).port);
   await Promise.all(servers.map((server) => new Promise((done) => server.close(done))));
   return ports;
 }

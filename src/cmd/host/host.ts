@@ -1,19 +1,28 @@
-import { systemClock } from '../../base/clock.js';
+import { readdir, readFile } from 'node:fs/promises';
+import type { Cancel, Clock } from '../../base/clock.js';
+import { every, systemClock } from '../../base/clock.js';
 import { systemUsage } from '../../base/process-usage.js';
 import { systemRandom } from '../../base/random.js';
+import { RareNotice } from '../../base/rare-notice.js';
+import { version } from '../../base/version.js';
 import { SocketNetwork } from '../../net/dial/network.js';
 import { listen } from '../../net/listener.js';
 import { Handshake } from '../../rpc/handshake.js';
 import { RequestMemory } from '../../rpc/request-memory.js';
 import { ResponseMemory } from '../../rpc/response-budget.js';
-import type { Host } from '../../server/host.js';
+import type { Host, ProcessTelemetry } from '../../server/host.js';
+import { startAuditLog } from '../../telemetry/audit-log.js';
+import { CollectorExporter } from '../../telemetry/exporter.js';
+import { startLog } from '../../telemetry/log.js';
+import { Metrics } from '../../telemetry/metrics.js';
+import { Traces } from '../../telemetry/traces.js';
+import { WallTime } from '../../telemetry/wall-time.js';
 import { type ProtocolVersion, protocolVersion } from '../../wire/protocol-version.js';
 import type { TelemetryFlags } from '../flags/role-flags.js';
 import type { TlsFlags } from '../flags/tls-flags.js';
 import { fatal } from '../terminal/process.js';
 import { directories } from './directories.js';
 import { startTls } from './process-tls.js';
-import { startTelemetry } from './telemetry.js';
 
 export interface HostOptions {
   readonly role: 'coordinator' | 'node' | 'proxy' | 'server';
@@ -25,13 +34,9 @@ export interface HostOptions {
 }
 
 /** The host of a real process: its sockets, disks, clock, certificates and log. Throws BAD_REQUEST. */
-export function realHost({
-  role,
-  flags,
-  worker,
-  protocol = protocolVersion,
-}: HostOptions): Host & { readonly network: SocketNetwork } {
-  const telemetry = startTelemetry(role, flags.id, flags, worker);
+export function realHost(options: HostOptions): Host & { readonly network: SocketNetwork } {
+  const { role, flags, protocol = protocolVersion } = options;
+  const telemetry = startTelemetry(options);
   const { log, metrics } = telemetry;
   const tls = startTls(flags, telemetry);
   const [clock, random] = [systemClock, systemRandom];
@@ -68,4 +73,106 @@ export function realHost({
     },
     fatal: fatal(log),
   };
+}
+
+function startTelemetry({ role, flags, worker }: HostOptions): ProcessTelemetry {
+  const { id } = flags;
+  const service = `keychaindb-${role}`;
+  const own = { service, instance: worker === undefined ? id : `${id}/${worker}` };
+  let lostLines = 0;
+  const log = startLog(own, flags.logLevel, () => {
+    lostLines += 1;
+  });
+  const { otlp, otlpProtocol, traceRatio, traceContent, slow } = flags;
+  const exporter =
+    otlp === undefined
+      ? undefined
+      : new CollectorExporter({
+          url: otlp,
+          protocol: otlpProtocol,
+          own,
+          version: version(),
+          clock: systemClock,
+          losing: (isLosing, why) => {
+            if (isLosing) log.warn({ otlp, why }, 'spans are lost: the data path does not wait');
+            else log.info({ otlp }, 'the collector takes spans again');
+          },
+        });
+  let stopWatching: Cancel = () => undefined;
+  const traces = new Traces(own, exporter);
+  const metrics = Metrics.ofProcess({ service, instance: id }, version(), traces);
+  metrics.counter(
+    'keychaindb_log_lines_lost_total',
+    'Lines of the log that could not be written.',
+    () => lostLines,
+  );
+  return {
+    own,
+    log,
+    audit: startAuditLog(log, systemClock),
+    traces,
+    metrics,
+    wall: new WallTime(systemClock, performance.timeOrigin),
+    ratio: traceRatio ?? (otlp === undefined ? 0 : 1),
+    slowMs: slow,
+    contentBytes: traceContent,
+    begin: () => {
+      stopWatching = watchDescriptors(systemClock, (text) => log.warn(text));
+      exporter
+        ?.begin()
+        .catch((error: unknown) => log.error({ otlp }, `no spans go out: ${String(error)}`));
+    },
+    close: () => {
+      stopWatching();
+      return traces.close();
+    },
+  };
+}
+
+/** Milliseconds between two counts of the open file descriptors. */
+const lookMs = 10_000;
+/** If more than this part of the descriptors is open, a warning is logged. */
+const highPart = 0.8;
+
+/** The warning about open file descriptors; '' if enough are free. `open` undefined: none is left to count them with. */
+export function descriptorsNotice(open: number | undefined, most: number): string {
+  if (open !== undefined && open < highPart * most) return '';
+  const count = open === undefined ? 'all' : String(open);
+  return `${count} of ${most} file descriptors are open, and without one this process takes no connection and opens no file: raise the limit (ulimit -n, LimitNOFILE), or look for clients that leave connections open`;
+}
+
+/** Warns at most once a minute while few descriptors are left. A system without /proc is not watched. */
+export function watchDescriptors(clock: Clock, warn: (text: string) => void): Cancel {
+  const notice = new RareNotice(warn);
+  let most: number | undefined;
+  let isLooking = false;
+  const look = async (): Promise<void> => {
+    most ??= mostOf(await readFile('/proc/self/limits', 'utf8'));
+    const text = descriptorsNotice(await openNow(), most);
+    if (text !== '') notice.say(text, clock.monotonic());
+  };
+  return every(clock, lookMs, () => {
+    if (isLooking) return;
+    isLooking = true;
+    look()
+      .catch(() => undefined)
+      .finally(() => {
+        isLooking = false;
+      });
+  });
+}
+
+/** The soft limit, as /proc/PID/limits names it. */
+function mostOf(limits: string): number {
+  const found = /^Max open files +(\d+)/m.exec(limits)?.[1];
+  return found === undefined ? Number.POSITIVE_INFINITY : Number(found);
+}
+
+async function openNow(): Promise<number | undefined> {
+  try {
+    return (await readdir('/proc/self/fd')).length;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EMFILE') return undefined;
+    throw error;
+  }
 }

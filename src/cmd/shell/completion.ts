@@ -4,7 +4,7 @@ import { commandAt } from '../flags/command.js';
 import { wordsOf } from './words.js';
 
 /** What may stand at the end of a line: words that are known, or keys that begin so. */
-export interface Wanted {
+interface Wanted {
   readonly words: readonly string[];
   readonly isKey: boolean;
 }
@@ -12,7 +12,7 @@ export interface Wanted {
 const nothing: Wanted = { words: [], isKey: false };
 
 /** @param before the words in front of the one that is completed */
-export function wantedAfter(root: Command, before: readonly string[], word: string): Wanted {
+function wantedAfter(root: Command, before: readonly string[], word: string): Wanted {
   const { found: command, rest } = commandAt(root, before);
   if (command.commands.length > 0) {
     const names = command.commands.map((sub) => sub.name());
@@ -49,7 +49,7 @@ function readWords(
 }
 
 /** Keys look like paths: those below a further `/` are shown as one. */
-export function nextLevel(keys: readonly string[], word: string): readonly string[] {
+function nextLevel(keys: readonly string[], word: string): readonly string[] {
   const shown = keys.map((key) => {
     const slash = key.indexOf('/', word.length);
     return slash < 0 ? key : key.slice(0, slash + 1);

@@ -78,12 +78,12 @@ async function holderOf(isHeld: (link: string) => boolean): Promise<LocalProcess
 
 const root = fileURLToPath(new URL('../../../..', import.meta.url));
 
-/** How a shell in `folder` calls this program: the script of a checkout, or the binary of a package. */
-export function ownName(folder = process.cwd(), installed = root): string {
+/** How a shell in the working directory calls this program: the script of a checkout, or the binary of a package. */
+export function ownName(): string {
   if (isOnPath(process.argv[1] ?? '', process.env['PATH'] ?? '')) return 'keychaindb';
-  const home = resolve(installed);
+  const home = resolve(root);
   if (/\/node_modules\/[^/]+$/.test(home)) return 'npx keychaindb';
-  return resolve(folder) === home ? './keychaindb' : quoted(`${home}/keychaindb`);
+  return process.cwd() === home ? './keychaindb' : quoted(`${home}/keychaindb`);
 }
 
 /** npx and npm's scripts put `node_modules/.bin` on the PATH of their own command only. */

@@ -80,3 +80,8 @@ export function stopSignal(): AbortSignal {
   void untilStopped().then(() => stopping.abort());
   return stopping.signal;
 }
+
+/** Completes a sentence about a child process. */
+export function howItEnded(code: number | null, signal: string | null): string {
+  return signal === null ? `ended with exit code ${code}` : `was ended by ${signal}`;
+}

@@ -1,11 +1,24 @@
-import { randomBytes } from 'node:crypto';
-import { access, mkdir, readFile, writeFile } from 'node:fs/promises';
+import 'reflect-metadata';
+import { createPrivateKey, KeyObject, randomBytes, webcrypto } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { isIP } from 'node:net';
 import { join } from 'node:path';
+import {
+  BasicConstraintsExtension,
+  cryptoProvider,
+  ExtendedKeyUsage,
+  ExtendedKeyUsageExtension,
+  KeyUsageFlags,
+  KeyUsagesExtension,
+  SubjectAlternativeNameExtension,
+  X509Certificate,
+  X509CertificateGenerator,
+} from '@peculiar/x509';
 import { KeychainError } from '../../base/errors.js';
 import { wrongId } from '../../coordinator/registry/member-name.js';
 import { keyIn } from '../../net/tls/certificates.js';
 import { type CertifiedRole, certifiedRoles, uriOf } from '../../rpc/identity.js';
-import { Authority, type CertifiedKey, type Holder, lifetimeOf } from './authority.js';
 
 export interface CertsFlags {
   readonly dir: string;
@@ -66,9 +79,7 @@ function nameIn(name: string, text: string): Name {
 
 async function authorityIn(dir: string): Promise<Authority> {
   const files = { cert: join(dir, 'ca.crt'), key: join(dir, 'ca.key') };
-  try {
-    await access(files.cert);
-  } catch {
+  if (!existsSync(files.cert)) {
     // Where two CAs have one name, programs can't tell which of them signed a certificate.
     const name = `KeychainDB ${randomBytes(4).toString('hex')}`;
     const made = await Authority.make(name, lifetimeOf(authorityDays));
@@ -92,4 +103,103 @@ async function write(dir: string, name: string, { cert, key }: CertifiedKey): Pr
   const file = join(dir, `${name}.crt`);
   await writeFile(file, cert);
   return file;
+}
+
+/** A certificate and its key, both in PEM. */
+export interface CertifiedKey {
+  readonly cert: string;
+  readonly key: string;
+}
+
+export interface Holder {
+  readonly commonName: string;
+  /** Host names and IP addresses of a server; a client has none. */
+  readonly hosts: readonly string[];
+  /** Its names as a process of the cluster, or as an operator. */
+  readonly uris: readonly string[];
+}
+
+/** When certificates count. */
+export interface Lifetime {
+  readonly from: Date;
+  readonly until: Date;
+}
+
+cryptoProvider.set(webcrypto);
+const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const;
+const dayMs = 86_400_000;
+/** A certificate counts from so many milliseconds ago, as the clocks of other machines may be behind. */
+const earlyMs = 3_600_000;
+
+export function lifetimeOf(days: number, now = Date.now()): Lifetime {
+  return { from: new Date(now - earlyMs), until: new Date(now + days * dayMs) };
+}
+
+/** A CA for one cluster. */
+export class Authority {
+  readonly own: CertifiedKey;
+  readonly #key: webcrypto.CryptoKey;
+  readonly #issuer: string;
+
+  static async make(commonName: string, lifetime: Lifetime): Promise<Authority> {
+    const keys = await newKeys();
+    const certificate = await X509CertificateGenerator.createSelfSigned({
+      name: `CN=${commonName}`,
+      keys,
+      signingAlgorithm: algorithm,
+      notBefore: lifetime.from,
+      notAfter: lifetime.until,
+      extensions: [
+        new BasicConstraintsExtension(true, 0, true),
+        new KeyUsagesExtension(KeyUsageFlags.keyCertSign | KeyUsageFlags.cRLSign, true),
+      ],
+    });
+    return Authority.of({ cert: certificate.toString('pem'), key: pemOf(keys.privateKey) });
+  }
+
+  static async of(own: CertifiedKey): Promise<Authority> {
+    const der = createPrivateKey(own.key).export({ type: 'pkcs8', format: 'der' });
+    const key = await webcrypto.subtle.importKey('pkcs8', der, algorithm, false, ['sign']);
+    return new Authority(own, key, new X509Certificate(own.cert).subject);
+  }
+
+  private constructor(own: CertifiedKey, key: webcrypto.CryptoKey, issuer: string) {
+    this.own = own;
+    this.#key = key;
+    this.#issuer = issuer;
+  }
+
+  async certify({ commonName, hosts, uris }: Holder, lifetime: Lifetime): Promise<CertifiedKey> {
+    const keys = await newKeys();
+    const isServer = hosts.length > 0;
+    const usages = [
+      ExtendedKeyUsage.clientAuth,
+      ...(isServer ? [ExtendedKeyUsage.serverAuth] : []),
+    ];
+    const names = [
+      ...hosts.map((host) => ({ type: isIP(host) === 0 ? 'dns' : 'ip', value: host }) as const),
+      ...uris.map((uri) => ({ type: 'url', value: uri }) as const),
+    ];
+    const certificate = await X509CertificateGenerator.create({
+      ...{ subject: [{ CN: [commonName] }], issuer: this.#issuer, publicKey: keys.publicKey },
+      ...{ signingKey: this.#key, signingAlgorithm: algorithm },
+      notBefore: lifetime.from,
+      notAfter: lifetime.until,
+      extensions: [
+        new BasicConstraintsExtension(false, undefined, true),
+        new KeyUsagesExtension(KeyUsageFlags.digitalSignature, true),
+        new ExtendedKeyUsageExtension(usages),
+        ...(names.length === 0 ? [] : [new SubjectAlternativeNameExtension(names)]),
+      ],
+    });
+    return { cert: `${certificate.toString('pem')}\n`, key: pemOf(keys.privateKey) };
+  }
+}
+
+function newKeys(): Promise<webcrypto.CryptoKeyPair> {
+  return webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify']);
+}
+
+function pemOf(key: webcrypto.CryptoKey): string {
+  return String(KeyObject.from(key).export({ type: 'pkcs8', format: 'pem' }));
 }

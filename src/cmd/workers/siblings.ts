@@ -1,85 +1,85 @@
 import { systemClock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
-import type { ProcessTelemetry } from '../../server/host.js';
+import type { Host, ProcessTelemetry } from '../../server/host.js';
 import type { LogLevel } from '../../telemetry/log-levels.js';
-import type { TelemetrySiblings } from '../../telemetry/service.js';
+import type { MetricSamples } from '../../telemetry/metrics-sum.js';
 import type { Span } from '../../telemetry/span.js';
-import type { Answer, FromPrimary, Gathered, Question, Telling } from './worker-messages.js';
 
-/** Milliseconds that the primary may take to collect the answers of all processes. */
-const gatheredMs = 2_000;
+/*
+ * The processes of one proxy or server count as one: whichever is asked answers with the metrics and spans of all. It asks the
+ * primary, which asks every worker and combines their answers.
+ */
 
-type Known = Pick<ProcessTelemetry, 'log' | 'metrics' | 'traces'>;
+/** Asked by one process, answered by all of them. */
+export type Question =
+  | { readonly kind: 'metrics' }
+  | { readonly kind: 'spans'; readonly traceId: string }
+  | { readonly kind: 'noted'; readonly slowMs: number }
+  | { readonly kind: 'log-level'; readonly level: LogLevel };
 
-/** The processes that count as one, as each of them sees the others: questions go through the primary. */
-export class Siblings implements TelemetrySiblings {
-  readonly #tell: (message: Telling) => void;
-  readonly #asked = new Map<number, (gathered: Gathered) => void>();
-  #telemetry: Known | undefined;
+/** Fields that weren't asked for are absent. */
+export interface Answer {
+  /** Of one process. */
+  readonly samples?: MetricSamples;
+  /** The sum of all samples, as /metrics shows it. */
+  readonly metrics?: string;
+  readonly spans?: readonly Span[];
+}
+
+export type Exchange =
+  | { readonly type: 'question'; readonly id: number; readonly question: Question }
+  | { readonly type: 'answer'; readonly id: number; readonly answer: Answer };
+
+/** Resolves with undefined if there is no answer. */
+type Ask = (question: Question) => Promise<Answer | undefined>;
+
+/** One end of the channel between a worker and the primary. Both ends ask and answer. */
+export class Channel {
+  readonly #send: (message: Exchange) => void;
+  readonly #timeoutMs: number;
+  readonly #answer: Ask;
+  readonly #waiting = new Map<number, (answer?: Answer) => void>();
   #nextId = 1;
 
-  constructor(tell: (message: Telling) => void) {
-    this.#tell = tell;
+  constructor(send: (message: Exchange) => void, timeoutMs: number, answer: Ask) {
+    this.#send = send;
+    this.#timeoutMs = timeoutMs;
+    this.#answer = answer;
   }
 
-  /** From now on this process answers questions that go to all. */
-  answersFor(telemetry: Known): void {
-    this.#telemetry = telemetry;
-  }
-
-  heard(message: FromPrimary): void {
-    if (message.type === 'question') void this.#answer(message.id, message.question);
-    else if (message.type === 'gathered') this.#asked.get(message.id)?.(message.gathered);
-  }
-
-  /** The metrics of all processes, as /metrics shows them. */
-  async text(): Promise<string> {
-    const { metrics } = await this.#ask({ kind: 'metrics' });
-    if (metrics === undefined) throw new KeychainError('INTERNAL', 'the metrics have no sum');
-    return metrics;
-  }
-
-  async spansOf(traceId: string): Promise<readonly Span[]> {
-    return (await this.#ask({ kind: 'spans', traceId })).spans ?? [];
-  }
-
-  async noted(slowMs: number): Promise<readonly Span[]> {
-    return (await this.#ask({ kind: 'noted', slowMs })).spans ?? [];
-  }
-
-  async setLogLevel(level: LogLevel): Promise<void> {
-    await this.#ask({ kind: 'log-level', level });
-  }
-
-  #ask(question: Question): Promise<Gathered> {
-    const id = this.#nextId;
-    this.#nextId += 1;
-    return new Promise((resolve, reject) => {
-      const cancel = systemClock.after(gatheredMs, () => {
-        this.#asked.delete(id);
-        reject(new KeychainError('DEADLINE', 'the other workers do not answer'));
-      });
-      this.#asked.set(id, (gathered) => {
+  readonly ask: Ask = (question) =>
+    new Promise((resolve) => {
+      const id = this.#nextId;
+      this.#nextId += 1;
+      const settle = (answer?: Answer): void => {
         cancel();
-        this.#asked.delete(id);
-        resolve(gathered);
-      });
-      this.#tell({ type: 'ask', id, question });
+        this.#waiting.delete(id);
+        resolve(answer);
+      };
+      const cancel = systemClock.after(this.#timeoutMs, () => settle());
+      this.#waiting.set(id, settle);
+      this.#send({ type: 'question', id, question });
     });
+
+  async heard(message: Exchange): Promise<void> {
+    const { id } = message;
+    if (message.type === 'answer') return this.#waiting.get(id)?.(message.answer);
+    const answer = await this.#answer(message.question);
+    if (answer !== undefined) this.#send({ type: 'answer', id, answer });
   }
 
-  async #answer(id: number, question: Question): Promise<void> {
-    const answer = await this.#answerTo(question).catch((error: unknown): Answer => {
-      this.#telemetry?.log.error({ question: question.kind }, String(error));
-      return {};
-    });
-    this.#tell({ type: 'answer', id, answer });
+  /** The other end is gone. */
+  close(): void {
+    for (const settle of this.#waiting.values()) settle();
   }
+}
 
-  async #answerTo(question: Question): Promise<Answer> {
-    const known = this.#telemetry;
-    if (known === undefined) return {};
-    const { log, metrics, traces } = known;
+/** The answer of this process alone. */
+export async function ownAnswer(
+  question: Question,
+  { log, metrics, traces }: ProcessTelemetry,
+): Promise<Answer> {
+  try {
     switch (question.kind) {
       case 'metrics':
         return { samples: await metrics.samples() };
@@ -91,5 +91,27 @@ export class Siblings implements TelemetrySiblings {
         log.level = question.level;
         return {};
     }
+  } catch (error) {
+    log.error({ question: question.kind }, String(error));
+    return {};
   }
+}
+
+/** @param askAll resolves with the combined answer of all processes */
+export function siblingsOf(askAll: Ask): NonNullable<Host['siblings']> {
+  const ask = async (question: Question): Promise<Answer> => {
+    const answer = await askAll(question);
+    if (answer !== undefined) return answer;
+    throw new KeychainError('DEADLINE', 'the other workers do not answer');
+  };
+  return {
+    spansOf: async (traceId) => (await ask({ kind: 'spans', traceId })).spans ?? [],
+    noted: async (slowMs) => (await ask({ kind: 'noted', slowMs })).spans ?? [],
+    setLogLevel: async (level) => void (await ask({ kind: 'log-level', level })),
+    text: async () => {
+      const { metrics } = await ask({ kind: 'metrics' });
+      if (metrics === undefined) throw new KeychainError('INTERNAL', 'the metrics have no sum');
+      return metrics;
+    },
+  };
 }

@@ -3,20 +3,53 @@ import { fileURLToPath } from 'node:url';
 import { type Cancel, systemClock } from '../../base/clock.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { say } from '../../base/terminal-text.js';
+import type { NodePlace } from '../../proxy/routing/state.js';
 import type { Addresses, ProcessTelemetry } from '../../server/host.js';
 import { type Logger, startLog } from '../../telemetry/log.js';
+import { MetricsSum } from '../../telemetry/metrics-sum.js';
 import type { ProxyFlags } from '../flags/role-flags.js';
-import { announce, untilStopped } from '../terminal/process.js';
-import { Gatherings } from './gatherings.js';
+import { announce, howItEnded, untilStopped } from '../terminal/process.js';
 import { Handoffs } from './handoffs.js';
-import { Siblings } from './siblings.js';
-import type { FromPrimary, FromWorker, Telling, WorkerPlan } from './worker-messages.js';
+import type { Answer, Exchange, Question } from './siblings.js';
+import { Channel, ownAnswer } from './siblings.js';
 
 /** Milliseconds before a worker that died is started again, the first time and at most. */
 const pauseMsFirst = 100;
 const pauseMsLongest = 10_000;
 /** If a worker ran for longer than this many milliseconds, its death counts as the first one. */
 const calmMs = 60_000;
+/** Milliseconds after which the missing answer of a worker is left out; less than the asking worker waits. */
+const answerMs = 1_000;
+/** Questions to all that may be under way; further ones get no answer. */
+const gatheringsMax = 64;
+
+/** A proxy as one process runs it. */
+export interface WorkerPlan {
+  readonly flags: ProxyFlags;
+  /** The number of this process, from 1, if several are one proxy. */
+  readonly worker?: number;
+  /** Set for a worker of a server: the server's node runs in another process. */
+  readonly server?: ServerOfProxy;
+}
+
+interface ServerOfProxy extends NodePlace {
+  /** host:port at which processes of the same machine reach it. */
+  readonly localAddress: string;
+}
+
+export type FromWorker =
+  | { readonly type: 'begins' }
+  | { readonly type: 'listens'; readonly grpc: string; readonly http: string }
+  /** The worker got a signal to end, not from the primary. */
+  | { readonly type: 'leaves' }
+  | Exchange;
+
+export type FromPrimary =
+  | { readonly type: 'run'; readonly plan: WorkerPlan }
+  /** The node of the server serves, or is a spare that is current. */
+  | { readonly type: 'node'; readonly isReady: boolean }
+  | { readonly type: 'stop' }
+  | Exchange;
 
 /**
  * Runs the workers of one proxy until it is told to stop; resolves with the exit code. This process opens the addresses,
@@ -25,10 +58,9 @@ const calmMs = 60_000;
 export async function runWorkers(flags: ProxyFlags): Promise<number> {
   const log = startLog({ service: 'keychaindb-proxy', instance: flags.id }, flags.logLevel);
   const workers = new Workers({ flags }, log);
-  const started = await workers.start();
-  if (typeof started === 'number') return started;
+  const { grpc, http } = await workers.start();
   const stopped = untilStopped();
-  announce(log, started.grpc, started.http);
+  announce(log, grpc, http);
   const why = await stopped;
   log.info({ why }, `${why}: the workers finish what they took`);
   return workers.stop();
@@ -38,7 +70,10 @@ export async function runWorkers(flags: ProxyFlags): Promise<number> {
 interface RunningWorker {
   readonly index: number;
   readonly process: Worker;
+  readonly channel: Channel;
   readonly begunAt: number;
+  /** Deaths in a row of the workers before it, with this index. */
+  readonly deaths: number;
   listens: boolean;
   /** The worker is given no more connections. */
   isLeaving: boolean;
@@ -50,13 +85,12 @@ const primary = 0;
 /** The workers of one server or proxy. */
 export class Workers {
   readonly #plan: WorkerPlan;
-  readonly #flags: ProxyFlags;
   readonly #log: Logger;
-  readonly #gatherings: Gatherings;
+  /** Set if this process answers questions, too. */
+  readonly #own: ProcessTelemetry | undefined;
+  readonly #metrics = new MetricsSum();
   readonly #handoffs = new Handoffs(systemClock);
   readonly #running = new Map<number, RunningWorker>();
-  /** Deaths in a row, by index. */
-  readonly #deaths = new Map<number, number>();
   readonly #restarts = new Map<number, Cancel>();
   #addresses: Addresses | undefined;
   /**
@@ -68,38 +102,46 @@ export class Workers {
   #isNodeReady = false;
   #exitCode: number = exitCodes.ok;
   #changed: () => void = () => undefined;
-  /** Set if this process answers questions, too. */
-  #own: Siblings | undefined;
+  #gatherings = 0;
+  /** The newest change of the log level: a new worker gets it, too. */
+  #levelChange: Question | undefined;
 
   /** @param plan of the proxy that all workers run together */
-  constructor(plan: WorkerPlan, log: Logger) {
-    const { flags } = plan;
+  constructor(plan: WorkerPlan, log: Logger, own?: ProcessTelemetry) {
     this.#plan = plan;
-    this.#flags = flags;
     this.#log = log;
-    this.#told = flags;
-    this.#gatherings = new Gatherings(systemClock, (index, message) => {
-      const worker = this.#running.get(index);
-      if (index === primary) this.#own?.heard(message);
-      else if (worker !== undefined) tell(worker, message);
-    });
+    this.#own = own;
+    this.#told = plan.flags;
   }
 
-  /** From now on questions to all go to this process, too. Returns the way to ask all. */
-  answerWith(telemetry: ProcessTelemetry): Siblings {
-    this.#own = new Siblings((message) => this.#gather(primary, message));
-    this.#own.answersFor(telemetry);
-    this.#gatherings.joined(primary);
-    return this.#own;
-  }
+  /** Asks all processes, and combines their answers. */
+  readonly askAll = async (question: Question): Promise<Answer | undefined> => {
+    if (this.#gatherings >= gatheringsMax) return undefined;
+    if (question.kind === 'log-level') {
+      this.#log.level = question.level;
+      this.#levelChange = question;
+    }
+    this.#gatherings += 1;
+    const workers = [...this.#running.values()].filter(({ listens }) => listens);
+    const asked = Promise.all(workers.map(({ channel }) => channel.ask(question)));
+    const own = this.#own && (await ownAnswer(question, this.#own));
+    if (own?.samples !== undefined) this.#metrics.seen(primary, own.samples);
+    const spans = [own, ...(await asked)].flatMap((answer) => answer?.spans ?? []);
+    this.#gatherings -= 1;
+    if (question.kind !== 'metrics') return { spans };
+    return this.#metrics.text().then(
+      (metrics) => ({ metrics }),
+      () => ({}),
+    );
+  };
 
   nodeIsReady(isReady: boolean): void {
     this.#isNodeReady = isReady;
     for (const worker of this.#running.values()) tell(worker, { type: 'node', isReady });
   }
 
-  /** Returns the addresses of all workers, or the exit code of the first worker that ended before. */
-  async start(): Promise<Addresses | number> {
+  /** Returns the addresses of all workers. If a worker ends before, this process exits with its exit code. */
+  async start(): Promise<Addresses> {
     cluster.schedulingPolicy = cluster.SCHED_RR;
     cluster.setupPrimary({
       exec: fileURLToPath(new URL('../worker.js', import.meta.url)),
@@ -110,12 +152,13 @@ export class Workers {
     // Start one worker first, so that a problem that all of them have, like a bad port, is reported once.
     this.#fork(1);
     await this.#until(() => this.#listening() === 1 || this.#exitCode !== exitCodes.ok);
-    const { workers = 1 } = this.#flags;
+    const { workers = 1 } = this.#plan.flags;
     if (this.#exitCode === exitCodes.ok && this.#phase === 'starting') {
       for (let index = 2; index <= workers; index += 1) this.#fork(index);
     }
     await this.#until(() => this.#listening() === workers || this.#exitCode !== exitCodes.ok);
-    if (this.#exitCode !== exitCodes.ok || this.#addresses === undefined) return this.#exitCode;
+    if (this.#exitCode !== exitCodes.ok || this.#addresses === undefined)
+      process.exit(this.#exitCode);
     if (this.#phase === 'starting') this.#phase = 'serving';
     return this.#addresses;
   }
@@ -166,11 +209,16 @@ export class Workers {
     }
   }
 
-  #fork(index: number): void {
+  #fork(index: number, deaths = 0): void {
     const forked = cluster.fork();
-    const worker = {
-      ...{ index, process: forked, begunAt: performance.now() },
-      ...{ listens: false, isLeaving: false },
+    const worker: RunningWorker = {
+      index,
+      process: forked,
+      channel: new Channel((message) => tell(worker, message), answerMs, this.askAll),
+      begunAt: performance.now(),
+      deaths,
+      listens: false,
+      isLeaving: false,
     };
     this.#running.set(index, worker);
     this.#handoffs.watch(forked);
@@ -191,11 +239,11 @@ export class Workers {
       case 'begins':
         if (this.#listening() === 0 && this.#addresses !== undefined) {
           const { grpc: listen, http } = this.#addresses;
-          this.#told = this.#flags.http === undefined ? { listen } : { listen, http };
+          this.#told = this.#plan.flags.http === undefined ? { listen } : { listen, http };
         }
         tell(worker, {
           type: 'run',
-          plan: { ...this.#plan, worker: index, flags: { ...this.#flags, ...this.#told } },
+          plan: { ...this.#plan, worker: index, flags: { ...this.#plan.flags, ...this.#told } },
         });
         tell(worker, { type: 'node', isReady: this.#isNodeReady });
         return;
@@ -209,31 +257,27 @@ export class Workers {
         const { grpc, http } = message;
         worker.listens = true;
         this.#addresses ??= { grpc, http };
-        this.#gatherings.joined(index);
+        if (this.#levelChange !== undefined) void worker.channel.ask(this.#levelChange);
         if (this.#phase === 'serving') this.#log.info({ worker: index }, `worker ${index} serves`);
         this.#changed();
         return;
       }
       default:
-        this.#gather(index, message);
+        // Late answers count too: they are newer than the known samples.
+        if (message.type === 'answer' && message.answer.samples !== undefined) {
+          this.#metrics.seen(index, message.answer.samples);
+        }
+        void worker.channel.heard(message);
     }
-  }
-
-  #gather(index: number, message: Telling): void {
-    if (message.type === 'answer') {
-      this.#gatherings.answered(index, message.id, message.answer);
-      return;
-    }
-    if (message.question.kind === 'log-level') this.#log.level = message.question.level;
-    this.#gatherings.ask(index, message.id, message.question);
   }
 
   #ended(worker: RunningWorker, code: number | null, signal: string | null): void {
     const { index } = worker;
     if (this.#running.get(index) !== worker) return;
     this.#running.delete(index);
-    this.#gatherings.left(index);
-    const how = signal === null ? `ended with exit code ${code}` : `was ended by ${signal}`;
+    worker.channel.close();
+    this.#metrics.ended(index);
+    const how = howItEnded(code, signal);
     if (this.#phase === 'serving') this.#restart(worker, how);
     else {
       const isWell = code === exitCodes.ok && this.#phase !== 'starting';
@@ -248,16 +292,15 @@ export class Workers {
     this.#changed();
   }
 
-  #restart({ index, begunAt }: RunningWorker, how: string): void {
+  #restart({ index, begunAt, deaths: before }: RunningWorker, how: string): void {
     const isCalm = performance.now() - begunAt > calmMs;
-    const deaths = isCalm ? 0 : (this.#deaths.get(index) ?? 0);
-    this.#deaths.set(index, deaths + 1);
+    const deaths = isCalm ? 0 : before;
     const pauseMs = Math.min(pauseMsFirst * 2 ** deaths, pauseMsLongest);
     const text = `worker ${index} ${how}; it is started again in ${pauseMs} ms`;
     this.#log.error({ worker: index, pause_ms: pauseMs }, text);
     this.#restarts.set(
       index,
-      systemClock.after(pauseMs, () => this.#fork(index)),
+      systemClock.after(pauseMs, () => this.#fork(index, deaths + 1)),
     );
   }
 }
