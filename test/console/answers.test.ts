@@ -1,8 +1,12 @@
 import t from 'tap';
+import { authJson } from '../../src/api/json/auth-json.js';
+import { noBytes } from '../../src/base/bytes.js';
 import { type TraceSpan, wayOf } from '../../src/console/model/hops.js';
 import { holdersIn, queuesAmong } from '../../src/console/model/locks.js';
-import { countsIn, ratesBetween } from '../../src/console/model/request-rates.js';
+import { countsIn, notableIn, ratesBetween } from '../../src/console/model/request-rates.js';
 import { readableRanges } from '../../src/console/model/rights.js';
+import { Access } from '../../src/gen/keychaindb/v1/auth.js';
+import { GetAuthResponse } from '../../src/gen/keychaindb/v1/kv.js';
 import { Metrics } from '../../src/telemetry/metrics.js';
 import { RequestMeter } from '../../src/telemetry/request-meter.js';
 import { Traces } from '../../src/telemetry/traces.js';
@@ -25,8 +29,10 @@ t.test('two looks at /metrics give the rates and latencies in between', async (t
   meter.observe('put', 'UNAVAILABLE', 'NO_LEADER', 400);
   meter.observe('get', 'NOT_FOUND', 'KEY_NOT_FOUND', 1);
   meter.observe('cluster_status', 'OK', '', 1);
-  const rates = ratesBetween(before, await look(2_000));
-  t.match(rates, { writesPerSecond: 50, readsPerSecond: 0.5, failedPerSecond: 0.5 });
+  const now = await look(2_000);
+  const rates = ratesBetween(before, now);
+  t.match(rates, { writesPerSecond: 50, readsPerSecond: 0.5 });
+  t.equal(notableIn(now) - notableIn(before), 1, 'one has failed: an absent key is an answer');
   t.ok((rates?.writeP50 ?? 0) >= 1 && (rates?.writeP50 ?? 0) <= 2.5, `${rates?.writeP50}`);
   t.ok((rates?.writeP99 ?? 0) <= 2.5, `${rates?.writeP99}`);
   const anew = countsIn('', 4_000);
@@ -122,4 +128,16 @@ t.test('a user begins with the keys and prefixes that its roles let it read', as
   t.same(shown({ ...ann, isRoot: true }), ['..']);
   const overlapping = [range('read', 'c', 'x'), range('read', 'a', 'm'), range('read', 'd', 'e')];
   t.same(shown({ ...ann, roles: [{ name: 'app', permissions: overlapping }] }), ['a..x']);
+});
+
+t.test('a permission without an end reaches through the last key', async (t) => {
+  const permissions = [{ access: Access.READ, from: noBytes, to: undefined }];
+  const answer = authJson({
+    ...GetAuthResponse.decode(noBytes),
+    enabled: true,
+    caller: 'ann',
+    users: [{ name: 'ann', roles: ['reader'], hasPassword: true }],
+    roles: [{ name: 'reader', permissions }],
+  });
+  t.strictSame(readableRanges(JSON.parse(answer)), [{ from: new Uint8Array(0), to: undefined }]);
 });

@@ -3,7 +3,7 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import t, { type Test } from 'tap';
-import type { KeychainClient } from '../../src/client/client.js';
+import { connect, type KeychainClient } from '../../src/client/client.js';
 import { chromiumPath, errorsOf, startChromium } from '../../tools/lab/browser/chromium.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 
@@ -248,7 +248,7 @@ async function bearsRealData(t: Test, { page, client, see }: Scene): Promise<voi
   await page.getByText('Decimal id').waitFor({ state: 'detached' });
 }
 
-async function logsIn(t: Test, { page, client }: Scene): Promise<void> {
+async function logsIn(t: Test, { lab, page, client }: Scene): Promise<void> {
   const password = 'the-secret-of-root';
   await client.auth.addUser('root', password);
   await client.auth.grantRole('root', 'root');
@@ -259,6 +259,19 @@ async function logsIn(t: Test, { page, client }: Scene): Promise<void> {
   t.same(await barriersIn(page), []);
   await page.getByRole('button', { name: 'Log in' }).click();
   await page.getByRole('link', { name: 'settings/' }).waitFor();
+  // A new password revokes the token. The view goes on after a login under the same name.
+  await page.getByRole('link', { name: 'Watches' }).click();
+  const root = connect({
+    endpoints: lab.processes.map(({ grpc }) => grpc),
+    user: 'root',
+    password,
+  });
+  t.teardown(() => root.close());
+  await root.auth.setPassword('root', `${password}-2`);
+  await page.getByLabel('User').fill('root');
+  await page.getByLabel('Password').fill(`${password}-2`);
+  await page.getByRole('button', { name: 'Log in' }).click();
+  await page.getByLabel('Password').waitFor({ state: 'detached' });
 }
 
 t.test('the console in a browser', { skip }, async (t) => {

@@ -26,8 +26,6 @@ export interface Hop {
   /** proxy, head, middle, tail or only. */
   readonly role: string;
   readonly whole: Extent;
-  /** The write waits for the block before it. */
-  readonly waits: Extent | undefined;
   /** The block is written and synced. */
   readonly syncs: Extent | undefined;
   /** Told the predecessor that the write is committed. */
@@ -67,11 +65,10 @@ export function wayOf(spans: readonly TraceSpan[]): Way | undefined {
     instance: node.instance,
     role: String(node.attributes?.['keychaindb.role'] ?? ''),
     whole: within(node),
-    waits: partOf(node, 'chain.inbox'),
     syncs: partOf(node, 'rocksdb.write'),
     acknowledges: partOf(node, 'chain.ack'),
   }));
-  const none = { waits: undefined, syncs: undefined, acknowledges: undefined };
+  const none = { syncs: undefined, acknowledges: undefined };
   const atProxy = request && { instance: request.instance, role: 'proxy', whole: within(request) };
   const revision = [...nodes, ...(request ? [request] : [])]
     .map(({ attributes }) => Number(attributes?.['keychaindb.revision'] ?? 0))

@@ -21,9 +21,7 @@ interface Tally {
 export interface Rates {
   readonly readsPerSecond: number;
   readonly writesPerSecond: number;
-  readonly failedPerSecond: number;
   /** Milliseconds; undefined: there was no request. */
-  readonly readP99: number | undefined;
   readonly writeP50: number | undefined;
   readonly writeP99: number | undefined;
 }
@@ -75,18 +73,12 @@ function isFine(code: string): boolean {
 /** Undefined: the server has started anew in between. */
 export function ratesBetween(before: Counts, now: Counts): Rates | undefined {
   const seconds = (now.at - before.at) / 1_000;
-  const per = (count: number): number => count / seconds;
-  const [readCount, writeCount] = [
-    now.reads.count - before.reads.count,
-    now.writes.count - before.writes.count,
-  ];
+  const readCount = now.reads.count - before.reads.count;
+  const writeCount = now.writes.count - before.writes.count;
   if (seconds <= 0 || readCount < 0 || writeCount < 0) return undefined;
-  const failed = now.reads.failed + now.writes.failed - before.reads.failed - before.writes.failed;
   return {
-    readsPerSecond: per(readCount),
-    writesPerSecond: per(writeCount),
-    failedPerSecond: per(failed),
-    readP99: quantile(0.99, before.reads, now.reads),
+    readsPerSecond: readCount / seconds,
+    writesPerSecond: writeCount / seconds,
     writeP50: quantile(0.5, before.writes, now.writes),
     writeP99: quantile(0.99, before.writes, now.writes),
   };

@@ -25,8 +25,8 @@ interface Permission {
   readonly access: string;
   /** Base64. */
   readonly from: string;
-  /** '': to the last key. */
-  readonly to: string;
+  /** Null: through the last key. */
+  readonly to: string | null;
 }
 
 /** The ranges that the caller may read: sorted, and without overlaps. */
@@ -37,7 +37,7 @@ export function readableRanges(answer: AuthAnswer): readonly KeyRange[] {
   const ranges = roles
     .filter(({ name }) => own.includes(name))
     .flatMap(({ permissions }) => permissions.filter(({ access }) => access !== 'write'))
-    .map(({ from, to }) => ({ from: fromBase64(from), to: to === '' ? undefined : fromBase64(to) }))
+    .map(({ from, to }) => ({ from: fromBase64(from), to: to ? fromBase64(to) : undefined }))
     .sort((a, b) => compareKeys(a.from, b.from));
   const merged: KeyRange[] = [];
   for (const range of ranges) {

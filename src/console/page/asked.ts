@@ -1,5 +1,5 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { Refusal } from './request.js';
+import { Refusal, user } from './request.js';
 
 export interface Asked<Answer> {
   /** The newest answer, also while the next one is awaited. */
@@ -9,7 +9,7 @@ export interface Asked<Answer> {
 }
 
 /**
- * Sends a request when the component appears.
+ * Sends a request when the component appears, and again after each login.
  * @param of what the request depends on: a change cancels the running request, and sends a new one
  * @param refresh a change repeats the request after the running one, so that a slow request on a busy cluster still finishes
  */
@@ -25,6 +25,7 @@ export function useAsked<Answer>(
   });
   const newest = useRef({ question, refresh });
   newest.current = { question, refresh };
+  const inputs = [...of, user.value];
   const poll = useRef<() => Promise<void>>(undefined);
   useEffect(() => {
     const end = new AbortController();
@@ -47,8 +48,8 @@ export function useAsked<Answer>(
     };
     setState((known) => ({ ...known, isWaiting: true }));
     return () => end.abort();
-  }, of);
-  useEffect(() => void poll.current?.(), [...of, refresh]);
+  }, inputs);
+  useEffect(() => void poll.current?.(), [...inputs, refresh]);
   return state;
 }
 

@@ -1,7 +1,7 @@
 import { ChainDrawing } from './chain-drawing.js';
 import { newestRevision, rates, report, samples, trouble } from './live.js';
-import { Message } from './message.js';
 import { countText, numberText } from './numbers.js';
+import { Message } from './parts.js';
 import { Problems } from './problems.js';
 import { TimeLine } from './time-line-view.js';
 import { Traffic } from './traffic.js';

@@ -100,8 +100,7 @@ function optionsOf(
         grid: { show: false },
         size: 24,
         space: 70,
-        values: (_, splits) =>
-          splits.map((at) => clockText(at * 1_000).slice(0, 5 + (width > 0 ? 3 : 0))),
+        values: (_, splits) => splits.map((at) => clockText(at * 1_000)),
       },
       {
         ...axis,

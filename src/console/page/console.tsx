@@ -5,24 +5,14 @@ import { LeasesView } from './leases-view.js';
 import { report, trouble } from './live.js';
 import { LocksView } from './locks-view.js';
 import { WithLogin } from './login.js';
-import { linkTo, place, type ViewName, views } from './place.js';
+import { countText } from './numbers.js';
+import { linkTo, place, titles, type ViewName, views } from './place.js';
 import { setUser, user } from './request.js';
 import { ServersView } from './servers-view.js';
 import { ThemeButton } from './theme.js';
 import { UsageView } from './usage-view.js';
 import { WatchesView } from './watches-view.js';
 import { WritesView } from './writes-view.js';
-
-const titles: Readonly<Record<ViewName, string>> = {
-  chain: 'Chain',
-  servers: 'Servers',
-  keys: 'Keys',
-  usage: 'Usage',
-  writes: 'Writes',
-  locks: 'Locks',
-  leases: 'Leases',
-  watches: 'Watches',
-};
 
 const contents: Readonly<Record<ViewName, () => ComponentChild>> = {
   chain: () => <ChainView />,
@@ -77,12 +67,7 @@ function Health() {
   const count = status.problems.length;
   if (count === 0) return <Light tone="good" text="Healthy" />;
   const isPassing = status.problems.every(({ passing }) => passing);
-  return (
-    <Light
-      tone={isPassing ? 'wait' : 'bad'}
-      text={`${count} ${count === 1 ? 'problem' : 'problems'}`}
-    />
-  );
+  return <Light tone={isPassing ? 'wait' : 'bad'} text={countText(count, 'problem')} />;
 }
 
 function Light({ tone, text }: { readonly tone: string; readonly text: string }) {

@@ -1,11 +1,9 @@
 import { useMemo, useState } from 'preact/hooks';
 import { valueText } from '../model/value-text.js';
 import { useAsked } from './asked.js';
-import { ErrorNote } from './error-note.js';
-import { goToKeys } from './keys-place.js';
+import { ErrorNote } from './login.js';
 import { bytesText, numberText } from './numbers.js';
-import { linkTo } from './place.js';
-import { user } from './request.js';
+import { goToKeys, linkTo } from './place.js';
 import { historyOf, type Version } from './stored.js';
 import { Diff } from './value-view.js';
 
@@ -27,7 +25,7 @@ export function KeyHistory({ name, at, changed }: Props) {
   const [pair, setPair] = useState<Pair>();
   const { answer, error } = useAsked(
     (signal) => readVersions(name, pages, signal),
-    [pages, user.value],
+    [pages],
     changed,
   );
   if (answer === undefined || answer.versions.length === 0) return <ErrorNote error={error} />;

@@ -1,13 +1,11 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { crumbsOf, type Row } from '../model/folders.js';
 import { useAction, useAsked } from './asked.js';
-import { ErrorNote } from './error-note.js';
-import { goToKeys } from './keys-place.js';
 import { calmRevision, tick } from './live.js';
+import { ErrorNote } from './login.js';
 import { countText, numberText } from './numbers.js';
-import { linkTo, type ViewName } from './place.js';
-import { Question } from './question.js';
-import { user } from './request.js';
+import { Question } from './parts.js';
+import { goToKeys, linkTo, type ViewName } from './place.js';
 import {
   countKeys,
   type KeyCount,
@@ -106,7 +104,7 @@ function Summary({ scope: { prefix, ranges }, at }: Omit<Props, 'chosen'>) {
   const known = useRef(0);
   const { answer } = useAsked(
     (signal) => countKeys(ranges, { at, signal }),
-    [at, user.value, deleted],
+    [at, deleted],
     at ?? (known.current > 10_000 ? Math.floor(tick.value / 15) : calmRevision.value),
   );
   known.current = answer?.count ?? 0;
@@ -162,7 +160,7 @@ function Folder({ scope, chosen, at }: Props) {
   const [count, setCount] = useState(pageRows);
   const { answer, error } = useAsked(
     (signal) => listFolder(scope, count, { at, signal }),
-    [count, at, user.value],
+    [count, at],
     at ?? calmRevision.value,
   );
   if (error !== undefined) return <ErrorNote error={error} />;
@@ -193,7 +191,7 @@ function Results({ scope, text, chosen, at }: Props & { readonly text: string })
       await new Promise((resolve) => setTimeout(resolve, typingMs));
       return search(scope, { text, rounds }, { at, signal });
     },
-    [rounds, at, user.value],
+    [rounds, at],
   );
   if (error !== undefined) return <ErrorNote error={error} />;
   if (answer === undefined) return <p class="hint">Searching…</p>;

@@ -1,14 +1,11 @@
 import { useRef, useState } from 'preact/hooks';
 import { useAsked } from './asked.js';
-import { CopyButton } from './copy-button.js';
-import { ErrorNote } from './error-note.js';
-import { Facts } from './facts.js';
 import { KeyHistory } from './key-history.js';
-import { goToKeys, keysPlace } from './keys-place.js';
 import { revision } from './live.js';
+import { ErrorNote } from './login.js';
 import { bytesText, leaseHex, numberText } from './numbers.js';
-import { linkTo } from './place.js';
-import { user } from './request.js';
+import { CopyButton, Facts } from './parts.js';
+import { goToKeys, keysPlace, linkTo } from './place.js';
 import { read, type Stored } from './stored.js';
 import { ValueEditor } from './value-editor.js';
 import { DownloadButton, Value } from './value-view.js';
@@ -21,7 +18,7 @@ export function KeyPanel({ name, at }: { readonly name: string; readonly at: num
   const [reloads, setReloads] = useState(0);
   const { answer, error } = useAsked(
     async (signal) => ({ at, stored: await read(name, known.current, { at, signal }) }),
-    [at, user.value, reloads],
+    [at, reloads],
     at ?? revision.value,
   );
   known.current = answer?.stored;

@@ -3,10 +3,9 @@ import { isEverything, type KeyRange } from '../model/rights.js';
 import { useAsked } from './asked.js';
 import { KeyList } from './key-list.js';
 import { KeyPanel } from './key-panel.js';
-import { keysPlace } from './keys-place.js';
 import { calmRevision, revision } from './live.js';
 import { NewKey } from './new-key.js';
-import { place } from './place.js';
+import { keysPlace, place } from './place.js';
 import { StateSlider } from './state-slider.js';
 import { historyOf, rangesBelow } from './stored.js';
 

@@ -1,13 +1,12 @@
 import { useState } from 'preact/hooks';
 import { fromBase64, keyText } from '../model/key-text.js';
 import { useAction, useAsked } from './asked.js';
-import { ErrorNote } from './error-note.js';
-import { Facts } from './facts.js';
 import { tick } from './live.js';
+import { ErrorNote } from './login.js';
 import { countText, durationText, leaseHex, numberText } from './numbers.js';
+import { Facts, Question, Table } from './parts.js';
 import { go, linkTo, place } from './place.js';
-import { Question } from './question.js';
-import { ask, user } from './request.js';
+import { ask } from './request.js';
 
 interface Lease {
   readonly id: string;
@@ -24,7 +23,7 @@ export function LeasesView() {
   const [rows, setRows] = useState(pageRows);
   const { answer, error } = useAsked(
     (signal) => ask<{ readonly leases: readonly Lease[] }>('/v1/leases', { signal }),
-    [user.value, chosen],
+    [chosen],
     tick.value,
   );
   // By id, so that rows stay in place while keepalives come.
@@ -45,30 +44,20 @@ export function LeasesView() {
             value={text}
             onInput={(event) => setText(event.currentTarget.value)}
           />
-          <table>
-            <thead>
-              <tr>
-                <th>Lease</th>
-                <th>TTL</th>
-                <th>Left</th>
-                <th>Keys</th>
+          <Table columns={['Lease', 'TTL', 'Left', 'Keys']}>
+            {leases.slice(0, rows).map(({ id, ttlSeconds, leftMs, keyCount }) => (
+              <tr key={id}>
+                <td>
+                  <a href={linkTo('leases', { lease: id })} onClick={() => scrollTo(0, 0)}>
+                    {leaseHex(id)}
+                  </a>
+                </td>
+                <td>{durationText(Number(ttlSeconds) * 1_000)}</td>
+                <td>{durationText(Number(leftMs))}</td>
+                <td>{numberText(keyCount)}</td>
               </tr>
-            </thead>
-            <tbody>
-              {leases.slice(0, rows).map(({ id, ttlSeconds, leftMs, keyCount }) => (
-                <tr key={id}>
-                  <td>
-                    <a href={linkTo('leases', { lease: id })} onClick={() => scrollTo(0, 0)}>
-                      {leaseHex(id)}
-                    </a>
-                  </td>
-                  <td>{durationText(Number(ttlSeconds) * 1_000)}</td>
-                  <td>{durationText(Number(leftMs))}</td>
-                  <td>{numberText(keyCount)}</td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
+            ))}
+          </Table>
           {leases.length > rows && (
             <button type="button" onClick={() => setRows(rows + pageRows)}>
               Show more
@@ -90,7 +79,7 @@ function LeasePanel({ id }: { readonly id: string }) {
       ask<{ readonly lease: Lease; readonly keys: readonly string[] }>(`${path}?keys=true`, {
         signal,
       }),
-    [user.value],
+    [],
     tick.value,
   );
   if (answer === undefined || error !== undefined) return <ErrorNote error={error} />;

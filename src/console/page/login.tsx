@@ -3,8 +3,8 @@ import { useRef, useState } from 'preact/hooks';
 import { type AuthAnswer, type KeyRange, readableRanges } from '../model/rights.js';
 import { refusalOf, useAsked } from './asked.js';
 import { tick } from './live.js';
-import { Message } from './message.js';
-import { ask, setUser, user } from './request.js';
+import { Alert, Message } from './parts.js';
+import { ask, type Refusal, setUser } from './request.js';
 
 /** Shows a view with data, after a login if the cluster needs one. */
 export function WithLogin({
@@ -15,27 +15,32 @@ export function WithLogin({
   const failed = useRef(false);
   const { answer, error } = useAsked(
     (signal) => ask<AuthAnswer>('/v1/auth', { signal }),
-    [user.value],
+    [],
     failed.current && tick.value,
   );
   failed.current = error !== undefined;
   if (error?.status === 401)
     return <Login why={error.reason === 'LOGIN_NEEDED' ? '' : error.message} />;
-  if (answer === undefined) {
-    return (
-      error && (
-        <p class="note bad" role="alert">
-          <Message text={error.message} />
-        </p>
-      )
-    );
-  }
+  if (answer === undefined) return error && <Alert text={error.message} />;
   if (answer.enabled && answer.caller === '') return <Login why="" />;
   return <>{view(readableRanges(answer))}</>;
 }
 
+/** An error, or the login that the request needs. */
+export function ErrorNote({ error }: { readonly error: Refusal | undefined }) {
+  if (error === undefined) return null;
+  const isLogin = error.status === 401 && /^(LOGIN|TOKEN)_/.test(error.reason);
+  if (isLogin) return <Login why={error.reason === 'LOGIN_NEEDED' ? '' : error.message} />;
+  // A missing right is no fault.
+  return (
+    <p class={error.status === 403 ? 'note' : 'note bad'} role="alert">
+      <Message text={error.message} />
+    </p>
+  );
+}
+
 /** Shown in place of what needs a user. */
-export function Login({ why }: { readonly why: string }) {
+function Login({ why }: { readonly why: string }) {
   const [error, setError] = useState(why);
   const [isWaiting, setWaiting] = useState(false);
   const submit = async (event: SubmitEvent): Promise<void> => {
@@ -64,11 +69,7 @@ export function Login({ why }: { readonly why: string }) {
         Password
         <input name="password" type="password" autocomplete="current-password" required />
       </label>
-      {error !== '' && (
-        <p class="note bad" role="alert">
-          <Message text={error} />
-        </p>
-      )}
+      {error !== '' && <Alert text={error} />}
       <button type="submit" class="main" disabled={isWaiting}>
         Log in
       </button>

@@ -1,7 +1,7 @@
 import { useState } from 'preact/hooks';
 import { useAction } from './asked.js';
-import { ErrorNote } from './error-note.js';
-import { goToKeys } from './keys-place.js';
+import { ErrorNote } from './login.js';
+import { goToKeys } from './place.js';
 import { create } from './stored.js';
 import { FormatButton } from './value-editor.js';
 import { UploadButton, Value } from './value-view.js';

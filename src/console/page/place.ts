@@ -2,17 +2,18 @@ import { signal } from '@preact/signals';
 
 /* The part of the address after the `#` says what is shown, so that a link leads there, and the browser's buttons work. */
 
-export const views = [
-  'chain',
-  'servers',
-  'keys',
-  'usage',
-  'writes',
-  'locks',
-  'leases',
-  'watches',
-] as const;
-export type ViewName = (typeof views)[number];
+export const titles = {
+  chain: 'Chain',
+  servers: 'Servers',
+  keys: 'Keys',
+  usage: 'Usage',
+  writes: 'Writes',
+  locks: 'Locks',
+  leases: 'Leases',
+  watches: 'Watches',
+} as const;
+export type ViewName = keyof typeof titles;
+export const views = Object.keys(titles) as readonly ViewName[];
 
 export interface Place {
   readonly view: ViewName;
@@ -31,10 +32,9 @@ addEventListener('hashchange', () => {
   place.value = placeIn(location.hash);
 });
 
-export function linkTo(
-  view: ViewName,
-  fields: Readonly<Record<string, string | undefined>> = {},
-): string {
+type Fields = Readonly<Record<string, string | undefined>>;
+
+export function linkTo(view: ViewName, fields: Fields = {}): string {
   const set = Object.entries(fields).filter((field): field is [string, string] =>
     Boolean(field[1]),
   );
@@ -42,19 +42,38 @@ export function linkTo(
   return `#/${view}${query && `?${query}`}`;
 }
 
-export function go(
-  view: ViewName,
-  fields: Readonly<Record<string, string | undefined>> = {},
-): void {
+export function go(view: ViewName, fields?: Fields): void {
   location.hash = linkTo(view, fields);
 }
 
-/** Goes there without a new step for the browser's button back. */
-export function slide(
-  view: ViewName,
-  fields: Readonly<Record<string, string | undefined>> = {},
-): void {
-  const link = linkTo(view, fields);
+/** Where the reader is: a folder, a key, a state of the past. */
+export interface KeysPlace {
+  readonly prefix: string;
+  readonly key: string;
+  readonly at: number | undefined;
+}
+
+interface KeysChange extends Partial<KeysPlace> {
+  readonly isNew?: boolean;
+}
+
+export function goToKeys(change: KeysChange): void {
+  location.hash = linkAfter(change);
+}
+
+/** Moves through the states of the data, without a new step for the browser's button back. */
+export function slideTo(at: number | undefined): void {
+  const link = linkAfter({ at });
   history.replaceState(undefined, '', link);
   place.value = placeIn(link);
+}
+
+function linkAfter(change: KeysChange): string {
+  const { prefix, key, at } = { ...keysPlace(), ...change };
+  return linkTo('keys', { prefix, key, at: at?.toString(), new: change.isNew ? '1' : undefined });
+}
+
+export function keysPlace(): KeysPlace {
+  const { prefix = '', key = '', at } = place.value.fields;
+  return { prefix, key, at: at === undefined ? undefined : Number(at) };
 }

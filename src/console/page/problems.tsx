@@ -1,6 +1,5 @@
 import type { Problem } from '../../proxy/problems.js';
-import { CopyButton } from './copy-button.js';
-import { Message } from './message.js';
+import { CopyButton, Message } from './parts.js';
 
 export function Problems({
   problems,

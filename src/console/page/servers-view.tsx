@@ -1,7 +1,7 @@
 import type { NodeRow, StatusReport } from '../../proxy/status.js';
-import { Facts } from './facts.js';
 import { report } from './live.js';
 import { bytesText, durationText, numberText, roughText } from './numbers.js';
+import { Facts } from './parts.js';
 import { linkTo, place } from './place.js';
 import { Problems } from './problems.js';
 

@@ -1,5 +1,5 @@
-import { slideTo } from './keys-place.js';
 import { numberText } from './numbers.js';
+import { slideTo } from './place.js';
 
 interface Props {
   readonly from: number;

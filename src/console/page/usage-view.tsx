@@ -2,9 +2,10 @@ import { useState } from 'preact/hooks';
 import type { KeyRange } from '../model/rights.js';
 import { addKey, emptyUsage, largestFolders, type Usage } from '../model/usage.js';
 import { useAsked } from './asked.js';
-import { ErrorNote } from './error-note.js';
 import { Crumbs } from './key-list.js';
+import { ErrorNote } from './login.js';
 import { bytesText, countText, numberText } from './numbers.js';
+import { Table } from './parts.js';
 import { linkTo, place } from './place.js';
 import { rangesBelow, type Scope, scan } from './stored.js';
 
@@ -77,31 +78,21 @@ function Folders({ usage }: { readonly usage: Usage }) {
     </>
   );
   return (
-    <table>
-      <thead>
-        <tr>
-          <th>Prefix</th>
-          <th>Keys</th>
-          <th>Size</th>
-          <th>Share</th>
+    <Table columns={['Prefix', 'Keys', 'Size', 'Share']}>
+      {folders.map(([prefix, { keys, bytes }]) => (
+        <tr key={prefix}>
+          <td>
+            <a href={linkTo('usage', { prefix })}>{prefix}</a>
+          </td>
+          {cells(keys, bytes)}
         </tr>
-      </thead>
-      <tbody>
-        {folders.map(([prefix, { keys, bytes }]) => (
-          <tr key={prefix}>
-            <td>
-              <a href={linkTo('usage', { prefix })}>{prefix}</a>
-            </td>
-            {cells(keys, bytes)}
-          </tr>
-        ))}
-        {rest('keys') > 0 && (
-          <tr>
-            <td>(other keys)</td>
-            {cells(rest('keys'), rest('bytes'))}
-          </tr>
-        )}
-      </tbody>
-    </table>
+      ))}
+      {rest('keys') > 0 && (
+        <tr>
+          <td>(other keys)</td>
+          {cells(rest('keys'), rest('bytes'))}
+        </tr>
+      )}
+    </Table>
   );
 }

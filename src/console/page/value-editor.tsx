@@ -1,10 +1,10 @@
 import { useMemo, useState } from 'preact/hooks';
 import { formatJson, valueText } from '../model/value-text.js';
 import { type Editing, type EditingOptions, useEditing } from './editing.js';
-import { ErrorNote } from './error-note.js';
+import { ErrorNote } from './login.js';
 import { numberText } from './numbers.js';
+import { Question } from './parts.js';
 import { linkTo } from './place.js';
-import { Question } from './question.js';
 import { Diff, DownloadButton, UploadButton, Value } from './value-view.js';
 
 /** The present value of a key, with the buttons that change it. */

@@ -1,8 +1,9 @@
 import { fromBase64, keyText } from '../model/key-text.js';
 import { useAsked } from './asked.js';
-import { ErrorNote } from './error-note.js';
 import { counts, tick } from './live.js';
+import { ErrorNote } from './login.js';
 import { countText, numberText } from './numbers.js';
+import { Table } from './parts.js';
 import { linkTo } from './place.js';
 import { ask } from './request.js';
 
@@ -35,26 +36,17 @@ export function WatchesView() {
       )}
       <ErrorNote error={error} />
       {answer !== undefined && answer.watched.length > 0 && (
-        <table>
-          <thead>
-            <tr>
-              <th>Keys</th>
-              <th>Watches</th>
-              <th>Paused</th>
+        <Table columns={['Keys', 'Watches', 'Paused']}>
+          {answer.watched.map((row) => (
+            <tr key={`${row.type} ${row.from} ${row.to}`}>
+              <td>
+                <Keys row={row} />
+              </td>
+              <td>{numberText(row.watches)}</td>
+              <td>{numberText(row.paused)}</td>
             </tr>
-          </thead>
-          <tbody>
-            {answer.watched.map((row) => (
-              <tr key={`${row.type} ${row.from} ${row.to}`}>
-                <td>
-                  <Keys row={row} />
-                </td>
-                <td>{numberText(row.watches)}</td>
-                <td>{numberText(row.paused)}</td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
+          ))}
+        </Table>
       )}
       {answer !== undefined && answer.more > 0 && (
         <p class="note">{countText(answer.more, 'further row is', 'further rows are')} left out.</p>

@@ -2,12 +2,12 @@ import { useState } from 'preact/hooks';
 import { type TraceSpan, timeText, type Way, wayOf } from '../model/hops.js';
 import { notableIn } from '../model/request-rates.js';
 import { useAction, useAsked } from './asked.js';
-import { ErrorNote } from './error-note.js';
 import { counts, report } from './live.js';
+import { ErrorNote } from './login.js';
 import { bytesText, clockText } from './numbers.js';
+import { Question } from './parts.js';
 import { go, linkTo, place } from './place.js';
-import { Question } from './question.js';
-import { ask, user } from './request.js';
+import { ask } from './request.js';
 import { type Stored, store } from './stored.js';
 import { WayDrawing } from './way-drawing.js';
 
@@ -129,10 +129,7 @@ async function wholeWay(trace: string, signal: AbortSignal): Promise<Way | undef
 }
 
 function FoundWay({ trace }: { readonly trace: string }) {
-  const { answer, error, isWaiting } = useAsked(
-    (signal) => wholeWay(trace, signal),
-    [trace, user.value],
-  );
+  const { answer, error, isWaiting } = useAsked((signal) => wholeWay(trace, signal), [trace]);
   if (error?.reason === 'TRACE_NOT_FOUND') {
     return (
       <p class="note">
@@ -156,7 +153,7 @@ function Noted() {
   const notable = counts.value === undefined ? 0 : notableIn(counts.value);
   const { answer, error } = useAsked(
     (signal) => ask<TraceJson>('/v1/traces', { signal }),
-    [notable, user.value],
+    [notable],
   );
   return (
     <section>

@@ -1,0 +1,116 @@
+import type { ComponentChild, ComponentChildren } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
+
+/* The small components that all views share. */
+
+/** A message of the API as a sentence: its commands stand between backticks. */
+export function Message({ text }: { readonly text: string }) {
+  const sentence = text.charAt(0).toUpperCase() + text.slice(1);
+  const ended = /[.!?]$/.test(sentence) ? sentence : `${sentence}.`;
+  return (
+    <>
+      {ended
+        .split('`')
+        .map((part, index) => (index % 2 === 0 ? part : <code key={part}>{part}</code>))}
+    </>
+  );
+}
+
+export function Alert({ text }: { readonly text: string }) {
+  return (
+    <p class="note bad" role="alert">
+      <Message text={text} />
+    </p>
+  );
+}
+
+/** Labelled values side by side. Those that are undefined are left out. */
+export function Facts({ of }: { readonly of: Readonly<Record<string, ComponentChild>> }) {
+  const known = Object.entries(of).filter(([, value]) => value !== undefined);
+  return (
+    <dl class="facts">
+      {known.map(([name, value]) => (
+        <div key={name}>
+          <dt>{name}</dt>
+          <dd>{value}</dd>
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+interface TableProps {
+  readonly columns: readonly string[];
+  /** The rows. */
+  readonly children: ComponentChildren;
+}
+
+export function Table({ columns, children }: TableProps) {
+  return (
+    <table>
+      <thead>
+        <tr>
+          {columns.map((name) => (
+            <th key={name}>{name}</th>
+          ))}
+        </tr>
+      </thead>
+      <tbody>{children}</tbody>
+    </table>
+  );
+}
+
+/** Browsers let pages copy only where the address is this machine, or uses TLS. */
+export function CopyButton({ text }: { readonly text: string }) {
+  const [isCopied, setCopied] = useState(false);
+  if (navigator.clipboard === undefined) return null;
+  const copy = async (): Promise<void> => {
+    await navigator.clipboard.writeText(text);
+    setCopied(true);
+  };
+  return (
+    <button
+      type="button"
+      class="quiet"
+      aria-label={`Copy ${text}`}
+      onClick={copy}
+      onBlur={() => setCopied(false)}
+    >
+      {isCopied ? 'Copied' : 'Copy'}
+    </button>
+  );
+}
+
+interface QuestionProps {
+  /** The label of the button that goes ahead. */
+  readonly action: string;
+  /** What would be lost. */
+  readonly children: ComponentChildren;
+  readonly isWaiting: boolean;
+  readonly confirm: () => void;
+  readonly cancel: () => void;
+}
+
+/** Asks before data is deleted or overwritten. The focus starts on Cancel, so that a second Enter changes nothing. */
+export function Question({ action, children, isWaiting, confirm, cancel }: QuestionProps) {
+  const safe = useRef<HTMLButtonElement>(null);
+  useEffect(() => safe.current?.focus(), []);
+  return (
+    <div
+      class="question"
+      role="alertdialog"
+      aria-label={action}
+      onKeyDown={({ key }) => key === 'Escape' && cancel()}
+    >
+      <p>{children}</p>
+      <div class="buttons">
+        <button ref={safe} type="button" onClick={cancel}>
+          Cancel
+        </button>
+        <button type="button" class="danger" disabled={isWaiting} onClick={confirm}>
+          {action}
+        </button>
+      </div>
+    </div>
+  );
+}
