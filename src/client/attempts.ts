@@ -61,9 +61,9 @@ export interface OperationPlan<Response> {
   /** The newest attempt takes long: the next one goes elsewhere. */
   leave(): void;
   /** Gives the write a new id; false if none is free. */
-  renew(): boolean;
+  renew?(): boolean;
   /** The operation is over, with any result; called once, before the caller is told. */
-  settled(): void;
+  settled?(): void;
 }
 
 /** Milliseconds that another attempt needs at least: timers may fire this much too early. */
@@ -171,7 +171,7 @@ class RunningOperation<Response> {
       this.#giveUp(verdict.reason);
       return;
     }
-    if (verdict.type === 'renew' && !this.#plan.renew()) {
+    if (verdict.type === 'renew' && !this.#plan.renew?.()) {
       this.#fail(
         result.type === 'refused' ? errorOf(result.error) : failure(history, 'SESSION_EXPIRED'),
       );
@@ -205,7 +205,7 @@ class RunningOperation<Response> {
     this.#isOver = true;
     this.#cancelTimer();
     for (const abandon of this.#abandons) abandon();
-    this.#plan.settled();
+    this.#plan.settled?.();
   }
 
   #wakeIn(milliseconds: number): void {

@@ -117,8 +117,6 @@ export class Operations {
           return () => false;
         },
         leave: () => targets.leave(newest),
-        renew: () => false,
-        settled: () => undefined,
       }),
     );
   }

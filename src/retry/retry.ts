@@ -19,7 +19,7 @@ export type Verdict =
   /** Hand the attempt's answer or refusal to the caller. */
   | { readonly type: 'settle' }
   /** Try again, after `afterMs` or when the view or a link changes: a read elsewhere, a write at the head. */
-  | { readonly type: 'retry'; readonly where: 'elsewhere' | 'head'; readonly afterMs: number }
+  | { readonly type: 'retry'; readonly afterMs: number }
   /** Nothing was applied, and never will be under this request id: run the write under a new client id, if it is ours. */
   | { readonly type: 'renew' }
   | { readonly type: 'giveUp'; readonly reason: Reason };
@@ -54,6 +54,7 @@ interface Meaning {
 
 const final: Meaning = { retry: false, applied: 'nothing' };
 const again: Meaning = { retry: true, applied: 'nothing' };
+const recorded: Meaning = { retry: false, applied: 'outcome' };
 const doubtful: Meaning = { retry: true, applied: 'unknown' };
 
 /** One row for every reason, so that a new reason can't be forgotten. */
@@ -80,21 +81,21 @@ export const meanings: Readonly<Record<Reason, Meaning>> = {
   // Another server may know this version: servers differ while the cluster is upgraded.
   VERSION_UNKNOWN: again,
   SESSION_EXPIRED: final,
-  CONDITION_FAILED: { retry: false, applied: 'outcome' },
-  LEASE_NOT_FOUND: { retry: false, applied: 'outcome' },
-  LEASE_EXISTS: { retry: false, applied: 'outcome' },
+  CONDITION_FAILED: recorded,
+  LEASE_NOT_FOUND: recorded,
+  LEASE_EXISTS: recorded,
   TLS_NEEDED: final,
   // Another server may have a good certificate.
   TLS_FAILED: again,
   CERTIFICATE_NEEDED: final,
   ROLE_NEEDED: final,
   FOREIGN_PAGE: final,
-  USER_NOT_FOUND: { retry: false, applied: 'outcome' },
-  ROLE_NOT_FOUND: { retry: false, applied: 'outcome' },
-  PERMISSION_NOT_FOUND: { retry: false, applied: 'outcome' },
-  USER_EXISTS: { retry: false, applied: 'outcome' },
-  ROLE_EXISTS: { retry: false, applied: 'outcome' },
-  ROOT_NEEDED: { retry: false, applied: 'outcome' },
+  USER_NOT_FOUND: recorded,
+  ROLE_NOT_FOUND: recorded,
+  PERMISSION_NOT_FOUND: recorded,
+  USER_EXISTS: recorded,
+  ROLE_EXISTS: recorded,
+  ROOT_NEEDED: recorded,
   AUTH_OFF: final,
   LOGIN_NEEDED: final,
   LOGIN_FAILED: final,
@@ -196,11 +197,7 @@ export function judge(
     }
   }
   if (remainingMs <= 0) return { type: 'giveUp', reason: reasonAtDeadline(history) };
-  return {
-    type: 'retry',
-    where: history.kind === 'read' ? 'elsewhere' : 'head',
-    afterMs: backoffMs(history, outcome),
-  };
+  return { type: 'retry', afterMs: backoffMs(history, outcome) };
 }
 
 /** The reason that the caller gets when the time is up. */

@@ -42,7 +42,7 @@ t.test('a read that a node refuses is tried elsewhere at once', async (t) => {
     'SHUTTING_DOWN',
   ] as const) {
     const { verdict } = run('read', [refused(reason)]);
-    t.same(verdict, { type: 'retry', where: 'elsewhere', afterMs: 0 }, reason);
+    t.same(verdict, { type: 'retry', afterMs: 0 }, reason);
   }
   t.match(run('read', [{ type: 'lost' }]).verdict, { type: 'retry', afterMs: 0 });
   t.match(run('read', [{ type: 'timedOut' }]).verdict, { type: 'retry', afterMs: 0 });
@@ -50,7 +50,7 @@ t.test('a read that a node refuses is tried elsewhere at once', async (t) => {
 
 t.test('an overloaded node is left alone for a while', async (t) => {
   const { verdict } = run('read', [refused('OVERLOADED')]);
-  t.match(verdict, { type: 'retry', where: 'elsewhere' });
+  t.match(verdict, { type: 'retry' });
   t.ok(verdict?.type === 'retry' && verdict.afterMs > 0);
 });
 
@@ -59,7 +59,7 @@ t.test('refusals without end wait longer and longer, up to a bound', async (t) =
     'write',
     Array.from({ length: 40 }, () => refused('NOT_HEAD')),
   );
-  t.match(many.verdict, { type: 'retry', where: 'head', afterMs: 320 });
+  t.match(many.verdict, { type: 'retry', afterMs: 320 });
 });
 
 t.test('what is wrong with the request itself is final', async (t) => {
