@@ -11,7 +11,7 @@ import type { ProxyWatches } from '../proxy/watches.js';
 import type { ClusterVerbs } from '../retry/cluster-verbs.js';
 import { type Definition, type Method, stream, unary } from '../rpc/method.js';
 import { operationMethods } from '../rpc/operations.js';
-import type { Acceptor } from '../wire/channel.js';
+import type { Channel, ChannelHandler } from '../wire/channel.js';
 import { OperationStream } from './operation-stream.js';
 
 export interface ApiParts {
@@ -48,7 +48,7 @@ export function relayedMethods({
       view: await cluster.members(call.timeoutMs, stale),
     })),
     unary(clusterStatus, (call) => cluster.status(call.timeoutMs)),
-    stream(watchViews, (_call, channel) => acceptWatch(proxy)(channel)),
+    stream(watchViews, (_call, channel) => sendViews(proxy, channel)),
     stream(heartbeat, (_call, channel) => {
       channel.close('nodes beat to coordinators, not to proxies');
       return { message: () => undefined, closed: () => undefined };
@@ -57,14 +57,12 @@ export function relayedMethods({
 }
 
 /** Sends every view that this proxy learns of, the present one first. Closes the stream of a client that can't keep up. */
-export function acceptWatch(proxy: ProxyHandle): Acceptor<View, WatchViewsRequest> {
-  return (channel) => {
-    const watch = proxy.view$.subscribe({
-      next: (view) => {
-        if (!channel.send(view)) channel.close('the watcher does not keep up');
-      },
-      complete: () => channel.close('the proxy is shutting down'),
-    });
-    return { message: () => undefined, closed: () => watch.unsubscribe() };
-  };
+function sendViews(proxy: ProxyHandle, channel: Channel<View>): ChannelHandler<WatchViewsRequest> {
+  const watch = proxy.view$.subscribe({
+    next: (view) => {
+      if (!channel.send(view)) channel.close('the watcher does not keep up');
+    },
+    complete: () => channel.close('the proxy is shutting down'),
+  });
+  return { message: () => undefined, closed: () => watch.unsubscribe() };
 }

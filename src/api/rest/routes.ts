@@ -1,6 +1,6 @@
 import { MemberState } from '../../gen/keychaindb/v1/coordinator.js';
 import { type HealthCheck, healthRoutes } from '../../net/http/health.js';
-import { bindRoutes, json, type Route } from '../../net/http/route.js';
+import { json, type Route } from '../../net/http/route.js';
 import type { ProxyHandle } from '../../proxy/runtime.js';
 import { answer, anyObject, flag, oneOf, partial } from '../json/schemas.js';
 import { authRoutes } from './auth-routes.js';
@@ -47,9 +47,15 @@ export const routes: readonly ApiRoute[] = [
   }),
 ];
 
-/** The routes of one proxy. */
+/** The routes of one proxy, without their descriptions: the router's search is faster among objects of few shapes. */
 export function restRoutes(context: RouteContext): readonly Route[] {
-  return bindRoutes(routes, context);
+  return routes.map(({ method, path, call, isHealth, run }) => ({
+    method,
+    path,
+    run: (_, request) => run(context, request),
+    ...(call && { call }),
+    ...(isHealth && { isHealth }),
+  }));
 }
 
 /**
