@@ -1,18 +1,18 @@
+import { noBytes } from '../base/bytes.js';
 import { type Clock, pause } from '../base/clock.js';
 import { KeychainError, type Reason } from '../base/errors.js';
 import { commandLine } from '../base/shell-command.js';
-import type {
-  ClusterStatusResponse,
+import {
+  type ClusterStatusResponse,
   CoordinatorStatus,
-  SnapshotClusterResponse,
+  type SnapshotClusterResponse,
 } from '../gen/keychaindb/v1/coordinator.js';
-import type { GroupChange } from '../gen/keychaindb/v1/raft.js';
-import type { ProposeOutcome, RaftMember } from '../raft/raft.js';
+import type { Change, ProposeOutcome, RaftMember, ReadOutcome } from '../raft/raft.js';
 import type { Copies } from './copies.js';
-import { noLeaderMs, noLeaderMsMax } from './limits.js';
 import { checkMember } from './registry/member-name.js';
-import { encodeRegistry } from './registry/snapshot.js';
+import { encodeRegistry } from './registry/registry-state.js';
 import type { RegistryMachine } from './registry-machine.js';
+import { isLeaderless, noLeaderMs, retried, triesMs } from './retries.js';
 
 /** Asks another coordinator for its status; rejects if there is no answer in time. */
 export type AskStatus = (address: string, timeoutMs: number) => Promise<ClusterStatusResponse>;
@@ -40,10 +40,8 @@ export class CoordinatorGroup {
   /** Returns when the new coordinator is a member that has no vote yet; it gets one when it has caught up. */
   async join(id: string, address: string, timeoutMs: number): Promise<void> {
     checkMember(id, address);
-    await this.#change(
-      { $case: 'add', value: { id, address, learner: true, seen: false } },
-      timeoutMs,
-    );
+    const value = { id, address, learner: true, seen: false };
+    await this.#change({ $case: 'add', value }, timeoutMs);
   }
 
   async remove(id: string, timeoutMs: number): Promise<void> {
@@ -69,21 +67,14 @@ export class CoordinatorGroup {
   /** ReadIndex: resolves when the state applied here is at least as new as this call. */
   async settleReads(timeoutMs: number): Promise<void> {
     const { raft, clock } = this.#options;
-    const until = clock.monotonic() + Math.min(timeoutMs / 2, noLeaderMsMax);
-    for (;;) {
-      const remaining = until - clock.monotonic();
-      const outcome = await raft.read({ timeoutMs: Math.max(1, remaining) });
-      if (outcome.type === 'current') return;
-      if (outcome.reason !== 'NO_LEADER' || clock.monotonic() + noLeaderMs >= until) {
-        throw new KeychainError(
-          outcome.reason,
-          outcome.reason === 'NO_LEADER'
-            ? `${raft.id} knows of no leader that a majority follows: what it could say may be old (stale=true asks for that)`
-            : `${raft.id} takes no more reads of the group now`,
-        );
-      }
-      await pause(clock, noLeaderMs);
-    }
+    const read = (spentMs: number): Promise<ReadOutcome> =>
+      raft.read({ timeoutMs: Math.max(1, triesMs(timeoutMs) - spentMs) });
+    const outcome = await retried(clock, timeoutMs, read, isLeaderless);
+    if (outcome.type === 'current') return;
+    const message = isLeaderless(outcome)
+      ? `${raft.id} knows of no leader that a majority follows: what it could say may be old (stale=true asks for that)`
+      : `${raft.id} takes no more reads of the group now`;
+    throw new KeychainError(outcome.reason, message);
   }
 
   /** The registry as it is, for `cluster restore`. */
@@ -127,85 +118,43 @@ export class CoordinatorGroup {
     const { raft, version, copies } = this.#options;
     const { id, role, term, leader, commit, applied, last, first, snapshot } = raft.status;
     const log = { commit, applied, last: last.index, first, snapshot };
-    return {
-      ...silent,
-      id,
-      answered: true,
-      role,
-      term,
-      leader: leader ?? '',
-      ...log,
-      version,
-      copy: copies?.place,
-    };
+    const place = { id, role, term, leader: leader ?? '' };
+    return { ...silent, ...place, ...log, answered: true, version, copy: copies?.place };
   }
 
   /** Tries a change again if it was refused only for the moment. */
-  async #change(
-    change: NonNullable<GroupChange['change']>,
-    timeoutMs: number,
-    isDone: () => boolean = () => false,
-  ): Promise<void> {
+  async #change(change: Change, timeoutMs: number, isDone = (): boolean => false): Promise<void> {
     const { raft, clock } = this.#options;
-    const from = clock.monotonic();
-    const until = from + Math.min(timeoutMs / 2, noLeaderMsMax);
-    for (;;) {
-      const remaining = Math.max(1, from + timeoutMs - clock.monotonic());
-      const outcome = await raft.change(change, { timeoutMs: remaining });
-      if (outcome.type === 'applied' || isDone()) return;
-      if (!isPassing(outcome) || clock.monotonic() + noLeaderMs >= until) {
-        // A leader that hands over may hear of the next leader a moment later.
-        if (outcome.type === 'unknown') await pause(clock, noLeaderMs);
-        if (isDone()) return;
-        throw refusalOf(outcome, change, raft);
-      }
-      await pause(clock, noLeaderMs);
+    const outcome = await retried(
+      clock,
+      timeoutMs,
+      (spentMs) => raft.change(change, { timeoutMs: Math.max(1, timeoutMs - spentMs) }),
+      (each) => isPassing(each) && !isDone(),
+    );
+    if (outcome.type === 'applied' || isDone()) return;
+    if (outcome.type === 'refused') {
+      throw new KeychainError(outcome.reason, messageOf(outcome.reason, change, raft));
     }
-  }
-}
-
-const silent: CoordinatorStatus = {
-  id: '',
-  address: '',
-  learner: false,
-  answered: false,
-  role: '',
-  term: 0,
-  leader: '',
-  commit: 0,
-  applied: 0,
-  last: 0,
-  first: 0,
-  snapshot: 0,
-  lag: 0,
-  version: '',
-};
-
-function isPassing(outcome: ProposeOutcome): boolean {
-  if (outcome.type !== 'refused') return false;
-  return outcome.reason === 'NO_LEADER' || outcome.reason === 'CHANGE_PENDING';
-}
-
-function refusalOf(
-  outcome: ProposeOutcome,
-  change: NonNullable<GroupChange['change']>,
-  raft: RaftMember,
-): KeychainError {
-  if (outcome.type !== 'refused') {
-    return new KeychainError(
+    // A leader that hands over may hear of the next leader a moment later.
+    await pause(clock, noLeaderMs);
+    if (isDone()) return;
+    throw new KeychainError(
       'OUTCOME_UNKNOWN',
       'the leader was lost: the change may have been made; look at `keychaindb cluster members`, or ask again: it is made once',
     );
   }
-  const { reason } = outcome;
-  return new KeychainError(reason, messageOf(reason, change, raft));
 }
 
-function messageOf(
-  reason: Reason,
-  change: NonNullable<GroupChange['change']>,
-  raft: RaftMember,
-): string {
+/** The status of a coordinator that has not answered: every field is empty. */
+const silent = CoordinatorStatus.decode(noBytes);
+
+function isPassing(outcome: ProposeOutcome): boolean {
+  return (
+    isLeaderless(outcome) || (outcome.type === 'refused' && outcome.reason === 'CHANGE_PENDING')
+  );
+}
+
+function messageOf(reason: Reason, change: Change, raft: RaftMember): string {
   const id = change.$case === 'add' ? change.value.id : change.value;
   const { members } = raft.status.group;
   switch (reason) {

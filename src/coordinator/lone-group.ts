@@ -5,8 +5,7 @@ import { openLog } from '../log/open-log.js';
 import { RocksEngine } from '../log/rocks-engine.js';
 import { persist } from '../raft/durable-record.js';
 import { emptyDurable, evolve } from '../raft/state.js';
-import type { RegistryState } from './registry/registry-state.js';
-import { encodeRegistry } from './registry/snapshot.js';
+import { encodeRegistry, type RegistryState } from './registry/registry-state.js';
 
 export interface LoneGroup {
   readonly dir: string;

@@ -1,4 +1,4 @@
-import type { Subscription } from 'rxjs';
+import { filter, firstValueFrom, merge, Observable } from 'rxjs';
 import type { AwakeClock } from '../base/awake-clock.js';
 import { type Clock, pause } from '../base/clock.js';
 import { isReason, KeychainError } from '../base/errors.js';
@@ -17,11 +17,10 @@ import {
 import type { ProposeOutcome, RaftMember } from '../raft/raft.js';
 import { isMember } from './detector/notices.js';
 import { type DetectorState, hasJustStarted, isHeard, patientTiming } from './detector/state.js';
-import { whyNotRecovered } from './detector/waiting.js';
-import { noLeaderMs, noLeaderMsMax } from './limits.js';
-import { chainLengthMax } from './registry/limits.js';
-import { checkMember, checkNamed, whyFull } from './registry/member-name.js';
+import { whyNotRecovered } from './detector/status.js';
+import { chainLengthMax, checkMember, checkNamed, whyFull } from './registry/member-name.js';
 import type { RegistryMachine } from './registry-machine.js';
+import { isLeaderless, noLeaderMs, retried, triesMs } from './retries.js';
 
 /** What the operator's requests are checked against. */
 export interface OperatorOptions {
@@ -57,28 +56,23 @@ export class Operator {
 
   async addMember(request: AddMemberRequest, timeoutMs: number): Promise<void> {
     checkMember(request.id, request.address);
-    const why = isMember(this.#options.registry.state, request.id)
-      ? ''
-      : whyFull(this.#options.registry.state.view);
+    const { state } = this.#options.registry;
+    const why = isMember(state, request.id) ? '' : whyFull(state.view);
     if (why !== '') throw new KeychainError('BAD_REQUEST', why);
-    await this.#command({ command: { $case: 'addMember', value: request } }, timeoutMs);
+    await this.#command({ $case: 'addMember', value: request }, timeoutMs);
   }
 
   async removeMember(request: RemoveMemberRequest, timeoutMs: number): Promise<void> {
-    await this.#takeOut(request, timeoutMs, (value) => ({
-      command: { $case: 'removeMember', value },
-    }));
+    await this.#takeOut('removeMember', request, timeoutMs);
   }
 
   async drainMember(request: DrainMemberRequest, timeoutMs: number): Promise<void> {
-    await this.#takeOut(request, timeoutMs, (value) => ({
-      command: { $case: 'drainMember', value },
-    }));
+    await this.#takeOut('drainMember', request, timeoutMs);
   }
 
   async reorderChain(request: ReorderChainRequest, timeoutMs: number): Promise<void> {
     checkNamed('ids', request.ids, this.#options.registry.state.view);
-    await this.#command({ command: { $case: 'reorderChain', value: request } }, timeoutMs);
+    await this.#command({ $case: 'reorderChain', value: request }, timeoutMs);
   }
 
   /** The check depends on the nodes that are heard now, so the change applies only to the view that was checked. */
@@ -96,7 +90,7 @@ export class Operator {
     if (why !== '') throw new KeychainError('LAST_SERVING', why);
     const { expectedEpoch } = request;
     const value = { ...request, expectedEpoch: expectedEpoch === 0 ? view.epoch : expectedEpoch };
-    await this.#command({ command: { $case: 'recoverChain', value } }, timeoutMs);
+    await this.#command({ $case: 'recoverChain', value }, timeoutMs);
   }
 
   async setChainLength(request: SetChainLengthRequest, timeoutMs: number): Promise<void> {
@@ -105,14 +99,14 @@ export class Operator {
       const message = `length: at most ${chainLengthMax}, not ${length}; 0: not set`;
       throw new KeychainError('BAD_REQUEST', message, { field: 'length' });
     }
-    await this.#command({ command: { $case: 'setChainLength', value: request } }, timeoutMs);
+    await this.#command({ $case: 'setChainLength', value: request }, timeoutMs);
   }
 
   /** The check depends on the nodes heard now, so the change applies only to this view: others may leave just now (R10). */
   async #takeOut(
+    $case: 'removeMember' | 'drainMember',
     request: RemoveMemberRequest,
     timeoutMs: number,
-    command: (request: RemoveMemberRequest) => RegistryCommand,
   ): Promise<void> {
     const until = this.#clock.monotonic() + timeoutMs;
     await this.#learns(request.expectedEpoch, timeoutMs);
@@ -123,8 +117,10 @@ export class Operator {
       const expectedEpoch = request.expectedEpoch === 0 ? epoch : request.expectedEpoch;
       const remaining = until - this.#clock.monotonic();
       try {
-        await this.#command(command({ ...request, expectedEpoch }), Math.max(1, remaining));
-        return;
+        return await this.#command(
+          { $case, value: { ...request, expectedEpoch } },
+          Math.max(1, remaining),
+        );
       } catch (error) {
         const isOverdue = this.#clock.monotonic() + noLeaderMs >= until;
         const isStale = KeychainError.from(error).reason === 'STALE_EPOCH';
@@ -141,7 +137,7 @@ export class Operator {
     const isCurrent = (): boolean =>
       registry.state.clusterId.byteLength > 0 && this.#options.isInformed();
     if (isCurrent() && epoch >= expectedEpoch) return;
-    const outcome = await raft.read({ timeoutMs: Math.min(timeoutMs / 2, noLeaderMsMax) });
+    const outcome = await raft.read({ timeoutMs: triesMs(timeoutMs) });
     if (outcome.type === 'refused' || !isCurrent()) {
       const message = `${raft.id} knows of no leader that says who the members are: nothing was done`;
       throw new KeychainError('NO_LEADER', message);
@@ -177,18 +173,15 @@ export class Operator {
   }
 
   /** Proposes a command, and returns when this coordinator has applied it, so that the next request here sees the change. */
-  async #command(command: RegistryCommand, timeoutMs: number): Promise<void> {
+  async #command(command: RegistryCommand['command'], timeoutMs: number): Promise<void> {
     const { raft } = this.#options;
     const deadline = this.#clock.monotonic() + timeoutMs;
-    const payload = RegistryCommand.encode(command).finish();
+    const payload = RegistryCommand.encode({ command }).finish();
     this.#proposedAt ??= this.#clock.monotonic();
-    let outcome = await raft.propose(payload, { timeoutMs });
+    const propose = (spentMs: number): Promise<ProposeOutcome> =>
+      raft.propose(payload, { timeoutMs: timeoutMs - spentMs });
     // Nothing was done, so propose the command again while leadership changes hands.
-    const patience = this.#clock.monotonic() + Math.min(timeoutMs / 2, noLeaderMsMax) - noLeaderMs;
-    while (isLeaderless(outcome) && this.#clock.monotonic() < patience) {
-      await pause(this.#clock, noLeaderMs);
-      outcome = await raft.propose(payload, { timeoutMs: deadline - this.#clock.monotonic() });
-    }
+    const outcome = await retried(this.#clock, timeoutMs, propose, isLeaderless);
     this.#proposedAt = undefined;
     if (outcome.type === 'unknown') {
       throw new KeychainError(
@@ -205,23 +198,11 @@ export class Operator {
     if (reason !== '') throw new KeychainError(isReason(reason) ? reason : 'INTERNAL', message);
   }
 
-  #applied(index: number, timeoutMs: number): Promise<void> {
-    const { raft } = this.#options;
-    return new Promise((resolve) => {
-      const done = (): void => {
-        cancel();
-        subscription?.unsubscribe();
-        resolve();
-      };
-      let subscription: Subscription | undefined;
-      const cancel = this.#clock.after(Math.max(0, timeoutMs), done);
-      subscription = raft.status$.subscribe((status) => {
-        if (status.applied >= index) queueMicrotask(done);
-      });
-    });
+  async #applied(index: number, timeoutMs: number): Promise<void> {
+    const applied$ = this.#options.raft.status$.pipe(filter(({ applied }) => applied >= index));
+    const overdue$ = new Observable((to) =>
+      this.#clock.after(Math.max(0, timeoutMs), () => to.next(0)),
+    );
+    await firstValueFrom(merge(applied$, overdue$));
   }
-}
-
-function isLeaderless(outcome: ProposeOutcome): boolean {
-  return outcome.type === 'refused' && outcome.reason === 'NO_LEADER';
 }

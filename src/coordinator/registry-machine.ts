@@ -1,11 +1,18 @@
+import { createHash } from 'node:crypto';
 import { BehaviorSubject, Subject } from 'rxjs';
 import { assert } from '../base/assert.js';
-import { RegistryCommand, RegistryResult, type View } from '../gen/keychaindb/v1/coordinator.js';
+import { RegistryCommand, RegistryResult, View } from '../gen/keychaindb/v1/coordinator.js';
+import type { Envelope } from '../gen/keychaindb/v1/log.js';
 import type { CommittedEntry, ReplicatedStateMachine } from '../raft/raft.js';
 import { assertView } from './registry/invariants.js';
 import { decide } from './registry/registry.js';
-import { emptyRegistry, evolve, type RegistryState } from './registry/registry-state.js';
-import { decodeRegistry, encodeRegistry } from './registry/snapshot.js';
+import {
+  decodeRegistry,
+  emptyRegistry,
+  encodeRegistry,
+  evolve,
+  type RegistryState,
+} from './registry/registry-state.js';
 
 /** The registry on the Raft log, which gives every coordinator the same events in the same order. */
 export class RegistryMachine implements ReplicatedStateMachine {
@@ -19,9 +26,7 @@ export class RegistryMachine implements ReplicatedStateMachine {
 
   apply(entry: CommittedEntry): Uint8Array {
     const { state, reason, message } = applyCommand(this.state, entry.payload, entry.at);
-    const isNew = state !== this.state;
-    if (isNew) assertView(this.state.view, state.view);
-    if (isNew) this.state$.next(state);
+    if (state !== this.state) this.state$.next(state);
     const { command } = RegistryCommand.decode(entry.payload);
     if (command?.$case === 'addMember' && reason === '') this.added$.next(command.value.id);
     return RegistryResult.encode({ reason, message, view: state.view }).finish();
@@ -52,5 +57,35 @@ export interface Applied {
 export function applyCommand(state: RegistryState, payload: Uint8Array, at: number): Applied {
   const { events, reason, message } = decide(state, RegistryCommand.decode(payload));
   const next = events.reduce((before, event) => evolve(before, event, at), state);
+  if (next !== state) assertView(state.view, next.view);
   return { state: next, reason, message, view: next.view };
+}
+
+/** Applies one entry of a coordinator's log to the registry; undefined for a leader's own entry. */
+export function replayEntry(state: RegistryState, entry: Envelope): Applied | undefined {
+  if (entry.payload.byteLength === 0 || entry.isGroup) return undefined;
+  return applyCommand(state, entry.payload, entry.at);
+}
+
+/** The registry after all entries of a log, from its beginning or from the registry in a snapshot. */
+export function replayEntries(
+  entries: Iterable<Envelope>,
+  from: RegistryState = emptyRegistry,
+): RegistryState {
+  let state = from;
+  for (const entry of entries) state = replayEntry(state, entry)?.state ?? state;
+  return state;
+}
+
+/** SHA-256 in hex of the registry: equal at two coordinators that have applied the same entries. */
+export function registryHash({ view, incarnations, forgotten, progress }: RegistryState): string {
+  const hash = createHash('sha256').update(View.encode(view).finish());
+  for (const id of [...incarnations.keys()].sort()) {
+    hash.update(` ${id.length} ${id} ${incarnations.get(id) ?? 0}`);
+  }
+  if (forgotten > 0) hash.update(` ${forgotten}`);
+  const { committed, served } = progress;
+  if (committed.index > 0) hash.update(` ${committed.generation}:${committed.index}`);
+  for (const id of [...served.keys()].sort()) hash.update(` ${id.length} ${id} ${served.get(id)}`);
+  return hash.digest('hex');
 }

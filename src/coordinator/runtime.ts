@@ -1,4 +1,12 @@
-import { distinctUntilChanged, filter, map, type Observable, type Subscription, skip } from 'rxjs';
+import {
+  distinctUntilChanged,
+  filter,
+  map,
+  merge,
+  type Observable,
+  type Subscription,
+  skip,
+} from 'rxjs';
 import { AwakeClock } from '../base/awake-clock.js';
 import { afterArrivals, type Cancel, type Clock, every } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
@@ -16,16 +24,20 @@ import {
   type View,
   type WatchViewsRequest,
 } from '../gen/keychaindb/v1/coordinator.js';
-import type { RaftMember } from '../raft/raft.js';
+import type { RaftMember, RaftStatus } from '../raft/raft.js';
 import type { Acceptor, Channel, ChannelHandler } from '../wire/channel.js';
 import { emptyMessages } from '../wire/empty-messages.js';
 import { LinkWatch } from '../wire/link-watch.js';
 import type { Prober } from '../wire/probe.js';
-import { type CoordinatorState, startState, step } from './detector/core.js';
-import type { CoordinatorEffect, CoordinatorInput, Known } from './detector/inputs.js';
-import { nodesHeard } from './detector/node-status.js';
-import { shownView } from './detector/shown-view.js';
-import { commandTimeoutMs, prepareMs, ticksPerHeartbeat } from './limits.js';
+import {
+  type CoordinatorEffect,
+  type CoordinatorInput,
+  type CoordinatorState,
+  startState,
+  step,
+} from './detector/core.js';
+import type { Known } from './detector/state.js';
+import { nodesHeard, shownView } from './detector/status.js';
 import { Operator } from './operator.js';
 import type { PrepareRecords } from './prepare-records.js';
 import type { RegistryMachine } from './registry-machine.js';
@@ -45,39 +57,21 @@ export interface CoordinatorOptions {
   readonly fatal: (error: unknown) => void;
 }
 
-export interface CoordinatorHandle {
-  /** The newest view, as it was decided; undefined before the first. */
-  readonly view: View | undefined;
-  /** Emits the present view first, if there is one; epochs only grow. */
-  readonly view$: Observable<View>;
-  /** The view for people (detector/shown-view.ts). */
-  shownView(): View;
-  /** `shownView` for requests. Throws NO_LEADER while this coordinator doesn't know which of its entries are committed. */
-  members(): View;
-  /** The status that the nodes report of themselves in heartbeats. Throws as `members` does. */
-  chainStatus(): Pick<ChainStatusResponse, 'view' | 'nodes'>;
-  /** The nodes of `chainStatus`; never throws. */
-  nodes(): ChainStatusResponse['nodes'];
-  /** The changes that an operator asks for. */
-  readonly operator: Operator;
-  /** Milliseconds since the present command was proposed here; undefined: none is being decided. */
-  readonly proposingForMs: number | undefined;
-  readonly acceptHeartbeat: Acceptor<CoordinatorPush, NodeHeartbeat>;
-  readonly acceptWatch: Acceptor<View, WatchViewsRequest>;
-  close(): void;
-}
+/** Milliseconds that a change which the leader itself proposes may take before the leader looks again. */
+const commandTimeoutMs = 2_000;
+/** Milliseconds that another coordinator may take to prepare for records of a new level. */
+const prepareMs = 1_000;
 
 export function startCoordinator(options: CoordinatorOptions): CoordinatorHandle {
-  return new CoordinatorRuntime(options);
+  return new CoordinatorHandle(options);
 }
 
-type WithoutNow<Input> = Input extends unknown ? Omit<Input, 'now'> : never;
-
 /** One coordinator: the loop of its detector, the streams of the nodes, and the views that proxies watch. */
-class CoordinatorRuntime implements CoordinatorHandle {
+export class CoordinatorHandle {
+  /** Emits the present view first, if there is one; epochs only grow. */
   readonly view$: Observable<View>;
   readonly acceptHeartbeat: Acceptor<CoordinatorPush, NodeHeartbeat>;
-  readonly acceptWatch: Acceptor<View, WatchViewsRequest>;
+  /** The changes that an operator asks for. */
   readonly operator: Operator;
   readonly #options: CoordinatorOptions;
   readonly #clock: Clock;
@@ -85,8 +79,9 @@ class CoordinatorRuntime implements CoordinatorHandle {
   readonly #awake: AwakeClock;
   readonly #state: CoordinatorState;
   readonly #loop: Loop<CoordinatorInput, never, CoordinatorEffect>;
-  readonly #subscriptions: Subscription[] = [];
-  readonly #stopTicks: Cancel;
+  /** Ends the subscriptions and the ticks. */
+  readonly #running: Subscription;
+  #cancelHalfTick: Cancel | undefined;
   /** The heartbeat streams of nodes, by number. */
   readonly #nodes = new Map<number, Channel<CoordinatorPush>>();
   #nextStream = 1;
@@ -94,6 +89,10 @@ class CoordinatorRuntime implements CoordinatorHandle {
   readonly #watch: LinkWatch;
   /** The last entry in the snapshot that this coordinator started from; 0: there was none. */
   readonly #restored: number;
+  /** The present time on `#awake`. */
+  #now = 0;
+  /** Made again when Raft's status or the registry has changed. */
+  #lastKnown: (Known & { readonly status: RaftStatus }) | undefined;
   /** The naps of `#awake` that were noticed. After each, the messages that arrived meanwhile are read first. */
   #naps = 0;
   /** When the detector's present command was proposed. */
@@ -104,15 +103,18 @@ class CoordinatorRuntime implements CoordinatorHandle {
     this.#options = options;
     this.#clock = clock;
     this.#restored = raft.status.applied;
-    // A look may be late by one heartbeat interval before the clock stops: a heartbeat may be on its way at any time.
-    const lookMs = timing.heartbeatMs / ticksPerHeartbeat;
-    const awakeMs = lookMs + timing.heartbeatMs;
+    // A tick may be late by half an interval before the clock stops: a heartbeat may be on its way at any time.
+    const awakeMs = 1.5 * timing.heartbeatMs;
     this.#awake = new AwakeClock(clock, awakeMs);
     this.#state = startState(timing, this.#awake.monotonic());
     const { detector } = this.#state;
     const isInformed = (): boolean => this.#isInformed();
     this.operator = new Operator({ ...options, detector, awake: this.#awake, isInformed });
-    this.#loop = this.#newLoop();
+    this.#loop = new Loop({
+      step: (input) => step(this.#state, this.#known(), input, this.#now),
+      effects: this.#effects(),
+      fatal: options.fatal,
+    });
     this.view$ = registry.state$.pipe(
       map(({ view }) => view),
       filter(({ clusterId }) => clusterId.byteLength > 0),
@@ -135,38 +137,45 @@ class CoordinatorRuntime implements CoordinatorHandle {
       (channel) => this.#acceptNode(channel),
       emptyMessages.heartbeat,
     );
-    this.acceptWatch = (channel) => this.#acceptWatcher(channel);
-    this.#subscriptions.push(
-      leads$.subscribe(() => this.#give({ type: 'LeadershipChanged' })),
-      this.view$.subscribe((view) => this.#give({ type: 'ViewApplied', view })),
-      registry.added$.subscribe((id) => this.#give({ type: 'MemberAdded', id })),
-      group$.subscribe(() => this.#give({ type: 'GroupChanged' })),
+    const inputs$ = merge<CoordinatorInput[]>(
+      leads$.pipe(map(() => ({ type: 'LeadershipChanged' }))),
+      this.view$.pipe(map((view) => ({ type: 'ViewApplied', view }))),
+      registry.added$.pipe(map((id) => ({ type: 'MemberAdded', id }))),
+      group$.pipe(map(() => ({ type: 'GroupChanged' }))),
     );
-    const lateness = new Lateness(clock, lookMs);
-    this.#stopTicks = every(clock, lookMs, () => {
+    this.#running = inputs$.subscribe((input) => this.#give(input));
+    this.#running.add(this.#startTicks(awakeMs));
+  }
+
+  /** Ticks once in a heartbeat interval, when the process is awake anyway. A leader ticks twice while something is urgent. */
+  #startTicks(awakeMs: number): Cancel {
+    const { heartbeatMs } = this.#options.timing;
+    const lateness = new Lateness(this.#clock, heartbeatMs);
+    const tick = (): void =>
+      this.#give({ type: 'Ticked', lateMs: lateness.ms, awakeShare: lateness.awakeShare(awakeMs) });
+    return every(this.#clock, heartbeatMs, () => {
       lateness.ticked();
-      const awakeShare = lateness.awakeShare(awakeMs);
-      this.#give({ type: 'Ticked', lateMs: lateness.ms, awakeShare });
+      tick();
+      if (!this.#state.isLeader || this.#state.isSteady) return;
+      this.#cancelHalfTick = this.#clock.after(heartbeatMs / 2, tick);
     });
   }
 
-  #newLoop(): Loop<CoordinatorInput, never, CoordinatorEffect> {
-    const { raft, registry, fatal } = this.#options;
-    const addresses = (): readonly string[] =>
-      raft.appliedEntry.group.members.map(({ address }) => address);
-    const known = (): Known => ({
+  #known(): Known {
+    const { raft, registry } = this.#options;
+    const { status } = raft;
+    const last = this.#lastKnown;
+    if (last?.status === status && last.registry === registry.state) return last;
+    this.#lastKnown = {
+      status,
       registry: registry.state,
-      isLeader: raft.status.isCurrent,
-      address: raft.status.group.members.find(({ id }) => id === raft.id)?.address,
+      isLeader: status.isCurrent,
+      address: status.group.members.find(({ id }) => id === raft.id)?.address,
       isInformed: this.#isInformed(),
-      coordinators: raft.status.group.members,
-      addresses,
-    });
-    return new Loop({
-      step: (input) => step(this.#state, known(), input),
-      effects: this.#effects(),
-      fatal,
-    });
+      coordinators: status.group.members,
+      addresses: raft.appliedEntry.group.members.map(({ address }) => address),
+    };
+    return this.#lastKnown;
   }
 
   #effects(): Subscribers<CoordinatorEffect> {
@@ -193,9 +202,8 @@ class CoordinatorRuntime implements CoordinatorHandle {
       },
       prepareRecords: ({ group, addresses, records }) => {
         if (prepareRecords === undefined) return;
-        void Promise.all(
-          addresses.map((address) => prepareRecords(address, records, prepareMs)),
-        ).then(
+        const asked = addresses.map((address) => prepareRecords(address, records, prepareMs));
+        void Promise.all(asked).then(
           () => this.#give({ type: 'RecordsPrepared', group, isPrepared: true }),
           () => this.#give({ type: 'RecordsPrepared', group, isPrepared: false }),
         );
@@ -203,14 +211,14 @@ class CoordinatorRuntime implements CoordinatorHandle {
     };
   }
 
-  #give(input: WithoutNow<CoordinatorInput>): void {
-    const now = this.#awake.monotonic();
+  #give(input: CoordinatorInput): void {
+    this.#now = this.#awake.monotonic();
     if (this.#awake.naps !== this.#naps) {
       this.#naps = this.#awake.naps;
-      this.#loop.give({ type: 'Slept', now });
+      this.#loop.give({ type: 'Slept' });
       afterArrivals(this.#clock, () => this.#give({ type: 'Woken' }));
     }
-    this.#loop.give({ now, ...input } as CoordinatorInput);
+    this.#loop.give(input);
   }
 
   #propose(command: RegistryCommand): void {
@@ -224,21 +232,25 @@ class CoordinatorRuntime implements CoordinatorHandle {
     });
   }
 
+  /** Milliseconds since the present command was proposed here; undefined: none is being decided. */
   get proposingForMs(): number | undefined {
     const since = this.#proposedAt ?? this.operator.proposedAt;
     return since === undefined ? undefined : this.#clock.monotonic() - since;
   }
 
+  /** The newest view, as it was decided; undefined before the first. */
   get view(): View | undefined {
     const { view } = this.#options.registry.state;
     return view.clusterId.byteLength === 0 ? undefined : view;
   }
 
+  /** The view for people. */
   shownView(): View {
     const { registry, timing } = this.#options;
     return shownView(registry.state, this.#state.detector, timing, this.#awake.monotonic());
   }
 
+  /** `shownView` for requests. Throws NO_LEADER while this coordinator doesn't know which of its entries are committed. */
   members(): View {
     if (!this.#isInformed()) {
       const message = `${this.#options.raft.id} has not heard of a leader since it started, and does not know the members: ask again; \`keychaindb cluster members\` shows which coordinators answer`;
@@ -259,6 +271,7 @@ class CoordinatorRuntime implements CoordinatorHandle {
     return { view: this.members(), nodes: this.nodes() };
   }
 
+  /** The status that the nodes report of themselves in heartbeats. */
   nodes(): ChainStatusResponse['nodes'] {
     const { view } = this.#options.registry.state;
     return nodesHeard(this.#state.detector, view, this.#awake.monotonic());
@@ -267,9 +280,9 @@ class CoordinatorRuntime implements CoordinatorHandle {
   close(): void {
     if (this.#loop.isClosed) return;
     this.#loop.close();
-    this.#stopTicks();
+    this.#running.unsubscribe();
+    this.#cancelHalfTick?.();
     this.#watch.close();
-    for (const subscription of this.#subscriptions) subscription.unsubscribe();
     for (const channel of [...this.#nodes.values(), ...this.#watchers]) {
       channel.close('the coordinator is shutting down');
     }
@@ -289,7 +302,7 @@ class CoordinatorRuntime implements CoordinatorHandle {
     };
   }
 
-  #acceptWatcher(channel: Channel<View>): ChannelHandler<WatchViewsRequest> {
+  acceptWatch(channel: Channel<View>): ChannelHandler<WatchViewsRequest> {
     this.#watchers.add(channel);
     const views = this.view$.subscribe((view) => {
       if (!channel.send(view)) channel.close('the watcher does not keep up');

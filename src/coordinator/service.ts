@@ -32,7 +32,7 @@ export function coordinatorMethods(parts: CoordinatorParts): readonly Method[] {
     definition: Definition<Request, object>,
     run: (request: Request, timeoutMs: number) => Promise<void>,
   ): Method => counted(definition, (request, ms) => run(request, ms).then(() => ({})));
-  const views = repeatingViews(coordinator.acceptWatch, {
+  const views = repeatingViews((channel) => coordinator.acceptWatch(channel), {
     clock,
     silenceMs: timing.detectionMs,
     newest: () => coordinator.view,

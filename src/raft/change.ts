@@ -1,16 +1,6 @@
 import { type GroupMember, RaftGroup } from '../gen/keychaindb/v1/log.js';
 import type { GroupChange } from '../gen/keychaindb/v1/raft.js';
-import { refuse, settle } from './answer.js';
-import {
-  isMajority,
-  isSeen,
-  isVoter,
-  withAddress,
-  withLearner,
-  withoutMember,
-  withSeen,
-  withVoter,
-} from './group.js';
+import { isMajority, isSeen, isVoter, withLearner, withMember, withoutMember } from './group.js';
 import type { Refusal } from './inputs.js';
 import { learnerLagMax } from './limits.js';
 import { newProgress } from './progress.js';
@@ -25,47 +15,32 @@ import {
   type RaftState,
 } from './state.js';
 import { beginTransfer, nextInLine } from './transfer.js';
-import type { Turn } from './turn.js';
+import { refuse, settle, type Turn } from './turn.js';
 
 /** A change of the group, one server at a time (thesis §4.1), decided by the leader. */
 export function proposeChange(turn: Turn, proposer: Proposer, change: GroupChange['change']): void {
-  switch (change?.$case) {
-    case 'add':
-      addLearner(turn, proposer, change.value);
-      return;
-    case 'remove':
-      removeMember(turn, proposer, change.value);
-      return;
-    case 'transfer':
-      beginTransfer(turn, proposer, change.value);
-      return;
-    case undefined:
-      refuse(turn, proposer, 'MEMBER_NOT_FOUND');
-      return;
-  }
+  if (change?.$case === 'add') addLearner(turn, proposer, change.value);
+  else if (change?.$case === 'remove') removeMember(turn, proposer, change.value);
+  else if (change?.$case === 'transfer') beginTransfer(turn, proposer, change.value);
+  else refuse(turn, proposer, 'MEMBER_NOT_FOUND');
 }
 
 function addLearner(turn: Turn, proposer: Proposer, { id, address }: GroupMember): void {
-  const { state } = turn;
-  const { group } = currentGroup(state.durable);
-  const known = group.members.find((m) => m.id === id);
-  if (known?.address === address) {
-    settleWithGroup(turn, proposer);
-    return;
-  }
-  const refusal: Refusal | undefined =
-    known !== undefined
-      ? 'MEMBER_EXISTS'
-      : group.removed.includes(id)
-        ? 'MEMBER_REMOVED'
-        : group.members.some((m) => m.address === address)
-          ? 'ADDRESS_IN_USE'
-          : (notNow(state) ??
-            (group.members.some((m) => m.learner) || lacksVoter(group)
-              ? 'MEMBER_BEHIND'
-              : undefined));
-  if (refusal !== undefined) refuse(turn, proposer, refusal);
+  const { group } = currentGroup(turn.state.durable);
+  const isAdded = group.members.some((m) => m.id === id && m.address === address);
+  const refusal = whyNotAdded(turn.state, id, address);
+  if (isAdded) settleWithGroup(turn, proposer);
+  else if (refusal !== undefined) refuse(turn, proposer, refusal);
   else appendGroup(turn, withLearner(group, id, address), proposer);
+}
+
+function whyNotAdded(state: RaftState, id: string, address: string): Refusal | undefined {
+  const { group } = currentGroup(state.durable);
+  if (group.members.some((m) => m.id === id)) return 'MEMBER_EXISTS';
+  if (group.removed.includes(id)) return 'MEMBER_REMOVED';
+  if (group.members.some((m) => m.address === address)) return 'ADDRESS_IN_USE';
+  const isBehind = group.members.some((m) => m.learner) || lacksVoter(group);
+  return notNow(state) ?? (isBehind ? 'MEMBER_BEHIND' : undefined);
 }
 
 /**
@@ -140,7 +115,7 @@ function settleWithGroup(turn: Turn, proposer: Proposer): void {
   else refuse(turn, proposer, 'CHANGE_PENDING');
 }
 
-function appendGroup(turn: Turn, group: RaftGroup, proposer: Proposer | undefined): void {
+function appendGroup(turn: Turn, group: RaftGroup, proposer?: Proposer): void {
   const { state } = turn;
   const { index } = appendAsLeader(turn, RaftGroup.encode(group).finish(), true);
   if (proposer !== undefined) state.proposers.set(index, proposer);
@@ -162,14 +137,14 @@ export function followGroup(turn: Turn): void {
 /** A learner that has nearly all entries gets its vote. */
 export function promoteLearner(turn: Turn): void {
   const { state } = turn;
-  if (state.role !== 'leader' || notNow(state) !== undefined) return;
   const { group } = currentGroup(state.durable);
   const learner = group.members.find(({ learner }) => learner);
-  const progress = learner && state.progress.get(learner.id);
-  if (lacksVoter(group)) return;
-  if (learner === undefined || progress?.mode !== 'replicate') return;
+  if (learner === undefined || state.role !== 'leader') return;
+  const progress = state.progress.get(learner.id);
+  if (notNow(state) !== undefined || lacksVoter(group) || progress?.mode !== 'replicate') return;
   if (progress.match + learnerLagMax < state.durable.log.last.index || progress.match === 0) return;
-  appendGroup(turn, withVoter(group, learner.id), undefined);
+  // It has caught up, so it was seen.
+  appendGroup(turn, withMember(group, learner.id, { learner: false, seen: true }));
 }
 
 /**
@@ -180,7 +155,7 @@ export function markSeen(turn: Turn, id: string): void {
   const { state } = turn;
   const { group } = currentGroup(state.durable);
   if (state.role !== 'leader' || !isVoter(group, id) || isSeen(group, id)) return;
-  appendGroup(turn, withSeen(group, id), undefined);
+  appendGroup(turn, withMember(group, id, { seen: true }));
 }
 
 /** A member's address differs from the one in the group: the leader changes the group, so that all members learn it. */
@@ -191,7 +166,7 @@ export function followAddress(turn: Turn, id: string, address: string): void {
   if (address === '' || known === undefined || known.address === address) return;
   const isTaken = group.members.some((m) => m.address === address);
   if (state.role !== 'leader' || isTaken || notNow(state) !== undefined) return;
-  appendGroup(turn, withAddress(group, id, address), undefined);
+  appendGroup(turn, withMember(group, id, { address }));
 }
 
 /** Was this member removed by an entry at or before `index`? */

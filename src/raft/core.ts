@@ -1,8 +1,9 @@
+import { assert } from '../base/assert.js';
 import { noBytes } from '../base/bytes.js';
 import type { Decision } from '../flow/loop.js';
+import type { EntryId } from '../gen/keychaindb/v1/log.js';
 import type { RaftMessage } from '../gen/keychaindb/v1/raft.js';
 import type { LogBlock } from '../log/event-log.js';
-import { refuse, settle } from './answer.js';
 import {
   continueRemoval,
   expireRemoval,
@@ -28,8 +29,6 @@ import {
   untilElection,
 } from './election.js';
 import type { Admission, RaftEffect, RaftInput } from './inputs.js';
-import { ticksPerHeartbeat } from './limits.js';
-import { leaveIfOlder } from './older-copy.js';
 import { freeOne, mayCarry } from './progress.js';
 import { onProposal, onProposalResult, propose } from './proposal.js';
 import { askRead, confirmReads, onReadRequest, onReadResult, releaseReads } from './reads.js';
@@ -45,7 +44,7 @@ import {
   snapshotId,
 } from './state.js';
 import { continueTransfer, expireTransfer } from './transfer.js';
-import { Turn } from './turn.js';
+import { refuse, settle, Turn } from './turn.js';
 
 /**
  * The number of the first question to a leader: random, so that no number is used again after a restart. Else a late answer
@@ -161,25 +160,27 @@ function onAdmitted(turn: Turn, { group, term }: Admission): void {
   restTimer(turn);
 }
 
+/** Would a tick change nothing? So it is at a follower that hears its leader. */
+export function isIdle(state: RaftState, now: number, lateMs: number): boolean {
+  const waits = state.transfer !== undefined || state.removal !== undefined;
+  return state.role !== 'leader' && !waits && now < state.electionAt && lateMs === state.lateMs;
+}
+
 function onTick(turn: Turn): void {
   const { state, now } = turn;
   expireTransfer(turn);
   expireRemoval(turn);
-  if (state.role === 'leader') {
-    checkQuorum(turn);
-    if (state.role === 'leader' && now >= state.heartbeatAt) {
-      // Ticks may be late or early: the second one from now on is due.
-      state.heartbeatAt = now + (1 - 0.5 / ticksPerHeartbeat) * state.limits.heartbeatMs;
-      for (const progress of state.progress.values()) {
-        progress.probed = false;
-        if (!mayCarry(progress)) freeOne(progress);
-      }
-      broadcast(turn);
-      followAddress(turn, state.id, state.address);
-    }
-    return;
+  if (state.role === 'leader') checkQuorum(turn);
+  else if (mayStartElection(state, now)) startPreVote(turn);
+  if (state.role !== 'leader' || now < state.heartbeatAt) return;
+  // The tick that is due next may come a little early.
+  state.heartbeatAt = now + 0.75 * state.limits.heartbeatMs;
+  for (const progress of state.progress.values()) {
+    progress.probed = false;
+    if (!mayCarry(progress)) freeOne(progress);
   }
-  if (mayStartElection(state, now)) startPreVote(turn);
+  broadcast(turn);
+  followAddress(turn, state.id, state.address);
 }
 
 /**
@@ -245,14 +246,11 @@ function handle(turn: Turn, message: RaftMessage, blocks: readonly LogBlock[]): 
       onVoteResponse(turn, from, term, body.value);
       return;
     case 'appendRequest':
-      hearLeader(turn, from, term);
-      if (leaveIfOlder(turn, body.value.acknowledged)) return;
-      onAppendRequest(turn, from, body.value, blocks);
-      return;
     case 'snapshotRequest':
       hearLeader(turn, from, term);
       if (leaveIfOlder(turn, body.value.acknowledged)) return;
-      onSnapshotRequest(turn, from, body.value);
+      if (body.$case === 'appendRequest') onAppendRequest(turn, from, body.value, blocks);
+      else onSnapshotRequest(turn, from, body.value);
       return;
     case 'appendResponse':
       if (turn.state.role !== 'leader') return;
@@ -353,4 +351,46 @@ export function answerRestored(state: RaftState, index: number): readonly RaftEf
   const turn = new Turn(state, { now: 0, chance: 0, wall: 0 });
   releaseReads(turn);
   return turn.effects;
+}
+
+/**
+ * Does the log lack an entry that this member has acknowledged in the present term? Then its folder is an older copy, and votes
+ * may be missing too: this member takes no part any more (decision 18). Within a term a follower never cuts entries that it has
+ * acknowledged, so late, repeated or reordered messages cause no false alarm. `acknowledged`: from the present term's leader.
+ */
+function leaveIfOlder(turn: Turn, acknowledged: EntryId | undefined): boolean {
+  const { state } = turn;
+  const { log } = state.durable;
+  const { index, generation } = acknowledged ?? { index: 0, generation: 0 };
+  if (index <= log.base.index) return false;
+  const isThere = generation === 0 ? index <= log.last.index : log.termAt(index) === generation;
+  if (isThere) return false;
+  state.removed = true;
+  turn.effect({ type: 'forgot', index });
+  return true;
+}
+
+/** Checks one member after every step (Raft figure 3; the TLA+ specification's state invariants). */
+export function assertInvariants(state: RaftState): void {
+  const { durable, commit, applied, synced, role } = state;
+  const { term } = durable;
+  const { last, base } = durable.log;
+  const snapshot = snapshotId(durable.snapshot);
+  assert(applied <= commit, 'only committed entries are applied', { applied, commit });
+  assert(commit <= last.index, 'what is committed is in the log', { commit, last });
+  assert(synced <= last.index, 'what is synced is in the log', { synced, last });
+  assert(last.generation <= term, 'no entry is of a later term', { last, term });
+  assert(base.index <= snapshot.index, 'a snapshot stands for what is not kept', {
+    base,
+    snapshot,
+  });
+  assert(snapshot.index <= commit, 'a snapshot is of what is committed', { snapshot, commit });
+  if (role === 'leader') {
+    assert(durable.vote === state.id, 'a leader voted for itself', { vote: durable.vote });
+    assert(state.leader === state.id, 'a leader follows itself', { leader: state.leader });
+    for (const [peer, { match, next }] of state.progress) {
+      const isWithin = match < next && next <= last.index + 1;
+      assert(isWithin, 'a follower is within the log', { peer, match, next, last });
+    }
+  }
 }

@@ -45,7 +45,7 @@ function put(key: Uint8Array, value: Uint8Array): WriteOp {
 }
 
 /** Term and vote, in one batch. */
-export function recordVote(term: number, vote: string): readonly WriteOp[] {
+function recordVote(term: number, vote: string): readonly WriteOp[] {
   return [
     put(termKey, EntryId.encode({ generation: term, index: 0 }).finish()),
     put(voteKey, new TextEncoder().encode(vote)),

@@ -113,7 +113,7 @@ export function countOwnVote(turn: Turn): void {
 }
 
 /** §5.4.1: the log with the later term in its last entry is newer; of equal terms the longer one. */
-export function isUpToDate(candidate: EntryId, own: EntryId): boolean {
+function isUpToDate(candidate: EntryId, own: EntryId): boolean {
   return (
     candidate.generation > own.generation ||
     (candidate.generation === own.generation && candidate.index >= own.index)

@@ -1,4 +1,4 @@
-import { RaftGroup } from '../gen/keychaindb/v1/log.js';
+import { type GroupMember, RaftGroup } from '../gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../log/event-log.js';
 import { removedIdsMax } from './limits.js';
 
@@ -46,28 +46,14 @@ export function withLearner(group: RaftGroup, id: string, address: string): Raft
   return { ...group, members: [...group.members, { id, address, learner: true, seen: false }] };
 }
 
-/** A learner gets its vote. It has caught up, so it was seen. */
-export function withVoter(group: RaftGroup, id: string): RaftGroup {
-  const vote = { learner: false, seen: true };
-  const members = group.members.map((m) => (m.id === id ? { ...m, ...vote } : m));
-  return { ...group, members };
-}
-
-/** The same members, one of them now marked as taking part. */
-export function withSeen(group: RaftGroup, id: string): RaftGroup {
-  const members = group.members.map((m) => (m.id === id ? { ...m, seen: true } : m));
-  return { ...group, members };
+/** The same members, one of them changed. */
+export function withMember(group: RaftGroup, id: string, change: Partial<GroupMember>): RaftGroup {
+  return { ...group, members: group.members.map((m) => (m.id === id ? { ...m, ...change } : m)) };
 }
 
 /** Is the member marked as taking part? */
 export function isSeen({ members }: RaftGroup, id: string): boolean {
   return members.some((m) => m.id === id && m.seen);
-}
-
-/** The same members, one of them at another address. */
-export function withAddress(group: RaftGroup, id: string, address: string): RaftGroup {
-  const members = group.members.map((m) => (m.id === id ? { ...m, address } : m));
-  return { ...group, members };
 }
 
 /** A removed member never returns under the same id: it may have voted, and may have forgotten its vote (B12). */

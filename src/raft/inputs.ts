@@ -16,38 +16,28 @@ export interface Admission {
   readonly term: number;
 }
 
-export type RaftInput =
+export type RaftInput = Moment & Occurrence;
+
+export type Occurrence =
   /** A member that started with an empty folder takes part from now on. */
-  | ({ readonly type: 'Admitted' } & Admission & Moment)
+  | ({ readonly type: 'Admitted' } & Admission)
   /** `lateMs`: how late the timers of this process are; absent: they are on time. */
-  | ({ readonly type: 'Ticked'; readonly lateMs?: number } & Moment)
+  | { readonly type: 'Ticked'; readonly lateMs?: number }
   /** The kernel at the leader's address refuses connections: the leader's process is gone. */
-  | ({ readonly type: 'LeaderRefused'; readonly leader: string } & Moment)
-  | ({
+  | { readonly type: 'LeaderRefused'; readonly leader: string }
+  | {
       readonly type: 'MessageReceived';
       readonly message: RaftMessage;
       /** The blocks of an append request, decoded and checked. */
       readonly blocks: readonly LogBlock[];
-    } & Moment)
-  | ({
-      readonly type: 'Proposed';
-      readonly token: number;
-      readonly payload: Uint8Array;
-    } & Moment)
-  | ({
-      readonly type: 'ChangeProposed';
-      readonly token: number;
-      readonly change: GroupChange;
-    } & Moment)
-  | ({ readonly type: 'ReadAsked'; readonly token: number } & Moment)
+    }
+  | { readonly type: 'Proposed'; readonly token: number; readonly payload: Uint8Array }
+  | { readonly type: 'ChangeProposed'; readonly token: number; readonly change: GroupChange }
+  | { readonly type: 'ReadAsked'; readonly token: number }
   /** The events of the step that asked for this report are on the disk, and all before them. */
-  | ({ readonly type: 'Stored'; readonly id: number } & Moment)
+  | { readonly type: 'Stored'; readonly id: number }
   /** The state machine after the applied entry `index`. */
-  | ({
-      readonly type: 'SnapshotMade';
-      readonly index: number;
-      readonly state: Uint8Array;
-    } & Moment);
+  | { readonly type: 'SnapshotMade'; readonly index: number; readonly state: Uint8Array };
 
 /** Nothing was done, except perhaps with OUTCOME_UNKNOWN. */
 export type Refusal =

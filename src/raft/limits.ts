@@ -14,8 +14,6 @@ export const probeMs = 100;
 export const probeAgainMs = 20;
 /** A part of the election timeout by which each further voter waits with its election, so that one of them wins. */
 export const standApart = 0.2;
-/** Ticks in one heartbeat interval. */
-export const ticksPerHeartbeat = 2;
 /** Proposals of this process that wait for their outcome; reads that wait for the leader's word. */
 export const proposalsMax = 1_024;
 export const readsMax = 1_024;

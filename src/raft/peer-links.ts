@@ -1,7 +1,8 @@
 import type { Cancel, Clock } from '../base/clock.js';
 import type { RaftMessage } from '../gen/keychaindb/v1/raft.js';
 import type { Channel, Dialer } from '../wire/channel.js';
-import { redialMs, strangersMax } from './limits.js';
+import type { Prober } from '../wire/probe.js';
+import { probeAgainMs, probeMs, redialMs, strangersMax } from './limits.js';
 
 interface Link {
   /** Possible addresses of the peer, tried in turn until one answers. */
@@ -62,6 +63,7 @@ export class PeerLinks {
   heard(id: string, address: string): void {
     if (this.#closed || address === '') return;
     const isKnown = this.#told.get(id) === address;
+    if (isKnown && this.#members.has(id)) return;
     // The newest sender moves to the end: senders that have been silent for longest are dropped first.
     this.#told.delete(id);
     this.#told.set(id, address);
@@ -122,4 +124,26 @@ export class PeerLinks {
       },
     });
   }
+}
+
+interface ProbeOptions {
+  readonly clock: Pick<Clock, 'after'>;
+  readonly prober: Prober;
+  /** Is the member still the leader, with a link that is still lost? */
+  isWanted(): boolean;
+  /** No process listens at the leader's address. */
+  refused(): void;
+}
+
+/**
+ * Asks the kernel at the leader's address as soon as the link to the leader is lost: the kernel of a dead process refuses
+ * connections, long before the silence of the leader would tell (decision 23).
+ */
+export function probeLeader(address: string, options: ProbeOptions): void {
+  if (!options.isWanted()) return;
+  void options.prober.probe(address, probeMs).then((answer) => {
+    if (answer === 'refused') options.refused();
+    // A kernel that ends a process may close its streams a moment before its port.
+    else options.clock.after(probeAgainMs, () => probeLeader(address, options));
+  });
 }

@@ -1,14 +1,13 @@
 import { noBytes } from '../base/bytes.js';
 import type { GroupChange, Proposal, ProposalResult } from '../gen/keychaindb/v1/raft.js';
-import { refuse } from './answer.js';
 import { proposeChange } from './change.js';
 import type { Refusal } from './inputs.js';
 import { proposalsMax, uncommittedBytesMax, uncommittedEntriesMax } from './limits.js';
 import { appendAsLeader, broadcast } from './replication.js';
 import { keep, others, type Proposer } from './state.js';
-import type { Turn } from './turn.js';
+import { refuse, type Turn } from './turn.js';
 
-export interface Asked {
+interface Asked {
   readonly payload: Uint8Array;
   readonly change?: GroupChange | undefined;
 }

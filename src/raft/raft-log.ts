@@ -5,13 +5,7 @@ import { type LogBlock, origin } from '../log/event-log.js';
 /** The entries that one member keeps, in memory: one block per entry. Only `evolve` changes the log. */
 export class RaftLog {
   #blocks: LogBlock[] = [];
-  #bytes = 0;
-  #base: EntryId;
-
-  /** @param base the entry before the first one that is kept */
-  constructor(base: EntryId = origin) {
-    this.#base = base;
-  }
+  #base: EntryId = origin;
 
   /** The entry before the first one that is kept. */
   get base(): EntryId {
@@ -25,10 +19,6 @@ export class RaftLog {
 
   get last(): EntryId {
     return this.#blocks.at(-1)?.end ?? this.#base;
-  }
-
-  get bytes(): number {
-    return this.#bytes;
   }
 
   /** The term of the entry at an index; undefined past the end, and before the base. */
@@ -79,7 +69,6 @@ export class RaftLog {
       end: block.end,
     });
     this.#blocks.push(block);
-    this.#bytes += block.bytes.byteLength;
   }
 
   cutAfter(index: number): void {
@@ -87,24 +76,19 @@ export class RaftLog {
       index,
       base: this.#base,
     });
-    for (const { bytes } of this.#blocks.splice(index - this.first + 1)) {
-      this.#bytes -= bytes.byteLength;
-    }
+    this.#blocks.splice(index - this.first + 1);
   }
 
   /** Forgets the entries through `index`. */
   dropThrough(index: number): void {
     const base = this.at(index);
-    for (const { bytes } of this.#blocks.splice(0, index - this.#base.index)) {
-      this.#bytes -= bytes.byteLength;
-    }
+    this.#blocks.splice(0, index - this.#base.index);
     this.#base = base;
   }
 
   /** Forgets all entries. The next entry follows `base`. */
   reset(base: EntryId): void {
     this.#blocks = [];
-    this.#bytes = 0;
     this.#base = base;
   }
 }

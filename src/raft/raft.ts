@@ -1,5 +1,5 @@
 import type { Observable } from 'rxjs';
-import type { EntryId, RaftGroup, RequestId } from '../gen/keychaindb/v1/log.js';
+import type { EntryId, RaftGroup } from '../gen/keychaindb/v1/log.js';
 import type { GroupChange } from '../gen/keychaindb/v1/raft.js';
 import type { Refusal } from './inputs.js';
 import type { Role } from './state.js';
@@ -37,23 +37,17 @@ export interface RaftStatus {
   readonly isCurrent: boolean;
 }
 
-/** Another member, as the leader sees it. */
-export interface MemberProgress {
-  readonly id: string;
-  /** The newest entry that is known to be on its disk. */
-  readonly match: number;
-  readonly mode: 'probe' | 'replicate' | 'snapshot';
-  /** Milliseconds since its last answer. */
-  readonly silentMs: number;
-}
-
 /** A committed entry. Leaders' no-ops (with an empty payload) and changes of the group don't reach the state machine. */
 export interface CommittedEntry {
-  readonly id: EntryId;
   /** Wall clock of the leader that appended the entry, in milliseconds; never goes back within a log. */
   readonly at: number;
-  readonly request: RequestId | undefined;
   readonly payload: Uint8Array;
+}
+
+export type Change = NonNullable<GroupChange['change']>;
+
+export interface Deadline {
+  readonly timeoutMs: number;
 }
 
 /** The state that the group replicates. `apply` is synchronous, and called in log order, once per start and entry. */
@@ -79,17 +73,12 @@ export interface RaftMember {
   };
   /** Ids of members that have written to this process. */
   readonly heard: readonly string[];
-  /** The progress of the other members; empty unless this member leads. */
-  readonly progress: readonly MemberProgress[];
   /** Resolves when the entry is applied here (leader) or at the leader (follower: forwarded once). */
-  propose(payload: Uint8Array, options: { readonly timeoutMs: number }): Promise<ProposeOutcome>;
+  propose(payload: Uint8Array, deadline: Deadline): Promise<ProposeOutcome>;
   /** Adds or removes a member, or hands leadership over. */
-  change(
-    change: NonNullable<GroupChange['change']>,
-    options: { readonly timeoutMs: number },
-  ): Promise<ProposeOutcome>;
+  change(change: Change, deadline: Deadline): Promise<ProposeOutcome>;
   /** ReadIndex: resolves when the state machine here is as new as this call; no entry is written. */
-  read(options: { readonly timeoutMs: number }): Promise<ReadOutcome>;
+  read(deadline: Deadline): Promise<ReadOutcome>;
   /** Resolves when this member sees that it was removed from the group, for ever. */
   readonly removed: Promise<void>;
   close(): Promise<void>;

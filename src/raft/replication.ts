@@ -177,7 +177,7 @@ function backUp({ durable: { log } }: RaftState, progress: Progress, conflict: E
 /** §5.3, §5.4.2: an entry of the own term on a majority's disks commits everything up to it. */
 export function advanceCommit(turn: Turn): void {
   const { state } = turn;
-  if (state.role !== 'leader') return;
+  if (state.role !== 'leader' || state.commit === state.durable.log.last.index) return;
   // The leader's own disk counts only when it is synced, like the others (B4), and not at all if the leader is no voter.
   const { group } = currentGroup(state.durable);
   const matchOf = (id: string): number =>
@@ -194,7 +194,7 @@ export function advanceCommit(turn: Turn): void {
   }
 }
 
-export function commitThrough(turn: Turn, index: number): void {
+function commitThrough(turn: Turn, index: number): void {
   const { state } = turn;
   if (index <= state.commit) return;
   for (const { entries } of state.durable.log.between(state.commit + 1, index)) {

@@ -17,21 +17,22 @@ import type { Acceptor, Dialer } from '../wire/channel.js';
 import { emptyMessages } from '../wire/empty-messages.js';
 import { LinkWatch } from '../wire/link-watch.js';
 import type { Prober } from '../wire/probe.js';
-import { answerApplied, answerRestored, startState, step } from './core.js';
+import {
+  answerApplied,
+  answerRestored,
+  assertInvariants,
+  isIdle,
+  startState,
+  step,
+} from './core.js';
 import { isBlank, isFounded, persist, readDurable } from './durable-record.js';
 import { groupOf } from './group.js';
-import type { Moment, RaftEffect, RaftInput } from './inputs.js';
-import { assertInvariants } from './invariants.js';
-import { LeaderProbe } from './leader-probe.js';
-import {
-  keptEntriesDefault,
-  proposalsMax,
-  snapshotEntriesDefault,
-  ticksPerHeartbeat,
-} from './limits.js';
-import { PeerLinks } from './peer-links.js';
+import type { Occurrence, RaftEffect, RaftInput } from './inputs.js';
+import { keptEntriesDefault, proposalsMax, snapshotEntriesDefault } from './limits.js';
+import { PeerLinks, probeLeader } from './peer-links.js';
 import type {
-  MemberProgress,
+  Change,
+  Deadline,
   ProposeOutcome,
   RaftMember,
   RaftStatus,
@@ -76,13 +77,11 @@ export interface RaftOptions {
   readonly fatal: (error: unknown) => void;
 }
 
-export interface RaftHandle extends RaftMember {
-  readonly accept: Acceptor<RaftMessage, RaftMessage>;
-  /** For tests, tools and assertions; only code of this folder changes the state. */
-  readonly state: RaftState;
-  /** Proposals and reads of this process that wait for their outcome. */
-  readonly waiting: number;
-}
+/** An input that gets an outcome, without its token. */
+type Request =
+  | { readonly type: 'Proposed'; readonly payload: Uint8Array }
+  | { readonly type: 'ChangeProposed'; readonly change: GroupChange }
+  | { readonly type: 'ReadAsked' };
 
 interface Waiting {
   readonly settle: (outcome: ProposeOutcome | ReadOutcome) => void;
@@ -91,8 +90,7 @@ interface Waiting {
 
 /** Starts a member on its log. */
 export async function startRaft(options: RaftOptions): Promise<RaftHandle> {
-  const { id, timing, clock, random, log, founders, machine } = options;
-  const { admission } = options;
+  const { id, timing, clock, random, log, founders, machine, admission } = options;
   const durable = await readDurable(log);
   const unsure = admission !== undefined && isBlank(durable);
   if (!unsure && !isFounded(durable) && founders.size > 0) {
@@ -103,25 +101,26 @@ export async function startRaft(options: RaftOptions): Promise<RaftHandle> {
   if (durable.snapshot !== undefined) machine.restore(durable.snapshot.state);
   const limits = {
     electionMs: timing.electionMs,
-    heartbeatMs: Math.min(timing.heartbeatMs, timing.electionMs / 3),
+    // Each tick of a leader sends heartbeats: no tick follows another one sooner than this.
+    heartbeatMs: tickMsOf(timing) / 4,
     snapshotEntries: options.snapshotEntries ?? snapshotEntriesDefault,
     keptEntries: options.keptEntries ?? keptEntriesDefault,
   };
-  const state = startState(
-    { id, address: options.address, unsure },
-    limits,
-    durable,
-    clock.monotonic(),
-    random.float(),
-  );
-  const runtime = new RaftRuntime(options, state);
+  const own = { id, address: options.address, unsure };
+  const state = startState(own, limits, durable, clock.monotonic(), random.float());
+  const runtime = new RaftHandle(options, state);
   if (unsure) admission().then((term) => runtime.admit(term), options.fatal);
   return runtime;
 }
 
+function tickMsOf({ heartbeatMs, electionMs }: Timing): number {
+  return Math.min(heartbeatMs, electionMs / 3);
+}
+
 /** One member: the loop of its core, its links to the others, and the requests that wait. */
-class RaftRuntime implements RaftHandle {
+export class RaftHandle implements RaftMember {
   readonly id: string;
+  /** For tests, tools and assertions; only code of this folder changes the state. */
   readonly state: RaftState;
   readonly status$: BehaviorSubject<RaftStatus>;
   readonly accept: Acceptor<RaftMessage, RaftMessage>;
@@ -133,7 +132,9 @@ class RaftRuntime implements RaftHandle {
   readonly #watch: LinkWatch;
   readonly #links: PeerLinks;
   readonly #waiting = new Map<number, Waiting>();
+  readonly #lateness: Lateness;
   readonly #stopTicks: Cancel;
+  #cancelElection: Cancel | undefined;
   #linked: RaftGroup | undefined;
   #nextToken = 1;
 
@@ -149,12 +150,8 @@ class RaftRuntime implements RaftHandle {
     const { clock, timing, dialer } = options;
     const { heartbeatMs: everyMs, detectionMs: silenceMs } = timing;
     this.#watch = new LinkWatch({ clock, everyMs, silenceMs });
-    const probe = options.prober && this.#leaderProbe(options.prober);
-    this.#links = new PeerLinks(
-      this.#watch.dialer(dialer, emptyMessages.raft),
-      clock,
-      (id, address) => probe?.lost(id, address),
-    );
+    const watched = this.#watch.dialer(dialer, emptyMessages.raft);
+    this.#links = new PeerLinks(watched, clock, (id, address) => this.#lost(id, address));
     this.#loop = this.#newLoop();
     this.#link();
     this.accept = this.#watch.acceptor(
@@ -164,30 +161,37 @@ class RaftRuntime implements RaftHandle {
       }),
       emptyMessages.raft,
     );
-    const tickMs = state.limits.heartbeatMs / ticksPerHeartbeat;
-    const lateness = new Lateness(this.#clock, tickMs);
-    this.#stopTicks = every(this.#clock, tickMs, () => {
-      lateness.ticked();
-      const tick = (): void => {
-        this.#loop.give({ type: 'Ticked', lateMs: lateness.ms, ...this.#moment() });
-      };
-      tick();
-      // All members tick at the same moments: elections that are due between two ticks would take each other's votes.
-      const left = this.state.electionAt - this.#clock.monotonic();
-      const isDue = this.state.role !== 'leader' && left > 0 && left < tickMs;
-      if (isDue && this.#clock.rounds !== undefined) this.#clock.after(Math.ceil(left), tick);
+    this.#lateness = new Lateness(clock, tickMsOf(timing));
+    this.#stopTicks = every(clock, tickMsOf(timing), () => {
+      this.#lateness.ticked();
+      this.#tick();
     });
   }
 
-  #leaderProbe(prober: Prober): LeaderProbe {
-    return new LeaderProbe({
-      clock: this.#clock,
-      prober,
-      isWanted: (id) => !this.#loop.isClosed && this.state.leader === id && this.#links.isLost(id),
-      refused: (leader) => this.#loop.give({ type: 'LeaderRefused', leader, ...this.#moment() }),
-    });
+  #tick(): void {
+    const now = this.#clock.monotonic();
+    const lateMs = this.#lateness.ms;
+    if (!isIdle(this.state, now, lateMs)) this.#give({ type: 'Ticked', lateMs });
+    // All members tick at the same moments: elections that are due between two ticks would take each other's votes.
+    const left = this.state.electionAt - now;
+    if (this.state.role === 'leader' || left <= 0 || left >= tickMsOf(this.#options.timing)) return;
+    this.#cancelElection?.();
+    this.#cancelElection = this.#clock.after(Math.ceil(left), () => this.#tick());
   }
 
+  #lost(leader: string, address: string): void {
+    const { clock, prober } = this.#options;
+    if (prober === undefined) return;
+    const isWanted = (): boolean =>
+      !this.#loop.isClosed && this.state.leader === leader && this.#links.isLost(leader);
+    const refused = (): void => {
+      this.#give({ type: 'LeaderRefused', leader });
+      this.#tick();
+    };
+    probeLeader(address, { clock, prober, isWanted, refused });
+  }
+
+  /** Proposals and reads of this process that wait for their outcome. */
   get waiting(): number {
     return this.#waiting.size;
   }
@@ -207,40 +211,16 @@ class RaftRuntime implements RaftHandle {
     return this.#links.told;
   }
 
-  get progress(): readonly MemberProgress[] {
-    const now = this.#clock.monotonic();
-    return [...this.state.progress].map(([id, { match, mode, heardAt }]) => ({
-      id,
-      match,
-      mode,
-      silentMs: now - heardAt,
-    }));
+  async propose(payload: Uint8Array, { timeoutMs }: Deadline): Promise<ProposeOutcome> {
+    return asProposed(await this.#ask(timeoutMs, { type: 'Proposed', payload }));
   }
 
-  async propose(
-    payload: Uint8Array,
-    { timeoutMs }: { readonly timeoutMs: number },
-  ): Promise<ProposeOutcome> {
-    const outcome = await this.#ask(timeoutMs, (token) =>
-      this.#loop.give({ type: 'Proposed', token, payload, ...this.#moment() }),
-    );
-    return asProposed(outcome);
+  async change(change: Change, { timeoutMs }: Deadline): Promise<ProposeOutcome> {
+    return asProposed(await this.#ask(timeoutMs, { type: 'ChangeProposed', change: { change } }));
   }
 
-  async change(
-    change: NonNullable<GroupChange['change']>,
-    { timeoutMs }: { readonly timeoutMs: number },
-  ): Promise<ProposeOutcome> {
-    const outcome = await this.#ask(timeoutMs, (token) =>
-      this.#loop.give({ type: 'ChangeProposed', token, change: { change }, ...this.#moment() }),
-    );
-    return asProposed(outcome);
-  }
-
-  async read({ timeoutMs }: { readonly timeoutMs: number }): Promise<ReadOutcome> {
-    const outcome = await this.#ask(timeoutMs, (token) =>
-      this.#loop.give({ type: 'ReadAsked', token, ...this.#moment() }),
-    );
+  async read({ timeoutMs }: Deadline): Promise<ReadOutcome> {
+    const outcome = await this.#ask(timeoutMs, { type: 'ReadAsked' });
     if (outcome.type === 'current') return outcome;
     const reason = outcome.type === 'refused' ? outcome.reason : 'NO_LEADER';
     // A read writes nothing, so a read without an outcome may simply be repeated.
@@ -249,14 +229,14 @@ class RaftRuntime implements RaftHandle {
   }
 
   admit(term: number): void {
-    const group = groupOf(this.#options.founders);
-    this.#loop.give({ type: 'Admitted', group, term, ...this.#moment() });
+    this.#give({ type: 'Admitted', group: groupOf(this.#options.founders), term });
   }
 
   async close(): Promise<void> {
     if (this.#loop.isClosed) return;
     this.#loop.close();
     this.#stopTicks();
+    this.#cancelElection?.();
     this.#watch.close();
     this.#links.close();
     for (const token of [...this.#waiting.keys()]) this.#settle(token, { type: 'unknown' });
@@ -264,7 +244,7 @@ class RaftRuntime implements RaftHandle {
     await this.#options.log.settled();
   }
 
-  #ask(timeoutMs: number, give: (token: number) => void): Promise<ProposeOutcome | ReadOutcome> {
+  #ask(timeoutMs: number, request: Request): Promise<ProposeOutcome | ReadOutcome> {
     if (this.#loop.isClosed) return Promise.resolve({ type: 'refused', reason: 'SHUTTING_DOWN' });
     if (this.#waiting.size >= proposalsMax) {
       return Promise.resolve({ type: 'refused', reason: 'OVERLOADED' });
@@ -274,16 +254,14 @@ class RaftRuntime implements RaftHandle {
       this.#nextToken += 1;
       const cancel = this.#clock.after(timeoutMs, () => this.#settle(token, { type: 'unknown' }));
       this.#waiting.set(token, { settle: resolve, cancel });
-      give(token);
+      this.#give({ ...request, token });
     });
   }
 
-  #moment(): Moment {
-    return {
-      now: this.#clock.monotonic(),
-      wall: this.#clock.wall(),
-      chance: this.#options.random.float(),
-    };
+  #give(occurrence: Occurrence): void {
+    const { clock, random } = this.#options;
+    const moment = { now: clock.monotonic(), wall: clock.wall(), chance: random.float() };
+    this.#loop.give(Object.assign(occurrence, moment));
   }
 
   #received(message: RaftMessage): void {
@@ -299,7 +277,7 @@ class RaftRuntime implements RaftHandle {
       }
     }
     this.#links.heard(message.from, message.address);
-    this.#loop.give({ type: 'MessageReceived', message, blocks, ...this.#moment() });
+    this.#give({ type: 'MessageReceived', message, blocks });
   }
 
   #isOfOtherCluster({ clusterId }: RaftMessage): boolean {
@@ -337,7 +315,7 @@ class RaftRuntime implements RaftHandle {
     const { log, machine, address, clusterId } = this.#options;
     return {
       reportStored: ({ id }) => {
-        void log.settled().then(() => this.#loop.give({ type: 'Stored', id, ...this.#moment() }));
+        void log.settled().then(() => this.#give({ type: 'Stored', id }));
       },
       send: ({ message }) => this.#links.send({ ...message, clusterId: clusterId(), address }),
       apply: ({ through }) => this.#apply(through),
@@ -346,9 +324,7 @@ class RaftRuntime implements RaftHandle {
         this.#loop.release(answerRestored(this.state, snapshotId(snapshot).index));
       },
       takeSnapshot: () => {
-        const made = machine.snapshot();
-        const index = this.state.applied;
-        this.#loop.give({ type: 'SnapshotMade', index, state: made, ...this.#moment() });
+        this.#give({ type: 'SnapshotMade', index: this.state.applied, state: machine.snapshot() });
       },
       refuse: ({ token, reason }) => {
         const isUnknown = reason === 'OUTCOME_UNKNOWN';
@@ -370,14 +346,7 @@ class RaftRuntime implements RaftHandle {
     for (const { end, entries } of log.between(this.state.applied + 1, through)) {
       const [entry] = entries;
       const isOwn = entry === undefined || entry.payload.byteLength === 0 || entry.isGroup;
-      const result = isOwn
-        ? noBytes
-        : this.#options.machine.apply({
-            id: end,
-            at: entry.at,
-            request: entry.request,
-            payload: entry.payload,
-          });
+      const result = isOwn ? noBytes : this.#options.machine.apply(entry);
       this.#loop.release(answerApplied(this.state, end.index, result));
     }
   }
@@ -413,20 +382,20 @@ class RaftRuntime implements RaftHandle {
     return { id, role, leader, commit, applied, term, last, first, snapshot, group, isCurrent };
   }
 
+  /** Most steps are heartbeats, which change none of this. */
   #publish(): void {
-    const next = this.#status();
+    const { role, leader, commit, applied, durable } = this.state;
     const before = this.status$.value;
     const same =
-      before.role === next.role &&
-      before.leader === next.leader &&
-      before.term === next.term &&
-      before.commit === next.commit &&
-      before.applied === next.applied &&
-      before.isCurrent === next.isCurrent &&
-      before.group === next.group &&
-      before.snapshot === next.snapshot &&
-      before.last.index === next.last.index;
-    if (!same) this.status$.next(next);
+      before.role === role &&
+      before.leader === leader &&
+      before.term === durable.term &&
+      before.commit === commit &&
+      before.applied === applied &&
+      before.group === currentGroup(durable).group &&
+      before.snapshot === snapshotId(durable.snapshot).index &&
+      before.last.index === durable.log.last.index;
+    if (!same) this.status$.next(this.#status());
   }
 }
 

@@ -120,7 +120,7 @@ export type Proposer =
   | { readonly type: 'remote'; readonly from: string; readonly id: number };
 
 /** A read that waits at the leader until a majority has confirmed that it still leads. */
-export interface PendingRead {
+interface PendingRead {
   readonly reader: Proposer;
   /** The commit index when the read arrived. */
   readonly index: number;
@@ -129,7 +129,7 @@ export interface PendingRead {
 }
 
 /** A voter that is removed as soon as a majority of the remaining voters has answered. */
-export interface Removal {
+interface Removal {
   readonly id: string;
   readonly proposer: Proposer;
   /** The round that a majority of the remaining voters has to answer. */
@@ -139,7 +139,7 @@ export interface Removal {
 }
 
 /** Leadership that is being handed over. */
-export interface Transfer {
+interface Transfer {
   readonly to: string;
   /** Monotonic milliseconds when the transfer is given up. */
   readonly until: number;
@@ -149,7 +149,7 @@ export interface Transfer {
 }
 
 /** A write that was handed to the disk and is not confirmed yet. */
-export interface Storing {
+interface Storing {
   readonly id: number;
   /** The log's end at that time, lowered if the log was cut since: this write proves nothing about newer entries (B8). */
   through: number;
@@ -164,6 +164,7 @@ export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 export interface RaftLimits {
   /** Milliseconds. */
   readonly electionMs: number;
+  /** A leader sends heartbeats at the first tick after about this time. */
   readonly heartbeatMs: number;
   /** Applied entries between two snapshots, and how many entries stay in the log behind a snapshot. */
   readonly snapshotEntries: number;

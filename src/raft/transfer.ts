@@ -1,9 +1,8 @@
-import { refuse, settle } from './answer.js';
 import { isVoter } from './group.js';
 import type { Refusal } from './inputs.js';
 import { sendAppend } from './replication.js';
 import { currentGroup, electionMsOf, type Proposer } from './state.js';
-import type { Turn } from './turn.js';
+import { refuse, settle, type Turn } from './turn.js';
 
 /**
  * Hands leadership over (thesis §3.10): the leader refuses new proposals, sends the next leader the entries that it lacks, and

@@ -1,8 +1,8 @@
 import { noBytes } from '../base/bytes.js';
 import type { Decision } from '../flow/loop.js';
 import type { RaftMessage } from '../gen/keychaindb/v1/raft.js';
-import type { Moment, RaftEffect } from './inputs.js';
-import { evolve, keepsLog, type RaftEvent, type RaftState } from './state.js';
+import type { Moment, RaftEffect, Refusal } from './inputs.js';
+import { evolve, keepsLog, type Proposer, type RaftEvent, type RaftState } from './state.js';
 
 /** One step in the making: events are applied at once, effects are collected. */
 export class Turn {
@@ -92,4 +92,28 @@ function answerOf(effect: RaftEffect): string {
   const { to, message } = effect.message;
   if (message?.$case === 'appendResponse') return `append ${to}`;
   return message?.$case === 'voteResponse' && message.value.preVote ? `pre-vote ${to}` : '';
+}
+
+export function refuse(turn: Turn, proposer: Proposer, reason: Refusal): void {
+  if (proposer.type === 'local') {
+    turn.effect({ type: 'refuse', token: proposer.token, reason });
+    return;
+  }
+  const value = { id: proposer.id, reason, index: 0, result: noBytes };
+  turn.send(proposer.from, { $case: 'proposalResult', value }, { afterSync: false });
+}
+
+/** The request is done: the log has it through the entry at `index`. */
+export function settle(
+  turn: Turn,
+  proposer: Proposer,
+  index: number,
+  result: Uint8Array = noBytes,
+): void {
+  if (proposer.type === 'local') {
+    turn.effect({ type: 'resolve', token: proposer.token, index, result });
+    return;
+  }
+  const value = { id: proposer.id, reason: '', index, result };
+  turn.send(proposer.from, { $case: 'proposalResult', value }, { afterSync: false });
 }

@@ -3,7 +3,6 @@ import { noBytes } from '../../src/base/bytes.js';
 import { promiseMs } from '../../src/base/timing.js';
 import { detect } from '../../src/coordinator/detector/detector.js';
 import { stuckMsMax } from '../../src/coordinator/detector/limits.js';
-import { nodesHeard } from '../../src/coordinator/detector/node-status.js';
 import {
   doubtUnheard,
   emptyDetector,
@@ -11,8 +10,8 @@ import {
   leads,
   onHeartbeat,
 } from '../../src/coordinator/detector/state.js';
-import { whyNotFed, whyNotRecovered } from '../../src/coordinator/detector/waiting.js';
-import { membersMax } from '../../src/coordinator/registry/limits.js';
+import { nodesHeard, whyNotFed, whyNotRecovered } from '../../src/coordinator/detector/status.js';
+import { membersMax } from '../../src/coordinator/registry/member-name.js';
 import type { RegistryState } from '../../src/coordinator/registry/registry-state.js';
 import {
   ChainStatusResponse,

@@ -2,7 +2,7 @@ import { BehaviorSubject } from 'rxjs';
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
 import { timingDefault } from '../../src/base/timing.js';
-import { encodeRegistry } from '../../src/coordinator/registry/snapshot.js';
+import { encodeRegistry } from '../../src/coordinator/registry/registry-state.js';
 import { RegistryMachine } from '../../src/coordinator/registry-machine.js';
 import { type CoordinatorOptions, startCoordinator } from '../../src/coordinator/runtime.js';
 import type { CoordinatorPush, NodeHeartbeat } from '../../src/gen/keychaindb/v1/coordinator.js';
@@ -101,15 +101,13 @@ function followerOf(registry: RegistryMachine, applied: number) {
     },
     appliedEntry: { at: { generation: 1, index: 0 }, time: 0, group },
     heard: [],
-    progress: [],
     propose: async (payload) => {
       await new Promise<void>((resolve) => {
         waiting.push(resolve);
         setImmediate(decide);
       });
       const index = status$.value.applied + 1;
-      const id = { generation: 1, index };
-      const result = registry.apply({ id, at: 0, request: undefined, payload });
+      const result = registry.apply({ at: 0, payload });
       status$.next({ ...status$.value, commit: index, applied: index });
       return { type: 'applied', index, result };
     },
@@ -125,7 +123,7 @@ function followerOf(registry: RegistryMachine, applied: number) {
 }
 
 /** A node's end of its heartbeat stream, which keeps the notices that the coordinator sends. */
-function channelTo(notices: string[]): Channel<CoordinatorPush> {
+export function channelTo(notices: string[]): Channel<CoordinatorPush> {
   return {
     send: ({ notice }) => {
       if (notice !== '') notices.push(notice);

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { timingDefault } from '../../src/base/timing.js';
-import { doubtHolder, whyNameTaken } from '../../src/coordinator/detector/name-holder.js';
+import { doubtHolder, whyNameTaken } from '../../src/coordinator/detector/notices.js';
 import { emptyDetector, onHeartbeat } from '../../src/coordinator/detector/state.js';
 import { MemberState, type NodeHeartbeat } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { beatOf } from '../support/heartbeats.js';

@@ -3,10 +3,14 @@ import { detect } from '../../src/coordinator/detector/detector.js';
 import { noteEveryMs } from '../../src/coordinator/detector/limits.js';
 import { hearProgress, noteProgress } from '../../src/coordinator/detector/older-copy.js';
 import { emptyDetector, onHeartbeat } from '../../src/coordinator/detector/state.js';
-import { whyNotFed, whyNotRecovered } from '../../src/coordinator/detector/waiting.js';
+import { whyNotFed, whyNotRecovered } from '../../src/coordinator/detector/status.js';
 import { decide } from '../../src/coordinator/registry/registry.js';
-import { evolve, type RegistryState } from '../../src/coordinator/registry/registry-state.js';
-import { decodeRegistry, encodeRegistry } from '../../src/coordinator/registry/snapshot.js';
+import {
+  decodeRegistry,
+  encodeRegistry,
+  evolve,
+  type RegistryState,
+} from '../../src/coordinator/registry/registry-state.js';
 import type { NodeHeartbeat } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { registry, say, serving, timing, waiting } from '../support/detector.js';
 import { beatOf } from '../support/heartbeats.js';

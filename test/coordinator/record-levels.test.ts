@@ -7,7 +7,7 @@ import {
   levelAnswered,
 } from '../../src/coordinator/detector/record-level.js';
 import { emptyDetector, onHeartbeat } from '../../src/coordinator/detector/state.js';
-import { whyNotFed } from '../../src/coordinator/detector/waiting.js';
+import { whyNotFed } from '../../src/coordinator/detector/status.js';
 import { decide } from '../../src/coordinator/registry/registry.js';
 import { evolve } from '../../src/coordinator/registry/registry-state.js';
 import type { RegistryCommand } from '../../src/gen/keychaindb/v1/coordinator.js';

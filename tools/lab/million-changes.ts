@@ -5,7 +5,7 @@
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
 import { timingDefault } from '../../src/base/timing.js';
-import { encodeRegistry } from '../../src/coordinator/registry/snapshot.js';
+import { encodeRegistry } from '../../src/coordinator/registry/registry-state.js';
 import { RegistryMachine } from '../../src/coordinator/registry-machine.js';
 import { RegistryCommand } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { MemoryEngine } from '../../src/log/memory-engine.js';

@@ -1,10 +1,12 @@
 import { fromMapKey, toHex, toMapKey } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { Replay, type ReplayedObject } from '../../src/chain/store/replay.js';
-import type { RegistryState } from '../../src/coordinator/registry/registry-state.js';
-import { emptyRegistry } from '../../src/coordinator/registry/registry-state.js';
-import { decodeRegistry } from '../../src/coordinator/registry/snapshot.js';
-import { registryHash, replayEntry } from '../../src/coordinator/replay.js';
+import {
+  decodeRegistry,
+  emptyRegistry,
+  type RegistryState,
+} from '../../src/coordinator/registry/registry-state.js';
+import { registryHash, replayEntry } from '../../src/coordinator/registry-machine.js';
 import type { Member, View } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type { EntryId, Envelope } from '../../src/gen/keychaindb/v1/log.js';
 import { type LogBlock, origin } from '../../src/log/event-log.js';

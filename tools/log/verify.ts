@@ -1,9 +1,8 @@
 import { AssertionError } from '../../src/base/assert.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { exitCodes } from '../../src/base/exit-codes.js';
-import { emptyRegistry } from '../../src/coordinator/registry/registry-state.js';
-import { decodeRegistry } from '../../src/coordinator/registry/snapshot.js';
-import { registryHash, replayEntry } from '../../src/coordinator/replay.js';
+import { decodeRegistry, emptyRegistry } from '../../src/coordinator/registry/registry-state.js';
+import { registryHash, replayEntry } from '../../src/coordinator/registry-machine.js';
 import type { EntryId, Envelope, RaftSnapshot } from '../../src/gen/keychaindb/v1/log.js';
 import { type LogBlock, origin } from '../../src/log/event-log.js';
 import {

@@ -2,31 +2,97 @@ import { unreachable } from '../../base/assert.js';
 import { noBytes } from '../../base/bytes.js';
 import type { Timing } from '../../base/timing.js';
 import type { Decision } from '../../flow/loop.js';
-import { MemberState, type NodeHeartbeat, type View } from '../../gen/keychaindb/v1/coordinator.js';
+import {
+  type CoordinatorPush,
+  MemberState,
+  type NodeHeartbeat,
+  type RegistryCommand,
+  type View,
+} from '../../gen/keychaindb/v1/coordinator.js';
+import type { ProbeAnswer } from '../../wire/probe.js';
 import { highestIncarnation } from '../registry/registry-state.js';
-import { detect } from './detector.js';
+import { detect, isSteady } from './detector.js';
 import { noteView } from './flapping.js';
-import type { CoordinatorEffect, CoordinatorInput, Known } from './inputs.js';
 import { handOverAgainMs } from './limits.js';
-import { doubtHolder, whyNameTaken } from './name-holder.js';
-import { isGone, isMember, isOfOtherCluster, noticeFor, whyUnnamed } from './notices.js';
+import {
+  doubtHolder,
+  isGone,
+  isOfOtherCluster,
+  noticeFor,
+  whyNameTaken,
+  whyUnnamed,
+} from './notices.js';
 import { hearProgress, noteProgress } from './older-copy.js';
-import { dueLevel, emptyLevel, type LevelState, levelAnswered } from './record-level.js';
+import type { Probed } from './probes.js';
+import {
+  dueLevel,
+  emptyLevel,
+  type LevelState,
+  levelAnswered,
+  type PrepareLevel,
+} from './record-level.js';
 import {
   type DetectorState,
   doubtUnheard,
   emptyDetector,
   forgetGone,
   forgetStrangers,
+  type Known,
   leads,
   onHeartbeat,
   patientTiming,
 } from './state.js';
 
+export type CoordinatorInput =
+  | {
+      readonly type: 'Ticked';
+      /** Milliseconds by which the timers of this coordinator are late. */
+      readonly lateMs: number;
+      /** The share of real time that the detector's clock counts at least. */
+      readonly awakeShare: number;
+    }
+  /** This process was paused. Messages that arrived meanwhile are read first; then it is awake. */
+  | { readonly type: 'Slept' }
+  | { readonly type: 'Woken' }
+  /** The heartbeat streams of nodes, by number. */
+  | { readonly type: 'StreamOpened'; readonly stream: number }
+  | { readonly type: 'BeatReceived'; readonly stream: number; readonly beat: NodeHeartbeat }
+  /** This coordinator closes the stream, because the node does not take its messages. This says nothing about the node's process. */
+  | { readonly type: 'StreamOverrun'; readonly stream: number }
+  | { readonly type: 'StreamClosed'; readonly stream: number }
+  | { readonly type: 'ViewApplied'; readonly view: View }
+  /** An operator has added this member, perhaps one that was a member already. */
+  | { readonly type: 'MemberAdded'; readonly id: string }
+  | { readonly type: 'GroupChanged' }
+  | { readonly type: 'LeadershipChanged' }
+  | {
+      readonly type: 'ProbeAnswered';
+      readonly probed: Probed;
+      readonly beganAt: number;
+      readonly answer: ProbeAnswer;
+    }
+  | { readonly type: 'RecordsPrepared'; readonly group: string; readonly isPrepared: boolean }
+  /** The log has decided on the command that this coordinator proposed. `isDone`: the command changed something. */
+  | { readonly type: 'CommandDecided'; readonly isDone: boolean };
+
+export type CoordinatorEffect =
+  | { readonly type: 'propose'; readonly command: RegistryCommand }
+  /** The cluster gets its id, which is random. */
+  | { readonly type: 'createCluster' }
+  /** Sends a message to a node. */
+  | { readonly type: 'push'; readonly stream: number; readonly push: CoordinatorPush }
+  /** Asks the kernel at the address of a member whether the process is there. */
+  | { readonly type: 'probe'; readonly probed: Probed }
+  /** Another coordinator should lead. */
+  | { readonly type: 'handOver' }
+  | PrepareLevel;
+
 /** The heartbeat stream of a node. */
 interface NodeStream {
   /** The last heartbeat that counted; undefined: the end of the stream says nothing about a process. */
   beat: NodeHeartbeat | undefined;
+  /** The view in which `beat` came from a registered process, and got no notice. */
+  admittedIn?: View | undefined;
   /** The last notice that was sent. */
   noticed: string;
   /** When the view was sent last. */
@@ -45,6 +111,8 @@ export interface CoordinatorState {
   isProposing: boolean;
   isLeader: boolean;
   isAsleep: boolean;
+  /** At the last tick nothing was urgent (`isSteady`). */
+  isSteady: boolean;
   handedOverAt: number;
 }
 
@@ -58,6 +126,7 @@ export function startState(timing: Timing, now: number): CoordinatorState {
     isProposing: false,
     isLeader: false,
     isAsleep: false,
+    isSteady: false,
     handedOverAt: Number.NEGATIVE_INFINITY,
   };
 }
@@ -72,13 +141,15 @@ interface Turn {
 /**
  * Decides one input. The registry on the log has all lasting facts, so a coordinator proposes commands instead of storing events of its
  * own.
+ * @param now milliseconds on a clock that stops while this process is paused (src/base/awake-clock.ts)
  */
 export function step(
   state: CoordinatorState,
   known: Known,
   input: CoordinatorInput,
+  now: number,
 ): Decision<never, CoordinatorEffect> {
-  const turn = { state, known, now: input.now, effects: [] };
+  const turn = { state, known, now, effects: [] };
   decide(turn, input);
   return { events: [], effects: turn.effects };
 }
@@ -88,10 +159,9 @@ function decide(turn: Turn, input: CoordinatorInput): void {
   const { probes } = state.detector;
   switch (input.type) {
     case 'Ticked':
-      Object.assign(state.detector.pace, { lateMs: input.lateMs, awakeShare: input.awakeShare });
-      judgeSpeeds(turn);
-      probe(turn);
-      look(turn);
+      state.detector.pace.lateMs = input.lateMs;
+      state.detector.pace.awakeShare = input.awakeShare;
+      tick(turn);
       return;
     case 'Slept':
       state.isAsleep = true;
@@ -129,6 +199,8 @@ function decide(turn: Turn, input: CoordinatorInput): void {
     case 'LeadershipChanged':
       if (turn.known.isLeader && !state.isLeader) leads(state.detector, turn.now);
       state.isLeader = turn.known.isLeader;
+      // The server of the former leader may have died, with its node.
+      probe(turn);
       return;
     case 'ProbeAnswered':
       probes.answered(input.probed, input.beganAt, input.answer, turn.now);
@@ -140,12 +212,23 @@ function decide(turn: Turn, input: CoordinatorInput): void {
       return;
     case 'CommandDecided':
       state.isProposing = false;
+      state.isSteady = false;
       // A refused command is decided anew at the next tick: an immediate retry might never end.
       if (input.isDone) look(turn);
       return;
     default:
       unreachable(input);
   }
+}
+
+function tick(turn: Turn): void {
+  const { state, known, now } = turn;
+  const wasSteady = state.isSteady;
+  state.isSteady = isSteady(known.registry.view, state.detector, state.timing, now);
+  if (wasSteady && state.isSteady && !state.detector.slow.isDue(now)) return;
+  judgeSpeeds(turn);
+  probe(turn);
+  look(turn);
 }
 
 /** The leader looks for what has to change, one change at a time. */
@@ -221,21 +304,8 @@ function hear(turn: Turn, from: number, beat: NodeHeartbeat): void {
   const { registry } = known;
   const stream = state.streams.get(from);
   if (stream === undefined) return;
-  const wrong = whyUnnamed(registry, beat);
-  const taken = nameTaken(turn, beat);
-  const notice = wrong === '' ? noticeFor(known, beat) || taken : wrong;
-  if (notice !== stream.noticed) push(turn, from, { notice });
-  stream.noticed = notice;
-  if (notice !== '' && !isMember(registry, beat.id) && !beat.join) return;
-  if (wrong !== '' || isOfOtherCluster(registry, beat)) return;
-  if (isGone(registry, beat)) {
-    push(turn, from, { newestIncarnation: highestIncarnation(registry, beat.id) });
-    return;
-  }
-  if (taken !== '') {
-    doubtHolder(detector, beat);
-    return;
-  }
+  const isAdmitted = stream.admittedIn === registry.view && isSameSender(stream.beat, beat);
+  if (!isAdmitted && !admit(turn, from, stream, beat)) return;
   // The view may have been lost on its way, with no other member telling the node (R1): send it again.
   const isLate = beat.seenEpoch < (state.view?.epoch ?? 0);
   if (isLate && now - stream.shownAt > 2 * timing.heartbeatMs) show(turn, from);
@@ -253,12 +323,42 @@ function hear(turn: Turn, from: number, beat: NodeHeartbeat): void {
   if (isNews) look(turn);
 }
 
-function nameTaken({ state, known, now }: Turn, beat: NodeHeartbeat): string {
-  const { members, others } = known.registry.view;
-  const registered = [...members, ...others].find(({ id }) => id === beat.id);
-  const timing = (): Timing =>
-    patientTiming(known.registry.view, state.detector, state.timing, now);
-  return whyNameTaken(state.detector, beat, registered, timing, now);
+/** Does a heartbeat count? Tells the node what stands in its way. */
+function admit(turn: Turn, from: number, stream: NodeStream, beat: NodeHeartbeat): boolean {
+  const { state, known, now } = turn;
+  const { detector } = state;
+  const { registry } = known;
+  const { view } = registry;
+  const registered = [...view.members, ...view.others].find(({ id }) => id === beat.id);
+  const timing = (): Timing => patientTiming(view, detector, state.timing, now);
+  const wrong = whyUnnamed(registry, beat);
+  const taken = whyNameTaken(detector, beat, registered, timing, now);
+  const notice = wrong === '' ? noticeFor(known, beat) || taken : wrong;
+  if (notice !== stream.noticed) push(turn, from, { notice });
+  stream.noticed = notice;
+  stream.admittedIn = undefined;
+  if (notice !== '' && registered === undefined && !beat.join) return false;
+  if (wrong !== '' || isOfOtherCluster(registry, beat)) return false;
+  if (isGone(registry, beat)) {
+    push(turn, from, { newestIncarnation: highestIncarnation(registry, beat.id) });
+    return false;
+  }
+  if (taken !== '') {
+    doubtHolder(detector, beat);
+    return false;
+  }
+  // For the registered process all this depends on the view alone, so its next heartbeats need no check.
+  const isRegistered = registered?.incarnation === beat.incarnation;
+  if (isRegistered && notice === '' && known.isInformed) stream.admittedIn = view;
+  return true;
+}
+
+/** Within one incarnation a node changes nothing that `admit` checks, except that it learns its cluster. */
+function isSameSender(a: NodeHeartbeat | undefined, b: NodeHeartbeat): boolean {
+  const isSameCluster = a?.clusterId.byteLength === b.clusterId.byteLength;
+  return (
+    isSameCluster && a.id === b.id && a.incarnation === b.incarnation && a.address === b.address
+  );
 }
 
 /** A stream has ended. This says nothing if the same process, or a newer one of the node, has another stream. */
@@ -292,17 +392,8 @@ function push(
   const { view, notice = '', newestIncarnation = 0 } = said;
   const clusterId = view?.clusterId ?? noBytes;
   // None before this coordinator belongs to a cluster.
-  const coordinators = clusterId.byteLength === 0 ? [] : known.addresses();
-  effects.push({
-    type: 'push',
-    stream,
-    push: {
-      view,
-      clusterId,
-      notice,
-      gone: newestIncarnation > 0,
-      newestIncarnation,
-      coordinators,
-    },
-  });
+  const coordinators = clusterId.byteLength === 0 ? [] : known.addresses;
+  const gone = newestIncarnation > 0;
+  const push = { view, clusterId, notice, gone, newestIncarnation, coordinators };
+  effects.push({ type: 'push', stream, push });
 }

@@ -1,21 +1,22 @@
 import { equalBytes } from '../../base/bytes.js';
-import { promiseMs, type Timing } from '../../base/timing.js';
+import { patienceMsMax, promiseMs, type Timing } from '../../base/timing.js';
 import {
   type ChangeView,
   type Member,
   MemberState,
   type NodeHeartbeat,
   type RegistryCommand,
+  type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
 import { isChainFull, whyFull } from '../registry/member-name.js';
 import { highestIncarnation, type RegistryState } from '../registry/registry-state.js';
-import { Complaints } from './complaints.js';
 import { heldForMs } from './flapping.js';
 import { freeingMs, servingMin, stuckMsMax } from './limits.js';
 import { surplusSpare, wantedSpares } from './standby.js';
 import { type DetectorState, isHeard, patientTiming } from './state.js';
 import {
   fillTogether,
+  isFilling,
   isIntact,
   isOfLineage,
   lacksRoom,
@@ -53,6 +54,37 @@ export function detect(
   );
 }
 
+/**
+ * Does the chain serve, with nothing wrong and nobody waiting? Then `detect` has nothing to do that is urgent, and it is enough to
+ * call it once a second. Each of its rules that waits for a time begins with a sign that is checked here.
+ */
+export function isSteady(view: View, state: DetectorState, timing: Timing, now: number): boolean {
+  if (now - Math.max(state.viewSince, state.leaderSince) < timing.detectionMs) return false;
+  let heardLately = 0;
+  for (const { at } of state.heard.values()) if (now - at < patienceMsMax) heardLately += 1;
+  if (heardLately !== view.members.length || heardLately === 0) return false;
+  for (const member of view.members) {
+    const heard = state.heard.get(member.id);
+    if (heard === undefined || now - heard.at >= 2 * timing.heartbeatMs) return false;
+    const { incarnation, activeEpoch, silentPeers, stuckMs, damage, outlier } = heard.beat;
+    const serves = member.state === MemberState.SERVING && incarnation === member.incarnation;
+    const isConnected = silentPeers.length === 0 && !state.probes.hasEnded(member);
+    const isSound = stuckMs < timing.heartbeatMs && damage === '' && outlier === '';
+    const isWell = serves && activeEpoch === view.epoch && isConnected && isSound;
+    if (!isWell || isFilling(state, member)) return false;
+  }
+  return true;
+}
+
+/**
+ * Does the peer complain of this member, too, or another member of the peer? A pair that is cut, one way or both, lacks both promises:
+ * each needs a question and an answer. So both complain. One member alone may lie, or have a fault of its own.
+ */
+function isConfirmed(all: Map<string, readonly string[]>, of: string, by: string): boolean {
+  if (all.get(of)?.includes(by) === true) return true;
+  return [...all].some(([other, peers]) => other !== by && peers.includes(of));
+}
+
 class Look {
   readonly #registry: RegistryState;
   readonly #state: DetectorState;
@@ -70,8 +102,9 @@ class Look {
     this.#isServed = this.#serving.some((m) => this.#hears(m));
   }
 
-  #bootWaitMs({ id }: Member): number {
-    return this.#state.heard.get(id)?.beat.bootWaitMs ?? 0;
+  /** The newest heartbeat of a member that is heard. */
+  #beatOf(member: Member): NodeHeartbeat | undefined {
+    return this.#hears(member) ? this.#state.heard.get(member.id)?.beat : undefined;
   }
 
   #hears(member: Member): boolean {
@@ -85,7 +118,8 @@ class Look {
     );
   }
 
-  #change(change: NonNullable<ChangeView['change']>): RegistryCommand {
+  #change($case: NonNullable<ChangeView['change']>['$case'], member: Member): RegistryCommand {
+    const change = { $case, value: { id: member.id, incarnation: member.incarnation } };
     const expectedEpoch = this.#registry.view.epoch;
     return { command: { $case: 'changeView', value: { expectedEpoch, change } } };
   }
@@ -104,12 +138,8 @@ class Look {
         // All members may have died together: this one loses its place only when another is heard that has outlived it.
         const keepsPlace = isMember && !this.#isServedSince(id, since);
         if (keepsPlace && this.#now - since < 2 * this.#timing.heartbeatMs) continue;
-        return {
-          command: {
-            $case: 'register',
-            value: { id, incarnation, storeId, address, keepsPlace, process, zone },
-          },
-        };
+        const value = { id, incarnation, storeId, address, keepsPlace, process, zone };
+        return { command: { $case: 'register', value } };
       }
       const isNew = !isKnown && !incarnations.has(id) && whyFull(view) === '';
       if (beat.join && isNew && !all.some((m) => m.address === address)) {
@@ -135,7 +165,7 @@ class Look {
       (m) =>
         m.state === MemberState.WAITING &&
         this.#hears(m) &&
-        this.#isIntact(m) &&
+        isIntact(this.#state, m, view.lineage) &&
         readsRecords(this.#state, m, view),
     );
     const back = isFirst
@@ -159,13 +189,7 @@ class Look {
     );
     if (!isAll && waited < detectionMs) return undefined;
     const longest = isFirst ? first : this.#longest(back);
-    if (longest === undefined) return undefined;
-    const { id, incarnation } = longest;
-    return this.#change({ $case: 'reinstate', value: { id, incarnation } });
-  }
-
-  #isIntact(member: Member): boolean {
-    return isIntact(this.#state, member, this.#registry.view.lineage);
+    return longest && this.#change('reinstate', longest);
   }
 
   #longest(members: readonly Member[]): Member | undefined {
@@ -225,10 +249,11 @@ class Look {
     return command;
   }
 
-  #evict({ id, incarnation }: Member): RegistryCommand | undefined {
+  #evict(member: Member): RegistryCommand | undefined {
+    const { id } = member;
     // If all members die together, one of them was heard last: this is no evidence that it has outlived the others.
     if (!this.#isServedSince(id, this.#now - this.#timing.detectionMs / 2)) return undefined;
-    return this.#change({ $case: 'evict', value: { id, incarnation } });
+    return this.#change('evict', member);
   }
 
   /** R13: evicts a member that hasn't activated the view within W + 2T, although another member has. */
@@ -259,24 +284,27 @@ class Look {
     const { view } = this.#registry;
     const { suspected } = this.#state;
     const named = new Map<string, number>();
-    const complaints = new Complaints();
+    /** The peers that each member misses. */
+    const complaints = new Map<string, readonly string[]>();
     let lacking: string | undefined;
     for (const member of view.members) {
-      const beat = this.#state.heard.get(member.id)?.beat;
-      if (!this.#hears(member) || beat?.activeEpoch !== view.epoch) continue;
+      const beat = this.#beatOf(member);
+      if (beat?.activeEpoch !== view.epoch) continue;
       if (member.state === MemberState.SYNCING) {
         // Nodes of 0.1.0, which send no version, name all peers: they count promises that they never ask for.
         if (beat.silentPeers.length > 0 && beat.version !== '') lacking = member.id;
         continue;
       }
-      complaints.add(member.id, beat.silentPeers);
+      complaints.set(member.id, beat.silentPeers);
       // Both are part of the pair, so both are suspected from now on.
       for (const id of beat.silentPeers) named.set(id, 0).set(member.id, 0);
     }
-    for (const { of, by } of complaints.all) {
-      const isServing = this.#serving.some(({ id }) => id === of);
-      const guilty = isServing && !complaints.isConfirmed(of, by) ? by : of;
-      named.set(guilty, (named.get(guilty) ?? 0) + 1);
+    for (const [by, peers] of complaints) {
+      for (const of of peers) {
+        const isServing = this.#serving.some(({ id }) => id === of);
+        const guilty = isServing && !isConfirmed(complaints, of, by) ? by : of;
+        named.set(guilty, (named.get(guilty) ?? 0) + 1);
+      }
     }
     if (lacking !== undefined && named.size === 0) named.set(lacking, 1);
     for (const id of [...suspected.keys()]) if (!named.has(id)) suspected.delete(id);
@@ -301,8 +329,7 @@ class Look {
 
   /** Evicts a member with a disk that hangs: it still sends heartbeats, but no write is committed while it is in the chain. */
   stuckMember(): RegistryCommand | undefined {
-    const stuckMs = (m: Member): number =>
-      this.#hears(m) ? (this.#state.heard.get(m.id)?.beat.stuckMs ?? 0) : 0;
+    const stuckMs = (m: Member): number => this.#beatOf(m)?.stuckMs ?? 0;
     // If all members are stuck, taking one out helps nobody.
     const isWell = this.#serving.some((m) => this.#hears(m) && stuckMs(m) < stuckMsMax);
     if (!isWell) return undefined;
@@ -342,14 +369,12 @@ class Look {
    */
   damagedMember(): RegistryCommand | undefined {
     const { view } = this.#registry;
-    const beatOf = (m: Member): NodeHeartbeat | undefined =>
-      this.#hears(m) ? this.#state.heard.get(m.id)?.beat : undefined;
     const isUnreadable = (m: Member): boolean => {
-      const beat = beatOf(m);
+      const beat = this.#beatOf(m);
       return beat !== undefined && beat.damage !== '' && beat.outlier === '';
     };
     const outliers = view.members.flatMap((m) => {
-      const beat = beatOf(m);
+      const beat = this.#beatOf(m);
       if (beat?.activeEpoch !== view.epoch || beat.outlier === '') return [];
       // A member finds another one wrong only if a third agrees with it.
       return beat.outlier === m.id || this.#serving.length > 2 ? [beat.outlier] : [];
@@ -366,20 +391,19 @@ class Look {
   reported(): RegistryCommand | undefined {
     const { view } = this.#registry;
     const tail = this.#serving.at(-1);
-    if (tail === undefined || !this.#hears(tail)) return undefined;
-    const report = this.#state.heard.get(tail.id)?.beat.report;
+    const report = tail && this.#beatOf(tail)?.report;
     if (report?.epoch !== view.epoch) return undefined;
     const fed = view.members.at(-1);
     const { id, incarnation } = report;
     if (fed?.id !== id || fed.incarnation !== incarnation || !this.#hears(fed)) return undefined;
     if (fed.state === MemberState.SYNCING && report.next === MemberState.JOINING) {
       if (this.#isOnProbation(fed)) return undefined;
-      return this.#change({ $case: 'startJoin', value: { id, incarnation } });
+      return this.#change('startJoin', fed);
     }
     // Before its boot wait is over, the member could not activate a view in which it serves (R5): the chain would stand still.
-    const mayServe = this.#bootWaitMs(fed) === 0;
+    const mayServe = this.#beatOf(fed)?.bootWaitMs === 0;
     if (fed.state === MemberState.JOINING && report.next === MemberState.SERVING && mayServe) {
-      return this.#change({ $case: 'promote', value: { id, incarnation } });
+      return this.#change('promote', fed);
     }
     return undefined;
   }
@@ -395,15 +419,14 @@ class Look {
     });
     const since = Math.max(this.#state.startedAt, this.#state.leaderSince, ...heardAt);
     if (this.#now - since < 3 * this.#timing.detectionMs) return undefined;
-    return this.#change({ $case: 'evict', value: { id: fed.id, incarnation: fed.incarnation } });
+    return this.#change('evict', fed);
   }
 
   /** R32: a spare leaves a chain that is longer than it should be, once all members work in it. */
   surplusMember(): RegistryCommand | undefined {
     const { length, epoch } = this.#registry.view;
     const spare = surplusSpare(this.#serving, length);
-    const works = (m: Member): boolean =>
-      this.#hears(m) && this.#state.heard.get(m.id)?.beat.activeEpoch === epoch;
+    const works = (m: Member): boolean => this.#beatOf(m)?.activeEpoch === epoch;
     return spare !== undefined && this.#serving.every(works) ? this.#evict(spare) : undefined;
   }
 
@@ -428,10 +451,8 @@ class Look {
         : isFarBehind && well.some((m) => this.#stepsIn(m));
       return isInTheWay ? this.#evict(fed) : undefined;
     }
-    const next = well.find((m) => this.#bootWaitMs(m) <= usual) ?? well[0] ?? may[0];
-    if (next === undefined) return undefined;
-    const { id, incarnation } = next;
-    return this.#change({ $case: 'startSync', value: { id, incarnation } });
+    const next = well.find((m) => (this.#beatOf(m)?.bootWaitMs ?? 0) <= usual) ?? well[0] ?? may[0];
+    return next && this.#change('startSync', next);
   }
 
   /** The nodes that may be fed next, the best one first. */

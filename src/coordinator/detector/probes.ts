@@ -86,15 +86,8 @@ export class Probes {
     const known = this.#find({ id, incarnation, address });
     if (known !== undefined) return known;
     const never = Number.NEGATIVE_INFINITY;
-    const probed = {
-      id,
-      incarnation,
-      address,
-      hasEnded: false,
-      probedAt: never,
-      acceptedAt: never,
-    };
-    const fresh: Probed = { ...probed, refusedAt: undefined };
+    const times = { probedAt: never, acceptedAt: never, refusedAt: undefined };
+    const fresh = { id, incarnation, address, hasEnded: false, ...times };
     this.#all.set(id, fresh);
     return fresh;
   }

@@ -8,7 +8,7 @@ import type { DetectorState } from './state.js';
  * The highest level of records that all members of the chain and all other heard nodes can read; 0 if no node is heard. A new
  * chain begins with this level, so that its first entry counts revisions already (R19).
  */
-export function levelHeard(
+function levelHeard(
   { members }: View,
   { heard }: Pick<DetectorState, 'heard'>,
   { detectionMs }: Timing,

@@ -71,9 +71,14 @@ export class SlowMembers {
   readonly #standings = new Map<string, Standing>();
   #scoredAt = Number.NEGATIVE_INFINITY;
 
-  /** Call this at every tick. `timing` has the detection time that counts now. */
+  /** Is it time to score another second? */
+  isDue(now: number): boolean {
+    return now - this.#scoredAt >= 1_000;
+  }
+
+  /** Call this when it is due, and at every tick while a disk is stuck. `timing` has the detection time that counts now. */
   judge(view: View, heard: HeardNodes, timing: Timing, now: number): void {
-    const isSecond = now - this.#scoredAt >= 1_000;
+    const isSecond = this.isDue(now);
     if (isSecond) this.#scoredAt = now;
     const hungMs = Math.max(hungMsMin, hungDetections * timing.detectionMs);
     const all = [...view.members, ...view.others];

@@ -2,11 +2,27 @@ import { equalBytes } from '../../base/bytes.js';
 import { type Peak, peakOf } from '../../base/peak.js';
 import type { Timing } from '../../base/timing.js';
 import type { NodeHeartbeat, View } from '../../gen/keychaindb/v1/coordinator.js';
+import type { RegistryState } from '../registry/registry-state.js';
 import type { Flaps } from './flapping.js';
 import { type HeardProgress, nothingHeard } from './older-copy.js';
 import { detectionPatienceMs, emptyPace, noteMistake, type Pace } from './patience.js';
 import { Probes } from './probes.js';
 import { SlowMembers } from './slowness.js';
+
+/** What the log of the coordinators says at the moment of a decision. */
+export interface Known {
+  readonly registry: RegistryState;
+  /** This coordinator leads, and has applied every entry of earlier leaders. */
+  readonly isLeader: boolean;
+  /** The address of this coordinator. A node at the same address runs in the same process. */
+  readonly address: string | undefined;
+  /** Does this coordinator know which entries are committed? */
+  readonly isInformed: boolean;
+  /** The newest group of coordinators, committed or not. */
+  readonly coordinators: readonly { readonly id: string; readonly address: string }[];
+  /** Addresses of the committed group. */
+  readonly addresses: readonly string[];
+}
 
 /** The newest heartbeat of a node, timed by this coordinator's clock. */
 export interface Heard {

@@ -29,8 +29,12 @@ export function lacksRoom(state: DetectorState, member: Member, { members }: Vie
 
 /** Do the disks of the serving members fill together? */
 export function fillTogether(state: DetectorState, serving: readonly Member[]): boolean {
-  const filling = serving.filter((m) => roomShareOf(state, m) < plenty);
+  const filling = serving.filter((m) => isFilling(state, m));
   return filling.length > 0 && serving.length - filling.length < servingMin;
+}
+
+export function isFilling(state: DetectorState, member: Member): boolean {
+  return roomShareOf(state, member) < plenty;
 }
 
 const plenty = 1 / 3;

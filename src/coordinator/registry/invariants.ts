@@ -3,38 +3,25 @@ import { type Member, MemberState, type View } from '../../gen/keychaindb/v1/coo
 
 /** Invariant 11 of docs/protocol.md: what a view is, and what one change may do to it. */
 export function assertView(before: View, after: View): void {
+  const { epoch, members, lineage } = after;
+  const check = (holds: boolean, invariant: string): void =>
+    assert(holds, invariant, { before: before.epoch, epoch });
   const serving = servingOf(after);
-  const fed = after.members.filter((m) => m.state !== MemberState.SERVING);
-  assert(after.members.length === 0 || serving.length > 0, 'a chain has a serving member', {
-    epoch: after.epoch,
-  });
-  assert(fed.length <= 1, 'one member at a time is SYNCING or JOINING', { epoch: after.epoch });
-  assert(
-    fed.every((m) => m === after.members.at(-1)),
+  const fed = members.filter((m) => m.state !== MemberState.SERVING);
+  check(members.length === 0 || serving.length > 0, 'a chain has a serving member');
+  check(fed.length <= 1, 'one member at a time is SYNCING or JOINING');
+  check(
+    fed.length === 0 || fed[0] === members.at(-1),
     'the member that is fed stands behind the tail',
   );
-  assert(
-    after.members.every((m) => !m.drained),
-    'who is in the chain is not drained',
-    { epoch: after.epoch },
-  );
-  if (after.epoch === before.epoch) return;
-  assert(after.epoch === before.epoch + 1, 'one change, one epoch', {
-    before: before.epoch,
-    after: after.epoch,
-  });
-  assert(
-    before.members.length === 0 || after.members.length > 0,
-    'a chain never loses its last member',
-    {
-      epoch: after.epoch,
-    },
-  );
-  assert(after.lineage >= before.lineage, 'lineages rise', { epoch: after.epoch });
-  assert(
-    after.lineage === before.lineage || after.members.length === 1,
+  check(!members.some((m) => m.drained), 'who is in the chain is not drained');
+  if (epoch === before.epoch) return;
+  check(epoch === before.epoch + 1, 'one change, one epoch');
+  check(before.members.length === 0 || members.length > 0, 'a chain never loses its last member');
+  check(lineage >= before.lineage, 'lineages rise');
+  check(
+    lineage === before.lineage || members.length === 1,
     'another lineage begins with one member',
-    { epoch: after.epoch },
   );
   assertOrder(before, after);
   for (const member of serving) {

@@ -2,7 +2,15 @@ import { isWildcard } from '../../base/address.js';
 import { KeychainError } from '../../base/errors.js';
 import { idBytesMax } from '../../base/limits.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
-import { addressBytesMax, chainLengthMax, membersMax } from './limits.js';
+
+/** Letters of a host and port. */
+const addressBytesMax = 261;
+/** Removed ids that are remembered one by one. */
+export const removedIdsMax = 1_000;
+/** The largest chain length that can be set: every member of the chain stores every write. */
+export const chainLengthMax = 64;
+/** Members of all kinds: every view lists all of them, and goes to every process. */
+export const membersMax = 1_024;
 
 /** Checks the id and the address of a node or a coordinator. Throws KeychainError BAD_REQUEST. */
 export function checkMember(id: string, address: string): void {

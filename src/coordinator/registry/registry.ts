@@ -1,20 +1,39 @@
-import type {
-  CreateCluster,
-  NoteProgress,
-  RaiseRecords,
-  RegistryCommand,
-} from '../../gen/keychaindb/v1/coordinator.js';
-import { isSo, isStale, type RegistryDecision, refused, stale } from './decision.js';
+import { equalBytes, noBytes } from '../../base/bytes.js';
+import type { Reason } from '../../base/errors.js';
+import { commandLine, option } from '../../base/shell-command.js';
 import {
-  addMember,
-  drainMember,
-  recoverChain,
-  removeMember,
-  reorderChain,
-  setChainLength,
-} from './operator-changes.js';
-import { changeView, register } from './process-changes.js';
-import { joinProgress, noProgress, type RegistryState } from './registry-state.js';
+  type AddMemberRequest,
+  type ChangeView,
+  type CreateCluster,
+  type DrainMemberRequest,
+  type Member,
+  type MemberName,
+  MemberState,
+  type NoteProgress,
+  type RaiseRecords,
+  type RecoverChainRequest,
+  type RegisterIncarnation,
+  type RegistryCommand,
+  type RemoveMemberRequest,
+  type ReorderChainRequest,
+  type SetChainLengthRequest,
+  type View,
+} from '../../gen/keychaindb/v1/coordinator.js';
+import {
+  highestIncarnation,
+  joinProgress,
+  noProgress,
+  type RegistryEvent,
+  type RegistryState,
+} from './registry-state.js';
+
+/** A command that was refused changes nothing. */
+export interface RegistryDecision {
+  readonly events: readonly RegistryEvent[];
+  /** '' if the command was accepted. */
+  readonly reason: Reason | '';
+  readonly message: string;
+}
 
 /** Depends on state and command alone, so that every coordinator decides the same. */
 export function decide(state: RegistryState, { command }: RegistryCommand): RegistryDecision {
@@ -50,17 +69,15 @@ function createCluster(state: RegistryState, command: CreateCluster): RegistryDe
   if (state.clusterId.byteLength > 0) return refused('BAD_REQUEST', 'the cluster exists');
   const { clusterId, chainId } = command;
   const view = { ...state.view, clusterId, chainId };
-  return { events: [{ type: 'ClusterCreated', view }], reason: '', message: '' };
+  return accepted({ type: 'ClusterCreated', view });
 }
 
 /** Decided once every member of the chain and every coordinator reads records of this level. */
 function raiseRecords(state: RegistryState, command: RaiseRecords): RegistryDecision {
   const { records, expectedEpoch } = command;
-  const { view } = state;
-  if (records <= view.records) return isSo;
+  if (records <= state.view.records) return isSo;
   if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
-  const next = { ...view, epoch: view.epoch + 1, records };
-  return { events: [{ type: 'ViewChanged', view: next }], reason: '', message: '' };
+  return changed(state, { records });
 }
 
 function noteProgress(state: RegistryState, command: NoteProgress): RegistryDecision {
@@ -69,5 +86,337 @@ function noteProgress(state: RegistryState, command: NoteProgress): RegistryDeci
   if (lineage !== view.lineage) return isSo;
   const told = { committed, served: new Map(Object.entries(served)) };
   const progress = joinProgress(state.progress, told, view);
-  return { events: [{ type: 'ProgressNoted', view, progress }], reason: '', message: '' };
+  return accepted({ type: 'ProgressNoted', view, progress });
+}
+
+function refused(reason: Reason, message: string): RegistryDecision {
+  return { events: [], reason, message };
+}
+
+function accepted(event: RegistryEvent): RegistryDecision {
+  return { events: [event], reason: '', message: '' };
+}
+
+/** One change, one epoch (invariant 11). */
+function changed(
+  { view }: RegistryState,
+  change: Partial<View>,
+  registered?: MemberName,
+): RegistryDecision {
+  const next = { ...view, ...change, epoch: view.epoch + 1 };
+  return accepted({ type: 'ViewChanged', view: next, ...(registered && { registered }) });
+}
+
+/** The registry is already as requested: a repeated command succeeds, and changes nothing. */
+const isSo: RegistryDecision = { events: [], reason: '', message: '' };
+
+/** Was the operator's change meant for another view than this one? 0: it is meant for any view. */
+function isStale({ view }: RegistryState, expectedEpoch: number): boolean {
+  return expectedEpoch !== 0 && expectedEpoch !== view.epoch;
+}
+
+function stale({ view }: RegistryState, expectedEpoch: number): RegistryDecision {
+  return refused('STALE_EPOCH', `the view is of epoch ${view.epoch}, not ${expectedEpoch}`);
+}
+
+function isOnlyServing(members: readonly Member[], id: string): boolean {
+  const serving = members.filter((m) => m.state === MemberState.SERVING);
+  return serving.length === 1 && serving[0]?.id === id;
+}
+
+function addMember(state: RegistryState, command: AddMemberRequest): RegistryDecision {
+  const { id, address, spare, expectedEpoch } = command;
+  const { members, others } = state.view;
+  const all = [...members, ...others];
+  const known = all.find((m) => m.id === id);
+  if (known !== undefined && known.address !== address) {
+    return refused('MEMBER_EXISTS', `${id} is a member of the chain already, at ${known.address}`);
+  }
+  if (known !== undefined && known.spare !== spare) {
+    const what = known.spare ? 'as a spare' : 'and no spare';
+    return refused('MEMBER_EXISTS', `${id} is a member already, ${what}: remove it first`);
+  }
+  if (known !== undefined && !known.drained) return isSo;
+  if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
+  if (known !== undefined) {
+    const isBack = (m: Member): Member => (m === known ? { ...m, drained: false } : m);
+    return changed(state, { others: others.map(isBack) });
+  }
+  const user = all.find((m) => m.address === address);
+  if (user !== undefined) {
+    return refused('ADDRESS_IN_USE', `${address} is the address of member ${user.id}`);
+  }
+  // An earlier process of this id can't come back: only a higher incarnation registers.
+  const added: Member = {
+    ...{ id, incarnation: 0, address, state: MemberState.OFFLINE, storeId: noBytes },
+    ...{ drained: false, spare, note: '', since: 0 },
+  };
+  return changed(state, { others: [...others, added] });
+}
+
+function removeMember(state: RegistryState, command: RemoveMemberRequest): RegistryDecision {
+  const { id, expectedEpoch } = command;
+  const { members, others } = state.view;
+  if (![...members, ...others].some((m) => m.id === id)) {
+    return state.incarnations.has(id)
+      ? isSo
+      : refused('MEMBER_NOT_FOUND', `${id} is not a member of the chain`);
+  }
+  if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
+  if (isOnlyServing(members, id)) {
+    return refused(
+      'LAST_SERVING',
+      `${id} is the last member that serves: without it the data is gone; add another one first`,
+    );
+  }
+  const stays = (m: Member): boolean => m.id !== id;
+  return changed(state, { members: members.filter(stays), others: others.filter(stays) });
+}
+
+/** R16: takes a member out of the chain. It is taken in again only as another process, or when it is added again. */
+function drainMember(state: RegistryState, command: DrainMemberRequest): RegistryDecision {
+  const { id, expectedEpoch } = command;
+  const { members, others } = state.view;
+  const member = members.find((m) => m.id === id);
+  const waiting = others.find((m) => m.id === id);
+  if (member === undefined && waiting === undefined) {
+    return refused('MEMBER_NOT_FOUND', `${id} is not a member of the chain`);
+  }
+  if (member === undefined && waiting?.drained === true) return isSo;
+  if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
+  if (isOnlyServing(members, id)) {
+    return refused(
+      'LAST_SERVING',
+      `${id} is the last member that serves: without it nobody does; add another one first`,
+    );
+  }
+  const drained = others.map((m) => (m === waiting ? { ...m, drained: true } : m));
+  if (member !== undefined && waiting === undefined) {
+    drained.push({ ...member, state: MemberState.OFFLINE, drained: true });
+  }
+  return changed(state, { members: members.filter((m) => m !== member), others: drained });
+}
+
+/**
+ * R16: the same serving members in another order. A member that is fed stays last, behind the new tail: all that it has is
+ * in every serving log, and a report of the old tail names an epoch that is over (R9).
+ */
+function reorderChain(state: RegistryState, command: ReorderChainRequest): RegistryDecision {
+  const { ids, expectedEpoch } = command;
+  const { members } = state.view;
+  const serving = members.filter((m) => m.state === MemberState.SERVING);
+  const wrong = wrongOrder(ids, serving);
+  if (wrong !== '') {
+    const order = serving.map((m) => m.id).join(' ');
+    return refused('BAD_REQUEST', `ids: ${wrong}; those that serve, head to tail: ${order}`);
+  }
+  if (serving.every((m, place) => m.id === ids[place])) return isSo;
+  if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
+  const ordered = ids.flatMap((id) => serving.filter((m) => m.id === id));
+  const fed = members.filter((m) => m.state !== MemberState.SERVING);
+  return changed(state, { members: [...ordered, ...fed] });
+}
+
+/** Why these ids are no order of the serving members; '' if they are one. */
+function wrongOrder(ids: readonly string[], serving: readonly Member[]): string {
+  // A set, as a command in the log may hold any number of ids, and every coordinator decides it again at each start.
+  const seen = new Set<string>();
+  const twice = ids.find((id) => seen.size === seen.add(id).size);
+  if (twice !== undefined) return `${twice} stands there twice`;
+  const strange = ids.find((id) => !serving.some((m) => m.id === id));
+  if (strange !== undefined) return `${strange} does not serve`;
+  const missing = serving.filter((m) => !ids.includes(m.id)).map((m) => m.id);
+  return missing.length === 0 ? '' : `not named: ${missing.join(', ')}`;
+}
+
+/**
+ * Lossy: an operator declares, by name, that no serving member comes back. Another lineage begins with the data of one
+ * store. Stores of the old lineage are wiped when they return (R1): else logs would differ below a watermark.
+ */
+function recoverChain(state: RegistryState, command: RecoverChainRequest): RegistryDecision {
+  const { id, lostIds, expectedEpoch } = command;
+  const { view } = state;
+  const { members, others } = view;
+  const serving = members.filter((m) => m.state === MemberState.SERVING);
+  // While a coordinator of 0.1.0 may take part, decide as it does: it knows of no older copies.
+  const mayBeOlder = view.records > 0;
+  const isBack = mayBeOlder ? others.some((m) => m.id === id) : lostIds.includes(id);
+  if (isOnlyServing(members, id) && view.lineage > 1 && !isBack) return isSo;
+  if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
+  const member = others.find((m) => m.id === id);
+  if (member === undefined || member.state !== MemberState.WAITING) {
+    const inChain = members.find((m) => m.id === id);
+    const isFed = inChain !== undefined && inChain.state !== MemberState.SERVING;
+    const remedy = isFed
+      ? 'it has begun to sync, so try again in a few seconds'
+      : 'start it, or start it again';
+    const message =
+      (member ?? inChain) !== undefined
+        ? `${id} does not wait to join: ${remedy}`
+        : `${id} is not a member of the chain: add it first`;
+    return refused('MEMBER_NOT_FOUND', message);
+  }
+  if (serving.length === 0) {
+    return refused(
+      'BAD_REQUEST',
+      'the chain has no member yet: nothing is lost, it begins by itself',
+    );
+  }
+  const hasServed = serving.some((m) => equalBytes(m.storeId, member.storeId));
+  if (hasServed && !(mayBeOlder && lostIds.includes(id))) {
+    return refused('BAD_REQUEST', `${id} has the store of a serving member: it goes on by itself`);
+  }
+  const lost = serving.map((m) => m.id);
+  const strange = lostIds.find((each) => !lost.includes(each));
+  if (strange !== undefined) {
+    return refused('BAD_REQUEST', `lost_ids: ${strange} is not given up; those that are: ${lost}`);
+  }
+  if (lost.some((each) => !lostIds.includes(each))) {
+    const names = lost.join(',');
+    const command = commandLine(['chain', 'recover', ...option('--lose', names)], [id]);
+    return refused(
+      'LAST_SERVING',
+      `what only ${names} had is lost, and a process of theirs that lives yet would answer stale: make sure that they are dead, then: ${command}`,
+    );
+  }
+  return changed(state, {
+    ...aloneIn(view, member),
+    lineage: view.lineage + 1,
+    // 0.1.0 does not know the field, nor the entry that the head then writes (R27).
+    ...(view.records > 0 && { recoveredEpoch: view.epoch + 1 }),
+  });
+}
+
+/** Only sets the length. The detector then takes in the members that the chain has room for, one by one. */
+function setChainLength(state: RegistryState, command: SetChainLengthRequest): RegistryDecision {
+  const { length, expectedEpoch } = command;
+  if (state.view.length === length) return isSo;
+  if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
+  return changed(state, { length });
+}
+
+/**
+ * A new process was heard. Its higher incarnation proves that the older process of the same id is gone, so the old one loses
+ * its place at once. If no other serving member is heard, the old place is kept instead: each member that returns may have
+ * to go on alone, until one is reinstated (R10, R13).
+ */
+function register(state: RegistryState, command: RegisterIncarnation): RegistryDecision {
+  const { id, incarnation, storeId, address, keepsPlace } = command;
+  const { members, others } = state.view;
+  const known = [...others, ...members].find((m) => m.id === id);
+  if (known === undefined) return refused('MEMBER_NOT_FOUND', `${id} is not a member of the chain`);
+  if (incarnation <= highestIncarnation(state, id)) {
+    return refused('STALE_EPOCH', `a newer process of ${id} is known`);
+  }
+  const user = [...members, ...others].find((m) => m.address === address && m.id !== id);
+  if (user !== undefined) {
+    return refused('ADDRESS_IN_USE', `${address} is the address of member ${user.id}`);
+  }
+  const process: Member = {
+    ...{ id, incarnation, storeId, address, state: MemberState.WAITING, since: 0 },
+    // 0: a node of an earlier version, which does not name its process.
+    drained: known.drained && command.process > 0 && command.process <= known.incarnation,
+    spare: known.spare,
+    ...(command.zone !== undefined && { zone: command.zone }),
+    note: '',
+  };
+  const isLeft = keepsPlace || isOnlyServing(members, id);
+  const kept = isLeft ? members : members.filter((m) => m.id !== id);
+  const place = others.findIndex((m) => m.id === id);
+  const waiting =
+    place < 0 ? [...others, process] : others.map((m, index) => (index === place ? process : m));
+  return changed(state, { members: kept, others: waiting }, { id, incarnation });
+}
+
+function changeView(state: RegistryState, { expectedEpoch, change }: ChangeView): RegistryDecision {
+  if (expectedEpoch !== state.view.epoch) return stale(state, expectedEpoch);
+  switch (change?.$case) {
+    case 'evict':
+      return evict(state, change.value);
+    case 'startSync':
+      return startSync(state, change.value);
+    case 'startJoin':
+      return advance(state, change.value, MemberState.SYNCING, MemberState.JOINING);
+    case 'promote':
+      return advance(state, change.value, MemberState.JOINING, MemberState.SERVING);
+    case 'reinstate':
+      return reinstate(state, change.value);
+    case undefined:
+      return refused('BAD_REQUEST', 'a change that this version does not know');
+  }
+}
+
+function isNamed(name: MemberName): (member: Member) => boolean {
+  return (m) => m.id === name.id && m.incarnation === name.incarnation;
+}
+
+function evict(state: RegistryState, name: MemberName): RegistryDecision {
+  const { members, others } = state.view;
+  const member = members.find(isNamed(name));
+  if (member === undefined) return refused('MEMBER_NOT_FOUND', `${name.id} is not in the chain`);
+  if (isOnlyServing(members, name.id)) {
+    return refused('LAST_SERVING', `${name.id} is the last member that serves`);
+  }
+  const rest = members.filter((m) => m !== member);
+  const isNewer = others.some((m) => m.id === name.id);
+  const gone = { ...member, state: MemberState.OFFLINE };
+  return changed(state, { members: rest, others: isNewer ? others : [...others, gone] });
+}
+
+/** R9: one member at a time is SYNCING or JOINING, behind the tail. */
+function startSync(state: RegistryState, name: MemberName): RegistryDecision {
+  const { members, others } = state.view;
+  const member = others.find(isNamed(name));
+  if (member === undefined || member.state !== MemberState.WAITING) {
+    return refused('MEMBER_NOT_FOUND', `${name.id} does not wait to join`);
+  }
+  if (member.drained) return refused('BAD_REQUEST', `${name.id} is drained`);
+  if (members.length === 0 || members.some((m) => m.state !== MemberState.SERVING)) {
+    return refused('BAD_REQUEST', 'another member is joining, or none serves');
+  }
+  if (members.some((m) => m.id === name.id)) {
+    return refused('MEMBER_EXISTS', `an older process of ${name.id} has its place yet`);
+  }
+  const syncing = { ...member, state: MemberState.SYNCING };
+  const waiting = others.filter((m) => m !== member);
+  return changed(state, { members: [...members, syncing], others: waiting });
+}
+
+function advance(
+  state: RegistryState,
+  name: MemberName,
+  from: MemberState,
+  to: MemberState,
+): RegistryDecision {
+  const { members } = state.view;
+  const member = members.find(isNamed(name));
+  if (member === undefined || member.state !== from) {
+    return refused('MEMBER_NOT_FOUND', `${name.id} is not in that state`);
+  }
+  return changed(state, { members: members.map((m) => (m === member ? { ...m, state: to } : m)) });
+}
+
+/** R10: makes a member with the store of a SERVING one the only SERVING member; or begins a new chain with a member. */
+function reinstate(state: RegistryState, name: MemberName): RegistryDecision {
+  const { members, others } = state.view;
+  const member = others.find(isNamed(name));
+  if (member === undefined || member.state !== MemberState.WAITING) {
+    return refused('MEMBER_NOT_FOUND', `${name.id} does not wait to join`);
+  }
+  const serving = members.filter((m) => m.state === MemberState.SERVING);
+  if (serving.length > 0 && !serving.some((m) => equalBytes(m.storeId, member.storeId))) {
+    return refused('LAST_SERVING', `the store of ${name.id} is not that of a serving member`);
+  }
+  return changed(state, aloneIn(state.view, member));
+}
+
+/** The chain of one waiting member. The former members are offline, unless a newer process of theirs waits. */
+function aloneIn({ members, others }: View, member: Member): Pick<View, 'members' | 'others'> {
+  const gone = members
+    .filter((m) => !others.some((o) => o.id === m.id))
+    .map((m) => ({ ...m, state: MemberState.OFFLINE }));
+  return {
+    members: [{ ...member, state: MemberState.SERVING, drained: false }],
+    others: [...others.filter((m) => m !== member), ...gone],
+  };
 }

@@ -1,5 +1,5 @@
 import { ChannelCredentials } from '@grpc/grpc-js';
-import { replayEntries } from '../../../src/coordinator/replay.js';
+import { replayEntries } from '../../../src/coordinator/registry-machine.js';
 import { ChainClient, type InspectResponse } from '../../../src/gen/keychaindb/v1/chain.js';
 import type { Envelope } from '../../../src/gen/keychaindb/v1/log.js';
 import { readVote } from '../../../src/raft/durable-record.js';

@@ -4,11 +4,16 @@ import type { GroupChange, RaftMessage } from '../../../src/gen/keychaindb/v1/ra
 import { decodeBlock, encodeBlock, payloadChecksum } from '../../../src/log/block.js';
 import type { LogBlock } from '../../../src/log/event-log.js';
 import { admittedIn, isOfOtherGroup } from '../../../src/raft/admission.js';
-import { answerApplied, answerRestored, startState, step } from '../../../src/raft/core.js';
+import {
+  answerApplied,
+  answerRestored,
+  assertInvariants,
+  startState,
+  step,
+} from '../../../src/raft/core.js';
 import { isBlank } from '../../../src/raft/durable-record.js';
 import { groupOf, isSeen, votersOf } from '../../../src/raft/group.js';
 import type { Moment, RaftEffect, RaftInput } from '../../../src/raft/inputs.js';
-import { assertInvariants } from '../../../src/raft/invariants.js';
 import {
   currentGroup,
   type DurableState,

@@ -1,6 +1,6 @@
 import { servingOf, sparesOf } from '../../../src/chain/protocol/views.js';
-import { decodeRegistry } from '../../../src/coordinator/registry/snapshot.js';
-import { replayEntries } from '../../../src/coordinator/replay.js';
+import { decodeRegistry } from '../../../src/coordinator/registry/registry-state.js';
+import { replayEntries } from '../../../src/coordinator/registry-machine.js';
 import { readIdentity } from '../../../src/log/data-folder.js';
 import type { EventLog } from '../../../src/log/event-log.js';
 import { decodeHighWater } from '../../../src/log/high-water.js';

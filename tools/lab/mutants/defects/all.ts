@@ -35,7 +35,7 @@ export const redundant: readonly (Mutant & { readonly why: string })[] = [
     ...one(
       'a change of the view is applied whatever the view is by then',
       'R9, mutant 6',
-      'coordinator/registry/process-changes.ts',
+      'coordinator/registry/registry.ts',
       'if (expectedEpoch !== state.view.epoch) return',
       'if (expectedEpoch > state.view.epoch) return',
     ),
@@ -55,7 +55,7 @@ export const redundant: readonly (Mutant & { readonly why: string })[] = [
     ...one(
       'an incarnation that is gone returns',
       'invariant 11, B12',
-      'coordinator/registry/process-changes.ts',
+      'coordinator/registry/registry.ts',
       'if (incarnation <= highestIncarnation(state, id)) {',
       'if (incarnation <= 0) {',
     ),

@@ -25,7 +25,7 @@ export const coordinator: readonly Mutant[] = [
   one(
     'an order is made on any view',
     'R16',
-    'coordinator/registry/operator-changes.ts',
+    'coordinator/registry/registry.ts',
     `  if (serving.every((m, place) => m.id === ids[place])) return isSo;
   if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);`,
     '  if (serving.every((m, place) => m.id === ids[place])) return isSo;',
@@ -35,7 +35,7 @@ export const coordinator: readonly Mutant[] = [
     rule: 'R16',
     edits: [
       {
-        file: 'coordinator/registry/process-changes.ts',
+        file: 'coordinator/registry/registry.ts',
         find: 'if (member.drained) return',
         put: 'if (member.incarnation < 0) return',
       },
@@ -63,7 +63,7 @@ export const coordinator: readonly Mutant[] = [
   one(
     'a chain is recovered without members that nobody has named',
     'R10',
-    'coordinator/registry/operator-changes.ts',
+    'coordinator/registry/registry.ts',
     'if (lost.some((each) => !lostIds.includes(each))) {',
     'if (lost.length === 0) {',
   ),
@@ -108,7 +108,7 @@ export const coordinator: readonly Mutant[] = [
   one(
     'a process that returns loses its claim though nobody is heard',
     'R10',
-    'coordinator/registry/process-changes.ts',
+    'coordinator/registry/registry.ts',
     'const isLeft = keepsPlace || isOnlyServing(members, id);',
     'const isLeft = isOnlyServing(members, id);',
   ),
@@ -117,7 +117,7 @@ export const coordinator: readonly Mutant[] = [
     rule: 'R10, mutant 10',
     edits: [
       {
-        file: 'coordinator/registry/process-changes.ts',
+        file: 'coordinator/registry/registry.ts',
         find: 'if (serving.length > 0 && !serving.some((m) => equalBytes(m.storeId, member.storeId))) {',
         put: 'if (serving.length > 0 && !serving.some((m) => m.id === member.id || equalBytes(m.storeId, member.storeId))) {',
       },

@@ -228,8 +228,8 @@ export const raft: readonly Mutant[] = [
     'an id that was removed is taken in again',
     'B12',
     'raft/change.ts',
-    ': group.removed.includes(id)',
-    ": group.removed.includes('')",
+    'if (group.removed.includes(id)) return',
+    "if (group.removed.includes('')) return",
   ),
   one(
     'a learner counts for commits',
@@ -290,7 +290,7 @@ export const raft: readonly Mutant[] = [
   one(
     'a member goes on with an older copy of its folder',
     'decision 18, B15',
-    'raft/older-copy.ts',
+    'raft/core.ts',
     'if (isThere) return false;',
     'if (isThere || index > 0) return false;',
   ),

@@ -51,7 +51,7 @@ export const replicas: readonly Mutant[] = [
         put: '(m.spare || this.#serving.some((s) => equalBytes(s.storeId, m.storeId))) &&',
       },
       {
-        file: 'coordinator/registry/process-changes.ts',
+        file: 'coordinator/registry/registry.ts',
         find: 'if (serving.length > 0 && !serving.some(',
         put: 'if (!member.spare && serving.length > 0 && !serving.some(',
       },
@@ -60,9 +60,9 @@ export const replicas: readonly Mutant[] = [
   one(
     'replica: a spare serves as a member without JOINING',
     'R32, R9',
-    'coordinator/registry/process-changes.ts',
-    'members.map((m) => (m === member ? { ...m, state: to } : m)),',
-    'members.map((m) => (m === member ? { ...m, state: m.spare ? MemberState.SERVING : to } : m)),',
+    'coordinator/registry/registry.ts',
+    '{ ...m, state: to }',
+    '{ ...m, state: m.spare ? MemberState.SERVING : to }',
   ),
   one(
     'replica: a member answers before its staged entries are committed',

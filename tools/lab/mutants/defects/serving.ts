@@ -161,7 +161,7 @@ export const users: readonly Mutant[] = [
     'one member that complains takes the others out',
     'R13',
     'coordinator/detector/detector.ts',
-    'const guilty = isServing && !complaints.isConfirmed(of, by) ? by : of;',
+    'const guilty = isServing && !isConfirmed(complaints, of, by) ? by : of;',
     'const guilty = isServing && by === of ? by : of;',
   ),
 ];
