@@ -57,13 +57,19 @@ export class Reserve {
     this.#share = share;
   }
 
+  /** As `spaceOf`. A node reads this at each tick, so its writes seldom need a reading of their own. */
+  space(): DiskSpace | undefined {
+    const space = spaceOf(this.#dir);
+    const isPlenty = (space?.freeBytes ?? Infinity) > plentyBytes;
+    this.#trustedUntil = isPlenty ? systemClock.monotonic() + trustedMs : 0;
+    return space;
+  }
+
   /** Call this before the store writes about so many bytes. */
   releaseFor(bytes: number): void {
-    const now = systemClock.monotonic();
-    if (now < this.#trustedUntil) return;
-    const free = spaceOf(this.#dir)?.freeBytes ?? Infinity;
-    if (free > plentyBytes) this.#trustedUntil = now + trustedMs;
-    else if (free < bytes + reserveBytesMin) rmSync(this.#file, { force: true });
+    if (systemClock.monotonic() < this.#trustedUntil) return;
+    const free = this.space()?.freeBytes ?? Infinity;
+    if (free < bytes + reserveBytesMin) rmSync(this.#file, { force: true });
   }
 
   /** Adds one step, if the disk can spare it. Never rejects: after a failure the next call tries again. */

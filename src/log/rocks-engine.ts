@@ -136,7 +136,7 @@ export class RocksEngine implements StorageEngine {
   }
 
   space(): DiskSpace | undefined {
-    const space = spaceOf(this.#dir);
+    const space = this.#reserve?.space() ?? spaceOf(this.#dir);
     const isThrottled =
       this.#writes.size > 0 &&
       this.property('rocksdb.is-write-stopped') +

@@ -7,6 +7,8 @@ import { EntryId } from '../../src/gen/keychaindb/v1/log.js';
 import type { WriteOp } from '../../src/log/engine.js';
 import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { openLog } from '../../src/log/open-log.js';
+import { turns } from '../log/held-engine.js';
+import { block } from '../log/support.js';
 
 const key = Buffer.from('key');
 const client = toMapKey(Buffer.alloc(16, 7));
@@ -65,6 +67,22 @@ t.test('commits are stored when their time is over, and once', async (t) => {
   changes.look(9_000);
   await stored();
   t.equal(batches.length, 1);
+});
+
+t.test('commits go with the next block, or alone at the next look', async (t) => {
+  const { log, changes, batches, commit } = await openChanges();
+  commit('a');
+  changes.look(storeDelayMs);
+  await turns();
+  t.equal(batches.length, 0);
+  log.append([block(log.last)]);
+  await turns();
+  t.same(batches.map(kinds), ['put l,put m,put m']);
+  commit('b');
+  changes.look(storeDelayMs);
+  changes.look(storeDelayMs + 1);
+  await turns();
+  t.equal(kinds(batches[1]), 'put m,put m');
 });
 
 t.test('many commits are stored before their time', async (t) => {
