@@ -1,59 +1,48 @@
 import t from 'tap';
-import { rowOf } from '../../tools/bench/parts/beside-etcd.js';
-import { chosen, partNames } from '../../tools/bench/parts/parts.js';
-import { countsOf } from '../../tools/bench/systems/system.js';
-import { rowsOf } from '../../tools/bench/trials/comparison.js';
-import { byFunction, byOwner, unbundled } from '../../tools/bench/trials/cpu-profile.js';
-import { difference, type Trial } from '../../tools/bench/trials/trial.js';
+import { byFunction, byOwner, unbundled } from '../../tools/bench/cpu-profile.js';
+import { answersIn, countsIn, grpcFrame } from '../../tools/bench/h2load.js';
+import { alternate } from '../../tools/bench/report.js';
+import { chosen } from '../../tools/bench/settings.js';
+import { rowOf } from '../../tools/bench/speed.js';
 
-function trialOf(perSecond: number, cpuMicros: number): Trial {
-  return {
-    ...{ perSecond, cpuMicros, cpuByRole: { node: cpuMicros }, generatorMicros: 10 },
-    refused: { Unavailable: 2 },
-  };
-}
-
-const cases = [
-  { name: 'ours', isPeer: false },
-  { name: 'slow peer', isPeer: true },
-  { name: 'fast peer', isPeer: true },
-];
-
-t.test('ratios are to the fastest peer, round by round, and their medians', async (t) => {
-  const rows = rowsOf(cases, [
-    [trialOf(200, 50), trialOf(90, 60), trialOf(300, 40)],
-    [trialOf(10, 200), trialOf(10, 200), trialOf(10, 200)],
-    [trialOf(100, 100), trialOf(30, 120), trialOf(150, 100)],
-  ]);
-  const [ours, , peer] = rows;
-  t.equal(ours?.throughputRatio, 2, 'a round that was slow for both counts as any other');
-  t.equal(ours?.cpuRatio, 0.5);
-  t.equal(ours?.perSecond, 200);
-  t.same(ours?.refused, { Unavailable: 6 });
-  t.equal(peer?.throughputRatio, 1);
-  const alone = rowsOf([{ name: 'ours', isPeer: false }], [[trialOf(1, 1)]]);
-  t.equal(alone[0]?.throughputRatio, undefined);
-});
-
-t.test("the server's counts are summed by code, over processes", async (t) => {
-  const text = [
-    'keychaindb_requests_total{verb="get",code="OK",reason="",role="node",id="n"} 5',
-    'keychaindb_requests_total{verb="put",code="RESOURCE_EXHAUSTED",reason="OVERLOADED"} 1e+3',
-    'keychaindb_requests_total{verb="status",code="OK"} 9',
-    'keychaindb_requests_total_other{verb="get",code="OK"} 9',
-  ].join('\n');
-  t.same(countsOf([text, text], 'keychaindb_requests_total', 'code', /verb="(get|put)"/), {
-    OK: 10,
-    RESOURCE_EXHAUSTED: 2_000,
+t.test('the sides take turns to begin a round, and keep their places in its pair', async (t) => {
+  const order: string[] = [];
+  const pairs = await alternate(['a', 'b'], 3, async (side, round) => {
+    order.push(side);
+    return `${side}${round}`;
   });
-  t.same(difference({ OK: 12, GONE: 3 }, { OK: 10, GONE: 3 }), { OK: 2 });
+  t.equal(order.join(''), 'abbaab');
+  t.equal(pairs.join(' '), 'a0,b0 a1,b1 a2,b2');
 });
 
-t.test('parts are those named, or those of a default run, or all', async (t) => {
-  t.same(chosen(['growth', 'etcd'], false), ['etcd', 'growth']);
-  t.same(chosen([], true), partNames);
-  t.ok(chosen([], false).length < partNames.length);
-  t.throws(() => chosen(['raeds'], false), /there is no part "raeds"/);
+t.test('a word of --rows names one row, or a family of them', async (t) => {
+  const rows = ['put:1', 'put:128', 'cold-put:1', 'etcd-7'];
+  t.same(chosen(rows, ['put:1', 'etcd']), ['put:1', 'etcd-7']);
+  t.same(chosen(rows, ['put']), ['put:1', 'put:128']);
+  t.same(chosen(rows, undefined), rows);
+});
+
+t.test('a gRPC message goes in a frame with its length before it', async (t) => {
+  t.same([...grpcFrame(Uint8Array.of(7, 8))], [0, 0, 0, 0, 2, 7, 8]);
+});
+
+t.test('a run of h2load with a failed request gives no figure', async (t) => {
+  const summary = 'requests: 920 total, 928 started, 920 done, 917 succeeded, 0 failed, 0 errored';
+  t.equal(answersIn(summary), 917);
+  t.throws(() => answersIn(summary.replace('0 failed', '3 failed')), /not every request/);
+  t.throws(() => answersIn('could not connect'), /not every request/);
+});
+
+t.test('answers are counted once, at the proxy, and cancelled calls are no errors', async (t) => {
+  const metrics = [
+    'keychaindb_requests_total{verb="get",code="OK",role="proxy"} 5',
+    'keychaindb_requests_total{verb="get",code="OK",role="node"} 5',
+    'keychaindb_requests_total{verb="put",code="RESOURCE_EXHAUSTED",role="proxy"} 1e+3',
+    'keychaindb_requests_total{verb="put",code="CANCELLED",role="proxy"} 7',
+    'keychaindb_requests_total{verb="status",code="OK",role="proxy"} 9',
+    'grpc_server_handled_total{grpc_code="OK",grpc_method="Range"} 2',
+  ];
+  t.same(countsIn(metrics.join('\n')), { ok: 7, refused: 1_000 });
 });
 
 t.test(
@@ -112,5 +101,11 @@ t.test('a row has the median of the ratios of its rounds, with their spread', as
     [at(400), at(400)],
     [at(200), at(100)],
   ] as const;
-  t.same(rowOf('put:1', rounds).slice(0, 5), ['put:1', '300', '100', '2.00 (1.00, 3.00)', '1']);
+  t.same(rowOf('put:1', 20_000, rounds).slice(0, 5), [
+    'put:1',
+    '300',
+    '100',
+    '2.00 (1.00 to 3.00)',
+    '≥ 1',
+  ]);
 });

@@ -1,16 +1,15 @@
 import t from 'tap';
-import type { Latency } from '../../tools/bench/generators/generator.js';
-import type { Rate } from '../../tools/bench/parts/capped-loads.js';
-import { measurementsIn } from '../../tools/bench/parts/scaling.js';
-import { type Figures, goalRows, seriesOf } from '../../tools/bench/parts/scaling-goals.js';
-import { chartOf } from '../../tools/bench/trials/chart.js';
+import type { Rate } from '../../tools/bench/capped-loads.js';
+import { chartOf } from '../../tools/bench/chart.js';
+import type { Latency } from '../../tools/bench/paced-writer.js';
+import { type Figures, goalRows, seriesOf } from '../../tools/bench/scaling-goals.js';
 
 function rate(perSecond: number): Rate {
-  return { perSecond, usedShares: [1], generatorCpus: 0.1 };
+  return { perSecond, usedShares: [1] };
 }
 
 function longest(max: number): Latency {
-  return { count: 200, mean: 2, p50: 2, p90: 2, p99: 2, p999: max, max };
+  return { p50: 2, max };
 }
 
 const faults = {
@@ -60,11 +59,6 @@ t.test('a row without figures is left out, and one with some of them is not met'
     rows.map(([, figure, , met]) => [figure, met]),
     [['1.00, ?, ?', 'no']],
   );
-});
-
-t.test('a word of --only names one measurement, or a family of them', async (t) => {
-  t.same(measurementsIn(['writes', 'etcd-7']), ['etcd-7', 'writes', 'writes-replicas']);
-  t.throws(() => measurementsIn(['member']), /there is no measurement "member"/);
 });
 
 t.test(

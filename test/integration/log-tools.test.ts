@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import t from 'tap';
 import { blockKey } from '../../src/log/keys.js';
-import { writeFor } from '../../tools/bench/writers.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
 import { Load } from '../../tools/lab/processes/load.js';
 import { writeSampleLog } from '../../tools/lab/samples/sample-log.js';
 import { flipByte } from '../log-tools/support.js';
+import { writeFor } from '../support/writers.js';
 
 /* `keychaindb log …` beside a running cluster, and as a program: exit codes, pipes, streams. */
 

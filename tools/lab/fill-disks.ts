@@ -10,7 +10,7 @@ import { appendFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { call, type Server, statusAt, ThreeServers } from '../bench/systems/three-servers.js';
+import { Cluster, call, type Server, statusAt } from '../bench/cluster.js';
 import { pause } from './processes/faults.js';
 
 const { values } = parseArgs({
@@ -66,7 +66,7 @@ async function empty(server: Server): Promise<void> {
 }
 
 /** Takes every free byte of each disk, as a runaway log does. */
-function fillAsOther({ servers }: ThreeServers): void {
+function fillAsOther({ servers }: Cluster): void {
   for (const { dataDir } of servers) {
     assert.throws(() => {
       for (const zeros = Buffer.alloc(16 << 20); ; ) appendFileSync(join(dataDir, 'other'), zeros);
@@ -74,7 +74,7 @@ function fillAsOther({ servers }: ThreeServers): void {
   }
 }
 
-async function run(cluster: ThreeServers, server: Server): Promise<void> {
+async function run(cluster: Cluster, server: Server): Promise<void> {
   for (let round = 1; round <= Number(values.rounds); round += 1) {
     const writers = Array.from({ length: Number(values.writers) }, async () => {
       while (await put(server));
@@ -119,7 +119,7 @@ for (const mount of mounts) {
   mkdirSync(mount);
   execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=150m,mode=700', 'tmpfs', mount]);
 }
-const cluster = await ThreeServers.start('keychaindb', dir);
+const cluster = await Cluster.start({ dir });
 try {
   assert(cluster.servers[0] !== undefined);
   await run(cluster, cluster.servers[0]);

@@ -10,11 +10,11 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
-import { call, type Server, statusAt, ThreeServers } from '../bench/systems/three-servers.js';
+import { Cluster, call, type Server, statusAt } from '../bench/cluster.js';
 import { pause } from './processes/faults.js';
 
 /** Makes a server sick until the signal aborts. */
-type Fault = (sick: Server, cluster: ThreeServers, signal: AbortSignal) => Promise<void>;
+type Fault = (sick: Server, cluster: Cluster, signal: AbortSignal) => Promise<void>;
 
 const faults: Readonly<Record<string, Fault>> = {
   'slow-sync': delaySyncs(500),
@@ -57,7 +57,7 @@ function stopOften({ stoppedMs, runningMs }: { stoppedMs: number; runningMs: num
 }
 
 /** Few kernels in containers have netem, so the relays between the servers imitate a loss of 10 %. */
-async function losePackets(sick: Server, { servers }: ThreeServers, signal: AbortSignal) {
+async function losePackets(sick: Server, { servers }: Cluster, signal: AbortSignal) {
   while (!signal.aborted) {
     const { stdout } = await promisify(execFile)('ss', ['-Htnp', 'state', 'established']);
     const lines = stdout.split('\n').filter((line) => line.includes(`pid=${sick.process?.pid},`));
@@ -72,7 +72,7 @@ async function losePackets(sick: Server, { servers }: ThreeServers, signal: Abor
   }
 }
 
-async function serverAt(place: string, { servers }: ThreeServers): Promise<Server | undefined> {
+async function serverAt(place: string, { servers }: Cluster): Promise<Server | undefined> {
   for (const server of servers) {
     if (ours.includes(place)) {
       const { nodes } = await statusAt(server);
@@ -110,7 +110,7 @@ function p99(writes: readonly Write[]): number {
   return Math.round(times[Math.floor(0.99 * times.length)] ?? Number.NaN);
 }
 
-async function measure(name: string, fault: Fault, place: string, cluster: ThreeServers) {
+async function measure(name: string, fault: Fault, place: string, cluster: Cluster) {
   const sick = await serverAt(place, cluster);
   const asked = cluster.servers.find((server) => server !== sick);
   if (sick === undefined || asked === undefined) throw new Error(`there is no ${place}`);
@@ -153,7 +153,7 @@ for (const name of values.faults.split(',')) {
   for (const place of places) {
     const dir = await mkdtemp(join(tmpdir(), 'keychaindb-sick-'));
     const product = ours.includes(place) ? 'keychaindb' : 'etcd';
-    const cluster = await ThreeServers.start(product, dir, { isRelayed: fault === losePackets });
+    const cluster = await Cluster.start({ product, dir, isRelayed: fault === losePackets });
     try {
       cells.push(await measure(name, fault, place, cluster));
     } finally {

@@ -1,4 +1,5 @@
-// Loads a store through etcd's Go client, with keys and requests like those of Kubernetes. Checks each answer, and prints one line of JSON.
+// Loads a store through etcd's Go client, with keys and requests like those of Kubernetes. Checks each answer. Prints "ready"
+// when the load begins, and one line of JSON at its end.
 package main
 
 import (
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/client/pkg/v3/transport"
 	etcd "go.etcd.io/etcd/client/v3"
 )
 
@@ -26,10 +28,15 @@ var (
 	keys      = flag.Int("keys", 20000, "keys that fill writes, and the others expect")
 	size      = flag.Int("bytes", 2000, "of a value")
 	seconds   = flag.Float64("seconds", 3, "of a run; fill and delete take as long as they need")
+	first     = flag.Int("first", 0, "number of the first key that fill writes")
+	batch     = flag.Int("batch", 1, "keys in each transaction of fill; 1: plain puts")
+	ca        = flag.String("ca", "", "CA of the servers: connect with TLS")
+	cert      = flag.String("cert", "", "certificate of the client")
+	certKey   = flag.String("key", "", "its key")
 
 	ctx   = context.Background()
 	noise = make([]byte, 4<<20)
-	// The next key of fill.
+	// The keys that fill has taken.
 	filled atomic.Int64
 )
 
@@ -38,6 +45,8 @@ const (
 	// Each client stands for an API server.
 	clientCount = 3
 	pageKeys    = 500
+	// Each worker of update has so many keys of its own.
+	updatedKeys = 50
 )
 
 func key(i int) string { return fmt.Sprintf("%sns-%03d/pod-%08d", prefix, i%100, i) }
@@ -65,22 +74,23 @@ func requestOf(c *etcd.Client, worker int) func() bool {
 	always := func(send func()) func() bool { return func() bool { send(); return true } }
 	switch *work {
 	case "fill":
-		return func() bool {
-			i := int(filled.Add(1)) - 1
-			return i < *keys && must(c.Put(ctx, key(i), value())) != nil
-		}
+		return func() bool { return fill(c) }
 	case "get":
 		return always(func() { expect(len(must(c.Get(ctx, key(rand.Intn(*keys)))).Kvs) == 1, "a key is missing") })
 	case "put":
 		return always(func() { must(c.Put(ctx, key(rand.Intn(*keys)), value())) })
 	case "update", "watched":
-		known := map[string]int64{}
-		return always(func() { update(c, key((worker+*inFlight*rand.Intn(50))%*keys), known) })
+		var own []string
+		for i := range updatedKeys {
+			own = append(own, key((worker+*inFlight*i)%*keys))
+		}
+		known := revisionsOf(c, own)
+		return always(func() { update(c, own[rand.Intn(updatedKeys)], known) })
 	case "page":
 		return always(func() {
 			from := fmt.Sprintf("%sns-%03d/", prefix, rand.Intn(90))
 			r := must(c.Get(ctx, from, etcd.WithRange(etcd.GetPrefixRangeEnd(prefix)), etcd.WithLimit(pageKeys)))
-			expect(len(r.Kvs) == pageKeys && r.More, "a page is short")
+			expect(r.Count > 0 && len(r.Kvs) == min(pageKeys, int(r.Count)) && r.More == (r.Count > pageKeys), "a page is short")
 		})
 	case "count":
 		return always(func() {
@@ -99,6 +109,45 @@ func requestOf(c *etcd.Client, worker int) func() bool {
 	}
 	log.Fatalf("there is no work %q", *work)
 	return nil
+}
+
+// fill writes the next batch of keys. It returns false if none is left.
+func fill(c *etcd.Client) bool {
+	end := *first + int(filled.Add(int64(*batch)))
+	var puts []etcd.Op
+	for i := end - *batch; i < min(end, *keys); i++ {
+		puts = append(puts, etcd.OpPut(key(i), value()))
+	}
+	if len(puts) == 0 {
+		return false
+	}
+	request := etcd.OpTxn(nil, puts, nil)
+	if len(puts) == 1 {
+		request = puts[0]
+	}
+	// One stall must not cost a fill of many minutes. The client logs each failure.
+	for range 3 {
+		if _, err := c.Do(ctx, request); err == nil {
+			return true
+		}
+		time.Sleep(time.Second)
+	}
+	must(c.Do(ctx, request))
+	return true
+}
+
+// revisionsOf stands for the cache of an API server. Without it the first update of each key would take two transactions, and a short
+// run would punish the slower store twice.
+func revisionsOf(c *etcd.Client, keys []string) map[string]int64 {
+	var gets []etcd.Op
+	for _, key := range keys {
+		gets = append(gets, etcd.OpGet(key, etcd.WithKeysOnly()))
+	}
+	known := map[string]int64{}
+	for i, r := range must(c.Txn(ctx).Then(gets...).Commit()).Responses {
+		known[keys[i]] = r.GetResponseRange().Kvs[0].ModRevision
+	}
+	return known
 }
 
 // update is the API server's: it compares the revision of the key, then puts, or else reads and tries again.
@@ -150,8 +199,12 @@ func main() {
 	rand.Read(noise)
 	var clients []*etcd.Client
 	var events atomic.Int64
+	config := etcd.Config{Endpoints: strings.Split(*endpoints, ","), DialTimeout: 5 * time.Second}
+	if *ca != "" {
+		config.TLS = must(transport.TLSInfo{TrustedCAFile: *ca, CertFile: *cert, KeyFile: *certKey}.ClientConfig())
+	}
 	for range clientCount {
-		c := must(etcd.New(etcd.Config{Endpoints: strings.Split(*endpoints, ","), DialTimeout: 5 * time.Second}))
+		c := must(etcd.New(config))
 		must(c.Get(ctx, "warm"))
 		if *work == "watched" {
 			watch(c, &events)
@@ -162,6 +215,7 @@ func main() {
 	for w := range *inFlight {
 		requests = append(requests, requestOf(clients[w%clientCount], w))
 	}
+	fmt.Println("ready")
 	start := time.Now()
 	isOver := func() bool { return *work != "fill" && time.Since(start).Seconds() >= *seconds }
 	if *work == "delete" {

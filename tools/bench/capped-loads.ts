@@ -1,0 +1,163 @@
+/*
+ * Throughput of servers that are each capped to the same share of a CPU, so that one small machine stands for several.
+ *
+ * A capped server stands still for most of each period. A request that needs another server therefore takes tens of
+ * milliseconds, and a closed loop with few requests would measure that wait. So each server gets enough requests in flight to
+ * use its whole share, and a result says how much of the share was used.
+ */
+import { randomBytes } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { cpuOf } from '../lab/processes/usage.js';
+import { capCpu } from './cgroups.js';
+import { Cluster, mustHold, pidOf, type Server } from './cluster.js';
+import { allOk, etcdPut, etcdRange, grpcCall, h2load, type Span } from './h2load.js';
+import { pacedWrites, valueBytes } from './paced-writer.js';
+import type { Settings } from './settings.js';
+
+/** The writer puts these keys in turn, and each server is asked for one of them. */
+const keys: readonly string[] = Array.from({ length: 10 }, (_, i) => `key-${i}`);
+const writesPerSecond = 10;
+const readsInFlight = 256;
+const writesInFlight = 128;
+/** Requests that each server gets without the cap, for each unit of `--warm-up`. After fewer, the compiler takes much of the cap. */
+const warmUpRequests = { reads: 30_000, writes: 10_000 };
+const silenceMsMax = 20_000;
+const connections = 4;
+
+export interface Rate {
+  readonly perSecond: number;
+  /** The part of its cap that each server used. */
+  readonly usedShares: readonly number[];
+}
+
+/** Returns the number of answers. */
+type Load = (span: Span) => Promise<number>;
+
+/** Reads of one cluster of ours. */
+export async function ownReads(
+  { members, replicas }: { readonly members: number; readonly replicas: number },
+  settings: Settings,
+): Promise<Rate> {
+  const cluster = await Cluster.start({ members });
+  await cluster.addReplicas(replicas);
+  const rate = await reads([cluster], settings);
+  await mustServe(cluster, members);
+  return rate;
+}
+
+/** Reads of so many clusters of one server, side by side. They share only the machine, so they show what it lets reach. */
+export async function unrelatedReads(count: number, settings: Settings): Promise<Rate> {
+  const all: Cluster[] = [];
+  while (all.length < count) all.push(await Cluster.start({ members: 1 }));
+  return reads(all, settings);
+}
+
+export async function etcdReads(members: number, settings: Settings): Promise<Rate> {
+  // etcd is compiled before it starts.
+  return reads([await Cluster.start({ product: 'etcd', members })], { ...settings, warmUp: 0 });
+}
+
+/** Writes of three members. */
+export async function ownWrites(replicas: number, settings: Settings): Promise<Rate> {
+  const cluster = await Cluster.start();
+  await cluster.addReplicas(replicas);
+  const head = await headOf(cluster);
+  const loadOf = (value: Uint8Array): Load => {
+    const request = grpcCall(etcdPut, 'key', value);
+    return (span) =>
+      h2load(head, { request, connections, streams: writesInFlight / connections, ...span });
+  };
+  await warmUp(settings.warmUp * warmUpRequests.writes, loadOf(randomBytes(valueBytes)));
+  const value = randomBytes(valueBytes);
+  // One full garbage collection or one compaction takes seconds of a capped server, so writes are counted for longer.
+  const rate = await capped([cluster], settings, loadOf(value), 4 * settings.seconds);
+  for (const server of cluster.servers) await mustHold(server, 'key', value);
+  await mustServe(cluster, 3);
+  return rate;
+}
+
+async function headOf(cluster: Cluster): Promise<Server> {
+  return (await cluster.members())[0] as Server;
+}
+
+/** After an eviction the figure would be that of a shorter chain. */
+async function mustServe(cluster: Cluster, members: number): Promise<void> {
+  const { length } = await cluster.members();
+  if (length === members) return;
+  const notes = (await cluster.client.members()).others.map(({ id, note }) => `${id} ${note}`);
+  throw new Error(`${length} of ${members} members serve after the load: ${notes.join('; ')}`);
+}
+
+/** Counts answers, not time: so the servers of a long chain, which share the machine, get as warm as a single one. */
+async function warmUp(answers: number, load: Load): Promise<void> {
+  let answeredAt = performance.now();
+  for (let left = answers; left > 0; ) {
+    const answered = await load({ seconds: 2 });
+    left -= answered;
+    if (answered > 0) answeredAt = performance.now();
+    else if (performance.now() - answeredAt > silenceMsMax) {
+      throw new Error(`the servers answered nothing for ${silenceMsMax} ms of the warm-up`);
+    }
+  }
+}
+
+async function reads(clusters: readonly Cluster[], settings: Settings): Promise<Rate> {
+  const servers = clusters.flatMap((cluster) => cluster.servers);
+  const heads = await Promise.all(clusters.map(headOf));
+  const keyAt = (i: number): string => keys[i % keys.length] ?? '';
+  let value = randomBytes(valueBytes);
+  const write = (perSecond: number, seconds: number): Promise<unknown> =>
+    Promise.all(heads.map((head) => pacedWrites(head, { keys, value, perSecond, seconds })));
+  const read = async (span: Span, streams = readsInFlight / connections): Promise<number> => {
+    const counts = servers.map((server, i) =>
+      h2load(server, { request: grpcCall(etcdRange, keyAt(i)), connections, streams, ...span }),
+    );
+    return (await Promise.all(counts)).reduce((sum, count) => sum + count);
+  };
+  const load = async (perSecond: number, span: Span): Promise<number> => {
+    const writing = write(perSecond, span.seconds + (span.leadSeconds ?? 0));
+    return (await Promise.all([read(span), writing]))[0];
+  };
+  await write(keys.length, 1);
+  // Cold servers that share a small machine could lose their read leases under the whole load.
+  await read({ seconds: 1 + servers.length / 2 }, 4);
+  await warmUp(settings.warmUp * warmUpRequests.reads * servers.length, (span) =>
+    load(5 * writesPerSecond, span),
+  );
+  value = randomBytes(valueBytes);
+  const rate = await capped(clusters, settings, (span) => load(writesPerSecond, span));
+  for (const [i, server] of servers.entries()) await mustHold(server, keyAt(i), value);
+  return rate;
+}
+
+/**
+ * Runs a load under the cap, without a break: a new connection or a scrape of the metrics takes other paths through a server, and
+ * the compiler then takes much of the cap.
+ */
+async function capped(
+  clusters: readonly Cluster[],
+  settings: Settings,
+  load: Load,
+  unitSeconds = settings.seconds,
+): Promise<Rate> {
+  const { share } = settings;
+  const [leadSeconds, seconds] = [4 * settings.seconds, 5 * unitSeconds];
+  const pids = clusters.flatMap(({ servers }) => servers.map(pidOf));
+  let usedShares: readonly number[] = [];
+  const watchShares = async (): Promise<void> => {
+    await sleep(1_000 * leadSeconds);
+    const before = pids.map((pid) => cpuOf([pid]));
+    await sleep(1_000 * seconds);
+    const capMs = 1_000 * seconds * share;
+    usedShares = pids.map((pid, i) => (cpuOf([pid]) - (before[i] ?? 0)) / capMs);
+  };
+  const answers = await allOk(clusters, async () => {
+    // Code that the scrape may have deoptimized is compiled again before the cap.
+    await load({ seconds: 2 });
+    const lifts = pids.map((pid) => capCpu(pid, share));
+    const [answered] = await Promise.all([load({ seconds, leadSeconds }), watchShares()]);
+    for (const lift of lifts) lift();
+    return answered;
+  });
+  return { perSecond: answers / seconds, usedShares };
+}

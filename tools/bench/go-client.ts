@@ -1,0 +1,68 @@
+/* Loads through etcd's Go client (load/main.go), with values of 2 KB. A wrong answer fails the load. */
+import { spawn } from 'node:child_process';
+import { createInterface } from 'node:readline';
+import type { Cluster } from './cluster.js';
+import { flagsOf, loadProgram, tied } from './programs.js';
+import type { Settings } from './settings.js';
+
+export interface GoLoad {
+  /** `work:requests in flight`, such as `put:128`. */
+  readonly load: string;
+  readonly keys: number;
+  readonly seconds: number;
+}
+
+export interface GoResult {
+  readonly perSecond: number;
+  readonly seconds: number;
+  /** Of all servers, for one request. */
+  readonly cpuMicros: number;
+  /** Milliseconds. */
+  readonly p50: number;
+  readonly p99: number;
+  readonly max: number;
+}
+
+export async function goClient(
+  cluster: Cluster,
+  { load, keys, seconds }: GoLoad,
+  moreFlags: Readonly<Record<string, number>> = {},
+): Promise<GoResult> {
+  const [work = '', inFlight = '1'] = load.split(':');
+  const endpoints = cluster.servers.map(({ address }) => cluster.urlOf(address)).join();
+  const flags = { endpoints, work, 'in-flight': inFlight, keys, seconds, ...moreFlags };
+  const command = [loadProgram(), ...flagsOf({ ...flags, ...cluster.tls })];
+  const child = spawn('setpriv', tied(command), { stdio: ['ignore', 'pipe', 'inherit'] });
+  let cpuBefore = 0;
+  for await (const line of createInterface(child.stdout)) {
+    // Connections and handshakes are not counted.
+    if (line === 'ready') cpuBefore = cluster.cpuMs;
+    else {
+      const { count, ...times } = JSON.parse(line);
+      const cpuMicros = ((cluster.cpuMs - cpuBefore) * 1_000) / count;
+      return { ...times, perSecond: count / times.seconds, cpuMicros };
+    }
+  }
+  throw new Error(`the Go client gave up on ${load} at ${cluster.product}`);
+}
+
+/** Writes the keys from number `first` on, until there are `keys`. */
+export function fill(
+  cluster: Cluster,
+  { keys, first = 0 }: { readonly keys: number; readonly first?: number },
+  { batch }: Settings,
+): Promise<GoResult> {
+  const load = `fill:${Math.max(16, Math.ceil(128 / batch))}`;
+  return goClient(cluster, { load, keys, seconds: 0 }, { first, batch });
+}
+
+/** V8 compiles a path only when it is hot. Lone requests are too few for that, so many at a time go first. */
+export async function warmUp(cluster: Cluster, { load, keys, seconds }: GoLoad): Promise<void> {
+  if (seconds === 0) return;
+  if (cluster.product === 'etcd') {
+    await goClient(cluster, { load, keys, seconds: Math.min(seconds, 0.3) });
+  } else if (/^(get|put|update):1$/.test(load)) {
+    await goClient(cluster, { load: load.replace(':1', ':16'), keys, seconds: (seconds * 2) / 3 });
+    await goClient(cluster, { load, keys, seconds: seconds / 3 });
+  } else await goClient(cluster, { load, keys, seconds });
+}

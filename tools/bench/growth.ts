@@ -1,0 +1,162 @@
+/* The operations that take longer with more data, at each size, beside etcd. One cluster runs at a time. */
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { main } from '../lab/processes/cluster.js';
+import { withMemoryCap } from './cgroups.js';
+import { Cluster, kill, type Product, procField, residentMb, type Server } from './cluster.js';
+import { fill, goClient } from './go-client.js';
+import { cleanUp, etcdVersion, flagsOf, run } from './programs.js';
+import { attempt, printNote, printRow, printTable, say, shown } from './report.js';
+import { chosen, type Settings } from './settings.js';
+
+const columns = [
+  'fill, s',
+  'its CPU, s',
+  'MB written',
+  'resident MB',
+  'start, s',
+  'join, s',
+  'backup, s',
+  'restore, s',
+  'deletion of all, ms',
+  'slowest put meanwhile, ms',
+] as const;
+
+/** A figure is absent if its step has failed, or the product lacks it. */
+type Costs = Partial<Record<(typeof columns)[number], number | undefined>>;
+
+export const growthRows: readonly Product[] = ['keychaindb', 'etcd'];
+
+const cacheFlag = '--object-cache-bytes=64MiB';
+const memoryCapBytes = 2 ** 30;
+/** A cluster that writes less than this in a second has finished its flushes and compactions. */
+const quietMb = 2;
+
+export async function growth(settings: Settings): Promise<void> {
+  const sizes = settings.keys ?? [100_000, 1_000_000];
+  const [smallest = 0, largest = 0] = [sizes[0], sizes.at(-1)];
+  const title = `Growth with keys of 2 KB, ${settings.batch} in a request, beside etcd ${etcdVersion()}`;
+  printTable(title, ['', ...columns]);
+  const all = new Map<string, Costs | undefined>();
+  const notes: string[] = [];
+  for (const product of chosen(growthRows, settings.rows)) {
+    for (const keys of sizes) {
+      const name = `${product}, ${shown(keys)} keys`;
+      const costs = await attempt(name, async () => {
+        const cluster = await Cluster.start({ product });
+        const costs = {
+          ...(await fillCosts(cluster, keys, settings)),
+          ...(await timesOf(cluster)),
+        };
+        if (product === 'keychaindb' && keys === largest) {
+          notes.push(await underMemoryCap(cluster, keys, settings));
+        }
+        return { ...costs, ...(await deletionCosts(cluster, keys)) };
+      });
+      await cleanUp();
+      all.set(`${product} ${keys}`, costs);
+      printRow([name, ...columns.map((column) => cellOf(costs?.[column]))]);
+    }
+    printRatios(
+      `${product}, growth`,
+      all.get(`${product} ${largest}`),
+      all.get(`${product} ${smallest}`),
+    );
+  }
+  for (const keys of sizes) {
+    printRatios(
+      `to etcd, ${shown(keys)} keys`,
+      all.get(`keychaindb ${keys}`),
+      all.get(`etcd ${keys}`),
+    );
+  }
+  for (const note of notes) printNote(note);
+}
+
+function cellOf(figure: number | undefined): string {
+  return figure === undefined ? '' : shown(figure);
+}
+
+function printRatios(name: string, costs: Costs | undefined, to: Costs | undefined): void {
+  if (costs === undefined || to === undefined || costs === to) return;
+  const ratios = columns.map((column) => Number(costs[column]) / Number(to[column]));
+  printRow([name, ...ratios.map((ratio) => (Number.isFinite(ratio) ? ratio.toFixed(2) : ''))]);
+}
+
+/** CPU and bytes include the flushes and compactions that the fill leaves behind. */
+async function fillCosts(cluster: Cluster, keys: number, settings: Settings): Promise<Costs> {
+  const writtenMb = (): number =>
+    cluster.servers.reduce((sum, each) => sum + procField(each, 'io', 'write_bytes'), 0) / 2 ** 20;
+  const [cpuBefore, writtenBefore] = [cluster.cpuMs, writtenMb()];
+  const { seconds } = await fill(cluster, { keys }, settings);
+  for (let last = 0; writtenMb() - last > quietMb; await sleep(1_000)) last = writtenMb();
+  const costs = {
+    'fill, s': seconds,
+    'its CPU, s': (cluster.cpuMs - cpuBefore) / 1_000,
+    'MB written': writtenMb() - writtenBefore,
+    'resident MB': residentMb(cluster, 'VmRSS'),
+  };
+  say(`${cluster.product}, ${keys} keys: ${JSON.stringify(costs)}`);
+  return costs;
+}
+
+/** The server that starts and joins is our tail, or a follower of etcd. */
+async function timesOf(cluster: Cluster): Promise<Costs> {
+  const [first, , last] = (await cluster.members()) as readonly [Server, Server, Server];
+  const file = join(cluster.dir, 'backup');
+  const save = ['etcdctl', `--endpoints=${first.address}`, 'snapshot', 'save', file];
+  const costs: Costs = { 'backup, s': await secondsOf('backup', () => run(save)) };
+  if (cluster.product === 'keychaindb') {
+    const flags = { 'data-dir': `${file}-restored`, id: 'r', 'peer-listen': last.peerAddress };
+    const restore = [process.execPath, main, 'snapshot', 'restore', file, ...flagsOf(flags)];
+    costs['restore, s'] = await secondsOf('restore', () => run(restore));
+  }
+  await kill(last);
+  costs['start, s'] = await secondsOf('start', () => cluster.launch(last));
+  await cluster.wipe(last);
+  costs['join, s'] = await secondsOf('join', () => cluster.launch(last));
+  return costs;
+}
+
+function secondsOf(name: string, work: () => Promise<unknown>): Promise<number | undefined> {
+  return attempt(name, async () => {
+    const began = performance.now();
+    await work();
+    const seconds = (performance.now() - began) / 1_000;
+    say(`  ${name}: ${shown(seconds)} s`);
+    return seconds;
+  });
+}
+
+/** Restarts all servers with a small cache under a cap, reads, and restarts them as they were. */
+async function underMemoryCap(cluster: Cluster, keys: number, settings: Settings): Promise<string> {
+  const restart = async (change: () => Pick<Server, 'flags' | 'wrapper'>): Promise<void> => {
+    await cluster.killAll();
+    for (const server of cluster.servers) Object.assign(server, change());
+    await cluster.startAll();
+  };
+  const figures = await attempt('the run under a memory cap', async () => {
+    await restart(() => ({ flags: [cacheFlag], wrapper: withMemoryCap(memoryCapBytes) }));
+    const { seconds } = settings;
+    const gets = await goClient(cluster, { load: 'get:128', keys, seconds });
+    const pages = await goClient(cluster, { load: 'page:4', keys, seconds });
+    const list = await goClient(cluster, { load: 'list:1', keys, seconds: 0 });
+    return (
+      `${shown(gets.perSecond)} gets and ${shown(pages.perSecond)} pages a second; ` +
+      `a whole list takes ${shown(list.seconds)} s; peak resident memory ${shown(residentMb(cluster, 'VmHWM'))} MB`
+    );
+  });
+  await restart(() => ({ flags: [], wrapper: [] }));
+  const note = `${shown(keys)} keys with \`${cacheFlag}\` and 1 GiB of memory for each server: ${figures ?? 'failed'}.`;
+  say(`  ${note}`);
+  return note;
+}
+
+async function deletionCosts(cluster: Cluster, keys: number): Promise<Costs> {
+  const load = { load: 'delete:4', keys, seconds: 0 };
+  const deletion = await attempt('deletion', () => goClient(cluster, load));
+  return {
+    'deletion of all, ms': deletion && deletion.seconds * 1_000,
+    'slowest put meanwhile, ms': deletion?.max,
+  };
+}

@@ -1,0 +1,39 @@
+/** The flags of a run; README.md explains them. */
+export interface Settings {
+  readonly rounds: number;
+  /** Of each run of a load. */
+  readonly seconds: number;
+  /** Seconds of a load before it is measured. */
+  readonly warmUp: number;
+  /** Sizes of the store, ascending. Undefined: those of the part. */
+  readonly keys: readonly number[] | undefined;
+  /** Keys in each transaction of a fill; 1: plain puts. */
+  readonly batch: number;
+  /** Undefined: all rows. */
+  readonly rows: readonly string[] | undefined;
+  /** Size of the workload of Kubernetes. */
+  readonly pods: number;
+  readonly workers: number;
+  /** Another built checkout, for the part `apis`. */
+  readonly beside: string | undefined;
+  /** Part of one CPU that each server gets in the part `scaling`. */
+  readonly share: number;
+  /** Megabytes of values in the row `standby`. */
+  readonly dataMb: number;
+  /** File for the chart of the part `scaling`. */
+  readonly chart: string | undefined;
+  /** Directory in which the part `profile` leaves V8's profiles. */
+  readonly profiles: string | undefined;
+}
+
+/** A word of `--rows` names a row, or a family of rows: `put` stands for `put:1` and `put:128`, `etcd` for `etcd-3`. */
+export function fits(name: string, word: string): boolean {
+  return name === word || name.startsWith(`${word}-`) || name.startsWith(`${word}:`);
+}
+
+export function chosen<Name extends string>(
+  names: readonly Name[],
+  rows: Settings['rows'],
+): readonly Name[] {
+  return names.filter((name) => rows?.some((word) => fits(name, word)) ?? true);
+}

@@ -1,0 +1,114 @@
+/* The first table: throughput and latency of three servers beside three members of etcd. The other cluster is idle meanwhile. */
+import { Cluster, residentMb } from './cluster.js';
+import { fill, type GoResult, goClient, warmUp } from './go-client.js';
+import { etcdVersion } from './programs.js';
+import {
+  alternate,
+  attempt,
+  type Comparison,
+  compare,
+  type Pair,
+  printNote,
+  printRow,
+  printTable,
+  shown,
+} from './report.js';
+import { chosen, type Settings } from './settings.js';
+
+export const defaultKeys = [20_000, 200_000] as const;
+
+/** The loads, each with the throughput that we aim at, as a multiple of etcd's. Cold ones go first: they restart our servers. */
+const goals: Readonly<Record<string, number>> = {
+  'cold-put:1': 1,
+  'cold-update:1': 1,
+  'get:128': 2.5,
+  'get:1': 2,
+  'page:4': 2.5,
+  'count:4': 10,
+  'list:1': 1.2,
+  'put:128': 1.5,
+  'put:1': 1,
+  'update:64': 2,
+  'update:1': 1,
+  'watched:64': 2,
+};
+const goalsFrom200k: typeof goals = { ...goals, 'put:128': 1.1 };
+
+export const speedRows = Object.keys(goals);
+
+/** The p99 of each row that was measured, for the second table. */
+export const tails = new Map<string, Comparison>();
+
+const header = [
+  'load:in flight',
+  'KeychainDB /s',
+  'etcd /s',
+  'ratio (range)',
+  'goal',
+  'CPU µs, ours / etcd',
+  'p99 ms, ours / etcd',
+  'ratio of p99',
+];
+
+/** The same two clusters grow from size to size. */
+export async function speed(settings: Settings): Promise<void> {
+  const clusters = await Promise.all([Cluster.start(), Cluster.start({ product: 'etcd' })]);
+  let first = 0;
+  for (const keys of settings.keys ?? defaultKeys) {
+    for (const cluster of clusters) await fill(cluster, { keys, first }, settings);
+    printTable(
+      `Through etcd's Go client, beside etcd ${etcdVersion()}: ${shown(keys)} keys`,
+      header,
+    );
+    for (const row of chosen(speedRows, settings.rows)) {
+      // Later sizes find the code compiled, and only the caches cold.
+      if (first > 0 && row.startsWith('cold-')) continue;
+      const warmUpSeconds = first > 0 ? settings.warmUp / 4 : settings.warmUp;
+      await attempt(row, async () => {
+        const rounds = await roundsOf(clusters, row, keys, { ...settings, warmUp: warmUpSeconds });
+        printRow(rowOf(row, keys, rounds));
+        tails.set(`${row} at ${shown(keys)} keys`, compare(rounds, 'p99'));
+      });
+    }
+    const [ours, etcd] = clusters.map((cluster) => shown(residentMb(cluster, 'VmRSS')));
+    printNote(`The largest server then has ${ours} MB of resident memory (etcd: ${etcd} MB).`);
+    first = keys;
+  }
+}
+
+export async function roundsOf(
+  clusters: Pair<Cluster>,
+  row: string,
+  keys: number,
+  settings: Settings,
+): Promise<readonly Pair<GoResult>[]> {
+  const load = row.replace(/^cold-/, '');
+  const isCold = (cluster: Cluster): boolean => load !== row && cluster.product === 'keychaindb';
+  for (const cluster of clusters) {
+    if (!isCold(cluster)) await warmUp(cluster, { load, keys, seconds: settings.warmUp });
+  }
+  return alternate(clusters, settings.rounds, async (cluster) => {
+    if (isCold(cluster)) {
+      await cluster.killAll();
+      await cluster.startAll();
+    }
+    return goClient(cluster, { load, keys, seconds: settings.seconds });
+  });
+}
+
+export function rowOf(
+  row: string,
+  keys: number,
+  rounds: readonly Pair<GoResult>[],
+): readonly string[] {
+  const [rate, p99] = [compare(rounds, 'perSecond'), compare(rounds, 'p99')];
+  return [
+    row,
+    ...rate.medians,
+    rate.spread,
+    `≥ ${(keys < 200_000 ? goals : goalsFrom200k)[row]}`,
+    compare(rounds, 'cpuMicros').medians.join(' / '),
+    p99.medians.join(' / '),
+    p99.spread,
+  ];
+}
