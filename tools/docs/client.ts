@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import ts from 'typescript';
-import { code, page, prose, table } from './markdown.js';
+import { code, page, prose } from './markdown.js';
 
 /** The files that declare what users of the client call and pass. */
 const sources = ['client/keychain-client.ts', 'locks/lock-client.ts', 'data/transaction.ts'];
@@ -16,13 +16,14 @@ export function clientPage(): string {
   return page('The TypeScript client', 'src/client', [
     '`connect(options: ConnectOptions)` returns a `KeychainClient`. [TypeScript](../typescript.md) has examples. The\n' +
       'responses are the messages of [kv.proto](../../proto/keychaindb/v1/kv.proto), with fields in camelCase.\n' +
-      'A `Key` is a string (as UTF-8) or a `Uint8Array`; `options?` without a type are `OperationOptions`.',
+      'A `Key` is a string (as UTF-8) or a `Uint8Array`; `options?` without a type are `OperationOptions`.\n' +
+      '`→ T` stands for `Promise<T>`, and a method without a result returns `Promise<void>`.',
     ...withMethods.map(methodsOf),
     '## Options',
-    table(
-      ['type', 'field', 'meaning'],
-      interfaces.filter((each) => !withMethods.includes(each)).flatMap(fieldsOf),
-    ),
+    interfaces
+      .filter((each) => !withMethods.includes(each))
+      .map(fieldsOf)
+      .join('\n'),
   ]);
 }
 
@@ -42,12 +43,14 @@ function methodsOf(declaration: ts.InterfaceDeclaration): string {
   return blocks.filter((block) => block !== '').join('\n\n');
 }
 
-function fieldsOf(declaration: ts.InterfaceDeclaration): readonly (readonly string[])[] {
-  return declaration.members.map((member, place) => [
-    place === 0 ? code(titleOf(declaration)) : '',
-    code(signatureOf(member)),
-    commentOf(member),
-  ]);
+/** A field without a comment shares the line above, whose comment often covers both. */
+function fieldsOf(declaration: ts.InterfaceDeclaration): string {
+  const fields = declaration.members.map((member, place) => {
+    const [field, comment] = [code(signatureOf(member)), commentOf(member)];
+    if (comment !== '') return `\n  - ${field} ${comment}`;
+    return `${place === 0 ? ':' : ''} ${field}`;
+  });
+  return `- ${code(titleOf(declaration))}${fields.join('')}`;
 }
 
 function titleOf({ name, heritageClauses }: ts.InterfaceDeclaration): string {
@@ -57,7 +60,10 @@ function titleOf({ name, heritageClauses }: ts.InterfaceDeclaration): string {
 function signatureOf(member: ts.TypeElement): string {
   const text = member.getText().replaceAll(/\s+/g, ' ').replaceAll('readonly ', '');
   const oneLine = text.replace('( ', '(').replace(', )', ')').replace(/;$/, '');
-  const signature = oneLine.replace('options?: OperationOptions', 'options?');
+  const signature = oneLine
+    .replace('options?: OperationOptions', 'options?')
+    .replace(/: Promise<void>$/, '')
+    .replace(/: Promise<(.*)>$/, ' → $1');
   return member.questionToken === undefined ? signature : signature.replace(/ \| undefined$/, '');
 }
 

@@ -1,6 +1,6 @@
 import type { Command, Option } from 'commander';
 import { program } from '../../src/cmd/program.js';
-import { code, page, prose, table } from './markdown.js';
+import { code, page, prose } from './markdown.js';
 
 const processNames = ['server', 'coordinator', 'node', 'proxy'];
 
@@ -15,19 +15,41 @@ export function commandsPage(): string {
     (flag) => clients.filter((command) => has(flagsOf(command), flag)).length > clients.length / 2,
   );
   return page('Commands and flags', 'src/cmd', [
-    'The variable of `--data-dir` is `KEYCHAINDB_DATA_DIR`, and so on, unless the flag says otherwise. A flag wins over\n' +
-      'its variable, the variable over the file of `--config`, and the file over the default.\n' +
-      '[The command line](../cli.md) has examples and formats; [Errors](errors.md#exit-codes) has the exit codes.',
+    'The variable of `--data-dir` is `KEYCHAINDB_DATA_DIR`, and so on; a flag with † has none. A default follows its flag\n' +
+      'after `=`. An operand is explained at the first of its commands. [The command line](../cli.md) has examples and formats.',
     '## Processes',
-    processes.map((command) => itemOf(command, flagsOf(command))).join('\n'),
-    processTable(processes),
+    processes.map((command) => itemOf(command, flagsOf(command), [])).join('\n'),
+    ...processFlags(processes),
     '## Client commands',
     'All of them take these flags:',
-    table(['flag', 'default', 'meaning'], ofClients.map(cellsOf)),
-    clients.map((command) => itemOf(command, ofClients)).join('\n'),
+    listOf(ofClients),
+    ...section(clients, ofClients),
     '## Other commands',
-    local.map((command) => itemOf(command, pathOf(command) === 'demo' ? ofServer : [])).join('\n'),
+    ...section(local, [], ofServer),
   ]);
+}
+
+/**
+ * A flag that several commands of a section have is explained once, and named at each of them.
+ * @param implied flags of all commands @param passed flags that the demo passes on to its servers
+ */
+function section(
+  commands: readonly Command[],
+  implied: readonly Flag[],
+  passed: readonly Flag[] = [],
+): readonly string[] {
+  const all = commands.flatMap(flagsOf).filter((flag) => !has(implied, flag));
+  const countOf = (flag: Flag): number => all.filter(({ line }) => line === flag.line).length;
+  const shared: Flag[] = [];
+  // Of two meanings of one name, only the more frequent one can go without its explanation.
+  for (const flag of [...all].sort((one, other) => countOf(other) - countOf(one))) {
+    if (countOf(flag) > 1 && !shared.some(({ name }) => name === flag.name)) shared.push(flag);
+  }
+  const items = commands.map((command, at) => {
+    const named = pathOf(command) === 'demo' ? passed : shared;
+    return itemOf(command, implied, named, commands[at - 1]);
+  });
+  return ['Several take these:', listOf(shared), 'The commands:', items.join('\n')];
 }
 
 function leavesOf(parent: Command): readonly Command[] {
@@ -41,77 +63,82 @@ function pathOf(command: Command): string {
 
 interface Flag {
   readonly name: string;
-  readonly usage: string;
-  readonly preset: string;
-  readonly meaning: string;
+  /** Its usage, default and meaning. */
+  readonly line: string;
 }
 
 /** Hidden flags are listed, too: they are deprecated names, which people still find in their scripts. */
 function flagsOf(command: Command | undefined): readonly Flag[] {
   const options = (command?.options ?? []).filter(({ long }) => long !== '--config');
   return options.map((option) => ({
-    name: code(option.long ?? option.flags),
-    usage: code(option.flags),
-    preset: presetOf(option),
-    meaning: `${prose(option.description)}${variableNoteOf(option)}`,
+    name: option.long ?? option.flags,
+    line: `${code(option.flags)}${presetOf(option)}${variableNoteOf(option)}: ${prose(option.description)}`,
   }));
 }
 
 function presetOf({ mandatory, defaultValue, defaultValueDescription }: Option): string {
-  if (defaultValue === undefined) return mandatory ? 'required' : '';
+  if (defaultValue === undefined) return mandatory ? ' (required)' : '';
   if (defaultValue === false) return '';
-  return code(defaultValueDescription ?? String(defaultValue));
+  return ` = ${defaultValueDescription ?? String(defaultValue)}`;
 }
 
 function variableNoteOf(option: Option): string {
   const usual = `KEYCHAINDB_${option.name().toUpperCase().replaceAll('-', '_')}`;
-  if (option.envVar === undefined) return ' (no variable)';
+  if (option.envVar === undefined) return ' †';
   return option.envVar === usual ? '' : ` (variable ${code(option.envVar)})`;
 }
 
-function cellsOf({ usage, preset, meaning }: Flag): readonly string[] {
-  return [usage, preset, meaning];
-}
-
 function has(flags: readonly Flag[], flag: Flag): boolean {
-  return flags.some((each) => cellsOf(each).join() === cellsOf(flag).join());
+  return flags.some(({ line }) => line === flag.line);
 }
 
-/** One row for a flag that several processes share. */
-function processTable(processes: readonly Command[]): string {
-  const flags: Flag[] = [];
-  for (const flag of processes.flatMap(flagsOf)) if (!has(flags, flag)) flags.push(flag);
-  const rows = flags.map((flag) => {
+function listOf(flags: readonly Flag[]): string {
+  return flags.map(({ line }) => `- ${line}`).join('\n');
+}
+
+/** One list for each set of processes that have flags in common, the largest sets first. */
+function processFlags(processes: readonly Command[]): readonly string[] {
+  const groups = new Map<string, Flag[]>();
+  for (const flag of processes.flatMap(flagsOf)) {
     const owners = processes.filter((command) => has(flagsOf(command), flag));
-    const names = owners.length === processes.length ? 'all' : owners.map(pathOf).join(', ');
-    return [...cellsOf(flag), names];
-  });
-  return table(['flag', 'default', 'meaning', 'of'], rows);
-}
-
-/** @param listed flags that a table of the page explains */
-function itemOf(command: Command, listed: readonly Flag[]): string {
-  const operands = command.registeredArguments.map((argument) => {
-    const name = `${argument.name()}${argument.variadic ? '...' : ''}`;
-    const meaning = argument.description || (argument.argChoices ?? []).join(', ');
-    return { usage: argument.required ? `<${name}>` : `[${name}]`, meaning: prose(meaning) };
-  });
-  const usage = [pathOf(command), ...operands.map((operand) => operand.usage)].join(' ');
-  const aliases = command.aliases().map((alias) => ` (or ${code(alias)})`);
-  const flags = flagsOf(command);
-  const details = [
-    ...operands.filter((o) => o.meaning !== '').map((o) => `${code(o.usage)}: ${o.meaning}`),
-    ...flags.filter((flag) => !has(listed, flag)).map(lineOf),
-  ];
-  if (pathOf(command) === 'demo') {
-    const passed = flags.filter((flag) => has(listed, flag));
-    details.push(`as for a server: ${passed.map(({ name }) => name).join(', ')}`);
+    const title = owners.map(pathOf).join(', ');
+    const group = groups.get(title) ?? [];
+    if (!has(group, flag)) groups.set(title, [...group, flag]);
   }
-  const head = `- **${code(usage)}**${aliases.join('')}: ${prose(command.description())}`;
-  return [head, ...details.map((line) => `  - ${line}`)].join('\n');
+  return [...groups]
+    .sort(([one], [other]) => other.split(',').length - one.split(',').length)
+    .flatMap(([title, flags]) => [`### ${title}`, listOf(flags)]);
 }
 
-function lineOf({ usage, preset, meaning }: Flag): string {
-  if (preset === '') return `${usage}: ${meaning}`;
-  return `${usage} (${preset === 'required' ? preset : `default ${preset}`}): ${meaning}`;
+function operandsOf(command: Command | undefined): readonly Flag[] {
+  return (command?.registeredArguments ?? []).map((argument) => {
+    const bare = `${argument.name()}${argument.variadic ? '...' : ''}`;
+    const name = argument.required ? `<${bare}>` : `[${bare}]`;
+    const meaning = prose(argument.description || (argument.argChoices ?? []).join(', '));
+    return { name, line: meaning === '' ? '' : `${code(name)}: ${meaning}` };
+  });
+}
+
+/**
+ * @param implied flags that are left out @param named flags that are only named
+ * @param before the command above: its operands are not explained again
+ */
+function itemOf(
+  command: Command,
+  implied: readonly Flag[],
+  named: readonly Flag[],
+  before?: Command,
+): string {
+  const operands = operandsOf(command);
+  const usage = [pathOf(command), ...operands.map(({ name }) => name)].join(' ');
+  const aliases = command.aliases().map((alias) => ` (or ${code(alias)})`);
+  const flags = flagsOf(command).filter((flag) => !has(implied, flag));
+  const details = [
+    ...operands.filter((each) => each.line !== '' && !has(operandsOf(before), each)),
+    ...flags.filter((flag) => !has(named, flag)),
+  ];
+  const names = flags.filter((flag) => has(named, flag)).map(({ name }) => name);
+  const also = names.length === 0 ? '' : ` (${code(names.join(' '))})`;
+  const head = `- ${code(usage)}${aliases.join('')}: ${prose(command.description())}${also}`;
+  return [head, ...details.map(({ line }) => `  - ${line}`)].join('\n');
 }

@@ -77,19 +77,18 @@ const exitMeanings: Readonly<Record<keyof typeof exitCodes, string>> = {
 export function errorsPage(): string {
   const errors = allReasons.map((reason) => new KeychainError(reason, ''));
   errors.sort((one, other) => statusNumber[one.status] - statusNumber[other.status]);
-  const rows = errors.map((error) => [
-    code(error.reason),
-    error.status,
-    String(httpStatusOf(error)),
-    String(exitCodeOf(error)),
-    meanings[error.reason],
-  ]);
+  const groups = new Map<string, string[]>();
+  for (const error of errors) {
+    const title = `**${error.status}**, HTTP ${httpStatusOf(error)}, exit code ${exitCodeOf(error)}`;
+    const item = `- ${code(error.reason)} ${meanings[error.reason]}`;
+    groups.set(title, [...(groups.get(title) ?? []), item]);
+  }
   const exits = new Map(Object.entries(exitMeanings));
   return page('Errors and exit codes', 'src/base/errors.ts and tools/docs/errors.ts', [
     'Programs decide by the reason, not by the message. Over gRPC the reason stands in `google.rpc.ErrorInfo` (domain\n' +
       '`keychaindb`), over HTTP in `details[0].reason`, and in TypeScript in `KeychainError.reason`. An error without a\n' +
       'reason came from the transport: the outcome of a write is then unknown. [etcd’s API](../etcd.md) has etcd’s errors.',
-    table(['reason', 'gRPC status', 'HTTP', 'exit code', 'meaning'], rows),
+    ...[...groups].flatMap(([title, items]) => [title, items.join('\n')]),
     '## Exit codes',
     table(
       ['code', 'meaning'],

@@ -1,6 +1,6 @@
 import { openapi } from '../../src/api/rest/openapi.js';
 import { routes } from '../../src/api/rest/routes.js';
-import { code, page, prose, table } from './markdown.js';
+import { code, page, prose } from './markdown.js';
 
 /* The parts of OpenAPI that the page shows. */
 
@@ -37,20 +37,22 @@ export function httpPage(): string {
     Object.entries(operations).map(([method, { summary, parameters, requestBody, responses }]) => {
       const query = parameters.filter((each) => each.in === 'query').map(({ name }) => name);
       const route = code(`${method.toUpperCase()} ${path}`);
-      const bodies = [requestBody, responses['200']].map(jsonOf);
-      return [route, prose(summary), code(query.join(' ')), ...bodies];
+      const [body, response] = [requestBody, responses['200']].map(jsonOf);
+      const parts = [route, query.length > 0 && code(`?${query.join('&')}`), body];
+      const call = parts.filter(Boolean).join(' ');
+      return `- ${call}${response ? ` → ${response}` : ''}: ${prose(summary)}`;
     }),
   );
-  const shapes = Object.entries(components.schemas).map(([name, schema]) => [
-    code(name),
-    `${code(shapeOf(schema))} ${prose(schema.description ?? '')}`.trim(),
-  ]);
+  const shapes = Object.entries(components.schemas).map(([name, schema]) =>
+    `- ${code(`${name} ${shapeOf(schema)}`)} ${prose(schema.description ?? '')}`.trim(),
+  );
   return page('HTTP routes', 'the OpenAPI document', [
     'Every server and proxy serves these routes, and their exact types at `/v1/openapi.json`. [HTTP](../http.md) has\n' +
-      'examples, headers and the encoding of keys and values.',
-    table(['route', 'does', 'query', 'body', 'response'], calls),
+      'examples, headers and the encoding of keys and values. A line has the route, its query, its body, and after → its response.\n' +
+      'A field `served` is a `Served`.',
+    calls.join('\n'),
     '## Bodies',
-    table(['name', 'fields'], shapes),
+    shapes.join('\n'),
   ]);
 }
 
@@ -69,7 +71,7 @@ function shapeOf(schema: Schema): string {
   if (type !== 'object' || additionalProperties) return '';
   const fields = Object.entries(properties).map(([name, field]) => {
     const shape = shapeOf(field);
-    return shape === '' ? name : `${name}: ${shape}`;
+    return shape === '' || shape === 'Served' ? name : `${name}: ${shape}`;
   });
-  return `{${fields.join(', ')}}`;
+  return `{${fields.join(' ')}}`;
 }

@@ -18,6 +18,6 @@ export function prose(text: string): string {
 }
 
 export function page(title: string, source: string, blocks: readonly string[]): string {
-  const notice = `<!-- Generated from ${source} by \`npm run docs\`. Do not edit. -->`;
+  const notice = `<!-- \`npm run docs\` generates this from ${source}. -->`;
   return `${[notice, `# ${title}`, ...blocks].join('\n\n')}\n`;
 }

@@ -5,7 +5,7 @@ import { get, request } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { Lab } from '../lab/processes/cluster.js';
-import { code, page, prose, table } from './markdown.js';
+import { code, page, prose } from './markdown.js';
 
 /** Labels that every value has, and the one of a histogram's buckets. */
 const commonLabels = ['role', 'id', 'le'];
@@ -39,19 +39,18 @@ export async function metricsPage(): Promise<string> {
 
 function pageOf(scraped: string): string {
   const described = [...scraped.matchAll(/^# HELP (\w+) (.*)\n# TYPE \w+ (\w+)$/gm)];
-  const rows = described
+  const lines = described
     .filter(([, name = '']) => !/^(process|nodejs)_/.test(name))
     .sort(([, one = ''], [, other = '']) => (one < other ? -1 : 1))
-    .map(([, name = '', help = '', type = '']) => [
-      code(`${name}${labelsOf(name, scraped)}`),
-      type,
-      prose(help),
-    ]);
+    .map(([, name = '', help = '', type = '']) => {
+      const isUsual = type === (name.endsWith('_total') ? 'counter' : 'gauge');
+      return `- ${code(name + labelsOf(name, scraped))} ${isUsual ? '' : `(${type}) `}${prose(help)}`;
+    });
   return page('Metrics', 'a running server', [
-    'Every process serves `/metrics` at its `--listen` address. Each value has the labels `role` and `id`. A server has\n' +
-      'the metrics of all its roles; a separate coordinator, node or proxy has those of its own. Node’s standard `process_*`\n' +
-      'and `nodejs_*` metrics are served, too. [Monitoring](../monitoring.md) says which ones to watch.',
-    table(['metric', 'type', 'meaning'], rows),
+    'Every process serves the metrics of its roles at `/metrics`, with the labels `role` and `id`, and Node’s `process_*` and\n' +
+      '`nodejs_*`. Unless a line says otherwise, a name that ends in `_total` is a counter, and any other a gauge.\n' +
+      '[Monitoring](../monitoring.md) says which ones to watch.',
+    lines.join('\n'),
   ]);
 }
 
