@@ -1,16 +1,9 @@
 import { equalBytes } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import { encoded } from '../base/message-writer.js';
-import {
-  type AuthChange,
-  AuthState,
-  type Permission,
-  type Role,
-  type User,
-} from '../gen/keychaindb/v1/auth.js';
+import { type AuthChange, AuthState, type Permission } from '../gen/keychaindb/v1/auth.js';
 import type { AuthChanged } from '../gen/keychaindb/v1/log.js';
-import * as faults from './faults.js';
-import { afterChange, rootName, toState, type Users } from './users.js';
+import { afterChange, noSuchRole, noSuchUser, rootName, toState, type Users } from './users.js';
 
 /** Bytes of all users and roles: a commit stores them as one record. About 10,000 users fit in. */
 export const usersBytesMax = 1 << 20;
@@ -41,22 +34,23 @@ export function recordOf(users: Users, changed: Changed, fingerprint: number): A
 
 function decide(state: Users, change: Change): Changed | KeychainError {
   const { enabled, users, roles, revision } = state;
+  const since = revision + 1;
   switch (change.$case) {
     case 'addUser': {
       const { name, password } = change.value;
-      if (users.has(name)) return faults.userExists(name);
-      return { users: [{ name, password: password?.hash, since: revision + 1, roles: [] }] };
+      if (!users.has(name))
+        return { users: [{ name, password: password?.hash, since, roles: [] }] };
+      return new KeychainError('USER_EXISTS', `there is a user ${name} already`, { user: name });
     }
     case 'removeUser': {
       const { name } = change.value;
-      if (enabled && name === rootName) return faults.rootStays();
-      return users.has(name) ? { removedUsers: [name] } : faults.noSuchUser(name);
+      if (enabled && name === rootName) return rootStays();
+      return users.has(name) ? { removedUsers: [name] } : noSuchUser(name);
     }
     case 'setPassword': {
       const { name, password } = change.value;
       const user = users.get(name);
-      if (user === undefined) return faults.noSuchUser(name);
-      return { users: [{ ...user, password: password?.hash, since: revision + 1 }] };
+      return user ? { users: [{ ...user, password: password?.hash, since }] } : noSuchUser(name);
     }
     case 'grantRole':
       return grantRole(state, change.value.user, change.value.role);
@@ -64,23 +58,18 @@ function decide(state: Users, change: Change): Changed | KeychainError {
       return revokeRole(state, change.value.user, change.value.role);
     case 'addRole': {
       const { name } = change.value;
-      return roles.has(name) ? faults.roleExists(name) : { roles: [{ name, permissions: [] }] };
+      if (!roles.has(name)) return { roles: [{ name, permissions: [] }] };
+      return new KeychainError('ROLE_EXISTS', `there is a role ${name} already`, { role: name });
     }
     case 'removeRole': {
       const { name } = change.value;
-      if (enabled && name === rootName) return faults.rootStays();
-      return roles.has(name) ? { removedRoles: [name] } : faults.noSuchRole(name);
+      if (enabled && name === rootName) return rootStays();
+      return roles.has(name) ? { removedRoles: [name] } : noSuchRole(name);
     }
     case 'grantPermission':
-      return grantPermission(roles.get(change.value.role), change.value);
-    case 'revokePermission': {
-      const { role: name } = change.value;
-      const role = roles.get(name);
-      if (role === undefined) return faults.noSuchRole(name);
-      const permissions = role.permissions.filter((each) => !isSameRange(each, change.value));
-      const isGone = permissions.length < role.permissions.length;
-      return isGone ? { roles: [{ name, permissions }] } : faults.permissionNotGranted(name);
-    }
+      return grantPermission(state, change.value.role, change.value.permission);
+    case 'revokePermission':
+      return revokePermission(state, change.value.role, change.value);
     case 'enable':
       return enable(state, change.value.tokenKey);
     case 'disable':
@@ -90,37 +79,39 @@ function decide(state: Users, change: Change): Changed | KeychainError {
 
 function grantRole({ users, roles }: Users, name: string, role: string): Changed | KeychainError {
   const user = users.get(name);
-  if (user === undefined) return faults.noSuchUser(name);
+  if (user === undefined) return noSuchUser(name);
   // The role root needs no permissions, so nobody has to add it.
-  if (role !== rootName && !roles.has(role)) return faults.noSuchRole(role);
+  if (role !== rootName && !roles.has(role)) return noSuchRole(role);
   if (user.roles.includes(role)) return {};
   return { users: [{ ...user, roles: [...user.roles, role].sort() }] };
 }
 
-function revokeRole(
-  { enabled, users }: Users,
-  name: string,
-  role: string,
-): Changed | KeychainError {
-  if (enabled && name === rootName && role === rootName) return faults.rootStays();
-  const user: User | undefined = users.get(name);
-  if (user === undefined) return faults.noSuchUser(name);
-  if (!user.roles.includes(role)) return faults.roleNotGranted(name, role);
-  return { users: [{ ...user, roles: user.roles.filter((each) => each !== role) }] };
+function revokeRole(state: Users, name: string, role: string): Changed | KeychainError {
+  if (state.enabled && name === rootName && role === rootName) return rootStays();
+  const user = state.users.get(name);
+  if (user === undefined) return noSuchUser(name);
+  const roles = user.roles.filter((each) => each !== role);
+  if (roles.length < user.roles.length) return { users: [{ ...user, roles }] };
+  const message = `user ${name} has not the role ${role}`;
+  return new KeychainError('ROLE_NOT_FOUND', message, { user: name, role });
 }
 
-function grantPermission(
-  role: Role | undefined,
-  {
-    role: name,
-    permission,
-  }: { readonly role: string; readonly permission: Permission | undefined },
-): Changed | KeychainError {
-  if (role === undefined) return faults.noSuchRole(name);
-  if (permission === undefined) return {};
-  const others = role.permissions.filter((each) => !isSameRange(each, permission));
-  const permissions = [...others, permission].sort((a, b) => Buffer.compare(a.from, b.from));
+function grantPermission(state: Users, name: string, given?: Permission): Changed | KeychainError {
+  const role = state.roles.get(name);
+  if (role === undefined) return noSuchRole(name);
+  if (given === undefined) return {};
+  const others = role.permissions.filter((each) => !isSameRange(each, given));
+  const permissions = [...others, given].sort((a, b) => Buffer.compare(a.from, b.from));
   return { roles: [{ name, permissions }] };
+}
+
+function revokePermission(state: Users, name: string, keys: Keys): Changed | KeychainError {
+  const role = state.roles.get(name);
+  if (role === undefined) return noSuchRole(name);
+  const permissions = role.permissions.filter((each) => !isSameRange(each, keys));
+  if (permissions.length < role.permissions.length) return { roles: [{ name, permissions }] };
+  const message = `role ${name} has no permission for exactly these keys: \`keychaindb role ls\` shows them`;
+  return new KeychainError('PERMISSION_NOT_FOUND', message, { role: name });
 }
 
 type Keys = Pick<Permission, 'from' | 'to'>;
@@ -134,7 +125,13 @@ function isSameRange(a: Keys, b: Keys): boolean {
 function enable({ enabled, users }: Users, tokenKey: Uint8Array): Changed | KeychainError {
   if (enabled) return {};
   const root = users.get(rootName);
-  if (root === undefined) return faults.rootMissing('user');
-  if (!root.roles.includes(rootName)) return faults.rootMissing('role');
-  return { enabled: true, tokenKey };
+  if (root?.roles.includes(rootName) === true) return { enabled: true, tokenKey };
+  const what = root ? `user ${rootName} has no role` : `there is no user ${rootName}`;
+  const message = `${what}: without the user ${rootName} with the role ${rootName} nobody could change users any more`;
+  return new KeychainError('ROOT_NEEDED', message, { lacks: root ? 'role' : 'user' });
+}
+
+function rootStays(): KeychainError {
+  const message = `the user ${rootName} keeps its role while users are needed: \`keychaindb auth disable\` comes first`;
+  return new KeychainError('ROOT_NEEDED', message);
 }

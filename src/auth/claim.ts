@@ -35,15 +35,12 @@ export function whyRefused(
 }
 
 /** Why the sender may not do the work of an operator, by what a node has said of it. */
-export function whyNoOperator({
-  isRoot,
-  caller,
-}: {
-  readonly isRoot: boolean;
-  readonly caller: string;
+export function whyNoOperator(said: {
+  isRoot: boolean;
+  caller: string;
 }): KeychainError | undefined {
-  if (isRoot) return undefined;
-  return caller === '' ? loginNeeded() : noRoot(caller);
+  if (said.isRoot) return undefined;
+  return said.caller === '' ? loginNeeded() : noRoot(said.caller);
 }
 
 /** Users see themselves and their roles; the role root sees all. */

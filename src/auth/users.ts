@@ -1,4 +1,5 @@
 import { noBytes } from '../base/bytes.js';
+import { KeychainError } from '../base/errors.js';
 import type { AuthState, Role, User } from '../gen/keychaindb/v1/auth.js';
 import type { AuthChanged } from '../gen/keychaindb/v1/log.js';
 
@@ -60,4 +61,19 @@ function byName<Named extends { readonly name: string }>(
   all: readonly Named[],
 ): ReadonlyMap<string, Named> {
   return new Map(all.map((each) => [each.name, each]));
+}
+
+/* Refusals that changes and reads of the users share. Nothing was applied. */
+
+export function noSuchUser(name: string): KeychainError {
+  return new KeychainError('USER_NOT_FOUND', `there is no user ${name}`, { user: name });
+}
+
+export function noSuchRole(name: string): KeychainError {
+  return new KeychainError('ROLE_NOT_FOUND', `there is no role ${name}`, { role: name });
+}
+
+export function authIsOff(): KeychainError {
+  const message = 'this cluster needs no users: `keychaindb auth enable` changes that';
+  return new KeychainError('AUTH_OFF', message);
 }

@@ -1,6 +1,5 @@
 import type { StorageEngine } from '../log/engine.js';
-import type { Metrics, MetricTable } from '../telemetry/metrics.js';
-import { storageMetrics } from '../telemetry/storage-metrics.js';
+import { type Metrics, type MetricTable, storageMetrics } from '../telemetry/metrics.js';
 import type { NodeHandle } from './node.js';
 import { hasReadLease } from './protocol/read-lease.js';
 import { isReplica } from './protocol/replica-reads.js';

@@ -1,7 +1,6 @@
 import { mayNotSee } from '../auth/claim.js';
-import { noSuchRole, noSuchUser } from '../auth/faults.js';
 import { isRoot } from '../auth/rights.js';
-import { toState, type Users } from '../auth/users.js';
+import { noSuchRole, noSuchUser, toState, type Users } from '../auth/users.js';
 import { noBytes } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import type { User } from '../gen/keychaindb/v1/auth.js';

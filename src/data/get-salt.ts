@@ -1,5 +1,5 @@
-import { authIsOff } from '../auth/faults.js';
 import { saltOf } from '../auth/password.js';
+import { authIsOff } from '../auth/users.js';
 import { GetSaltRequest, GetSaltResponse, KVService } from '../gen/keychaindb/v1/kv.js';
 import { nameFault } from './change-auth.js';
 import type { Answer, ReadOperation } from './operation.js';

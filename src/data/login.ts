@@ -1,6 +1,6 @@
-import { authIsOff } from '../auth/faults.js';
 import { whyNoLogin } from '../auth/password.js';
 import { tokenOf } from '../auth/token.js';
+import { authIsOff } from '../auth/users.js';
 import { KeychainError } from '../base/errors.js';
 import { KVService, LoginRequest, LoginResponse, type Operation } from '../gen/keychaindb/v1/kv.js';
 import { nameFault } from './change-auth.js';

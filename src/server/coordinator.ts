@@ -26,8 +26,8 @@ import { type RaftHandle, startRaft } from '../raft/runtime.js';
 import { currentGroup } from '../raft/state.js';
 import { retriedVerbs } from '../retry/cluster-verbs.js';
 import { type Method, stream } from '../rpc/method.js';
+import { storageMetrics } from '../telemetry/metrics.js';
 import { RequestMeter } from '../telemetry/request-meter.js';
-import { storageMetrics } from '../telemetry/storage-metrics.js';
 import {
   admission,
   askStatus,

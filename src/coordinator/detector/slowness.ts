@@ -38,7 +38,7 @@ const findingMs = 30_000;
 /** Milliseconds after a stall for which a member on probation is not fed: it would only be evicted again. */
 const stallMemoryMs = 10_000;
 
-/** What a coordinator holds against one member; by its id, so that a restart clears nothing. */
+/** The evidence against one member; by its id, so that a restart clears nothing. */
 interface Standing {
   score: number;
   /** Of the newest slow second. */
