@@ -33,7 +33,7 @@ const pausesMax = 3;
 const probationSeconds = 30;
 const probationDoublingsMax = 5;
 const relapseMs = 3_600_000;
-/** Milliseconds for which a slow sync counts against a serving member whose disk is idle since. */
+/** Milliseconds for which a slow sync counts against a serving member with a disk that is idle since. */
 const findingMs = 30_000;
 /** Milliseconds after a stall for which a member on probation is not fed: it would only be evicted again. */
 const stallMemoryMs = 10_000;
