@@ -28,7 +28,7 @@ export interface Accounts {
   readonly users: readonly {
     readonly name: string;
     readonly roles: readonly string[];
-    /** Known only for the user as whom the import logs in. */
+    /** Known only for the user of the import's own login. */
     readonly password: string | undefined;
   }[];
 }

@@ -1,7 +1,7 @@
 import type { KeychainError } from '../base/errors.js';
 import type { KeyChange, WatchStart } from '../gen/keychaindb/v1/kv.js';
 import { byRevision, bytesOfChange } from '../wire/watch-parts.js';
-import type { Watching, WatchReader } from './watches.js';
+import type { Watching } from './watches.js';
 
 /** Changes, and the newest revision that is whole with them. */
 export interface WatchedChanges {
@@ -25,69 +25,46 @@ export async function* watchedChanges(
   start: WatchStart,
   { signal, progress = false }: WatchedChangesOptions,
 ): AsyncGenerator<WatchedChanges, void> {
-  const unread = new Unread();
-  signal?.addEventListener('abort', unread.end);
-  const watch = watches.open(start, unread);
+  let unread: WatchedChanges[] = [];
+  let unreadBytes = 0;
+  let refusal: KeychainError | undefined;
+  let wake = (): void => undefined;
+  const watch = watches.open(start, {
+    isFull: () => unreadBytes > unreadBytesMax,
+    tell(changes, revision) {
+      // A mark of progress says nothing after the next one.
+      if (unread.at(-1)?.changes.length === 0) unread.pop();
+      unread.push({ changes, revision });
+      for (const change of changes) unreadBytes += bytesOfChange(change);
+      wake();
+    },
+    refuse(error) {
+      refusal = error;
+      wake();
+    },
+  });
+  const aborted = (): void => wake();
+  signal?.addEventListener('abort', aborted);
   try {
     while (signal?.aborted !== true) {
-      for (const told of unread.take()) {
+      if (unread.length === 0) {
+        if (refusal !== undefined) throw refusal;
+        await new Promise<void>((resolve) => {
+          wake = resolve;
+        });
+        continue;
+      }
+      const taken = unread;
+      unread = [];
+      unreadBytes = 0;
+      for (const told of taken) {
         yield* byRevision(told.changes);
         if (progress && told.changes.length === 0) yield told;
       }
       watch.resume();
-      await unread.more();
     }
   } finally {
-    signal?.removeEventListener('abort', unread.end);
+    signal?.removeEventListener('abort', aborted);
     watch.close();
-  }
-}
-
-/** Changes that nobody has read yet. */
-class Unread implements WatchReader {
-  #told: WatchedChanges[] = [];
-  #bytes = 0;
-  #error: KeychainError | undefined;
-  #isOver = false;
-  #wake: () => void = () => undefined;
-
-  isFull(): boolean {
-    return this.#bytes > unreadBytesMax;
-  }
-
-  tell(changes: readonly KeyChange[], revision: number): void {
-    // A mark of progress says nothing after the next one.
-    if (this.#told.at(-1)?.changes.length === 0) this.#told.pop();
-    this.#told.push({ changes, revision });
-    for (const change of changes) this.#bytes += bytesOfChange(change);
-    this.#wake();
-  }
-
-  refuse(error: KeychainError): void {
-    this.#error = error;
-    this.#wake();
-  }
-
-  /** The reader wants nothing more. */
-  readonly end = (): void => {
-    this.#isOver = true;
-    this.#wake();
-  };
-
-  take(): readonly WatchedChanges[] {
-    const told = this.#told;
-    this.#told = [];
-    this.#bytes = 0;
-    return told;
-  }
-
-  /** Resolves when there is something to take, or after `end`. Rejects if the watch is over. */
-  async more(): Promise<void> {
-    while (this.#told.length === 0 && !this.#isOver) {
-      if (this.#error !== undefined) throw this.#error;
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve;
-      });
-    }
   }
 }

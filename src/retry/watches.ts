@@ -243,7 +243,7 @@ export class LastingWatches implements Watching {
       watch.parts = new WholeRevisions();
       this.#byId.set(watch.id, watch);
       const token = this.#options.token?.() ?? watch.start.token;
-      // Whatever the caller of `open` says: a client can't mark its own watch as resumed through a proxy.
+      // This replaces the mark in `start`: a client can't mark its own watch as resumed through a proxy.
       const resumed = watch.isAccepted || undefined;
       starts.push({ ...watch.start, id: watch.id, revision: watch.next, token, resumed });
       if (watch.toAsk.length > 0) this.#progress.add(watch);
