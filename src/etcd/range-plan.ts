@@ -74,7 +74,7 @@ export function hasFilters(request: RangeRequest): boolean {
   return (minModRevision || maxModRevision || minCreateRevision || maxCreateRevision) !== 0;
 }
 
-export function passes(request: RangeRequest, { revision, createRevision }: RangeEntry): boolean {
+export function passes(request: RangeRequest, { revision, createRevision }: TxnObject): boolean {
   const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = request;
   return (
     isWithin(revision, minModRevision, maxModRevision) &&

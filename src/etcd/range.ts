@@ -27,7 +27,6 @@ import {
   passes,
   planOf,
   type RangePlan,
-  shown,
   sort,
   withoutValue,
 } from './range-plan.js';
@@ -90,9 +89,12 @@ export async function smallRange(
   const { object, revision } = await (way.local
     ? withNewest(call, request, way, finding)
     : finding);
-  const entries = object === undefined ? [] : [entryOf(key, object)];
-  const { kvs, more, count } = shown(request, entries, entries.length);
-  return { header: call.header(revision), kvs, more, count };
+  const header = call.header(revision);
+  if (object === undefined) return { header, kvs: [], more: false, count: 0 };
+  if (request.countOnly || !passes(request, object))
+    return { header, kvs: [], more: false, count: 1 };
+  const kv = keyValueOf(key, request.keysOnly ? { ...object, value: noBytes } : object);
+  return { header, kvs: [kv], more: false, count: 1 };
 }
 
 /** The header names the newest revision, also if the state is older. */

@@ -14,12 +14,11 @@ import type { OpenWatch } from '../retry/watches.js';
 const answersMax = 64;
 
 /** A watch of the stream. */
-export interface Positioned {
+export interface Positioned extends Pick<OpenWatch, 'askProgress'> {
   /** The first revision that the client wants. */
   readonly first: number;
   /** Every event through this revision was sent. */
   readonly position: number;
-  readonly watch: Pick<OpenWatch, 'askProgress'>;
 }
 
 /** One question to all watches. */
@@ -68,7 +67,7 @@ export class StreamProgress {
     const round = { waiting: new Set(this.#open.values()), requests, newest: Infinity };
     this.#round = round;
     for (const each of this.#open.values()) {
-      each.watch.askProgress((revision) => {
+      each.askProgress((revision) => {
         round.newest = Math.min(round.newest, revision);
         this.#heard(round, each);
       });

@@ -75,7 +75,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
   finished(): void {}
 
   closed(): void {
-    for (const { watch } of this.#open.values()) watch.close();
+    for (const watcher of this.#open.values()) watcher.close();
     this.#open.clear();
     this.#stopNotifying?.();
   }
@@ -206,7 +206,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
   #cancel(id: string): void {
     const open = this.#open.get(id);
     if (open === undefined) return;
-    open.watch.close();
+    open.close();
     const header = this.#begin().header(this.#newest);
     this.#sender.send({ ...answerOf(header, id), canceled: true });
     // Only now: until the client hears of the end, progress of the stream counts for this watch, too.

@@ -36,7 +36,6 @@ export interface WatcherOptions {
 export class Watcher implements WatchReader, Positioned {
   readonly first: number;
   position: number;
-  readonly watch: Pick<OpenWatch, 'askProgress' | 'close'>;
   readonly #options: WatcherOptions;
   readonly #open: OpenWatch;
   readonly #past = new PastChanges();
@@ -49,19 +48,19 @@ export class Watcher implements WatchReader, Positioned {
     this.#options = options;
     this.first = options.start.revision;
     this.position = this.first - 1;
-    const open = options.watches.open(options.start, this);
-    this.#open = open;
-    this.watch = {
-      askProgress: (told) =>
-        open.askProgress((revision) => {
-          this.#reach(revision);
-          told(revision);
-        }),
-      close: () => {
-        this.#takePast();
-        open.close();
-      },
-    };
+    this.#open = options.watches.open(options.start, this);
+  }
+
+  askProgress(told: (revision: number) => void): void {
+    this.#open.askProgress((revision) => {
+      this.#reach(revision);
+      told(revision);
+    });
+  }
+
+  close(): void {
+    this.#takePast();
+    this.#open.close();
   }
 
   /** A message without changes only moves the position, so it never pauses the watch. */
@@ -99,7 +98,7 @@ export class Watcher implements WatchReader, Positioned {
   #awaitPresent(): void {
     if (this.#awaitsPresent) return;
     this.#awaitsPresent = true;
-    this.watch.askProgress(() => undefined);
+    this.askProgress(() => undefined);
   }
 
   #sendLive(changes: readonly KeyChange[]): void {
@@ -156,7 +155,7 @@ export class Watcher implements WatchReader, Positioned {
     this.#isBusy = false;
     if (!isQuiet) return;
     this.#isNotifying = true;
-    this.watch.askProgress((revision) => {
+    this.askProgress((revision) => {
       this.#isNotifying = false;
       sent(revision);
       sender.send(answerOf(header(revision), id));

@@ -7,7 +7,7 @@ import { closingOf, FrameConnection } from './frames/connection.js';
 import { errorHeaders } from './grpc/errors.js';
 import { lastResponse } from './http/malformed.js';
 import type { Protocols, TakeConnection, TlsConnections } from './shared-port.js';
-import { endGently, lingerMs, takeOver } from './sockets.js';
+import { endGently, lingerMs } from './socket/sockets.js';
 import type { Certificates } from './tls/certificates.js';
 import { peerOf } from './tls/peer.js';
 
@@ -86,7 +86,7 @@ function plainRefusals(): Protocols {
     },
     frames: (socket) => {
       const handler = { frame: ignore, closed: ignore, lost: ignore };
-      const connection = new FrameConnection((take) => takeOver(socket, take), handler);
+      const connection = new FrameConnection(socket, handler);
       connection.close(closingOf(error.message, error));
     },
   };

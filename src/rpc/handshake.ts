@@ -4,7 +4,6 @@ import { plain } from '../base/terminal-text.js';
 import {
   type ProtocolVersion,
   protocolVersion,
-  type Speaker,
   versionText,
   whyRefused,
 } from '../wire/protocol-version.js';
@@ -82,7 +81,10 @@ export class Handshake {
 
   /** Compares the versions. Returns the reason why nothing is exchanged with the peer. */
   heard(said: Said, where: string): KeychainError | undefined {
-    const peer = speakerOf(said, where);
+    const peer = {
+      process: named(said.process ?? where),
+      version: said.version && named(said.version),
+    };
     const why = whyRefused(this.#own, peer);
     if (why === undefined) this.#refused.delete(peer.process);
     else this.#note(peer.process, why.metadata['peerVersion'], why);
@@ -117,13 +119,6 @@ export class Handshake {
 export function headersOf({ process = '', version }: Said): Readonly<Record<string, string>> {
   if (version === undefined) return {};
   return { [versionHeader]: version, [processHeader]: encodeURIComponent(process.toWellFormed()) };
-}
-
-function speakerOf({ process, version }: Said, where: string): Speaker {
-  return {
-    process: named(process ?? where),
-    version: version === undefined ? undefined : named(version),
-  };
 }
 
 function decoded(text: string): string {

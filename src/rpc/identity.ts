@@ -18,7 +18,7 @@ export function uriOf({ role, id }: CertifiedName): string {
 }
 
 /** Undefined if the URI is no name of ours. */
-export function readUri(uri: string): CertifiedName | undefined {
+function readUri(uri: string): CertifiedName | undefined {
   const [, role, id = ''] = ours.exec(uri) ?? [];
   const known = certifiedRoles.find((each) => each === role);
   return known && { role: known, id };

@@ -1,6 +1,5 @@
 import { BinaryReader, WireType } from '@bufbuild/protobuf/wire';
 import { KeychainError } from '../base/errors.js';
-import { encoded } from '../base/message-writer.js';
 import {
   type OperationLimits,
   validateKeySize,
@@ -24,15 +23,10 @@ export interface Executor {
 /** The unary methods of KV: each is one operation. */
 export function operationMethods(executor: Executor, limits: OperationLimits): readonly Method[] {
   return unaryCalls.map((each) => {
-    const { verb, path, request, response } = each;
-    const definition = {
-      path,
-      requestDeserialize: (bytes: Buffer) => request.decode(bytes),
-      responseSerialize: (message: Answer['value']) => encoded(response, message),
-    };
-    const generated = Object.values(KVService).find((method) => method.path === path);
+    const { verb, path } = each;
+    const definition = Object.values(KVService).find((method) => method.path === path);
     return unary(
-      { ...(generated as Definition<Asked['value'], Answer['value']>), ...definition },
+      definition as Definition<Asked['value'], Answer['value']>,
       (call, asked) =>
         execute(executor, call, askedOf(verb, asked)).then(({ result }) => {
           if (result?.$case !== verb) throw failureOf(result);
@@ -101,31 +95,23 @@ function validateMessageSize(
   part: Uint8Array,
   limits: OperationLimits,
 ): KeychainError {
-  if (call.listBytesMax !== undefined) return validateListSize(call, bytes, limits);
-  const { key, value } = sizesIn(part);
-  const ofKey = validateKeySize(key ?? (call.hasValue ? 0 : bytes), limits);
-  if (ofKey !== undefined) return ofKey;
-  const ofValue = call.hasValue ? validateValueSize(value ?? bytes, limits) : undefined;
-  if (ofValue !== undefined) return ofValue;
   const limit = operationBytesMax(call, limits);
-  return new KeychainError(
-    'BAD_REQUEST',
-    `the message has ${bytes} bytes and the limit is ${limit}: it has fields that no ${call.verb} has`,
-    { limit: String(limit), actual: String(bytes) },
+  const excess = `the message has ${bytes} bytes and the limit is ${limit}`;
+  const metadata = { limit: String(limit), actual: String(bytes) };
+  if (call.listBytesMax !== undefined) {
+    const message = `${excess}: send fewer operations at once, or smaller values`;
+    return new KeychainError('REQUEST_TOO_LARGE', message, { ...metadata, flag: valueBytesFlag });
+  }
+  const { 1: key, 2: value } = sizesIn(part);
+  return (
+    validateKeySize(key ?? (call.hasValue ? 0 : bytes), limits) ??
+    (call.hasValue ? validateValueSize(value ?? bytes, limits) : undefined) ??
+    new KeychainError('BAD_REQUEST', `${excess}: it has fields that no ${call.verb} has`, metadata)
   );
 }
 
-function validateListSize(call: UnaryCall, bytes: number, limits: OperationLimits): KeychainError {
-  const limit = operationBytesMax(call, limits);
-  return new KeychainError(
-    'REQUEST_TOO_LARGE',
-    `the message has ${bytes} bytes and the limit is ${limit}: send fewer operations at once, or smaller values`,
-    { limit: String(limit), actual: String(bytes), flag: valueBytesFlag },
-  );
-}
-
-/** Sizes of the fields 1 and 2 of an incomplete message. */
-function sizesIn(part: Uint8Array): { readonly key?: number; readonly value?: number } {
+/** Sizes of the fields of an incomplete message, by their numbers. */
+function sizesIn(part: Uint8Array): Readonly<Record<number, number>> {
   const sizes: Record<number, number> = {};
   const reader = new BinaryReader(part);
   try {
@@ -140,8 +126,5 @@ function sizesIn(part: Uint8Array): { readonly key?: number; readonly value?: nu
   } catch {
     // The part ends in the middle of a field.
   }
-  return {
-    ...(sizes[1] !== undefined && { key: sizes[1] }),
-    ...(sizes[2] !== undefined && { value: sizes[2] }),
-  };
+  return sizes;
 }

@@ -2,7 +2,7 @@ import { KeychainError } from '../base/errors.js';
 import { copyEvery, youngSet } from '../base/young-copy.js';
 
 /** Bytes of requests that have begun and are not complete, of all connections of a process. */
-export const arrivingBytesMax = 64 << 20;
+const arrivingBytesMax = 64 << 20;
 /** Seconds that a request may take to arrive. */
 export const arriveWithinSeconds = 10;
 /** Part of the limit that is freed at once when requests are refused: choosing them means looking at all arrivals. */
@@ -109,13 +109,7 @@ export class RequestMemory {
     for (const { connection, heldBytes } of this.#arrivals) {
       held.set(connection, (held.get(connection) ?? 0) + heldBytes);
     }
-    let greatest: object | undefined;
-    let most = -1;
-    for (const [connection, bytes] of held) {
-      if (bytes <= most) continue;
-      most = bytes;
-      greatest = connection;
-    }
+    const [greatest] = [...held].reduce((most, each) => (each[1] > most[1] ? each : most));
     return [...this.#arrivals].filter(
       ({ connection, heldBytes }) => connection === greatest && heldBytes > 0,
     );

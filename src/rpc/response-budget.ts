@@ -27,11 +27,12 @@ const idleSecondsMax = 10;
  */
 export class ResponseMemory {
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
+  /** Reads that are under way, and the bytes of those with a known size. Budgets change both. */
+  reads = 0;
+  askedBytes = 0;
   /** Connections with reads that wait for room, in the order of their turns. */
   readonly #waiting = new Set<ResponseBudget>();
   readonly #rooms = new Set<ResponseBudget>();
-  #reads = 0;
-  #askedBytes = 0;
   #heldBytes = 0;
   #timer: NodeJS.Timeout | undefined;
 
@@ -48,38 +49,25 @@ export class ResponseMemory {
     return heldBytesMax;
   }
 
-  begin(): void {
-    this.#reads += 1;
-  }
-
   /** Are too many reads under way for each of them to bring a large value? */
   get isBusy(): boolean {
-    return this.#reads * (1 << 20) + this.#askedBytes > askedBytesMax;
+    return this.reads * (1 << 20) + this.askedBytes > askedBytesMax;
   }
 
   /** Bytes up to which a read gets the value at once, and not only its size; undefined: any size. */
   get valueBytesMax(): number | undefined {
     if (!this.isBusy) return undefined;
-    const free = Math.max(0, askedBytesMax - this.#askedBytes);
-    return Math.max(smallBytes, Math.floor(free / (this.#reads + 1)));
-  }
-
-  end(): void {
-    this.#reads -= 1;
+    const free = Math.max(0, askedBytesMax - this.askedBytes);
+    return Math.max(smallBytes, Math.floor(free / (this.reads + 1)));
   }
 
   /** May one more value be asked for? */
   mayAsk(bytes: number): boolean {
-    return this.#askedBytes === 0 || this.#askedBytes + bytes <= askedBytesMax;
+    return this.askedBytes === 0 || this.askedBytes + bytes <= askedBytesMax;
   }
 
   hasRoom(bytes: number): boolean {
     return this.#heldBytes === 0 || this.#heldBytes + bytes <= heldBytesMax;
-  }
-
-  /** @param bytes asked for from now on; negative: they came */
-  ask(bytes: number): void {
-    this.#askedBytes += bytes;
   }
 
   /** @param bytes held from now on; negative: free again */
@@ -200,19 +188,12 @@ export class ResponseBudget {
     if (this.#lastBytes > 0 && this.#reads === 0 && memory.isBusy) {
       return this.#whenThereIsRoom(read, this.#lastBytes);
     }
-    // Taken before this read is counted: a read alone must not make the memory look busy.
-    const valueBytesMax = isWrite ? undefined : memory.valueBytesMax;
-    this.#begin();
-    let asked: Promise<OperationResult>;
-    try {
-      asked = read.ask(valueBytesMax);
-    } catch (error) {
-      this.#ended();
-      throw error;
-    }
+    // Asked before this read is counted: a read alone must not make the memory look busy.
+    const asked = read.ask(isWrite ? undefined : memory.valueBytesMax);
+    this.#count(1);
     return asked.then(
       (result) => {
-        this.#ended();
+        this.#count(-1);
         const bytes = result.withheldBytes ?? heldBytes(result);
         this.#lastBytes = bytes;
         if (bytes === 0) return result;
@@ -224,20 +205,15 @@ export class ResponseBudget {
         return this.#whenThereIsRoom(read, bytes);
       },
       (error: unknown) => {
-        this.#ended();
+        this.#count(-1);
         throw error;
       },
     );
   }
 
-  #begin(): void {
-    this.#reads += 1;
-    this.#memory.begin();
-  }
-
-  #ended(): void {
-    this.#reads -= 1;
-    this.#memory.end();
+  #count(reads: 1 | -1): void {
+    this.#reads += reads;
+    this.#memory.reads += reads;
   }
 
   /** An answer was fetched, or nobody will fetch it. */
@@ -277,7 +253,7 @@ export class ResponseBudget {
     try {
       return await read();
     } finally {
-      this.#memory.ask(-bytes);
+      this.#memory.askedBytes -= bytes;
       call.whenGone(() => this.#release(bytes));
       this.#memory.next();
     }
@@ -318,7 +294,7 @@ export class ResponseBudget {
         this.#lastBytes = kept;
         return result;
       } finally {
-        memory.ask(-bytes);
+        memory.askedBytes -= bytes;
         this.#hold(kept - bytes);
         memory.next();
       }
@@ -364,7 +340,7 @@ export class ResponseBudget {
     for (const waiting of this.#waiting) {
       if (!this.#fits(waiting.bytes) || !this.#memory.mayAsk(waiting.bytes)) return false;
       this.#hold(waiting.bytes);
-      this.#memory.ask(waiting.bytes);
+      this.#memory.askedBytes += waiting.bytes;
       waiting.go(true);
       return true;
     }

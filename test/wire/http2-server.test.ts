@@ -8,7 +8,7 @@ import { encodedHeaders } from '../../src/net/hpack/header-encoder.js';
 import { flag, frameType } from '../../src/net/http2/frames.js';
 import { Http2Server, type OpenStream } from '../../src/net/http2/server.js';
 import type { Http2Stream } from '../../src/net/http2/stream.js';
-import { unary } from '../../src/rpc/method.js';
+import { stream as streamMethod, unary } from '../../src/rpc/method.js';
 import { listenWith } from '../../tools/lab/base/listener.js';
 import {
   callHeaders,
@@ -159,4 +159,29 @@ t.test('the health service tells whether the process serves', async (t) => {
   t.same(await check(), Buffer.of(8, 1), 'SERVING');
   t.same(await check('keychaindb.v1.KV'), Buffer.of(8, 1), 'also by the name of a service');
   await t.rejects(check('other'), /NOT_FOUND/);
+});
+
+t.test('the messages that a stream sends in one turn leave together', async (t) => {
+  const count = 100;
+  const queued = new Promise<number>((resolve) => {
+    const method = streamMethod(KVService.session, (_call, channel) => {
+      const burst = (): void => {
+        for (let i = 0; i < count; i += 1) channel.send({ results: [], view: undefined });
+        setImmediate(() => setImmediate(() => resolve(channel.queued)));
+      };
+      return { message: burst, closed: () => undefined };
+    });
+    void listenWith([method]).then((listener) => {
+      const client = new Client(listener.address, ChannelCredentials.createInsecure());
+      const { path, requestSerialize, responseDeserialize } = KVService.session;
+      const session = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize);
+      session.on('error', () => undefined).write({ operations: [], cancelled: [] });
+      t.teardown(async () => {
+        session.cancel();
+        client.close();
+        await listener.close();
+      });
+    });
+  });
+  t.equal(await queued, 0);
 });

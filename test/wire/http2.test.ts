@@ -26,12 +26,15 @@ class Conversation {
   readonly opened: Http2Stream[] = [];
   readonly closed: number[] = [];
   isOver = false;
+  wakes = 0;
   now = 0;
   readonly connection: Http2Connection;
 
   constructor() {
     const port = {
-      wake: () => undefined,
+      wake: () => {
+        this.wakes += 1;
+      },
       over: () => {
         this.isOver = true;
       },
@@ -143,6 +146,14 @@ t.test('the ping by which grpc-go sizes its window is answered when that may mat
     [false, false, true],
   );
   t.same([isAnswered(ping, 200), isAnswered(windowUpdate(0, 16_384), 200)], [false, true]);
+});
+
+t.test('the reply to that ping causes no write of its own', async (t) => {
+  const talk = new Conversation();
+  const { wakes } = talk;
+  talk.send(frame(frameType.ping, 0, 0, Buffer.from('02041010090e0707', 'hex')));
+  talk.send(windowUpdate(0, 16_384));
+  t.equal(talk.wakes, wakes);
 });
 
 t.test('trailers of a client that has not heard of a reset are no fault', async (t) => {

@@ -19,7 +19,7 @@ function frame(message: Uint8Array): Buffer {
   return Buffer.concat([head, message]);
 }
 
-/** Sends the body of a unary call in these chunks, whose memory is used again afterwards, as that of a socket is. */
+/** Sends the body of a unary call in these chunks. Their memory is used again afterwards, as that of a socket is. */
 function called(chunks: readonly Buffer[]): { request?: Buffer; trailers?: string } {
   const seen: ReturnType<typeof called> = {};
   const path = '/lab.Echo/Say';

@@ -6,9 +6,9 @@ import { type StreamClosing, StreamOpened, StreamOpening } from '../../gen/keych
 import { fromAnswerer, wrongAnswerer } from '../../rpc/access.js';
 import type { Peer } from '../../rpc/identity.js';
 import { connectMs, type Dialer } from '../../wire/channel.js';
+import { fromOperationError } from '../../wire/operation-error.js';
 import { type MessageStream, StreamChannel } from '../../wire/stream-channel.js';
 import {
-  errorOf,
   type Frame,
   FrameConnection,
   FramedStream,
@@ -17,9 +17,8 @@ import {
   introductionOf,
   saidIn,
 } from '../frames/connection.js';
-import { readsTo, type TakeChunk } from '../sockets.js';
+import { connected } from '../socket/sockets.js';
 import { peerOf } from '../tls/peer.js';
-import type { SecureConnector } from '../tls/secure-connector.js';
 import { type Connections, dialGrpc } from './connections.js';
 
 /**
@@ -35,11 +34,10 @@ export function dialStream<Out, In>(
     dial(address, handler) {
       if (connections.isClosed) return viaGrpc.dial(address, handler);
       const channel = new StreamChannel<Out, In>();
-      const dialing = new Dialing({ address, method, connections, channel }, () =>
-        viaGrpc.dial(address, handler, channel),
-      );
-      channel.attach(dialing.unopened, handler);
-      dialing.begin();
+      const fallBack = (): void => void viaGrpc.dial(address, handler, channel);
+      const dialing = new Dialing({ address, method, connections, channel, fallBack });
+      channel.attach(dialing, handler);
+      dialing.begin().catch((thrown) => channel.close(KeychainError.from(thrown).message));
       return channel;
     },
   };
@@ -50,89 +48,65 @@ interface DialOptions<Out, In> {
   readonly method: MethodDefinition<Out, In>;
   readonly connections: Connections;
   readonly channel: StreamChannel<Out, In>;
+  /** The other end speaks no frames. Nothing of the channel has left by then. */
+  fallBack(): void;
 }
 
-class Dialing<Out, In> implements FrameHandler {
+/** Stands for the stream until the other end has answered. Meanwhile messages wait in the channel. */
+class Dialing<Out, In> implements FrameHandler, MessageStream<Out> {
   readonly #options: DialOptions<Out, In>;
-  readonly #isFormerRelease: () => void;
-  #connection: FrameConnection | undefined;
+  readonly #timer: NodeJS.Timeout;
+  readonly #forget: () => void;
+  /** While TCP connects. */
+  #connecting: Socket | undefined;
+  #opening: { readonly connection: FrameConnection; readonly peer: Peer } | undefined;
   #stream: FramedStream<Out, In> | undefined;
-  /** The other end took the connection. If it then sends no frames, it is a former release. */
-  #isConnected = false;
-  #peer: Peer = { address: '', hasTls: false };
-  #timer: NodeJS.Timeout | undefined;
 
-  /** @param isFormerRelease called if the other end speaks no frames; nothing of the channel has left by then */
-  constructor(options: DialOptions<Out, In>, isFormerRelease: () => void) {
+  constructor(options: DialOptions<Out, In>) {
+    const { connections, channel } = options;
     this.#options = options;
-    this.#isFormerRelease = isFormerRelease;
-  }
-
-  /** Messages wait in the channel until the other end has answered. */
-  readonly unopened: MessageStream<Out> = {
-    hasRoom: () => false,
-    write: () => undefined,
-    end: () => {
-      clearTimeout(this.#timer);
-      this.#connection?.destroy();
-    },
-  };
-
-  begin(): void {
-    const { address, connections, channel } = this.#options;
-    const dialed = connections.dialedFor(address);
+    this.#forget = connections.hold(() => channel.close('this process is shutting down'));
     // If this process was late itself, the answer may have come already: it is read first.
-    this.#timer = setTimeout(() => setImmediate(() => this.#late()), connectMs).unref();
-    if (connections.connector !== undefined) {
-      void this.#beginSecure(connections.connector, dialed);
-      return;
-    }
-    try {
-      this.#open((take) => {
-        const socket = connect({ ...addressOf(dialed), ...readsTo(take) });
-        return socket.once('connect', () => {
-          this.#isConnected = true;
-        });
-      });
-    } catch (error) {
-      // Node throws for an impossible port.
-      channel.ended(String(error));
-    }
+    const late = (): void => void (this.#stream ?? channel.close('no connection in time'));
+    this.#timer = setTimeout(() => setImmediate(late), connectMs).unref();
   }
 
-  async #beginSecure(connector: SecureConnector, dialed: string): Promise<void> {
-    const { method, channel } = this.#options;
-    let socket: Socket;
-    try {
-      socket = await connector.connect(dialed);
-    } catch (error) {
-      clearTimeout(this.#timer);
-      channel.ended(KeychainError.from(error).message);
-      return;
-    }
-    this.#peer = peerOf(socket);
-    const stranger = wrongAnswerer(this.#peer, method.path);
-    if (stranger !== undefined) channel.ended(stranger.message);
+  hasRoom(): boolean {
+    return false;
+  }
+
+  write(): void {}
+
+  end(): void {
+    clearTimeout(this.#timer);
+    this.#forget();
+    this.#connecting?.destroy();
+    this.#opening?.connection.destroy();
+  }
+
+  async begin(): Promise<void> {
+    const { address, method, connections, channel } = this.#options;
+    const { connector, handshake } = connections;
+    const dialed = connections.dialedFor(address);
+    this.#connecting = connect(addressOf(dialed));
+    const plain = await connected(this.#connecting);
+    this.#connecting = undefined;
+    const socket = connector === undefined ? plain : await connector.secure(plain, dialed);
+    const peer = peerOf(socket);
+    const stranger = wrongAnswerer(peer, method.path);
+    if (stranger !== undefined) channel.close(stranger.message);
     if (channel.isClosed) {
-      clearTimeout(this.#timer);
       socket.destroy();
       return;
     }
-    // A process that speaks TLS speaks frames, too.
-    this.#isConnected = !this.#peer.hasTls;
-    this.#open((take) => socket.on('data', take));
-  }
-
-  #open(open: (take: TakeChunk) => Socket): void {
-    const { method, connections, channel } = this.#options;
-    const connection = new FrameConnection(open, this);
-    const release = connections.hold(() => channel.close('this process is shutting down'));
-    connection.socket.once('close', release);
-    this.#connection = connection;
-    const { handshake } = connections;
+    const connection = new FrameConnection(socket, this);
+    connection.socket.once('close', this.#forget);
+    this.#opening = { connection, peer };
     const process = handshake && introductionOf(handshake.said);
-    const opening = StreamOpening.encode({ method: method.path, process }).finish();
-    connection.send(frameKind.opening, opening);
+    connection.send(
+      frameKind.opening,
+      StreamOpening.encode({ method: method.path, process }).finish(),
+    );
   }
 
   frame(frame: Frame): void {
@@ -143,24 +117,23 @@ class Dialing<Out, In> implements FrameHandler {
   closed(closing: StreamClosing): void {
     clearTimeout(this.#timer);
     const { address, connections, channel } = this.#options;
-    const error = errorOf(closing);
+    const error = closing.error && fromOperationError(closing.error);
     if (error !== undefined) connections.handshake?.refusedBy(error, address);
     channel.ended(error?.message ?? closing.reason);
   }
 
   lost(why: string): void {
     clearTimeout(this.#timer);
-    // A former release answers with HTTP/2, or just ends the connection.
-    if (this.#stream === undefined && this.#isConnected) this.#isFormerRelease();
+    // A former release answers with HTTP/2, or just ends the connection. A process that speaks TLS speaks frames, too.
+    if (this.#stream === undefined && !this.#opening?.peer.hasTls) this.#options.fallBack();
     else this.#options.channel.ended(why);
   }
 
   #answered({ kind, body }: Frame): void {
     clearTimeout(this.#timer);
     const { address, method, connections, channel } = this.#options;
-    const connection = this.#connection;
     const opened = kind === frameKind.opened ? readOpened(body) : undefined;
-    if (opened === undefined || connection === undefined) {
+    if (opened === undefined || this.#opening === undefined) {
       channel.close('the other process did not answer the opening of the stream');
       return;
     }
@@ -169,15 +142,11 @@ class Dialing<Out, In> implements FrameHandler {
       channel.close(refusal.message);
       return;
     }
-    this.#stream = new FramedStream(connection, {
+    this.#stream = new FramedStream(this.#opening.connection, {
       encode: method.requestSerialize,
-      decode: fromAnswerer(this.#peer, method.path, method.responseDeserialize),
+      decode: fromAnswerer(this.#opening.peer, method.path, method.responseDeserialize),
     });
     channel.attach(this.#stream);
-  }
-
-  #late(): void {
-    if (this.#stream === undefined) this.#options.channel.close('no connection in time');
   }
 }
 

@@ -4,10 +4,10 @@ import { messageBytesMax } from '../../base/limits.js';
 import { type ProcessIntroduction, StreamClosing } from '../../gen/keychaindb/v1/stream.js';
 import type { Said } from '../../rpc/handshake.js';
 import type { CloseReason } from '../../wire/channel.js';
-import { fromOperationError, toOperationError } from '../../wire/operation-error.js';
+import { toOperationError } from '../../wire/operation-error.js';
 import type { MessageStream, StreamChannel } from '../../wire/stream-channel.js';
-import { FrameCutter } from '../frame-cutter.js';
-import { endGently, owned, type TakeChunk } from '../sockets.js';
+import { FrameCutter } from '../socket/frame-cutter.js';
+import { endGently, owned, takeOver } from '../socket/sockets.js';
 
 /**
  * The kinds of frames, by their first byte. HTTP/1.1, HTTP/2 and TLS begin with other bytes, in both directions: so each end
@@ -79,9 +79,9 @@ export class FrameConnection {
   #isHolding = false;
   readonly #taken: (() => void)[] = [];
 
-  /** @param open returns a socket that gives the connection its chunks */
-  constructor(open: (take: TakeChunk) => Socket, handler: FrameHandler) {
-    const socket = open((chunk) => this.#arrived(chunk));
+  /** @param given is replaced by `socket` */
+  constructor(given: Socket, handler: FrameHandler) {
+    const socket = takeOver(given, (chunk) => this.#arrived(chunk));
     this.socket = socket;
     this.#handler = handler;
     socket.setNoDelay(true);
@@ -239,11 +239,6 @@ export class FramedStream<Out, In> implements MessageStream<Out> {
 
 export function closingOf(reason: CloseReason, error?: KeychainError): StreamClosing {
   return { reason, error: error && toOperationError(error) };
-}
-
-/** The error with which the other end closed the stream; undefined: the stream came to its end. */
-export function errorOf({ error }: StreamClosing): KeychainError | undefined {
-  return error && fromOperationError(error);
 }
 
 export function introductionOf({ process, version }: Said): ProcessIntroduction | undefined {

@@ -10,7 +10,7 @@ import type { StreamMethod } from '../../rpc/method.js';
 import type { Arrival } from '../../rpc/request-memory.js';
 import { ruleFor } from '../../rpc/rules.js';
 import { StreamChannel } from '../../wire/stream-channel.js';
-import { OpenConnections, takeOver } from '../sockets.js';
+import { OpenConnections } from '../socket/sockets.js';
 import { peerOf } from '../tls/peer.js';
 import {
   closingOf,
@@ -58,7 +58,7 @@ class Accepted implements FrameHandler, Arrival {
   constructor(socket: Socket, guard: Guard) {
     this.#peer = peerOf(socket);
     this.#guard = guard;
-    this.connection = new FrameConnection((take) => takeOver(socket, take), this);
+    this.connection = new FrameConnection(socket, this);
   }
 
   frame(frame: Frame): void {

@@ -9,12 +9,12 @@ import { type Method, StatusError, type StreamMethod, type UnaryMethod } from '.
 import type { Arrival } from '../../rpc/request-memory.js';
 import { isOfEtcd } from '../../rpc/rules.js';
 import { StreamChannel } from '../../wire/stream-channel.js';
-import { FrameCutter } from '../frame-cutter.js';
 import { encodedHeaders } from '../hpack/header-encoder.js';
 import { errorCode } from '../http2/frames.js';
 import { headerOf } from '../http2/request-head.js';
 import type { OpenStream } from '../http2/server.js';
 import type { StreamOwner } from '../http2/stream.js';
+import { FrameCutter } from '../socket/frame-cutter.js';
 import { peerOf } from '../tls/peer.js';
 import { GrpcCall, messageHeadBytes } from './call.js';
 

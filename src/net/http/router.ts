@@ -6,7 +6,7 @@ import { KeychainError } from '../../base/errors.js';
 import type { Connection } from '../../rpc/call.js';
 import type { Guard } from '../../rpc/guard.js';
 import { forAnybody, forClients, ruleFor } from '../../rpc/rules.js';
-import { OpenConnections } from '../sockets.js';
+import { OpenConnections } from '../socket/sockets.js';
 import { peerOf } from '../tls/peer.js';
 import type { HttpEndpoint } from './endpoint.js';
 import { refuseMalformed } from './malformed.js';

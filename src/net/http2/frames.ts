@@ -1,4 +1,4 @@
-import { FrameCutter } from '../frame-cutter.js';
+import { FrameCutter } from '../socket/frame-cutter.js';
 
 /** Numbers of HTTP/2 (RFC 9113). */
 export const frameType = {

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { endGently, OpenConnections, takeOver } from '../sockets.js';
+import { endGently, OpenConnections, takeOver } from '../socket/sockets.js';
 import { type ConnectionPort, Http2Connection } from './connection.js';
 import type { RequestHead } from './request-head.js';
 import type { Http2Stream, StreamOwner } from './stream.js';

@@ -2,6 +2,7 @@ import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { createSecureContext, type SecureContext, type SecureVersion } from 'node:tls';
+import { isDeepStrictEqual } from 'node:util';
 import { KeychainError } from '../../base/errors.js';
 import { decodeText, unreadableFile } from '../../base/text-file.js';
 
@@ -75,7 +76,7 @@ export class Certificates {
    */
   async look(): Promise<boolean> {
     const read = await Promise.all(kinds.map((kind) => readLater(this.#files[kind])));
-    if (read.every((bytes, index) => isEqual(this.#loaded.read[index], bytes))) return false;
+    if (isDeepStrictEqual(read, this.#loaded.read)) return false;
     const loaded = load(this.#files, read);
     if (isValidNow(this.#loaded.leaf) && !isValidNow(loaded.leaf)) {
       const validity = `from ${loaded.leaf?.validFrom} to ${loaded.leaf?.validTo}`;
@@ -85,10 +86,6 @@ export class Certificates {
     for (const then of this.#whenChanged) then();
     return true;
   }
-}
-
-function isEqual(before: Buffer | undefined, now: Buffer | undefined): boolean {
-  return before === undefined || now === undefined ? before === now : before.equals(now);
 }
 
 /** A pipe, such as `<(vault read …)`, can be read only once. */

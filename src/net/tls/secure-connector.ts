@@ -1,6 +1,6 @@
+import { once } from 'node:events';
 import { connect as connectTcp, isIP, type Socket } from 'node:net';
 import {
-  type ConnectionOptions,
   checkServerIdentity,
   connect as connectTls,
   type PeerCertificate,
@@ -9,6 +9,7 @@ import {
 import { addressOf } from '../../base/address.js';
 import { KeychainError } from '../../base/errors.js';
 import { certifiedNames } from '../../rpc/identity.js';
+import { connected } from '../socket/sockets.js';
 import { type CertificateFiles, Certificates } from './certificates.js';
 import { whyUntrusted } from './peer.js';
 
@@ -83,10 +84,14 @@ export class SecureConnector {
   }
 
   /** Rejects with a KeychainError if the certificate is no good, with another error if there was no handshake. */
-  #shakeHands(socket: Socket, address: string, protocol: 'h2' | undefined): Promise<TLSSocket> {
+  async #shakeHands(
+    socket: Socket,
+    address: string,
+    protocol: 'h2' | undefined,
+  ): Promise<TLSSocket> {
     const { host } = addressOf(address);
     const { certificates, isForProcesses } = this.#options;
-    const options: ConnectionOptions = {
+    const secured = connectTls({
       socket,
       host,
       servername: isIP(host) === 0 ? host : '',
@@ -94,39 +99,25 @@ export class SecureConnector {
       // This class checks the certificate itself, so that its error can name the fault.
       rejectUnauthorized: false,
       ...(protocol && { ALPNProtocols: [protocol] }),
-    };
-    return new Promise((resolve, reject) => {
-      const secured = connectTls(options);
-      const timer = setTimeout(() => reject(new Error('no handshake in time')), handshakeMs);
-      const over = (): void => {
-        clearTimeout(timer);
-        secured.off('error', failed);
-        secured.off('close', closed);
-      };
-      const failed = (error: Error): void => {
-        over();
-        secured.on('error', () => undefined);
-        reject(error);
-      };
-      const closed = (): void => failed(new Error('the connection was closed'));
-      secured.once('error', failed);
-      secured.once('close', closed);
-      secured.once('secureConnect', () => {
-        const certificate = secured.getPeerCertificate();
-        const wrong =
-          secured.authorizationError ??
-          (isForProcesses ? namesNoProcess(certificate) : checkServerIdentity(host, certificate));
-        if (wrong === undefined || wrong === null) {
-          over();
-          resolve(secured);
-          return;
-        }
-        const why = whyUntrusted(wrong, certificate);
-        const message = `the certificate of ${address} is not trusted: ${why}`;
-        failed(new KeychainError('TLS_FAILED', message));
-        secured.destroy();
-      });
     });
+    const fail = (why: string): boolean => secured.emit('error', new Error(why));
+    const closed = (): boolean => fail('the connection was closed');
+    const timer = setTimeout(fail, handshakeMs, 'no handshake in time');
+    secured.on('error', () => undefined).once('close', closed);
+    try {
+      await once(secured, 'secureConnect');
+    } finally {
+      clearTimeout(timer);
+      secured.off('close', closed);
+    }
+    const certificate = secured.getPeerCertificate();
+    const wrong =
+      secured.authorizationError ??
+      (isForProcesses ? namesNoProcess(certificate) : checkServerIdentity(host, certificate));
+    if (wrong === undefined) return secured;
+    secured.destroy();
+    const why = whyUntrusted(wrong, certificate);
+    throw new KeychainError('TLS_FAILED', `the certificate of ${address} is not trusted: ${why}`);
   }
 }
 
@@ -139,14 +130,4 @@ function noTls(address: string, error: unknown): KeychainError {
   const why = error instanceof Error ? error.message : String(error);
   const message = `${address} does not speak TLS, or refuses this certificate: ${why}`;
   return new KeychainError('TLS_FAILED', message);
-}
-
-function connected(socket: Socket): Promise<Socket> {
-  return new Promise((resolve, reject) => {
-    socket.once('error', reject);
-    socket.once('connect', () => {
-      socket.off('error', reject);
-      resolve(socket);
-    });
-  });
 }

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { type OnReadOpts, Socket, type SocketConstructorOpts } from 'node:net';
 import { TLSSocket } from 'node:tls';
 
@@ -77,4 +78,10 @@ export class OpenConnections<Served> extends Map<Socket, Served> {
       if (this.size === 0) resolve();
     });
   }
+}
+
+/** Rejects with the error of the socket. */
+export async function connected(socket: Socket): Promise<Socket> {
+  await once(socket, 'connect');
+  return socket;
 }

@@ -1,5 +1,5 @@
-import { asBuffer } from '../base/bytes.js';
-import { GatheredBytes } from '../base/gathered-bytes.js';
+import { asBuffer } from '../../base/bytes.js';
+import { GatheredBytes } from '../../base/gathered-bytes.js';
 
 const nothing: Buffer = Buffer.alloc(0);
 
