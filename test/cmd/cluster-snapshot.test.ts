@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { saveNew } from '../../src/backup/cluster-snapshot.js';
 import { refusal } from '../support/refusal.js';
@@ -26,4 +27,14 @@ t.test('a file that is there already is not written over', async (t) => {
   const file = join(t.testdir({ saved: 'of yesterday' }), 'saved');
   await t.rejects(saveNew(file, Buffer.from('of today')), refusal('BAD_REQUEST'));
   t.equal(readFileSync(file, 'utf8'), 'of yesterday');
+});
+
+t.test('a restore from a file that is not there is a usage error', async (t) => {
+  const dir = t.testdir();
+  const main = fileURLToPath(new URL('../../src/cmd/main.js', import.meta.url));
+  const files = ['--from', join(dir, 'none'), '--data-dir', join(dir, 'new')];
+  const args = [main, 'cluster', 'restore', ...files, '--id', 'c', '--listen', 'h:1', '--lossy'];
+  const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' });
+  t.equal(status, 2);
+  t.match(stderr, /^BAD_REQUEST: --from .*none can't be read/);
 });

@@ -21,7 +21,7 @@ export interface ProcessTls {
   readonly connector: SecureConnector | undefined;
 }
 
-/** The flags that say who a process is, and whether it has peers. */
+/** The flags that name a process, and say whether it has peers. */
 interface OwnPlace {
   readonly id: string;
   /** Only a server has it. */

@@ -3,6 +3,7 @@ import { membersJson, statusJson } from '../../api/json/json.js';
 import { decodeSnapshot, encodeSnapshot, saveNew } from '../../backup/cluster-snapshot.js';
 import { systemClock } from '../../base/clock.js';
 import { say } from '../../base/terminal-text.js';
+import { unreadableFile } from '../../base/text-file.js';
 import type { ChangeOptions, KeychainClient } from '../../client/client.js';
 import { clusterVerbs } from '../../client/cluster-verbs.js';
 import type { CoordinatorStatus, View } from '../../gen/keychaindb/v1/coordinator.js';
@@ -180,7 +181,11 @@ export const cluster = group('cluster', 'the coordinators', [
     },
     async run(_, flags) {
       const { restoreCluster } = await import('../../backup/restore-coordinator.js');
-      say(await restoreCluster(flags, async (file) => decodeSnapshot(await readFile(file), file)));
+      const read = (file: string): Promise<Uint8Array> =>
+        readFile(file).catch((error: unknown) => {
+          throw unreadableFile(`--from ${file}`, error);
+        });
+      say(await restoreCluster(flags, async (file) => decodeSnapshot(await read(file), file)));
     },
   }),
 ]);
