@@ -43,6 +43,13 @@ export function afterArrivals(clock: Pick<Clock, 'soon'>, then: () => void): voi
   clock.soon(() => clock.soon(then));
 }
 
+const resolved = Promise.resolve();
+
+/** Calls `then` in a microtask. `queueMicrotask` would also make an async resource. */
+export function afterTurn(then: () => void): void {
+  void resolved.then(then);
+}
+
 /** Resolves after so many milliseconds. */
 export function pause(clock: Clock, milliseconds: number): Promise<void> {
   return new Promise((resolve) => {

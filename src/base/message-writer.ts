@@ -27,7 +27,7 @@ export class MessageWriter extends BinaryWriter {
   }
 }
 
-interface Encoder<Message> {
+export interface Encoder<Message> {
   encode(message: Message, writer: BinaryWriter): BinaryWriter;
 }
 

@@ -1,17 +1,26 @@
 import { readVerbs, writeVerbs } from '../data/lookup.js';
 import type { InspectResponse } from '../gen/keychaindb/v1/chain.js';
+import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
+import type { StorageEngine } from '../log/engine.js';
 import type { EventLog } from '../log/event-log.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
+import { leasesMax, parkedReadsMax, stagedBytesMax, stagedEntriesMax } from './protocol/limits.js';
 import { hasReadLease } from './protocol/read-lease.js';
 import type { NodeState } from './protocol/state.js';
+import { loadingReadsMax, type Reads } from './requests/reads.js';
+import type { Writes } from './requests/writes.js';
 import type { StoredHash } from './store/state-hash.js';
-import type { ForwardMeter } from './streams/forwarder.js';
+import type { Links } from './streams/chain-streams.js';
+import { linkWindowBytesMax } from './streams/forwarder.js';
+import { type Watches, watchesMax } from './watches/watches.js';
+
+/* What a node shows to operators. */
 
 /** The answer of Inspect: how far this node is, and the hash of its state if the caller asked for it. */
 export function inspect(
   state: NodeState,
   log: EventLog,
-  links: ForwardMeter,
+  links: Links['meter'],
   requests: RequestMeter,
   hashed: StoredHash | undefined,
   now: number,
@@ -37,4 +46,59 @@ export function inspect(
     linkMessages: links.messages,
     entriesForwarded: links.entries,
   };
+}
+
+export interface NodeFacts {
+  /** Undefined while the node opens its store. */
+  readonly state: NodeState | undefined;
+  readonly engine: Pick<StorageEngine, 'property'>;
+  /** The size of the store's files. */
+  readonly storeBytes: number;
+  /** Monotonic milliseconds. */
+  readonly now: number;
+}
+
+/** The node's part of `Server.Describe`. */
+export function describeNode(facts: NodeFacts): Omit<DescribeResponse, 'clientUrls'> {
+  const { state, engine, storeBytes, now } = facts;
+  const bytesOf = (name: string): number => engine.property?.(`rocksdb.${name}`) ?? Number.NaN;
+  const estimate = bytesOf('estimate-live-data-size') + bytesOf('cur-size-all-mem-tables');
+  return {
+    revision: state?.ledger.committedRevision ?? 0,
+    historyFrom: state?.ledger.historyFrom ?? 0,
+    index: state?.ledger.last.index ?? 0,
+    watermark: state?.ledger.watermark.index ?? 0,
+    hasReadLease: state !== undefined && hasReadLease(state, now),
+    storeBytes,
+    // LevelDB has no such estimate.
+    liveBytes: Number.isNaN(estimate) ? storeBytes : Math.min(estimate, storeBytes),
+  };
+}
+
+/** A queue and its bound. */
+export interface Queue {
+  readonly name: string;
+  readonly length: number;
+  readonly limit: number;
+}
+
+export function queuesOf(
+  { ledger, waiting }: NodeState,
+  {
+    reads,
+    writes,
+    links,
+    watches,
+  }: { reads: Reads; writes: Writes; links: Links; watches: Watches },
+): readonly Queue[] {
+  return [
+    { name: 'staged_entries', length: ledger.stagedEntries, limit: stagedEntriesMax },
+    { name: 'staged_bytes', length: ledger.stagedBytes, limit: stagedBytesMax },
+    { name: 'parked_reads', length: waiting.reads.length + reads.heldCount, limit: parkedReadsMax },
+    { name: 'loading_reads', length: reads.loading, limit: loadingReadsMax },
+    { name: 'collecting_bytes', length: writes.bytes, limit: stagedBytesMax },
+    { name: 'link_window_bytes', length: links.windowBytes, limit: linkWindowBytesMax },
+    { name: 'watches', length: watches.count, limit: watchesMax },
+    { name: 'leases', length: ledger.leases.granted.size, limit: leasesMax },
+  ];
 }

@@ -1,10 +1,10 @@
 import type { StorageEngine } from '../log/engine.js';
 import { type Metrics, type MetricTable, storageMetrics } from '../telemetry/metrics.js';
-import type { NodeHandle } from './node.js';
 import { hasReadLease } from './protocol/read-lease.js';
 import { isReplica } from './protocol/replica-reads.js';
 import type { NodeState } from './protocol/state.js';
 import { servesIn } from './protocol/views.js';
+import type { NodeHandle } from './runtime.js';
 import type { NodeMeter } from './telemetry/meter.js';
 
 export interface NodeMetricsOptions {
@@ -131,14 +131,14 @@ const ofNode: MetricTable<Partial<NodeHandle>> = {
     '1 at the role that this node has in the chain.',
     (n) => n.tracing?.place && [{ labels: { chain_role: n.tracing.place.role }, value: 1 }],
   ],
-  object_cache_bytes: ['Approximate size of the value cache.', (n) => n.objectCache?.bytes ?? 0],
+  object_cache_bytes: ['Approximate size of the value cache.', (n) => n.versions?.bytes ?? 0],
   object_cache_hits_total: [
     'Reads that found their value in the cache, in this incarnation.',
-    (n) => n.objectCache?.hits ?? 0,
+    (n) => n.versions?.hits ?? 0,
   ],
   object_cache_misses_total: [
     'Reads that loaded their value from the disk, in this incarnation.',
-    (n) => n.objectCache?.misses ?? 0,
+    (n) => n.versions?.misses ?? 0,
   ],
   watches: ['Watches of clients and proxies.', (n) => n.watches?.count ?? 0],
   watches_behind: [
@@ -151,11 +151,11 @@ const ofNode: MetricTable<Partial<NodeHandle>> = {
   ],
   link_messages_total: [
     'Messages to successors, of this incarnation.',
-    (n) => n.linkMeter?.messages ?? 0,
+    (n) => n.links?.meter.messages ?? 0,
   ],
   link_entries_total: [
     'Entries sent to successors, of this incarnation.',
-    (n) => n.linkMeter?.entries ?? 0,
+    (n) => n.links?.meter.entries ?? 0,
   ],
 };
 

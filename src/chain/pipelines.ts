@@ -6,13 +6,13 @@
 import { filter, map, type Observable, tap } from 'rxjs';
 import type { Clock } from '../base/clock.js';
 import type { Events } from '../flow/loop.js';
-import type { EventLog, LogBlock } from '../log/event-log.js';
+import type { Envelope } from '../gen/keychaindb/v1/log.js';
+import type { LogBlock } from '../log/event-log.js';
 import { isSampled } from '../wire/trace-context.js';
 import type { ChainEvent } from './protocol/events.js';
 import type { ChainInput } from './protocol/inputs.js';
 import type { NodeState } from './protocol/state.js';
 import { everyoneIn } from './protocol/views.js';
-import { arrivalsOf, oldestArrival } from './requests/arrivals.js';
 import type { Compaction } from './store/compaction.js';
 import type { Installer } from './store/install.js';
 import type { CommitChanges } from './store/node-log.js';
@@ -28,7 +28,6 @@ type NodeEvents = Events<ChainInput, ChainEvent>;
 export interface Followers {
   readonly state: NodeState;
   readonly clock: Clock;
-  readonly log: Pick<EventLog, 'wake'>;
   readonly changes: CommitChanges;
   readonly watches: Watches;
   readonly links: Links;
@@ -68,15 +67,16 @@ function ofData(events: NodeEvents, parts: Followers): readonly Observable<unkno
   ];
 }
 
-/** The neighbours. Nothing here sends a block on: the forwarder follows the log, and acknowledgments open its window. */
+/** The followers: a successor gets blocks when they are appended, a spare when they are committed. Acknowledgments open their windows. */
 function ofChain(events: NodeEvents, parts: Followers): readonly Observable<unknown>[] {
-  const { state, log, links, peers } = parts;
+  const { state, links, peers } = parts;
   return [
+    events.eventsOf('BlockAppended').pipe(tap(() => links.forward())),
     events.eventsOf('DownAcked').pipe(tap(({ synced }) => links.acked(synced.index))),
     events.eventsOf('SpareAcked').pipe(tap(({ synced, link }) => links.acked(synced.index, link))),
     events.eventsOf('Committed').pipe(
       filter(() => state.spares.size > 0),
-      tap(() => log.wake()),
+      tap(() => links.forward()),
     ),
     events.eventsOf('Activated').pipe(
       map(({ view }) => new Set(everyoneIn(view).map(({ address }) => address))),
@@ -130,8 +130,11 @@ function noteAppend(
   const isLate =
     input.type === 'PredecessorSaid' && (input.message.watermark?.index ?? 0) >= block.end.index;
   const isKept = !isLate && tracing.isOn && block.entries.some(({ trace }) => isSampled(trace));
-  const arrivals = isKept ? arrivalsOf(input, block.entries) : [];
-  const times = { arrived: oldestArrival(input), now: clock.monotonic() };
+  const writes = input.type === 'WritesReceived' ? input.writes : [];
+  const arrivalOf = ({ request }: Envelope): number =>
+    writes.find((write) => write.request === request)?.arrivedAt ?? input.now;
+  const arrivals = isKept && writes.length > 0 ? block.entries.map(arrivalOf) : [];
+  const times = { arrived: writes[0]?.arrivedAt ?? input.now, now: clock.monotonic() };
   const place = tracing.place ?? placeIn(active, self);
   hops.append(block, place, times, isTraced, isKept, arrivals);
 }

@@ -1,41 +1,53 @@
 import type { Observable, Subscription } from 'rxjs';
+import { Tickets } from '../auth/tickets.js';
+import { tokenTtlMsDefault } from '../auth/token.js';
 import { noBytes } from '../base/bytes.js';
 import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { objectCacheBytesDefault } from '../base/limits.js';
+import type { ProcessUsage } from '../base/process-usage.js';
+import type { Random } from '../base/random.js';
 import { recordLevelKnown } from '../base/record-level.js';
+import type { Timing } from '../base/timing.js';
+import type { OperationLimits } from '../data/limits.js';
 import { whyNotCertified } from '../data/login.js';
-import { validateOperation } from '../data/validate.js';
+import { validateOperation } from '../data/lookup.js';
 import { Loop } from '../flow/loop.js';
 import type { Subscribers } from '../flow/subscribers.js';
-import type { InspectResponse, PeerMessage } from '../gen/keychaindb/v1/chain.js';
+import type {
+  FollowDown,
+  FollowUp,
+  InspectResponse,
+  PeerMessage,
+} from '../gen/keychaindb/v1/chain.js';
 import type { CoordinatorPush, NodeHeartbeat, View } from '../gen/keychaindb/v1/coordinator.js';
-import type { Operation, OperationResult } from '../gen/keychaindb/v1/kv.js';
-import { type DurableBatch, type EventLog, origin } from '../log/event-log.js';
-import type { ChannelHandler } from '../wire/channel.js';
+import type {
+  Operation,
+  OperationResult,
+  SessionRequest,
+  SessionResponse,
+  WatchRequest,
+  WatchResponse,
+} from '../gen/keychaindb/v1/kv.js';
+import type { DurableBatch, EventLog } from '../log/event-log.js';
+import type { Acceptor, Channel, ChannelHandler, Dialer } from '../wire/channel.js';
 import { emptyMessages } from '../wire/empty-messages.js';
 import { LinkWatch } from '../wire/link-watch.js';
-import { AcceptedStreams } from './accepted-streams.js';
-import { inspect } from './inspect.js';
-import type { NodeHandle, NodeOptions, Removal } from './node.js';
-import { type Followers, nodePipelines } from './pipelines.js';
-import { comparePaceDefault } from './protocol/comparison.js';
+import { inspect, type Queue, queuesOf } from './inspect.js';
+import { nodePipelines } from './pipelines.js';
+import { type ComparePace, comparePaceDefault } from './protocol/comparison.js';
 import { haveParted, step } from './protocol/core.js';
 import type { ChainEvent } from './protocol/events.js';
 import type { ChainEffect, ChainInput } from './protocol/inputs.js';
-import type { Token } from './protocol/messages.js';
 import { heartbeatOf } from './protocol/report.js';
 import { spaceReport } from './protocol/space.js';
-import type { Remembered } from './protocol/start.js';
-import type { NodeState } from './protocol/state.js';
+import { type Remembered, startState } from './protocol/start.js';
+import type { NodeIdentity, NodeState } from './protocol/state.js';
 import { mayPeerShow } from './protocol/views.js';
-import { type Queue, queuesOf } from './queues.js';
-import { acceptOperationStreams } from './requests/operation-streams.js';
-import { PendingOperations } from './requests/pending-operations.js';
-import { Requests, type RequestsOptions, type Taken, ticketsOf } from './requests/requests.js';
-import { StateReads } from './requests/state-reads.js';
-import { WriteAnswers } from './requests/write-answers.js';
-import { stateAtStart } from './state-at-start.js';
+import { acceptOperationStream } from './requests/operation-streams.js';
+import { type Pending, PendingRequests } from './requests/pending.js';
+import { Reads } from './requests/reads.js';
+import { Writes } from './requests/writes.js';
 import { Compaction, type CompactionOptions, compactionDefault } from './store/compaction.js';
 import { Installer } from './store/install.js';
 import { CommitChanges, NodeLog, SeenViews } from './store/node-log.js';
@@ -45,296 +57,246 @@ import { StateScan } from './store/state-scan.js';
 import { StoredState } from './store/stored-state.js';
 import { VersionStore } from './store/version-store.js';
 import { Links } from './streams/chain-streams.js';
-import type { ForwardMeter } from './streams/forwarder.js';
 import { Heartbeats } from './streams/heartbeats.js';
 import { Peers } from './streams/peers.js';
 import { Hops } from './telemetry/hops.js';
 import { NodeMeter } from './telemetry/meter.js';
-import { NodeTracing } from './telemetry/tracing.js';
+import { type NodeTelemetry, NodeTracing } from './telemetry/tracing.js';
 import { Ticks } from './ticks.js';
 import { needsProbes, Vitals } from './vitals.js';
 import { Watches } from './watches/watches.js';
+
+export interface NodeOptions {
+  readonly identity: NodeIdentity;
+  readonly chainId: number;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly usage?: ProcessUsage | undefined;
+  readonly timing: Timing;
+  readonly log: EventLog;
+  /** Ask to be a member. */
+  readonly join: boolean;
+  /** Ask to be added as a spare, even if the chain is not full. */
+  readonly spare?: boolean | undefined;
+  /** Version of the program, for people. */
+  readonly version?: string;
+  /** The newest level of records that this node reads; by default that of this program. */
+  readonly records?: number;
+  readonly peers: Dialer<PeerMessage, PeerMessage>;
+  readonly links: Dialer<FollowUp, FollowDown>;
+  readonly coordinators: {
+    readonly addresses: readonly string[];
+    readonly dialer: Dialer<NodeHeartbeat, CoordinatorPush>;
+  };
+  readonly limits: OperationLimits;
+  /** How neighbours compare their states. */
+  readonly compare?: ComparePace;
+  /** Milliseconds of silence after which a client's session ends; by default an hour. */
+  readonly sessionSilenceMs?: number;
+  /** Milliseconds for which a token may lie unused; by default an hour. */
+  readonly tokenTtlMs?: number;
+  /** Limit of the value cache, in bytes; 0: no value is kept in memory. */
+  readonly objectCacheBytes?: number;
+  /** Keys in a leaf of the index; the simulator takes few. */
+  readonly indexLeafKeys?: number;
+  /** How long the log may grow, and how slowly the node shortens it. */
+  readonly compaction?: Partial<CompactionOptions>;
+  readonly telemetry?: NodeTelemetry;
+  /** Called once; after it the process must end. */
+  readonly fatal: (error: unknown) => void;
+  /** Called with messages for the operator, e.g. that this node isn't a member. */
+  readonly notice?: (text: string) => void;
+}
+
+/** Why an incarnation is over; `wipe`: the next one starts with an empty store. */
+export interface Removal {
+  readonly wipe: boolean;
+  readonly why: string;
+  /** The next incarnation must be higher than this number, too. */
+  readonly above: number;
+}
 
 /** Starts a chain node on its log. Throws KeychainError CORRUPT if records of the store are missing. */
 export async function startNode(options: NodeOptions): Promise<NodeHandle> {
   const { log, objectCacheBytes: cacheBytes = objectCacheBytesDefault } = options;
   const remembered = await remember(log);
-  const watermark = remembered.ledger?.watermark ?? origin;
   const versions = new VersionStore(log, { cacheBytes, leafKeys: options.indexLeafKeys });
-  const damage = await versions.open(watermark.index);
-  const node = new NodeRuntime(options, remembered, versions);
+  const damage = await versions.open(remembered.ledger?.watermark.index ?? 0);
+  const node = new NodeHandle(options, remembered, versions);
   if (damage !== undefined) node.damaged(damage);
   return node;
 }
 
-/** One chain node: the loop of its core, and the parts that store events and perform effects. */
-class NodeRuntime implements NodeHandle {
+/** One incarnation of a chain node: the loop of its core, and the parts that store events and perform effects. */
+export class NodeHandle {
+  /** For tests, tools and assertions; only `src/chain` may change the state. */
   readonly state: NodeState;
+  readonly versions: VersionStore;
+  readonly watches: Watches;
+  readonly links: Links;
+  readonly tracing: NodeTracing;
+  /** Resolves when this incarnation is out of the chain: start a higher incarnation on the same store. */
+  readonly removed: Promise<Removal>;
+  readonly acceptPeer: Acceptor<PeerMessage, PeerMessage>;
+  readonly acceptFollow: Acceptor<FollowDown, FollowUp>;
+  readonly acceptOperations: Acceptor<SessionResponse, SessionRequest>;
+  readonly acceptWatch: Acceptor<WatchResponse, WatchRequest>;
   readonly #options: NodeOptions;
-  readonly #clock: Clock;
-  readonly #log: EventLog;
+  readonly #meter: NodeMeter;
   readonly #loop: Loop<ChainInput, ChainEvent, ChainEffect>;
   readonly #vitals: Vitals;
-  readonly #versions: VersionStore;
   readonly #changes: CommitChanges;
-  readonly #pending: PendingOperations;
-  readonly #writeAnswers: WriteAnswers;
-  readonly #tickets: RequestsOptions['tickets'];
-  readonly #requests: Requests;
-  readonly #states: StateReads;
-  readonly watches: Watches;
-  readonly #watch: LinkWatch;
+  readonly #tickets: Tickets;
+  readonly #pending: PendingRequests;
+  readonly #reads: Reads;
+  readonly #writes: Writes;
+  readonly #linkWatch: LinkWatch;
   readonly #peers: Peers;
-  readonly #links: Links;
-  readonly #scan: StateScan;
   readonly #heartbeats: Heartbeats;
   readonly #compaction: Compaction;
   readonly #installer: Installer;
   readonly #hops: Hops;
   readonly #hasher: StoreHasher;
   readonly #views: SeenViews;
-  readonly tracing: NodeTracing;
-  readonly meter: NodeMeter;
   readonly #synced: Subscription;
   readonly #ticks: Ticks;
-  readonly #accepted = new AcceptedStreams();
-  readonly removed: Promise<Removal>;
+  /** Streams that others opened. They close when this incarnation ends: the next one would not hear their messages. */
+  readonly #accepted = new Set<Pick<Channel<never>, 'close'>>();
+  readonly #now = (): number => this.#options.clock.monotonic();
+  readonly #stored = (): Promise<void> => this.#changes.stored();
   #onRemoved: (removal: Removal) => void = () => undefined;
   #closed: Promise<void> | undefined;
-  readonly acceptPeer: NodeHandle['acceptPeer'];
-  readonly acceptFollow: NodeHandle['acceptFollow'];
-  readonly acceptOperations: NodeHandle['acceptOperations'];
-  readonly acceptWatch: NodeHandle['acceptWatch'];
 
   constructor(options: NodeOptions, remembered: Remembered, versions: VersionStore) {
-    const { identity, chainId, clock, log, timing } = options;
-    const compaction = { ...compactionDefault, ...options.compaction };
+    const { identity, chainId, clock, log, timing, limits, notice, coordinators } = options;
+    const { telemetry = { meter: new NodeMeter() }, tokenTtlMs = tokenTtlMsDefault } = options;
+    const { heartbeatMs: everyMs, detectionMs: silenceMs } = timing;
+    const pace = { ...compactionDefault, ...options.compaction };
+    const rules = { limits, pace: options.compare, silenceMs: options.sessionSilenceMs };
+    const start = { ...rules, bounds: pace.bounds };
+    const state = startState(identity, chainId, timing, clock.monotonic(), remembered, start);
+    const tickets = new Tickets(() => state.ledger, clock, tokenTtlMs);
+    const watch = new LinkWatch({ clock, everyMs, silenceMs });
+    const [give, now, stored] = [this.#give, this.#now, this.#stored];
+    const parts = { state, clock, log, versions, tickets, notice, give, now, stored, pace };
     this.#options = options;
-    this.#clock = clock;
-    this.#log = log;
-    this.state = stateAtStart(options, remembered, compaction.bounds);
+    this.state = state;
+    this.versions = versions;
+    this.#tickets = tickets;
+    this.#linkWatch = watch;
     this.removed = new Promise((resolve) => {
       this.#onRemoved = resolve;
     });
-    const give = (input: ChainInput): void => this.#loop.give(input);
-    this.#versions = versions;
     this.#changes = new CommitChanges(log, versions);
-    const stored = (): Promise<void> => this.#changes.stored();
     this.#hasher = new StoreHasher(log, versions, stored);
-    this.#views = new SeenViews(this.state, log, (view) =>
-      give({ type: 'ViewPersisted', view, now: clock.monotonic() }),
-    );
-    const telemetry = options.telemetry ?? { meter: new NodeMeter() };
-    this.meter = telemetry.meter;
-    this.meter.incarnations += 1;
-    this.#vitals = new Vitals(options, this.meter.pauses);
+    this.#views = new SeenViews(state, log, (view) => {
+      give({ type: 'ViewPersisted', view, now: now() });
+    });
+    this.#meter = telemetry.meter;
+    this.#meter.incarnations += 1;
+    this.#vitals = new Vitals(options, this.#meter.pauses);
     this.#hops = new Hops((slot, block, cut) => this.tracing.passed(slot, block, cut));
-    this.tracing = new NodeTracing(this.state, log, clock, telemetry, this.#hops);
-    this.#pending = new PendingOperations(identity.id, chainId, (answered, result) =>
-      this.tracing.answered(answered, result),
-    );
-    this.#tickets = ticketsOf(this.state, clock, options.tokenTtlMs);
-    this.#states = this.#newStateReads();
-    this.watches = this.#newWatches();
-    this.#writeAnswers = new WriteAnswers(this.#pending, this.#states.past, this.state.limits);
-    this.#requests = this.#newRequests();
-    const { heartbeatMs, detectionMs } = timing;
-    const watch = new LinkWatch({ clock, everyMs: heartbeatMs, silenceMs: detectionMs });
-    this.#watch = watch;
+    this.tracing = new NodeTracing(state, log, clock, telemetry, this.#hops);
+    this.#pending = new PendingRequests(parts, (of, result) => this.tracing.answered(of, result));
+    this.#reads = new Reads(parts, this.#pending);
+    this.#writes = new Writes(parts, this.#pending, options.random);
+    this.watches = new Watches({ ...parts, history: versions, traces: this.tracing });
     this.#peers = new Peers(watch.dialer(options.peers, emptyMessages.peer));
-    this.#links = this.#newLinks(compaction);
-    const failed = (error: unknown): void => this.#compactionFailed(error);
-    const parts = { state: this.state, log, versions, clock, stored, give, failed };
-    this.#compaction = new Compaction(parts, compaction);
-    this.#installer = this.#newInstaller();
-    this.#scan = this.#newScan();
+    this.links = new Links(parts, watch.dialer(options.links, emptyMessages.follow), this.#hops);
+    this.#compaction = new Compaction({ ...parts, failed: this.#compactionFailed }, pace);
+    this.#installer = new Installer({
+      ...parts,
+      forget: () => this.#changes.forgetAll(),
+      failed: (why) => this.#over({ wipe: true, why, above: 0 }),
+    });
     this.#loop = this.#newLoop();
-    this.#loop.follow(nodePipelines(this.#loop, this.#followers()));
-    this.acceptPeer = this.#accepted.acceptor(
-      watch.acceptor(() => this.#peer(), emptyMessages.peer),
-    );
-    this.acceptFollow = this.#accepted.acceptor(
-      watch.acceptor((channel) => this.#links.accept(channel), emptyMessages.follow),
-    );
-    this.acceptOperations = this.#accepted.acceptor((channel) => {
-      const { isWithinProcess = false, isOfProxy = false } = channel;
-      const accept = acceptOperationStreams(
-        () => this.view,
-        (operations, answer) => this.#execute(operations, answer, isWithinProcess || isOfProxy),
-        clock,
-      );
-      return accept(channel);
-    });
-    this.acceptWatch = this.#accepted.acceptor(this.watches.accept);
+    this.acceptPeer = this.#own(watch.acceptor(() => this.#peer, emptyMessages.peer));
+    const follow = watch.acceptor((channel) => this.links.accept(channel), emptyMessages.follow);
+    this.acceptFollow = this.#own(follow);
+    this.acceptOperations = this.#own((channel) => this.#acceptOperations(channel));
+    this.acceptWatch = this.#own(this.watches.accept);
     this.#synced = log.durable$.subscribe((batch) => this.#onSynced(batch));
-    this.#heartbeats = this.#newHeartbeats();
-    this.#ticks = new Ticks(this.state, clock, () => this.#tick());
-  }
-
-  #onSynced({ blocks, synced }: DurableBatch): void {
-    this.#vitals.synced();
-    this.#loop.give({
-      type: 'LogSynced',
-      through: synced,
-      // A block that was cut while its batch was under way isn't in the log any more.
-      blocks: blocks.filter((block) => block.end.index <= this.#log.last.index),
-      now: this.#clock.monotonic(),
-    });
-  }
-
-  #newStateReads(): StateReads {
-    const { clock } = this.#options;
-    return new StateReads({
-      state: this.state,
-      versions: this.#versions,
-      pending: this.#pending,
-      give: (input) => this.#loop.give(input),
-      now: () => clock.monotonic(),
-      wall: () => clock.wall(),
-      tokenTtlMs: this.#tickets.ttlMs,
-    });
-  }
-
-  #newWatches(): Watches {
-    const { log, clock } = this.#options;
-    const { state, tracing: traces } = this;
-    const damaged = (what: string): void => this.damaged(what);
-    return new Watches({
-      state,
-      log,
-      history: this.#versions,
-      clock,
-      damaged,
-      traces,
-      tickets: this.#tickets,
-      give: (input) => this.#loop.give(input),
-    });
-  }
-
-  #newRequests(): Requests {
-    const options: RequestsOptions = {
-      ...this.#options,
-      tickets: this.#tickets,
-      takeState: (read) => this.#states.take(read),
-    };
-    const give = (input: ChainInput): void => this.#giveRequests(input);
-    return new Requests(this.state, this.#versions, this.#pending, this.#clock, options, give);
-  }
-
-  #newLinks({ share: catchUpShare, chunkBytes }: CompactionOptions): Links {
-    const { log, links, clock, notice } = this.#options;
-    const dialer = this.#watch.dialer(links, emptyMessages.follow);
-    const give = (input: ChainInput): void => this.#loop.give(input);
-    return new Links(this.state, log, dialer, clock, give, this.#hops, {
-      catchUpShare,
-      snapshots: { versions: this.#versions, chunkBytes },
-      ...(notice === undefined ? undefined : { notice }),
-    });
-  }
-
-  #newScan(): StateScan {
-    const { log, clock, compare = comparePaceDefault } = this.#options;
-    const committed = {
-      watermark: () => this.state.ledger.watermark,
-      state: () => new StoredState(this.#versions, this.state.ledger.committedRevision),
-      stored: () => this.#changes.stored(),
-    };
-    return new StateScan(log, clock, compare, committed, (input) => this.#loop.give(input));
-  }
-
-  #newHeartbeats(): Heartbeats {
-    const { coordinators, clock, timing } = this.#options;
-    return new Heartbeats(
+    this.#heartbeats = new Heartbeats(
       coordinators.addresses,
-      this.#watch.dialer(coordinators.dialer, emptyMessages.heartbeat),
+      watch.dialer(coordinators.dialer, emptyMessages.heartbeat),
       clock,
-      timing.heartbeatMs,
+      everyMs,
       (lateMs) => this.#heartbeat(lateMs),
       (push) => this.#pushed(push),
     );
+    this.#ticks = new Ticks(state, clock, () => this.#tick());
   }
 
+  /** Notices a suspension of the machine before a read is decided: the next tick may come too late for that. */
+  readonly #give = (input: ChainInput): void => {
+    const { lastTick } = this.state;
+    if (lastTick && (input.type === 'ReadsReceived' || input.type === 'LeasesAsked')) {
+      const reading = { now: this.#now(), wall: this.#options.clock.wall() };
+      if (haveParted(lastTick, reading)) this.#loop.give({ type: 'Ticked', ...reading });
+    }
+    this.#loop.give(input);
+  };
+
   #newLoop(): Loop<ChainInput, ChainEvent, ChainEffect> {
-    const { state } = this;
-    return new Loop({
-      step: (input) => step(state, this.#requests.current(input), this.#changes),
-      log: new NodeLog(state, this.#log),
+    const { state, watches, links, tracing } = this;
+    const { log, clock, fatal } = this.#options;
+    const changes = this.#changes;
+    const loop = new Loop<ChainInput, ChainEvent, ChainEffect>({
+      step: (input) => step(state, input, changes),
+      log: new NodeLog(state, log),
       effects: this.#effects(),
       turned: (input) => {
-        this.#requests.turned(input);
+        this.#writes.turned(input);
         this.#ticks.turned(input);
       },
       fatal: (error) => {
         // The changes may be half of a step.
-        this.#changes.forgetAll();
-        this.#options.fatal(error);
+        changes.forgetAll();
+        links.stopFeeds();
+        fatal(error);
       },
     });
-  }
-
-  #followers(): Followers {
-    return {
-      state: this.state,
-      clock: this.#clock,
-      log: this.#log,
-      changes: this.#changes,
-      watches: this.watches,
-      links: this.#links,
+    const followers = {
+      state,
+      clock,
+      changes,
+      watches,
+      links,
+      tracing,
       peers: this.#peers,
       compaction: this.#compaction,
       installer: this.#installer,
       hops: this.#hops,
-      tracing: this.tracing,
       vitals: this.#vitals,
-      storeSoon: () => this.#storeSoon(),
+      // The acknowledgment leaves first. Otherwise the members would store one after the other, while clients wait (decision 63).
+      storeSoon: () => clock.soon(() => loop.guarded(() => changes.look(clock.monotonic()))),
     };
-  }
-
-  /** The acknowledgment leaves first. Otherwise the members would store one after the other, while clients wait (decision 63). */
-  #storeSoon(): void {
-    const clock = this.#clock;
-    clock.soon(() => this.#loop.guarded(() => this.#changes.look(clock.monotonic())));
-  }
-
-  /** Notices a suspension of the machine before a read is decided: the next tick may come too late for that. */
-  #giveRequests(input: ChainInput): void {
-    const { lastTick } = this.state;
-    const isRead = input.type === 'ReadsReceived' || input.type === 'LeasesAsked';
-    if (isRead && lastTick !== undefined) {
-      const reading = { now: this.#clock.monotonic(), wall: this.#clock.wall() };
-      if (haveParted(lastTick, reading)) this.#loop.give({ type: 'Ticked', ...reading });
-    }
-    this.#loop.give(input);
+    loop.follow(nodePipelines(loop, followers));
+    return loop;
   }
 
   #effects(): Subscribers<ChainEffect> {
-    const tailAnswered = (token: Token): void =>
-      this.#pending.tailAnswered(token, this.#clock.monotonic());
+    const { log, clock, compare = comparePaceDefault } = this.#options;
+    const committed = {
+      watermark: () => this.state.ledger.watermark,
+      state: () => new StoredState(this.versions, this.state.ledger.committedRevision),
+      stored: this.#stored,
+    };
     return {
-      ...this.#links.effects,
-      ...this.#scan.effects,
+      ...this.links.effects,
+      ...new StateScan(log, clock, compare, committed, this.#give).effects,
       say: ({ to, message }) => this.#peers.say(to.address, message),
-      answerRead: ({ token, answer }) => {
-        if (answer.type === 'value' && answer.askedTail) tailAnswered(token);
-        this.#requests.answerRead(token, answer);
-        if (answer.type === 'refused') this.#states.forget(token);
+      refuse: ({ token, reason, message }) => {
+        this.#pending.settle(token, new KeychainError(reason, message));
+        this.#reads.forget(token);
       },
-      answerWrite: ({ token, answer }) => this.#writeAnswers.answer(token, answer),
-      readAgain: ({ read }) => {
-        if (read.askedTail === true) tailAnswered(read.token);
-        this.#requests.read([read]);
-      },
+      answerWrite: (answer) => this.#writes.answer(answer),
+      showRead: (shown) => this.#reads.show(shown),
+      showLeases: (shown) => this.#reads.showLeases(shown),
       releaseReads: () => {
-        this.#requests.release();
+        this.#reads.release();
         this.watches.release();
       },
-      showLeases: ({ token, read, leases, keys, epoch, watermark }) => {
-        // A head that renews leases has committed every acknowledged write (R26).
-        const revision = read.renews ? this.state.ledger.committedRevision : undefined;
-        const served = this.#pending.served({ epoch, watermark, revision }, false);
-        this.#pending.answerState(token, read.answer(leases, keys, served));
-      },
-      showState: (shown) => void this.#states.show(shown),
       beat: () => this.#heartbeats.now(),
       storeChunk: ({ dial, chunk }) => this.#installer.store(dial, chunk),
       completeInstall: ({ dial }) => this.#installer.complete(dial),
@@ -342,54 +304,41 @@ class NodeRuntime implements NodeHandle {
     };
   }
 
-  #compactionFailed(error: unknown): void {
+  #onSynced({ blocks, synced }: DurableBatch): void {
+    this.#vitals.synced();
+    // A block that was cut while its batch was under way isn't in the log any more.
+    const kept = blocks.filter((block) => block.end.index <= this.#options.log.last.index);
+    this.#loop.give({ type: 'LogSynced', through: synced, blocks: kept, now: this.#now() });
+  }
+
+  readonly #compactionFailed = (error: unknown): void => {
     const { reason, message: what } = KeychainError.from(error);
     this.#options.notice?.(`the log can't be made shorter: ${what}`);
     if (reason === 'CORRUPT') this.damaged(what);
-  }
-
-  #newInstaller(): Installer {
-    return new Installer({
-      log: this.#log,
-      forget: () => this.#changes.forgetAll(),
-      give: (input) => this.#loop.give(input),
-      now: () => this.#clock.monotonic(),
-      versions: this.#versions,
-      failed: (why) => this.#over({ wipe: true, why, above: 0 }),
-    });
-  }
+  };
 
   get view(): View | undefined {
     return this.state.seen;
   }
 
-  get linkMeter(): Readonly<ForwardMeter> {
-    return this.#links.meter;
-  }
-
-  get objectCache(): VersionStore {
-    return this.#versions;
-  }
-
-  get dataBytes(): NodeHandle['dataBytes'] {
-    const { bytes: kept, live } = this.#versions.index;
-    return { kept, live: live.bytes };
-  }
-
+  /** Frees the disk space of all that history does not need. Resolves when the disk has it back. */
   reclaim(): Promise<void> {
     return this.#compaction.reclaim();
   }
 
   get queues(): readonly Queue[] {
-    return queuesOf(this.state, this.#requests, this.#links.windowBytes, this.watches.count);
+    const { state, links, watches } = this;
+    return queuesOf(state, { reads: this.#reads, writes: this.#writes, links, watches });
   }
 
+  /** Every event, after it was applied. */
   get events$(): Observable<ChainEvent> {
     return this.#loop.events$;
   }
 
+  /** Reports damage of the store: this node leaves the chain if another node serves. @param what for people */
   damaged(what: string): void {
-    this.#loop.give({ type: 'DamageFound', what, now: this.#clock.monotonic() });
+    this.#loop.give({ type: 'DamageFound', what, now: this.#now() });
   }
 
   /** A store that holds a part of a snapshot is of no use to the next incarnation (R17). */
@@ -398,34 +347,49 @@ class NodeRuntime implements NodeHandle {
   }
 
   #tick(): void {
-    const now = this.#clock.monotonic();
+    const { clock, log } = this.#options;
+    const now = clock.monotonic();
     this.#vitals.ticked(now);
     if (needsProbes(this.state)) this.#vitals.probe();
     this.#changes.look(now);
-    const { bytes: dataBytes, pastVersions } = this.#versions.index;
-    const space = { disk: this.#log.space(), dataBytes, pastVersions };
-    this.#loop.give({ type: 'Ticked', now, wall: this.#clock.wall(), space });
+    const { bytes: dataBytes, pastVersions } = this.versions.index;
+    const space = { disk: log.space(), dataBytes, pastVersions };
+    this.#loop.give({ type: 'Ticked', now, wall: clock.wall(), space });
     const uses = this.#tickets.report(now);
     if (uses.length > 0) this.#loop.give({ type: 'TokensUsed', uses, now });
     this.#pending.expire(now);
-    this.#states.expire(now);
+    this.#reads.expire(now);
     this.watches.look();
     this.#compaction.look();
   }
 
-  #peer(): ChannelHandler<PeerMessage> {
-    return {
-      message: (message) => {
-        if (message.message?.$case !== 'view') {
-          this.#loop.give({ type: 'PeerSaid', message, now: this.#clock.monotonic() });
-          return;
-        }
-        const view = message.message.value;
-        if (mayPeerShow(this.state.seen, view)) this.#showView(view);
-      },
-      closed: () => undefined,
+  #own<Out, In>(accept: Acceptor<Out, In>): Acceptor<Out, In> {
+    return (channel) => {
+      if (this.#closed !== undefined) channel.close('this incarnation is over');
+      const handler = accept(channel);
+      this.#accepted.add(channel);
+      return {
+        message: (message) => handler.message(message),
+        // Without this method the channel closes when the other end sends nothing more.
+        ...(handler.finished && { finished: () => handler.finished?.() }),
+        closed: (reason) => {
+          this.#accepted.delete(channel);
+          handler.closed(reason);
+        },
+      };
     };
   }
+
+  readonly #peer: ChannelHandler<PeerMessage> = {
+    message: (message) => {
+      const view = message.message?.$case === 'view' ? message.message.value : undefined;
+      // An empty message only shows that the stream works.
+      if (view === undefined && message.header !== undefined) {
+        this.#loop.give({ type: 'PeerSaid', message, now: this.#now() });
+      } else if (view !== undefined && mayPeerShow(this.state.seen, view)) this.#showView(view);
+    },
+    closed: () => undefined,
+  };
 
   #pushed(push: CoordinatorPush): void {
     if (push.notice !== '') this.#options.notice?.(push.notice);
@@ -434,7 +398,7 @@ class NodeRuntime implements NodeHandle {
       const why = 'the coordinators have given this incarnation up';
       const removal = { wipe: false, why, above: push.newestIncarnation };
       // A view that is on its way to the disk comes first: it may say that the store is to be emptied (R18).
-      void this.#log.settled().then(() => this.#over(removal));
+      void this.#options.log.settled().then(() => this.#over(removal));
     }
   }
 
@@ -443,45 +407,58 @@ class NodeRuntime implements NodeHandle {
   }
 
   #heartbeat(lateMs: number): NodeHeartbeat {
-    const clusterId = this.state.seen?.clusterId ?? noBytes;
-    const now = this.#clock.monotonic();
+    const { state } = this;
+    const now = this.#now();
     const { join, spare, version = '', records = recordLevelKnown } = this.#options;
-    const stuckMs = Math.max(this.#vitals.stuckMs, this.#links.faultMs(now));
-    const beat = heartbeatOf(this.state, join, clusterId, now, stuckMs, lateMs);
-    const install = this.state.up?.install;
+    const stuckMs = Math.max(this.#vitals.stuckMs, this.links.faults.lastedMs(now));
+    const beat = heartbeatOf(state, join, state.seen?.clusterId ?? noBytes, now, stuckMs, lateMs);
+    const install = state.up?.install;
     const transferShare = install && install.stored / install.chunks;
-    const vitals = { ...this.#vitals.report(now), ...spaceReport(this.state), transferShare };
+    const vitals = { ...this.#vitals.report(now), ...spaceReport(state), transferShare };
     return { ...beat, spare, version, records, vitals };
   }
 
+  /** Runs one operation; `timeoutMs` counts from now. Never rejects. */
   execute(operation: Operation): Promise<OperationResult> {
-    return new Promise((resolve) => this.#execute([operation], resolve, false));
+    return new Promise((resolve) => this.#execute([operation], resolve, {}));
   }
 
-  /** Operations that came together; each gets its own answer. */
+  #acceptOperations(channel: Channel<SessionResponse>): ChannelHandler<SessionRequest> {
+    return acceptOperationStream(channel, {
+      clock: this.#options.clock,
+      view: () => this.view,
+      execute: (operations, answer) => this.#execute(operations, answer, channel),
+    });
+  }
+
+  /** Operations that came together; each gets its own answer. The proxy in this process has validated its operations. */
   #execute(
     operations: readonly Operation[],
     answer: (result: OperationResult) => void,
-    isOfProxy: boolean,
+    { isWithinProcess, isOfProxy }: Pick<Channel<never>, 'isWithinProcess' | 'isOfProxy'>,
   ): void {
-    const now = this.#clock.monotonic();
-    const taken: Taken[] = [];
+    const now = this.#now();
+    const reads: Pending[] = [];
     for (const operation of operations) {
-      const token = this.#pending.add(operation, now, answer);
-      const wrong = this.#loop.isClosed
-        ? new KeychainError('SHUTTING_DOWN', `${this.state.self.id} is shutting down`)
-        : (validateOperation(operation, this.#options.limits) ??
-          (isOfProxy ? undefined : whyNotCertified(operation)));
-      if (wrong !== undefined) this.#pending.fail(token, wrong);
-      else taken.push({ token, operation });
+      const pending = this.#pending.add(operation, now, answer);
+      let wrong = this.#loop.isClosed ? this.#shuttingDown() : undefined;
+      if (!isWithinProcess) wrong ??= validateOperation(operation, this.#options.limits);
+      if (!isWithinProcess && !isOfProxy) wrong ??= whyNotCertified(operation);
+      if (wrong !== undefined) this.#pending.settle(pending.token, wrong);
+      else if (pending.operation.isRead) reads.push(pending);
+      else this.#writes.take(pending);
     }
-    this.#requests.take(taken, now);
+    if (reads.length > 0) this.#reads.take(reads);
+  }
+
+  #shuttingDown(): KeychainError {
+    return new KeychainError('SHUTTING_DOWN', `${this.state.self.id} is shutting down`);
   }
 
   async inspect(hash: boolean): Promise<InspectResponse> {
     const hashed = hash ? await this.#hasher.hash() : undefined;
-    const now = this.#clock.monotonic();
-    return inspect(this.state, this.#log, this.#links.meter, this.meter.requests, hashed, now);
+    const { log } = this.#options;
+    return inspect(this.state, log, this.links.meter, this.#meter.requests, hashed, this.#now());
   }
 
   close(): Promise<void> {
@@ -490,24 +467,16 @@ class NodeRuntime implements NodeHandle {
   }
 
   async #close(): Promise<void> {
-    this.#pending.failAll(
-      new KeychainError('SHUTTING_DOWN', `${this.state.self.id} is shutting down`),
-    );
+    this.#pending.failAll(this.#shuttingDown());
     // A pause that ends this incarnation may do so before its first tick.
-    this.#vitals.ticked(this.#clock.monotonic());
-    this.#hops.close();
-    this.tracing.close();
-    this.#loop.close();
-    this.#ticks.close();
-    this.#watch.close();
-    this.#heartbeats.close();
-    this.#links.close();
-    this.#peers.close();
-    this.watches.close();
-    this.#accepted.close();
+    this.#vitals.ticked(this.#now());
+    const quiet = [this.#hops, this.tracing, this.#loop, this.#ticks, this.#linkWatch];
+    const streams = [this.#heartbeats, this.links, this.#peers, this.watches];
+    for (const part of [...quiet, ...streams]) part.close();
+    for (const channel of this.#accepted) channel.close('this incarnation is over');
     this.#synced.unsubscribe();
     this.#changes.store();
     await Promise.all([this.#compaction.close(), this.#installer.close()]);
-    await this.#log.settled();
+    await this.#options.log.settled();
   }
 }

@@ -3,7 +3,7 @@ import { ChainService } from '../gen/keychaindb/v1/chain.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
 import { type Method, stream, unary } from '../rpc/method.js';
 import { operationMethods } from '../rpc/operations.js';
-import type { NodeHandle } from './node.js';
+import type { NodeHandle } from './runtime.js';
 
 /** What a node offers. It answers reads itself, and writes only as the head. @param node the present incarnation */
 export function nodeMethods(node: () => NodeHandle, limits: OperationLimits): readonly Method[] {

@@ -12,7 +12,6 @@ import type {
 } from '../gen/keychaindb/v1/kv.js';
 import type { Change, DeletedRange, Version } from '../gen/keychaindb/v1/log.js';
 import { holds } from './compare.js';
-import type { Found } from './found.js';
 import {
   keyRangeOf,
   type NameRange,
@@ -21,7 +20,7 @@ import {
   rangeOfName,
   without,
 } from './key-range.js';
-import { ChangedState } from './key-state.js';
+import { ChangedState, type Found } from './key-state.js';
 import { type KeyValue, versionOf } from './key-value.js';
 import { noSuchLease } from './lease.js';
 import type { OperationLimits } from './limits.js';

@@ -3,13 +3,12 @@ import { administer } from '../auth/need.js';
 import { hashFault, passwordLengthMax } from '../auth/password.js';
 import { assert } from '../base/assert.js';
 import { KeychainError } from '../base/errors.js';
-import { encoded } from '../base/message-writer.js';
 import { Access, type AuthChange, type NewPassword } from '../gen/keychaindb/v1/auth.js';
-import { ChangeAuthRequest, ChangeAuthResponse, KVService } from '../gen/keychaindb/v1/kv.js';
-import { fingerprintOfMessage } from './fingerprint.js';
+import { ChangeAuthRequest } from '../gen/keychaindb/v1/kv.js';
 import { refusedRecord } from './lease.js';
 import { type OperationLimits, validateKeys } from './limits.js';
 import type { WriteOperation } from './operation.js';
+import { fingerprintOfMessage } from './records.js';
 
 type Change = NonNullable<AuthChange['change']>;
 
@@ -21,14 +20,6 @@ const tokenKeyBytes = 32;
 export const changeAuth: WriteOperation<'changeAuth'> = {
   verb: 'changeAuth',
   isRead: false,
-  call: {
-    verb: 'changeAuth',
-    path: KVService.changeAuth.path,
-    request: ChangeAuthRequest,
-    response: ChangeAuthResponse,
-    hasValue: false,
-  },
-  keys: () => [],
   needs: () => administer,
   check: ({ change }, limits) => faultIn(change?.change, limits),
   needsOwnBlock: true,
@@ -50,7 +41,6 @@ export const changeAuth: WriteOperation<'changeAuth'> = {
     results instanceof KeychainError
       ? results
       : { $case: 'changeAuth', value: { revision, served } },
-  valueBytes: () => 0,
 };
 
 const refusedBefore = new KeychainError(
@@ -61,7 +51,7 @@ const refusedBefore = new KeychainError(
 /** Salts and keys are random, and a client that repeats its request may reach another proxy, which makes others. */
 function fingerprintOf({ change }: ChangeAuthRequest): number {
   const same = { change: withoutChance(change?.change) };
-  return fingerprintOfMessage(encoded(ChangeAuthRequest, { change: same, request: undefined }));
+  return fingerprintOfMessage(ChangeAuthRequest, { change: same, request: undefined });
 }
 
 function withoutChance(change: Change | undefined): Change | undefined {

@@ -1,6 +1,6 @@
 import { administer } from '../auth/need.js';
 import { KeychainError } from '../base/errors.js';
-import { CompactRequest, CompactResponse, KVService } from '../gen/keychaindb/v1/kv.js';
+import type { CompactRequest } from '../gen/keychaindb/v1/kv.js';
 import { refusedRecord } from './lease.js';
 import type { WriteOperation } from './operation.js';
 import { fingerprintOfRecord, type LogRecord, leapRecord } from './records.js';
@@ -13,14 +13,6 @@ const leapFromMax = 2 ** 52;
 export const compact: WriteOperation<'compact'> = {
   verb: 'compact',
   isRead: false,
-  call: {
-    verb: 'compact',
-    path: KVService.compact.path,
-    request: CompactRequest,
-    response: CompactResponse,
-    hasValue: false,
-  },
-  keys: () => [],
   needs: () => administer,
   check: ({ revision, leap }) => {
     const field = { field: 'revision' };
@@ -51,7 +43,6 @@ export const compact: WriteOperation<'compact'> = {
     results instanceof KeychainError
       ? results
       : { $case: 'compact', value: { revision, changed: refused !== true, served } },
-  valueBytes: () => 0,
 };
 
 function resultsAt(request: CompactRequest, newest: number): Results {

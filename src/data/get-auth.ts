@@ -4,37 +4,23 @@ import { noSuchRole, noSuchUser, toState, type Users } from '../auth/users.js';
 import { noBytes } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import type { User } from '../gen/keychaindb/v1/auth.js';
-import {
-  GetAuthRequest,
-  GetAuthResponse,
-  KVService,
-  type UserStatus,
-} from '../gen/keychaindb/v1/kv.js';
-import type { Answer, ReadOperation } from './operation.js';
-import { readsNoKeys } from './reads-no-keys.js';
+import type { GetAuthRequest, GetAuthResponse, UserStatus } from '../gen/keychaindb/v1/kv.js';
+import type { ReadOperation } from './operation.js';
 import type { StateView } from './state-read.js';
 
 /** Shows users and roles: those of the caller, or all of them to an operator. */
 export const getAuth: ReadOperation<'getAuth'> = {
-  ...readsNoKeys,
   verb: 'getAuth',
-  call: {
-    verb: 'getAuth',
-    path: KVService.getAuth.path,
-    request: GetAuthRequest,
-    response: GetAuthResponse,
-    hasValue: false,
-  },
-  check: () => undefined,
+  isRead: true,
   // A client asks whether it needs a user at all.
   needs: () => 'perhaps a user',
-  isLocal: ({ local }) => local,
-  ofState: (request) => ({
+  plan: (request) => ({
+    type: 'state',
     revision: 0,
     answer: async (state, served) => {
       const value = shownTo(request, state);
       if (value instanceof KeychainError) return value;
-      return { $case: 'getAuth', value: { ...value, served } } satisfies Answer;
+      return { $case: 'getAuth', value: { ...value, served } };
     },
   }),
 };

@@ -1,6 +1,6 @@
 import { toKey } from '../auth/need.js';
 import { KeychainError } from '../base/errors.js';
-import { GetRequest, GetResponse, KVService, type Served } from '../gen/keychaindb/v1/kv.js';
+import type { Served } from '../gen/keychaindb/v1/kv.js';
 import type { KeyValue } from './key-value.js';
 import { validateMember } from './limits.js';
 import type { AnswerOf, ReadOperation } from './operation.js';
@@ -9,24 +9,12 @@ import type { AnswerOf, ReadOperation } from './operation.js';
 export const get: ReadOperation<'get'> = {
   verb: 'get',
   isRead: true,
-  call: {
-    verb: 'get',
-    path: KVService.get.path,
-    request: GetRequest,
-    response: GetResponse,
-    hasValue: false,
-  },
-  keys: (request) => [request],
+  contents: (request) => [request],
   needs: ({ key }) => [toKey('read', key)],
   check: ({ node }) => validateMember(node),
-  member: ({ node }) => node,
-  isLocal: ({ local }) => local === true,
-  withRevision: ({ withRevision }) => withRevision === true,
-  ofState: ({ key, revision = 0 }) => {
-    if (revision === 0) return undefined;
-    return { revision, answer: async (state, served) => answer(await state.objectAt(key), served) };
+  plan: ({ key, revision = 0, withRevision = false }) => {
+    return { type: 'key', key, revision, withRevision, answer };
   },
-  answer: ([found], served) => answer(found, served),
   valueBytes: ({ value }) => value.byteLength,
 };
 

@@ -1,13 +1,11 @@
 import { toKey } from '../auth/need.js';
-import { KeychainError } from '../base/errors.js';
-import {
+import type {
   HistoryRequest,
   HistoryResponse,
-  KVService,
-  type KeyVersion as ShownVersion,
+  KeyVersion as ShownVersion,
 } from '../gen/keychaindb/v1/kv.js';
 import { pageBytesMax, validateMember } from './limits.js';
-import type { Answer, ReadOperation } from './operation.js';
+import type { ReadOperation } from './operation.js';
 import type { KeyVersion, StateView } from './state-read.js';
 
 /** Versions in one answer, if the request names no limit, and at most. */
@@ -19,26 +17,17 @@ export const history: ReadOperation<'history'> = {
   verb: 'history',
   isRead: true,
   isLong: true,
-  call: {
-    verb: 'history',
-    path: KVService.history.path,
-    request: HistoryRequest,
-    response: HistoryResponse,
-    hasValue: false,
-  },
-  keys: ({ key }) => [{ key }],
+  contents: (request) => [request],
   needs: ({ key }) => [toKey('read', key)],
   check: ({ node }) => validateMember(node),
-  member: ({ node }) => node,
-  isLocal: ({ local }) => local,
-  ofState: (request) => ({
+  plan: (request) => ({
+    type: 'state',
     revision: 0,
     answer: async (state, served) => {
       const value = await pageOf(request, state);
-      return { $case: 'history', value: { ...value, served } } satisfies Answer;
+      return { $case: 'history', value: { ...value, served } };
     },
   }),
-  answer: () => new KeychainError('INTERNAL', 'a history is answered from one state'),
   valueBytes: ({ versions }) => versions.reduce((sum, { value }) => sum + value.byteLength, 0),
 };
 

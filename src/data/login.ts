@@ -1,27 +1,35 @@
-import { whyNoLogin } from '../auth/password.js';
+import { saltOf, whyNoLogin } from '../auth/password.js';
 import { tokenOf } from '../auth/token.js';
 import { authIsOff } from '../auth/users.js';
 import { KeychainError } from '../base/errors.js';
-import { KVService, LoginRequest, LoginResponse, type Operation } from '../gen/keychaindb/v1/kv.js';
+import type { Operation } from '../gen/keychaindb/v1/kv.js';
 import { nameFault } from './change-auth.js';
-import type { Answer, ReadOperation } from './operation.js';
-import { readsNoKeys } from './reads-no-keys.js';
+import type { ReadOperation } from './operation.js';
+
+/** Begins a login: scrypt needs the salt of the user's password. */
+export const getSalt: ReadOperation<'getSalt'> = {
+  verb: 'getSalt',
+  isRead: true,
+  check: ({ user }) => nameFault(user, 'user'),
+  needs: () => 'no user',
+  plan: ({ user }) => ({
+    type: 'state',
+    revision: 0,
+    answer: async ({ auth: { users } }, served) => {
+      if (!users.enabled) return authIsOff();
+      return { $case: 'getSalt', value: { salt: saltOf(users, user), served } };
+    },
+  }),
+};
 
 /** Gives a user a token. It changes nothing: the token carries its own proof. */
 export const login: ReadOperation<'login'> = {
-  ...readsNoKeys,
   verb: 'login',
-  call: {
-    verb: 'login',
-    path: KVService.login.path,
-    request: LoginRequest,
-    response: LoginResponse,
-    hasValue: false,
-  },
+  isRead: true,
   check: ({ user }) => nameFault(user, 'user'),
   needs: () => 'no user',
-  isLocal: ({ local }) => local,
-  ofState: ({ user: name, password, key, certified }) => ({
+  plan: ({ user: name, password, key, certified }) => ({
+    type: 'state',
     revision: 0,
     answer: async ({ revision, auth: { users, wall, tokenTtlMs } }, served) => {
       if (!users.enabled) return authIsOff();
@@ -31,7 +39,7 @@ export const login: ReadOperation<'login'> = {
       if (error !== undefined || user === undefined) return error ?? noSuchLogin(name);
       const expiresAt = wall + tokenTtlMs;
       const token = tokenOf(users, user, expiresAt);
-      return { $case: 'login', value: { token, expiresAt, revision, served } } satisfies Answer;
+      return { $case: 'login', value: { token, expiresAt, revision, served } };
     },
   }),
 };

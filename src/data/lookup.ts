@@ -1,21 +1,28 @@
 import type { Needs } from '../auth/need.js';
-import type { Operation, OperationResult } from '../gen/keychaindb/v1/kv.js';
+import { toMapKey } from '../base/bytes.js';
+import { KeychainError } from '../base/errors.js';
+import { KVService, type Operation, type OperationResult } from '../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../gen/keychaindb/v1/log.js';
 import { changeAuth } from './change-auth.js';
 import { compact } from './compact.js';
-import { deletion } from './delete.js';
-import { fingerprintOfWrites } from './fingerprint.js';
 import { get } from './get.js';
 import { getAuth } from './get-auth.js';
-import { getLease } from './get-lease.js';
-import { getSalt } from './get-salt.js';
-import { grantLease } from './grant-lease.js';
 import { history } from './history.js';
-import { keepLeaseAlive } from './keep-lease-alive.js';
-import type { LeaseRead } from './lease-read.js';
-import { listLeases } from './list-leases.js';
-import { login } from './login.js';
-import { contentBytes, type Named } from './named.js';
+import { contentBytes, type Named } from './key-value.js';
+import {
+  getLease,
+  grantLease,
+  keepLeaseAlive,
+  listLeases,
+  revokeLease,
+} from './lease-operations.js';
+import {
+  type OperationLimits,
+  validateKey,
+  validateRequestId,
+  validateValueSize,
+} from './limits.js';
+import { getSalt, login } from './login.js';
 import type {
   Answer,
   AnyOperation,
@@ -25,16 +32,13 @@ import type {
   ReadOperation,
   RequestOf,
   ResponseOf,
-  UnaryCall,
   Verb,
   WriteOperation,
 } from './operation.js';
-import { put } from './put.js';
+import { deletion, put } from './put.js';
 import { range } from './range.js';
-import { readTxn } from './read-txn.js';
-import { revokeLease } from './revoke-lease.js';
-import type { StateRead } from './state-read.js';
-import { txn } from './txn.js';
+import { fingerprintOfWrites } from './records.js';
+import { readTxn, txn } from './txn.js';
 
 /** Every operation. */
 const operations: {
@@ -66,8 +70,10 @@ const verbs = (isRead: boolean): readonly Verb[] =>
 export const readVerbs = verbs(true);
 export const writeVerbs = verbs(false);
 
-/** The unary call of each operation. */
-export const unaryCalls: readonly UnaryCall[] = all.flatMap(({ call }) => call ?? []);
+export type UnaryCall = AnyOperation<Verb & keyof KVService>;
+
+/** The operations that clients can call by their own name; only streams of operations carry the others. */
+export const unaryCalls = all.filter(({ verb }) => verb in KVService) as readonly UnaryCall[];
 
 export function operationOf(asked: AskedRead): ReadOperation;
 export function operationOf(asked: AskedWrite): WriteOperation;
@@ -98,7 +104,7 @@ export function verbOf({ operation }: Operation): Verb {
 
 /** The keys of a request, each once. */
 export function keysOf(asked: Asked): readonly Named[] {
-  return operationOf(asked).keys(asked.value);
+  return [...new Map(contentsOf(asked).map((named) => [toMapKey(named.key), named])).values()];
 }
 
 /** The rights that a user needs to send the request. */
@@ -108,8 +114,7 @@ export function needsOf(asked: Asked): Needs {
 
 /** All keys and values that a request carries. */
 export function contentsOf(asked: Asked): readonly Named[] {
-  const operation = operationOf(asked);
-  return operation.contents?.(asked.value) ?? operation.keys(asked.value);
+  return operationOf(asked).contents?.(asked.value) ?? [];
 }
 
 /** Bytes of keys and values in a request. */
@@ -119,13 +124,12 @@ export function contentBytesOf(asked: Asked): number {
 
 /** Tells a write from others that carry the same request id (R12). */
 export function fingerprintOf(asked: AskedWrite): number {
-  const operation = operationOf(asked);
-  return operation.fingerprint?.(asked.value) ?? fingerprintOfWrites(operation.keys(asked.value));
+  return operationOf(asked).fingerprint?.(asked.value) ?? fingerprintOfWrites(contentsOf(asked));
 }
 
 /** The member that a read asks; '': any. */
 export function memberOf(asked: Asked | undefined): string {
-  return isRead(asked) ? operationOf(asked).member(asked.value) : '';
+  return (asked?.value as { readonly node?: string } | undefined)?.node ?? '';
 }
 
 /** Does the request read many keys or versions? */
@@ -135,28 +139,12 @@ export function isLongRead(asked: Asked): boolean {
 
 /** Any node may answer such a read, from the state that it has. */
 export function isLocalRead(asked: Asked | undefined): boolean {
-  return isRead(asked) && operationOf(asked).isLocal(asked.value);
-}
-
-/** The answer to such a read names the newest revision of the data (R21). */
-export function showsRevision(asked: AskedRead): boolean {
-  const operation = operationOf(asked);
-  return operation.withRevision?.(asked.value) === true;
-}
-
-/** Undefined: the read asks for the newest objects of its keys. */
-export function stateReadOf(asked: AskedRead): StateRead<Answer> | undefined {
-  return operationOf(asked).ofState(asked.value);
-}
-
-/** Undefined: the request reads no leases. */
-export function leaseReadOf(asked: AskedRead): LeaseRead<Answer> | undefined {
-  return operationOf(asked).ofLeases?.(asked.value);
+  return isRead(asked) && (asked.value as { readonly local?: boolean }).local === true;
 }
 
 /** Can only the head answer? */
 export function isForHead(asked: Asked): boolean {
-  return !isRead(asked) || operationOf(asked).ofLeases !== undefined;
+  return !isRead(asked) || operationOf(asked).isForHead === true;
 }
 
 /** The id of a write; undefined for a read, and for a write that has none yet. */
@@ -194,5 +182,26 @@ export function showsValues(asked: Asked | undefined): boolean {
 export function valueBytesOf({ result }: Pick<OperationResult, 'result'>): number {
   if (result === undefined || result.$case === 'error') return 0;
   const operation: AnyOperation = operations[result.$case];
-  return operation.valueBytes(result.value);
+  return operation.valueBytes?.(result.value) ?? 0;
+}
+
+/** The error in a request, or undefined. */
+export function validateOperation(
+  { operation: asked }: Operation,
+  limits: OperationLimits,
+): KeychainError | undefined {
+  if (asked === undefined) return notOffered();
+  for (const { key, value } of contentsOf(asked)) {
+    const error =
+      validateKey(key, limits) ??
+      (value === undefined ? undefined : validateValueSize(value.byteLength, limits));
+    if (error !== undefined) return error;
+  }
+  return validateRequestId(requestIdOf(asked)) ?? operationOf(asked).check?.(asked.value, limits);
+}
+
+function notOffered(): KeychainError {
+  const offered = new Intl.ListFormat('en-GB').format(unaryCalls.map(({ verb }) => verb));
+  const message = `the operation is none of ${offered}`;
+  return new KeychainError('BAD_REQUEST', message, { field: 'operation' });
 }

@@ -1,18 +1,15 @@
-import type { BinaryWriter } from '@bufbuild/protobuf/wire';
 import type { Needs } from '../auth/need.js';
 import type { KeychainError } from '../base/errors.js';
-import type { Operation, OperationResult, Served } from '../gen/keychaindb/v1/kv.js';
+import type { LeaseStatus, Operation, OperationResult, Served } from '../gen/keychaindb/v1/kv.js';
 import type { Outcome, RequestId } from '../gen/keychaindb/v1/log.js';
-import type { Found } from './found.js';
-import type { KeyValue } from './key-value.js';
-import type { LeaseRead } from './lease-read.js';
+import type { Found } from './key-state.js';
+import type { KeyValue, Named } from './key-value.js';
 import type { OperationLimits } from './limits.js';
-import type { Named } from './named.js';
 import type { LogRecord } from './records.js';
 import type { Results } from './results.js';
-import type { StateRead } from './state-read.js';
+import type { StateView } from './state-read.js';
 
-/* The questions that every operation answers. Each operation has a file that answers them; `lookup.ts` finds it. */
+/* The questions that every operation answers. `lookup.ts` finds the operation of a request. */
 
 /** A request for one operation. */
 export type Asked = NonNullable<Operation['operation']>;
@@ -32,52 +29,64 @@ export type ResponseOf<V extends Verb> = {
   readonly [A in Answer as A['$case']]: A['value'];
 }[V];
 
-/** The messages of an operation that clients can call by its own name. */
-export interface UnaryCall {
-  readonly verb: Verb;
-  readonly path: string;
-  readonly request: { decode(message: Uint8Array): Asked['value'] };
-  readonly response: { encode(message: Answer['value'], writer: BinaryWriter): BinaryWriter };
-  /** The second field of the request is a value. */
-  readonly hasValue: boolean;
-  /** The request is a list: so many of its bytes may be neither keys nor values. */
-  readonly listBytesMax?: number;
-}
-
 /** The questions about reads and writes alike. */
 export interface AnyOperation<V extends Verb = Verb> {
   readonly verb: V;
   readonly isRead: boolean;
-  /** Absent: only streams of operations carry it. */
-  readonly call?: UnaryCall;
-  /** The keys of a request, each once. */
-  keys(request: RequestOf<V>): readonly Named[];
-  /** All keys and values that a request carries, if `keys` doesn't tell them. */
+  /** The second field of the request is a value, or the request is a list with values. */
+  readonly hasValue?: true;
+  /** The request is a list: so many of its bytes may be neither keys nor values. */
+  readonly listBytesMax?: number;
+  /** The single keys of a request, as often as it names them, with the values that it carries. */
   contents?(request: RequestOf<V>): readonly Named[];
   /** The rights that a user needs to send the request. */
   needs(request: RequestOf<V>): Needs;
   /** The error in the fields that only this operation has; keys, values and the request id are valid. */
-  check(request: RequestOf<V>, limits: OperationLimits): KeychainError | undefined;
+  check?(request: RequestOf<V>, limits: OperationLimits): KeychainError | undefined;
   /** Bytes of the values in an answer. */
-  valueBytes(response: ResponseOf<V>): number;
+  valueBytes?(response: ResponseOf<V>): number;
 }
 
+/** A request may name the `node` that is to answer, and may say that a `local` state will do. */
 export interface ReadOperation<V extends Verb = AskedRead['$case']> extends AnyOperation<V> {
   readonly isRead: true;
   /** It reads many keys or versions, and may take long. */
   readonly isLong?: true;
-  /** The member that is to answer; '': any. */
-  member(request: RequestOf<V>): string;
-  /** May any node answer, from the state that it has? */
-  isLocal(request: RequestOf<V>): boolean;
-  /** Does the answer name the newest revision of the data (R21)? */
-  withRevision?(request: RequestOf<V>): boolean;
-  /** Undefined: the request reads the newest objects of its keys, and `answer` makes the answer. */
-  ofState(request: RequestOf<V>): StateRead<Answer> | undefined;
-  /** The request reads leases. Then `answer` is never called. */
-  ofLeases?(request: RequestOf<V>): LeaseRead<Answer>;
-  /** @param found the objects of the keys, in their order */
-  answer(found: readonly (KeyValue | undefined)[], served: Served): AnswerOf<V> | KeychainError;
+  readonly isForHead?: true;
+  plan(request: RequestOf<V>): KeyRead | StateRead | LeaseRead;
+}
+
+/** A read of one key. */
+export interface KeyRead {
+  readonly type: 'key';
+  readonly key: Uint8Array;
+  /** 0: the newest one. */
+  readonly revision: number;
+  /** The answer names the newest revision of the data (R21). */
+  readonly withRevision: boolean;
+  answer(found: KeyValue | undefined, served: Served): Answer | KeychainError;
+}
+
+/** A read that is answered from one whole state (R20). */
+export interface StateRead {
+  readonly type: 'state';
+  /** 0: the newest one. */
+  readonly revision: number;
+  /** An earlier read holds the state: it may lie before the beginning of history. */
+  readonly isHeld?: boolean | undefined;
+  answer(state: StateView, served: Served): Promise<Answer | KeychainError>;
+}
+
+/** A read of leases. Only the head knows when a lease ends, so only the head answers (R25). */
+export interface LeaseRead {
+  readonly type: 'leases';
+  /** Undefined: all leases. */
+  readonly id: string | undefined;
+  /** The lease lasts its whole time again. */
+  readonly renews: boolean;
+  readonly withKeys: boolean;
+  /** @param keys of the lease, if the read asks for them */
+  answer(leases: readonly LeaseStatus[], keys: readonly Uint8Array[], served: Served): Answer;
 }
 
 /** The part of a recorded outcome that answers need. */

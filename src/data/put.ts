@@ -1,25 +1,17 @@
 import { type Need, toKey } from '../auth/need.js';
 import { toMapKey } from '../base/bytes.js';
-import { KVService, PutRequest, PutResponse } from '../gen/keychaindb/v1/kv.js';
 import type { PutRecord } from '../gen/keychaindb/v1/log.js';
-import { fingerprintOfWrites } from './fingerprint.js';
-import { type KeyValue, versionOf } from './key-value.js';
+import { type KeyValue, type Named, versionOf } from './key-value.js';
 import { leaseIdFault, noSuchLease, refusedRecord } from './lease.js';
-import type { Named } from './named.js';
 import type { WriteOperation } from './operation.js';
+import { fingerprintOfWrites } from './records.js';
 
 /** Gives a key a value. */
 export const put: WriteOperation<'put'> = {
   verb: 'put',
   isRead: false,
-  call: {
-    verb: 'put',
-    path: KVService.put.path,
-    request: PutRequest,
-    response: PutResponse,
-    hasValue: true,
-  },
-  keys: (request) => [request],
+  hasValue: true,
+  contents: (request) => [request],
   needs: needsOfPut,
   check: ({ lease }) => leaseIdFault(lease),
   decide: (request, revision, { keys, leases }) => {
@@ -32,7 +24,6 @@ export const put: WriteOperation<'put'> = {
   },
   answer: ({ revision, refused }, served) =>
     refused === true ? noSuchLease() : { $case: 'put', value: { revision, served } },
-  valueBytes: () => 0,
 };
 
 /** A lease deletes its keys. So a user may add a key only with the right to write all keys of the lease. */
@@ -55,3 +46,22 @@ export function putRecord(
     lease,
   };
 }
+
+/** Deletes a key. The deletion of an absent key is an entry, too. */
+export const deletion: WriteOperation<'delete'> = {
+  verb: 'delete',
+  isRead: false,
+  contents: (request) => [request],
+  needs: ({ key }) => [toKey('write', key)],
+  decide: ({ key }, _revision, { keys }) => {
+    const existing = keys.find(toMapKey(key));
+    const replaced = existing && versionOf(existing);
+    return {
+      record: { $case: 'delete', value: { key, existed: existing !== undefined, replaced } },
+    };
+  },
+  answer: ({ revision, existed }, served) => ({
+    $case: 'delete',
+    value: { revision, existed, served },
+  }),
+};

@@ -2,16 +2,15 @@ import { equalBytes, noBytes, toMapKey } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import { uint32Max } from '../base/limits.js';
 import {
-  KVService,
   PageToken,
   type RangeEntry,
-  RangeRequest,
-  RangeResponse,
+  type RangeRequest,
+  type RangeResponse,
 } from '../gen/keychaindb/v1/kv.js';
 import { isIn, type KeyRange, keyRangeOf, namesOf } from './key-range.js';
 import type { KeyValue } from './key-value.js';
 import { pageBytesMax, validateKeys, validateMember } from './limits.js';
-import type { Answer, ReadOperation } from './operation.js';
+import type { ReadOperation } from './operation.js';
 import { bytesOfEntries } from './results.js';
 import type { StateView } from './state-read.js';
 
@@ -26,14 +25,6 @@ export const range: ReadOperation<'range'> = {
   verb: 'range',
   isRead: true,
   isLong: true,
-  call: {
-    verb: 'range',
-    path: KVService.range.path,
-    request: RangeRequest,
-    response: RangeResponse,
-    hasValue: false,
-  },
-  keys: () => [],
   needs: (request) => [{ to: 'read', keys: keyRangeOf(request) }],
   check: (request, limits) => {
     const { page, node } = request;
@@ -48,9 +39,8 @@ export const range: ReadOperation<'range'> = {
     if (request.limit > uint32Max) return wrong('limit', `a limit is at most ${uint32Max}`);
     return validateKeys(request, limits) ?? validateMember(node);
   },
-  member: ({ node }) => node,
-  isLocal: ({ local }) => local,
-  ofState: (request) => ({
+  plan: (request) => ({
+    type: 'state',
     revision: tokenOf(request.page)?.revision ?? request.revision,
     isHeld: request.held,
     answer: async (state, served) => {
@@ -61,10 +51,9 @@ export const range: ReadOperation<'range'> = {
       const value = await pageAt(request, state, token);
       // A selection reads the values of its keys later.
       if (request.hold === true && (value.page.length > 0 || request.keysOnly)) state.hold();
-      return { $case: 'range', value: { ...value, served } } satisfies Answer;
+      return { $case: 'range', value: { ...value, served } };
     },
   }),
-  answer: () => new KeychainError('INTERNAL', 'a range is answered from one state'),
   valueBytes: ({ entries, encoded }) => encoded?.kvs.length ?? bytesOfEntries(entries),
 };
 

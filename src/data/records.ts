@@ -1,6 +1,7 @@
+import { crc32 } from 'node:zlib';
 import { assert } from '../base/assert.js';
 import { toHex, toMapKey } from '../base/bytes.js';
-import { encoded } from '../base/message-writer.js';
+import { type Encoder, encoded } from '../base/message-writer.js';
 import {
   type ChainRecord,
   Compacted,
@@ -9,7 +10,7 @@ import {
   type Outcome,
   type PutRecord,
 } from '../gen/keychaindb/v1/log.js';
-import { fingerprintOfMessage, fingerprintOfWrites } from './fingerprint.js';
+import type { Named } from './key-value.js';
 
 /** The content of an entry in the chain's log. */
 export type LogRecord = NonNullable<ChainRecord['record']>;
@@ -198,6 +199,25 @@ export function resultOf(
   }
 }
 
+/**
+ * Tells two operations apart that carry the same request id (R12). Never 0. The fingerprint protects against mistakes, not
+ * against attackers: it is easy to construct two operations with the same fingerprint.
+ */
+export function fingerprintOfWrites(writes: readonly Named[]): number {
+  let all = 0;
+  for (const { key, value, lease } of writes) {
+    const ofValue = value === undefined ? 1 : crc32(value);
+    if (lease !== undefined) all ^= crc32(lease);
+    all = Math.imul(all, 31) ^ Math.imul(crc32(key), 0x9e3779b1) ^ ofValue;
+  }
+  return all >>> 0 || 1;
+}
+
+/** Tells a request from others by its whole message. Never 0. */
+export function fingerprintOfMessage<Message>(type: Encoder<Message>, message: Message): number {
+  return crc32(encoded(type, message)) || 1;
+}
+
 /** Tells the request of a record from others (R12); 0: the record has none. */
 export function fingerprintOfRecord(record: LogRecord): number {
   if ('fingerprint' in record.value) return record.value.fingerprint;
@@ -205,7 +225,7 @@ export function fingerprintOfRecord(record: LogRecord): number {
     const { value } = record;
     // The request for a leap doesn't know the revision before.
     const asked = value.isLeap === true ? { ...value, revision: 0 } : value;
-    return fingerprintOfMessage(encoded(Compacted, asked));
+    return fingerprintOfMessage(Compacted, asked);
   }
   const writes = writesOf(record);
   return writes.length === 0 ? 0 : fingerprintOfWrites(writes);

@@ -1,6 +1,4 @@
 import type { Users } from '../auth/users.js';
-import type { KeychainError } from '../base/errors.js';
-import type { Served } from '../gen/keychaindb/v1/kv.js';
 import type { KeyRange } from './key-range.js';
 import type { KeyState } from './key-state.js';
 import type { KeyValue } from './key-value.js';
@@ -37,7 +35,6 @@ export interface StateView extends StateKeys {
 
 export interface StateKeys {
   readonly revision: number;
-  objectAt(key: Uint8Array): Promise<KeyValue | undefined>;
   page(
     range: KeyRange,
     options: PageOptions,
@@ -70,13 +67,4 @@ export interface Page<Found> {
   readonly keys: number;
   /** The first key of the next page; undefined: this is the last one. */
   readonly next: Uint8Array | undefined;
-}
-
-/** A read that is answered from one whole state, and not from the newest objects of some keys. */
-export interface StateRead<Answer> {
-  /** The revision of the state; 0: the newest one. */
-  readonly revision: number;
-  /** An earlier read holds the state: it may lie before the beginning of history. */
-  readonly isHeld?: boolean | undefined;
-  answer(state: StateView, served: Served): Promise<Answer | KeychainError>;
 }

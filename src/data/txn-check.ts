@@ -8,9 +8,9 @@ import {
   type TxnOperation,
 } from '../gen/keychaindb/v1/kv.js';
 import { integerOf } from './branch.js';
+import type { Named } from './key-value.js';
 import { leaseIdFault, noLease } from './lease.js';
 import { type OperationLimits, validateKeys } from './limits.js';
-import type { Named } from './named.js';
 
 /** Operations in a branch, and comparisons, without --max-txn-ops. */
 export const txnOperationsMax = 128;
@@ -39,13 +39,6 @@ export function contentsOfTxn(txn: TxnNested, contents: Named[] = []): readonly 
     }
   }
   return contents;
-}
-
-/** Each key once. */
-export function keysOfTxn(txn: TxnNested): readonly Named[] {
-  const keys = new Map<string, Named>();
-  for (const { key } of contentsOfTxn(txn)) keys.set(toMapKey(key), { key });
-  return [...keys.values()];
 }
 
 class Check {

@@ -1,13 +1,20 @@
+import { everyKey, type Need, toKey } from '../auth/need.js';
 import { KeychainError } from '../base/errors.js';
-import { encoded } from '../base/message-writer.js';
-import { KVService, TxnRequest, TxnResponse } from '../gen/keychaindb/v1/kv.js';
+import {
+  type Compare,
+  type TxnNested,
+  type TxnOperation,
+  TxnRequest,
+} from '../gen/keychaindb/v1/kv.js';
 import { runTransaction } from './branch.js';
-import { fingerprintOfMessage } from './fingerprint.js';
+import { keyRangeOf } from './key-range.js';
 import { noSuchLease, refusedRecord } from './lease.js';
-import type { WriteOperation } from './operation.js';
+import { operationLimitsDefault } from './limits.js';
+import type { ReadOperation, WriteOperation } from './operation.js';
+import { needsOfPut } from './put.js';
+import { fingerprintOfMessage } from './records.js';
 import { bytesOfResults, nothingToShow } from './results.js';
-import { checkTxn, contentsOfTxn, keysOfTxn } from './txn-check.js';
-import { needsOfTxn } from './txn-needs.js';
+import { checkTxn, contentsOfTxn } from './txn-check.js';
 
 /** Bytes of the largest request besides its keys and values. */
 const otherBytesMax = 128 << 10;
@@ -19,15 +26,8 @@ const otherBytesMax = 128 << 10;
 export const txn: WriteOperation<'txn'> = {
   verb: 'txn',
   isRead: false,
-  call: {
-    verb: 'txn',
-    path: KVService.txn.path,
-    request: TxnRequest,
-    response: TxnResponse,
-    hasValue: true,
-    listBytesMax: otherBytesMax,
-  },
-  keys: keysOfTxn,
+  hasValue: true,
+  listBytesMax: otherBytesMax,
   contents: contentsOfTxn,
   needs: needsOfTxn,
   check: checkTxn,
@@ -59,5 +59,81 @@ export const txn: WriteOperation<'txn'> = {
 /** Only what the transaction does counts: a head of 0.2.0 sees no other field, and the id names the request. */
 function fingerprintOf({ compare, success, failure }: TxnRequest): number {
   const content = { compare, success, failure, request: undefined };
-  return fingerprintOfMessage(encoded(TxnRequest, content));
+  return fingerprintOfMessage(TxnRequest, content);
+}
+
+/** A transaction without writes. It needs no entry in the log: any node answers it from the newest state (R20). */
+export const readTxn: ReadOperation<'readTxn'> = {
+  verb: 'readTxn',
+  isRead: true,
+  contents: contentsOfTxn,
+  needs: needsOfTxn,
+  check: (request, limits) =>
+    checkTxn(request, limits) ??
+    (isReadOnly(request)
+      ? undefined
+      : new KeychainError('BAD_REQUEST', 'the transaction may write: send it as a txn')),
+  plan: (request) => ({
+    type: 'state',
+    revision: 0,
+    answer: async (state, served) => {
+      const { revision } = state;
+      const txn = { ...request, deferLargeReads: true };
+      const historyFrom = (): number => state.historyFrom;
+      const { succeeded, results } = await state.decide((keys) =>
+        runTransaction(txn, revision + 1, { keys, historyFrom }, operationLimitsDefault),
+      );
+      if (results instanceof KeychainError) return results;
+      return { $case: 'readTxn', value: { succeeded, revision, results, served } };
+    },
+  }),
+  valueBytes: ({ results }) => bytesOfResults(results),
+};
+
+export function isReadOnly({ success, failure }: TxnNested): boolean {
+  return [success, failure].every((branch) =>
+    branch.every(({ operation }) =>
+      operation?.$case === 'txn'
+        ? isReadOnly(operation.value)
+        : operation?.$case === 'get' || operation?.$case === 'range',
+    ),
+  );
+}
+
+/** A user needs the rights for both branches: a refusal must not tell which comparison holds. */
+function needsOfTxn({ compare, success, failure }: TxnNested): readonly Need[] {
+  return [
+    ...compare.map(needOfCompare),
+    ...success.flatMap(needsOfOperation),
+    ...failure.flatMap(needsOfOperation),
+  ];
+}
+
+function needOfCompare({ key, keys }: Compare): Need {
+  return keys === undefined ? toKey('read', key) : { to: 'read', keys: keyRangeOf(keys) };
+}
+
+function needsOfOperation({ operation }: TxnOperation): readonly Need[] {
+  switch (operation?.$case) {
+    case 'get':
+      return [toKey('read', operation.value.key)];
+    case 'put':
+      return needsOfPut(operation.value);
+    case 'delete':
+    case 'append':
+      return [toKey('write', operation.value.key)];
+    case 'increment':
+      // The answer shows the new value, and so the old one.
+      return [toKey('read', operation.value.key), toKey('write', operation.value.key)];
+    case 'range':
+    case 'deleteRange': {
+      const { keys } = operation.value;
+      const to = operation.$case === 'range' ? 'read' : 'write';
+      return [{ to, keys: keys === undefined ? everyKey : keyRangeOf(keys) }];
+    }
+    case 'txn':
+      return needsOfTxn(operation.value);
+    case undefined:
+      return [];
+  }
 }

@@ -1,6 +1,6 @@
 import { noBytes } from '../base/bytes.js';
 import { encoded } from '../base/message-writer.js';
-import { isReadOnly } from '../data/read-txn.js';
+import { isReadOnly } from '../data/txn.js';
 import type { ResponseHeader } from '../gen/etcdserverpb/header.js';
 import {
   type Compare,

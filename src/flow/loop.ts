@@ -89,14 +89,18 @@ export class Loop<Input, Event extends Kind, Effect extends Kind> {
 
   give(input: Input): void {
     if (this.#isClosed) return;
-    this.#waiting.push(input);
-    if (this.#isBusy) return;
+    if (this.#isBusy) {
+      this.#waiting.push(input);
+      return;
+    }
     this.#isBusy = true;
-    this.guarded(() => {
-      for (let next = this.#waiting.shift(); next !== undefined; next = this.#waiting.shift()) {
+    try {
+      for (let next: Input | undefined = input; next !== undefined; next = this.#waiting.shift()) {
         if (!this.#isClosed) this.#turn(next);
       }
-    });
+    } catch (error) {
+      this.#fail(error);
+    }
     this.#isBusy = false;
   }
 

@@ -1,5 +1,6 @@
 import { Subject } from 'rxjs';
 import { assert } from '../base/assert.js';
+import { afterTurn } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { EntryId } from '../gen/keychaindb/v1/log.js';
 import { type LogBlock, sameEntry } from './block.js';
@@ -53,15 +54,13 @@ export interface DurableBatch {
   readonly synced: EntryId;
 }
 
-/** Gets the blocks of a log as they come. */
-export interface LiveReader {
-  readonly signal: AbortSignal;
-  /** The log index through which the reader also gets blocks that aren't on the disk yet. */
-  readonly ahead?: () => number;
-  /** The reader gets no block beyond `ahead`, not even one that is on the disk. Call `wake` when that index rises. */
-  readonly isBounded?: boolean;
-  /** If `take` returns a promise, the next block waits for the promise. */
-  readonly take: (block: LogBlock) => Promise<void> | undefined;
+/** Reads the blocks of a log in order, also those that are not on the disk yet. It gives no more after its place was cut away. */
+export interface LogCursor {
+  /** Of the last entry that it has given. */
+  readonly index: number;
+  /** The next block, if it begins before `through`. A promise: the disk is being read; ask again then. Throws and rejects as `read`. */
+  next(through: number): LogBlock | Promise<void> | undefined;
+  close(): void;
 }
 
 export function isDamage(error: unknown): boolean {
@@ -110,9 +109,6 @@ interface Cursor {
   position: EntryId;
   /** The next blocks, if they were read from the disk. */
   loaded: LogBlock[];
-  /** Of a follower: gives it the blocks that it may have now, and ends it. */
-  readonly feed?: () => void;
-  readonly end?: () => void;
 }
 
 /**
@@ -249,7 +245,7 @@ export class EventLog {
   settled(): Promise<void> {
     const batch = this.#collecting ?? this.#inFlight;
     if (batch === undefined) return Promise.resolve();
-    if (!batch.isDue) this.wake();
+    if (!batch.isDue) this.#wake();
     batch.isDue = true;
     batch.done ??= new Promise((resolve) => {
       batch.finish = resolve;
@@ -276,53 +272,28 @@ export class EventLog {
     }
   }
 
-  /**
-   * Gives a reader all blocks after `after`, then new blocks as they come, but never during `append`. Resolves when the signal aborts, the
-   * log closes, or the reader's place is cut away; rejects with the errors of `read`.
-   */
-  follow(after: EntryId, { signal, ahead, isBounded, take }: LiveReader): Promise<void> {
-    return new Promise((resolve, reject) => {
-      let isBusy = false;
-      const through = (): number =>
-        Math.min(this.#last.index, Math.max(isBounded ? 0 : this.#synced.index, ahead?.() ?? 0));
-      const end = (): void => {
-        signal.removeEventListener('abort', end);
-        this.#cursors.delete(cursor);
-        resolve();
-      };
-      const fail = (error: unknown): void => {
-        reject(error);
-        end();
-      };
-      const goOn = (): void => {
-        isBusy = false;
-        feed();
-      };
-      const feed = (): void => {
-        try {
-          while (!isBusy && this.#cursors.has(cursor) && cursor.position.index < through()) {
-            const block = this.#advance(cursor);
-            const busy = block === undefined ? this.#load(cursor) : take(block);
-            isBusy = busy !== undefined;
-            busy?.then(goOn, fail);
-          }
-        } catch (error) {
-          fail(error);
-        }
-      };
-      const cursor: Cursor = { position: after, loaded: [], feed, end };
-      if (signal.aborted || this.#isClosed) return resolve();
-      signal.addEventListener('abort', end);
-      this.#cursors.add(cursor);
-      feed();
-    });
+  /** @param after the end of a block */
+  cursor(after: EntryId): LogCursor {
+    const cursor: Cursor = { position: after, loaded: [] };
+    if (!this.#isClosed) this.#cursors.add(cursor);
+    return {
+      get index() {
+        return cursor.position.index;
+      },
+      next: (through) => {
+        const isAtEnd = cursor.position.index >= Math.min(through, this.#last.index);
+        if (isAtEnd || !this.#cursors.has(cursor)) return undefined;
+        return this.#advance(cursor) ?? this.#load(cursor);
+      },
+      close: () => this.#cursors.delete(cursor),
+    };
   }
 
-  /** After this turn, followers get their next blocks and the collecting batch is written. So all writes of a turn go in one batch. */
-  wake(): void {
+  /** The collecting batch is written after this turn, so that all writes of a turn go in one batch. */
+  #wake(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    void resolved.then(this.#run);
+    afterTurn(this.#run);
   }
 
   /** The durable block that ends at this index; undefined if there is none. */
@@ -386,7 +357,7 @@ export class EventLog {
     this.#collecting ??= new Batch();
     this.#collecting.sync ||= sync;
     this.#collecting.isDue ||= isDue;
-    if (isDue) this.wake();
+    if (isDue) this.#wake();
     return this.#collecting;
   }
 
@@ -400,16 +371,12 @@ export class EventLog {
   #endCursorsAfter(index: number): void {
     for (const cursor of this.#cursors) {
       cursor.loaded = [];
-      if (cursor.position.index <= index) continue;
-      this.#cursors.delete(cursor);
-      cursor.end?.();
+      if (cursor.position.index > index) this.#cursors.delete(cursor);
     }
   }
 
-  /** Followers come first: the chain waits for the sync of the last node, not of this one. */
   readonly #run = (): void => {
     this.#isScheduled = false;
-    for (const cursor of this.#cursors) cursor.feed?.();
     const batch = this.#collecting;
     if (batch?.isDue !== true || this.#inFlight !== undefined) return;
     this.#collecting = undefined;
@@ -457,7 +424,7 @@ export class EventLog {
 
   #finish(batch: Batch, end: EntryId): void {
     this.#inFlight = undefined;
-    this.wake();
+    this.#wake();
     batch.finish?.();
     // A reset that came since then replaces everything in this batch.
     if (!batch.sync || this.#collecting?.isReset === true) return;
@@ -521,9 +488,6 @@ export class EventLog {
     return [];
   }
 }
-
-/** `then` queues a microtask without the async resource that `queueMicrotask` makes. */
-const resolved = Promise.resolve();
 
 function addRecords(batch: Batch, ops: readonly WriteOp[]): void {
   for (const op of ops) batch.ops.push(op.type === 'put' ? putSealed(op.key, op.value) : op);

@@ -6,8 +6,8 @@ import {
   validateValueSize,
   valueBytesFlag,
 } from '../data/limits.js';
-import { askedOf, isRead, showsValues, unaryCalls } from '../data/lookup.js';
-import type { Answer, Asked, UnaryCall } from '../data/operation.js';
+import { askedOf, isRead, showsValues, type UnaryCall, unaryCalls } from '../data/lookup.js';
+import type { Answer, Asked } from '../data/operation.js';
 import { KVService, type Operation, type OperationResult } from '../gen/keychaindb/v1/kv.js';
 import { fromOperationError } from '../wire/operation-error.js';
 import type { Call } from './call.js';
@@ -23,10 +23,9 @@ export interface Executor {
 /** The unary methods of KV: each is one operation. */
 export function operationMethods(executor: Executor, limits: OperationLimits): readonly Method[] {
   return unaryCalls.map((each) => {
-    const { verb, path } = each;
-    const definition = Object.values(KVService).find((method) => method.path === path);
+    const { verb } = each;
     return unary(
-      definition as Definition<Asked['value'], Answer['value']>,
+      KVService[verb] as Definition<Asked['value'], Answer['value']>,
       (call, asked) =>
         execute(executor, call, askedOf(verb, asked)).then(({ result }) => {
           if (result?.$case !== verb) throw failureOf(result);

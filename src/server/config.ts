@@ -1,6 +1,6 @@
 import type { BehaviorSubject } from 'rxjs';
 import type { Timing } from '../base/timing.js';
-import type { NodeOptions } from '../chain/node.js';
+import type { NodeOptions } from '../chain/runtime.js';
 import type { OperationLimits } from '../data/limits.js';
 import type { PageRules } from '../net/http/web-pages.js';
 import type { NodePlace } from '../proxy/routing/state.js';

@@ -2,7 +2,7 @@ import type { Observable } from 'rxjs';
 import type { Cancel, Clock } from '../base/clock.js';
 import type { ProcessUsage } from '../base/process-usage.js';
 import type { Random } from '../base/random.js';
-import type { NodeHandle } from '../chain/node.js';
+import type { NodeHandle } from '../chain/runtime.js';
 import type { CoordinatorHandle } from '../coordinator/runtime.js';
 import type { DataFolder, FolderKind, Identity } from '../log/data-folder.js';
 import type { WriteOp } from '../log/engine.js';

@@ -4,12 +4,12 @@ import { pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { recordLevelKnown } from '../base/record-level.js';
 import { version } from '../base/version.js';
-import { describeNode } from '../chain/describe.js';
+import { describeNode } from '../chain/inspect.js';
 import { nodeMetrics } from '../chain/metrics.js';
-import type { NodeHandle, NodeOptions, Removal } from '../chain/node.js';
 import type { ChainEvent } from '../chain/protocol/events.js';
 import type { NodeState } from '../chain/protocol/state.js';
 import { everyoneIn, sameName, servesIn } from '../chain/protocol/views.js';
+import type { NodeHandle, NodeOptions, Removal } from '../chain/runtime.js';
 import { startNode } from '../chain/runtime.js';
 import { nodeMethods } from '../chain/service.js';
 import {

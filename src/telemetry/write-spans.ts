@@ -1,5 +1,5 @@
 import { toHex } from '../base/bytes.js';
-import type { Named } from '../data/named.js';
+import type { Named } from '../data/key-value.js';
 import { type LogRecord, writesOf } from '../data/records.js';
 import {
   ChainRecord,

@@ -1,9 +1,9 @@
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { activationDue } from '../../src/chain/protocol/activation.js';
-import { headerTo } from '../../src/chain/protocol/header.js';
 import { heartbeatOf } from '../../src/chain/protocol/report.js';
 import { startState } from '../../src/chain/protocol/start.js';
+import { headerTo } from '../../src/chain/protocol/turn.js';
 import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { type Packet, PureCluster, promise, timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';

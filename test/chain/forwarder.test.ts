@@ -1,10 +1,9 @@
 import t from 'tap';
 import { Pace } from '../../src/base/pace.js';
 import { joinLagEntriesMax } from '../../src/chain/protocol/limits.js';
-import { Forwarder } from '../../src/chain/streams/forwarder.js';
-import { catchUpBytes } from '../../src/chain/streams/limits.js';
+import { catchUpBytes, Forwarder } from '../../src/chain/streams/forwarder.js';
 import type { FollowDown } from '../../src/gen/keychaindb/v1/chain.js';
-import { type EventLog, type LogBlock, origin } from '../../src/log/event-log.js';
+import { type LogCursor, origin } from '../../src/log/event-log.js';
 import { FakeChannel } from '../support/fake-channel.js';
 
 /** Entries of a block; the forwarder may rest after each block. */
@@ -39,32 +38,38 @@ function feeding(options: { written: number; isPaced: boolean; last?: number }) 
   };
   const last = { generation: 1, index: options.last ?? end };
   let read = 0;
-  const log: Pick<EventLog, 'last' | 'follow'> = {
-    last,
-    async follow(after, { signal, take }) {
-      let previous = after;
-      while (!signal.aborted && previous.index < last.index) {
-        now += readMs;
-        last.index += options.written;
-        const next = { generation: 1, index: previous.index + blockEntries };
-        const bytes = new Uint8Array(catchUpBytes);
-        const block: LogBlock = { chainId: 1, previous, end: next, bytes, entries: [] };
-        previous = next;
-        read += 1;
-        await take(block);
-      }
+  let previous = origin;
+  let isLoaded = false;
+  const cursor: LogCursor = {
+    get index() {
+      return previous.index;
     },
+    next: () => {
+      isLoaded = !isLoaded;
+      if (isLoaded) return Promise.resolve();
+      now += readMs;
+      last.index += options.written;
+      const end = { generation: 1, index: previous.index + blockEntries };
+      const block = { chainId: 1, previous, end, bytes: new Uint8Array(catchUpBytes), entries: [] };
+      previous = end;
+      read += 1;
+      return block;
+    },
+    close: () => undefined,
   };
   const channel = new FakeChannel<FollowDown, never>('b', {
     message: () => undefined,
     closed: () => undefined,
   });
-  const meter = { messages: 0, entries: 0 };
-  const forwarder = new Forwarder(
-    ...([channel, () => message, meter, () => undefined, clock, { ahead: () => 0 }] as const),
-  );
+  const forwarder = new Forwarder({
+    channel,
+    header: () => message,
+    reach: () => last.index,
+    sent: () => undefined,
+    failed: (error) => t.error(error),
+  });
   const pace = options.isPaced ? new Pace(clock, 0.2) : undefined;
-  void forwarder.blocks(log as EventLog, origin, pace);
+  forwarder.follow({ last, cursor: () => cursor }, origin, pace);
   return {
     /** Number of blocks that are read in this many milliseconds. */
     async during(milliseconds: number): Promise<number> {

@@ -146,6 +146,11 @@ for (const cacheBytes of [0, 1_500, 12_000, 1 << 20]) {
   );
 }
 
+async function objectAt(state: StoredState, name: string) {
+  const range = { from: Buffer.from(name), to: Buffer.from(`${name}\0`) };
+  return (await state.page(range, { limit: 1, bytesMax: 1 })).found[0]?.[1];
+}
+
 t.test('a value is stored once, and its block is read as it was written', async (t) => {
   const store = await openStore(0);
   store.stage('a', 'x'.repeat(1_000), '7');
@@ -174,8 +179,8 @@ t.test('a start keeps a damaged version as one that can not be read', async (t) 
   store.engine.flipByte(versionKey(3, Buffer.from('a'), false), 1);
   t.match(await store.versions.open(3), /record a\/3\/a/);
   const state = new StoredState(store.versions, 4);
-  await t.rejects(state.objectAt(Buffer.from('a')), refusal('CORRUPT'));
-  t.match(await state.objectAt(Buffer.from('b')), { modRevision: 3 });
+  await t.rejects(objectAt(state, 'a'), refusal('CORRUPT'));
+  t.match(await objectAt(state, 'b'), { modRevision: 3 });
 });
 
 t.test('a start in the middle of a sweep brings no deleted key back', async (t) => {
@@ -219,7 +224,7 @@ t.test('a cached value is a copy: the cache moves its bytes', async (t) => {
   const store = await openStore(1_500);
   store.stage('a', 'a'.repeat(100));
   await store.commit();
-  const kept = await new StoredState(store.versions, 2).objectAt(Buffer.from('a'));
+  const kept = await objectAt(new StoredState(store.versions, 2), 'a');
   for (const name of names) store.stage(name, 'b'.repeat(100));
   await store.commit();
   t.equal(toMapKey(kept?.value ?? noBytes), 'a'.repeat(100));
@@ -230,10 +235,7 @@ t.test('a version whose record is missing is damage, not an absent key', async (
   store.stage('a', 'a');
   await store.commit();
   store.engine.lose(versionKey(1, Buffer.from('a'), false));
-  await t.rejects(
-    new StoredState(store.versions, 2).objectAt(Buffer.from('a')),
-    refusal('CORRUPT'),
-  );
+  await t.rejects(objectAt(new StoredState(store.versions, 2), 'a'), refusal('CORRUPT'));
 });
 
 t.test('R22: a decision does not use a loaded value that a commit has replaced', async (t) => {

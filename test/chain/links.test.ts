@@ -19,7 +19,8 @@ const emptyDown: FollowDown = {
   ...{ header: undefined, dial: 0, common: undefined, syncedThrough: undefined },
   ...{ watermark: undefined, items: [], snapshot: undefined },
 };
-const snapshots = { versions: new VersionStore({} as EventLog, { cacheBytes: 0 }), chunkBytes: 1 };
+const versions = new VersionStore({} as EventLog, { cacheBytes: 0 });
+const pace = { share: 1, chunkBytes: 1 };
 const hello: FollowUp = { header: undefined, dial: 0, message: undefined };
 
 /** The links of a middle node that has dialed its predecessor. */
@@ -29,10 +30,8 @@ function linked() {
   const { state } = cluster.node('b');
   const number = state.up?.dial ?? 0;
   const dialer = new FakeDialer<FollowUp, FollowDown>();
-  const links = new Links(
-    ...([state, {} as EventLog, dialer, new ManualClock()] as const),
-    ...([() => undefined, new Hops(() => undefined), { snapshots, catchUpShare: 1 }] as const),
-  );
+  const parts = { state, log: {} as EventLog, clock: new ManualClock(), versions, pace, give() {} };
+  const links = new Links(parts, dialer, new Hops(() => undefined));
   const dial = () => {
     tell(links.effects, { type: 'dialPredecessor', address: 'a', dial: number, hello });
     const channel = dialer.to('a');
@@ -87,14 +86,15 @@ function feeder(error: Error, members = 'a b') {
   cluster.serve(view(1, members));
   const given: ChainInput['type'][] = [];
   const notices: string[] = [];
-  const failing: Pick<EventLog, 'follow'> = { follow: () => Promise.reject(error) };
-  const log = failing as EventLog;
+  cluster.put('a', 'k', 'v');
+  const cursor = () => ({ index: -1, next: () => Promise.reject(error), close() {} });
   const clock = new ManualClock();
-  const links = new Links(
-    ...([cluster.node('a').state, log, new FakeDialer(), clock] as const),
-    ...([({ type }: ChainInput) => void given.push(type), new Hops(() => undefined)] as const),
-    { snapshots, catchUpShare: 1, notice: (text) => void notices.push(text) },
-  );
+  const parts = {
+    ...{ state: cluster.node('a').state, log: { cursor, last: origin } as unknown as EventLog },
+    ...{ clock, versions, pace, notice: (text: string) => void notices.push(text) },
+    give: ({ type }: ChainInput) => void given.push(type),
+  };
+  const links = new Links(parts, new FakeDialer(), new Hops(() => undefined));
   const handler = { message: () => undefined, closed: () => undefined };
   let link = 0;
   const feed = async (): Promise<void> => {
@@ -126,17 +126,20 @@ t.test(
   async (t) => {
     const text = 'IO error: While open a file: /d/1.sst: Too many open files';
     const { links, clock, given, notices, feed } = feeder(readError(new Error(text)));
-    t.equal(links.faultMs(clock.monotonic()), 0);
+    t.equal(links.faults.lastedMs(clock.monotonic()), 0);
     for (let tries = 1; tries <= 60; tries += 1) {
       await feed();
       t.equal(given.length, tries - 1, 'it asks again after a moment');
       await clock.pass(200);
     }
     t.strictSame([...new Set(given)], ['DownLinkClosed']);
-    t.ok(links.faultMs(clock.monotonic()) >= stuckMsMax, 'as with a disk that hangs, it goes');
+    t.ok(
+      links.faults.lastedMs(clock.monotonic()) >= stuckMsMax,
+      'as with a disk that hangs, it goes',
+    );
     t.match(notices, [/^a follower can't catch up: .*Too many open files/]);
     await clock.pass(5_000);
-    t.equal(links.faultMs(clock.monotonic()), 0, 'nobody asks in vain any more');
+    t.equal(links.faults.lastedMs(clock.monotonic()), 0, 'nobody asks in vain any more');
   },
 );
 
@@ -146,7 +149,7 @@ t.test('nobody goes for a member that is synced and can not be fed', async (t) =
   for (let tries = 1; tries <= 60; tries += 1) {
     await feed();
     await clock.pass(200);
-    t.equal(links.faultMs(clock.monotonic()), 0);
+    t.equal(links.faults.lastedMs(clock.monotonic()), 0);
   }
   t.equal(notices.length, 1);
 });

@@ -1,16 +1,4 @@
 import t from 'tap';
-import { emptyLedger } from '../../src/chain/ledger/fold.js';
-import { startState } from '../../src/chain/protocol/start.js';
-import { PendingOperations } from '../../src/chain/requests/pending-operations.js';
-import { StateReads } from '../../src/chain/requests/state-reads.js';
-import { VersionStore } from '../../src/chain/store/version-store.js';
-import type { Answer } from '../../src/data/operation.js';
-import type { StateView } from '../../src/data/state-read.js';
-import type { Served } from '../../src/gen/keychaindb/v1/kv.js';
-import { MemoryEngine } from '../../src/log/memory-engine.js';
-import { openLog } from '../../src/log/open-log.js';
-import { identityOf } from '../../tools/lab/chain/pure-node.js';
-import { getOf, wordOf } from '../support/operations.js';
 import { PureCluster, timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 
@@ -54,7 +42,7 @@ t.test('a node that was removed answers from the state that it had, also restart
   t.equal(c.readOf(c.getLocally('b', 'x')), '1');
   c.restart('b');
   t.equal(c.readOf(c.getLocally('b', 'x')), '1');
-  t.match(c.reads.get(c.getLocally('b', 'x')), { epoch: 0 }, 'it takes part in no view');
+  t.equal(c.node('b').state.active, undefined, 'it takes part in no view');
   t.equal(c.stateOf(c.ask('b', 2, true)), 2);
   t.equal(c.stateOf(c.ask('b', 3, true)), 'NOT_SERVING', 'another node may have this revision');
 });
@@ -65,34 +53,4 @@ t.test('a node without a whole state answers no local read', async (t) => {
   c.start('new');
   t.equal(c.readOf(c.getLocally('new', 'x')), 'NOT_SERVING');
   t.equal(c.stateOf(c.ask('new', 0, true)), 'NOT_SERVING');
-});
-
-t.test('a state that a snapshot replaces while it is read is not shown', async (t) => {
-  const { log } = await openLog({ engine: new MemoryEngine(), fatal: (e) => t.fail(String(e)) });
-  const state = startState(identityOf('b'), 1, timing, 0);
-  const pending = new PendingOperations('b', 1, () => undefined);
-  const answers: string[] = [];
-  const versions = new VersionStore(log, { cacheBytes: 0 });
-  const clock = { now: () => 0, wall: () => 0, tokenTtlMs: 1 };
-  const reads = new StateReads({ state, versions, pending, give() {}, ...clock });
-  const show = async (meanwhile: () => void): Promise<void> => {
-    const token = pending.add(getOf('k'), 0, (result) => answers.push(wordOf(result)));
-    const answer = async (_: StateView, served: Served): Promise<Answer> => {
-      meanwhile();
-      return { $case: 'put', value: { revision: 1, served } };
-    };
-    reads.take({
-      token,
-      read: { revision: 0, answer },
-      isLocal: true,
-      withRevision: false,
-      deadline: 1_000,
-    });
-    await reads.show({ type: 'showState', token, revision: 1, epoch: 0, watermark: 0 });
-  };
-  await show(() => undefined);
-  await show(() => {
-    state.ledger = emptyLedger();
-  });
-  t.same(answers, ['put 1', 'NOT_SERVING']);
 });

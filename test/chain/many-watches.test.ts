@@ -1,5 +1,5 @@
 import t from 'tap';
-import { nearRevisions, watchesMax } from '../../src/chain/watches/limits.js';
+import { nearRevisions, watchesMax } from '../../src/chain/watches/watches.js';
 import { openNode, quiet, streamAt } from '../support/watching-node.js';
 
 /* R24 at one node with many watches, and with clients that read slowly or come all at once. */

@@ -27,7 +27,6 @@ t.test('a node names the revision that the tail has committed', async (t) => {
     t.equal(c.node(id).state.ledger.committedRevision, 2, 'the node has not heard of the commit');
     t.equal(told(c, c.newest(id, 'other')), 'absent at 3', `a clean key at ${id}`);
     t.equal(told(c, c.newest(id, 'x')), '2 at 3', `a dirty key at ${id}`);
-    t.equal(told(c, c.newest(id)), ' at 3', `no key at ${id}`);
   }
   c.release();
   t.equal(c.writeOf(write), 'committed 3');

@@ -1,6 +1,9 @@
 import t from 'tap';
-import { streamReadsMax, streamResultBytesMax } from '../../src/chain/requests/limits.js';
-import { acceptOperationStreams } from '../../src/chain/requests/operation-streams.js';
+import {
+  acceptOperationStream,
+  streamReadsMax,
+  streamResultBytesMax,
+} from '../../src/chain/requests/operation-streams.js';
 import type { View } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type {
   Operation,
@@ -44,11 +47,15 @@ function session(view: () => View | undefined = () => undefined) {
   const begun: number[] = [];
   const owed = new Map<number, (result: OperationResult) => void>();
   let fetched = (): void => undefined;
+  let queued = 0;
   const channel: Channel<SessionResponse> = {
-    queued: 0,
+    get queued() {
+      return queued;
+    },
     isClosed: false,
     send: (message) => {
       sent.push(message);
+      queued += 1;
       return true;
     },
     drained: () =>
@@ -61,17 +68,16 @@ function session(view: () => View | undefined = () => undefined) {
   };
   let ended = false;
   const turns = new Turns();
-  const accept = acceptOperationStreams(
+  const handler = acceptOperationStream(channel, {
     view,
-    (operations, answer) => {
+    clock: turns,
+    execute: (operations, answer) => {
       for (const { id } of operations) {
         begun.push(id);
         owed.set(id, answer);
       }
     },
-    turns,
-  );
-  const handler = accept(channel);
+  });
   return {
     sent,
     turns,
@@ -87,6 +93,7 @@ function session(view: () => View | undefined = () => undefined) {
     },
     answer: (id: number, bytes: number) => owed.get(id)?.(found(id, bytes)),
     fetch: async () => {
+      queued = 0;
       fetched();
       for (let turn = 0; turn < 5; turn += 1) await Promise.resolve();
     },
@@ -154,8 +161,9 @@ t.test('a message without operations is answered, with the view if it is new', a
 
 t.test('where there was no view to greet with, it goes with the first answer', async (t) => {
   const views: View[] = [];
-  const { take, answer, sent } = session(() => views[0]);
+  const { take, answer, sent, fetch } = session(() => views[0]);
   take([]);
+  await fetch();
   take([get(1)]);
   views.push(viewOf(3, ['a']));
   answer(1, 10);

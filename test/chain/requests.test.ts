@@ -3,17 +3,18 @@ import { Tickets } from '../../src/auth/tickets.js';
 import { toHex } from '../../src/base/bytes.js';
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
+import { emptyLedger } from '../../src/chain/ledger/fold.js';
 import type { ChainInput } from '../../src/chain/protocol/inputs.js';
 import { crowdedSilenceMs } from '../../src/chain/protocol/limits.js';
 import { startState } from '../../src/chain/protocol/start.js';
-import { loadingReadsMax } from '../../src/chain/requests/limits.js';
-import { PendingOperations } from '../../src/chain/requests/pending-operations.js';
-import { Requests } from '../../src/chain/requests/requests.js';
+import { PendingRequests } from '../../src/chain/requests/pending.js';
+import { loadingReadsMax, Reads } from '../../src/chain/requests/reads.js';
+import { Writes } from '../../src/chain/requests/writes.js';
 import { encodeVersion } from '../../src/chain/store/version-record.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
 import { operationOf } from '../../src/data/lookup.js';
-import { txnRequestOf } from '../../src/data/transaction.js';
-import type { Operation } from '../../src/gen/keychaindb/v1/kv.js';
+import { type Transaction, txnRequestOf } from '../../src/data/transaction.js';
+import type { Operation, OperationResult } from '../../src/gen/keychaindb/v1/kv.js';
 import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { openLog } from '../../src/log/open-log.js';
 import { seal } from '../../src/log/record.js';
@@ -23,16 +24,18 @@ import { timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 
 /** Node b, and the inputs that its core gets. */
-async function requestsOfB(get?: (key: Uint8Array) => Promise<Uint8Array | undefined>) {
+async function requestsOfB(
+  get?: (key: Uint8Array) => Promise<Uint8Array | undefined>,
+  cacheBytes = 0,
+) {
   const engine = new MemoryEngine();
   const { log } = await openLog({ engine, fatal: (error) => t.fail(String(error)) });
   if (get !== undefined) engine.get = get;
   const state = startState(identityOf('b'), 1, timing, 0);
   const given: ChainInput[] = [];
   const notices: string[] = [];
-  const pending = new PendingOperations('b', 1, () => undefined);
   // Only the disk has the values of these keys.
-  const objects = new VersionStore(log, { cacheBytes: 0 });
+  const objects = new VersionStore(log, { cacheBytes });
   const written = {
     value: Buffer.from('1'),
     revision: 1,
@@ -41,52 +44,42 @@ async function requestsOfB(get?: (key: Uint8Array) => Promise<Uint8Array | undef
     version: 1,
     replaced: undefined,
   };
-  for (const key of ['k', 'slow']) objects.commit(Buffer.from(key), written);
-  const requests: Requests = new Requests(
-    state,
-    objects,
-    pending,
-    systemClock,
-    {
-      tickets: new Tickets(() => state.ledger, systemClock, 1),
-      takeState: () => undefined,
-      random: systemRandom,
-      notice: (text) => void notices.push(text),
-    },
-    (taken) => {
-      const input = requests.current(taken);
-      if (input.type === 'WritesReceived') {
-        // As the core does, this drops a write if its decision lacks a value.
-        const writes = input.writes.filter(({ asked, stored: keys }) => {
-          operationOf(asked).decide(asked.value, 2, { keys }, state.limits);
-          return !keys.lacksValues;
-        });
-        if (writes.length > 0) given.push({ ...input, writes });
-      } else given.push(input);
-      for (const { token, stored: found } of input.type === 'ReadsReceived' ? input.reads : []) {
-        requests.answerRead(token, {
-          type: 'value',
-          found,
-          askedTail: false,
-          epoch: 1,
-          watermark: 1,
-        });
-      }
-    },
-  );
+  // No cache has room for this value.
+  const value = cacheBytes > 0 ? Buffer.alloc(2 * cacheBytes) : written.value;
+  for (const key of ['k', 'slow']) objects.commit(Buffer.from(key), { ...written, value });
+  const give = (input: ChainInput): void => {
+    if (input.type === 'WritesReceived') {
+      // As the core does, this drops a write if its decision lacks a value.
+      const writes = input.writes.filter(({ asked, stored: keys }) => {
+        operationOf(asked).decide(asked.value, 2, { keys }, state.limits);
+        return !keys.lacksValues;
+      });
+      if (writes.length > 0) given.push({ ...input, writes });
+    } else given.push(input);
+    for (const read of input.type === 'ReadsReceived' ? input.reads : []) {
+      reads.show({ type: 'showRead', read, revision: 1, through: 0, askedTail: false });
+    }
+  };
+  const tickets = new Tickets(() => state.ledger, systemClock, 1);
+  const notice = (text: string): void => void notices.push(text);
+  const parts = { state, clock: systemClock, versions: objects, tickets, notice, give };
+  const pending = new PendingRequests(parts, () => undefined);
+  const reads: Reads = new Reads(parts, pending);
+  const writes = new Writes(parts, pending, systemRandom);
   /** Takes operations that came together. Returns the reasons of their answers. */
-  const ask = (...operations: readonly Operation[]): string[] => {
+  const askAt = (now: number, ...operations: readonly Operation[]): string[] => {
     const answers: string[] = [];
-    const taken = operations.map((operation) => ({
-      operation,
-      token: pending.add(operation, 0, ({ result }) =>
-        answers.push(result?.$case === 'error' ? result.value.reason : String(result?.$case)),
-      ),
-    }));
-    requests.take(taken, 0);
+    for (const operation of operations) {
+      const taken = pending.add(operation, now, ({ result }) => {
+        answers.push(result?.$case === 'error' ? result.value.reason : String(result?.$case));
+      });
+      if (taken.operation.isRead) reads.take([taken]);
+      else writes.take(taken);
+    }
     return answers;
   };
-  return { state, given, requests, objects, pending, log, ask, notices };
+  const ask = (...operations: readonly Operation[]) => askAt(0, ...operations);
+  return { state, given, reads, writes, objects, pending, log, ask, askAt, notices };
 }
 
 const put: Operation = {
@@ -118,16 +111,16 @@ const settled = (): Promise<void> =>
 const tick: ChainInput = { type: 'Ticked', now: 0, wall: 0 };
 
 t.test('the head to be holds a write until the view is active there', async (t) => {
-  const { state, given, requests } = await requestsOfB();
+  const { state, given, writes, ask } = await requestsOfB();
   state.active = view(1, 'a b c');
   state.seen = view(2, 'b c', 'a');
-  requests.take([{ token: 1, operation: put }], 0);
+  ask(put);
   await settled();
-  requests.turned(tick);
+  writes.turned(tick);
   await settled();
   t.same(given, [], 'a refusal would only make its caller ask again');
   state.active = state.seen;
-  requests.turned(tick);
+  writes.turned(tick);
   await settled();
   t.same(
     given.map(({ type }) => type),
@@ -136,10 +129,10 @@ t.test('the head to be holds a write until the view is active there', async (t) 
 });
 
 t.test('a node that will not be the head hands a write to its core, to be refused', async (t) => {
-  const { state, given, requests } = await requestsOfB();
+  const { state, given, ask } = await requestsOfB();
   state.active = view(1, 'a b c');
   state.seen = view(2, 'c b', 'a');
-  requests.take([{ token: 1, operation: put }], 0);
+  ask(put);
   await settled();
   t.equal(given.length, 1);
 });
@@ -147,7 +140,7 @@ t.test('a node that will not be the head hands a write to its core, to be refuse
 t.test(
   'writes that wait for a hung disk count whole, and go when nobody waits for them',
   async (t) => {
-    const { state, given, requests } = await requestsOfB();
+    const { state, given, writes, ask } = await requestsOfB();
     state.active = view(1, 'b');
     state.seen = state.active;
     state.ledger.last = { generation: 1, index: 1 };
@@ -155,15 +148,15 @@ t.test(
       ...put,
       operation: { $case: 'delete', value: { key: Buffer.alloc(1_000), request: undefined } },
     };
-    requests.take([{ token: 1, operation: del }], 0);
-    requests.take([{ token: 2, operation: { ...put, timeoutMs: 60_000 } }], 0);
+    ask(del);
+    ask({ ...put, timeoutMs: 60_000 });
     await settled();
-    t.ok(requests.collectingBytes > 1_000, 'a delete, too');
-    requests.turned({ ...tick, now: 5_000 });
-    t.ok(requests.collectingBytes < 1_000, 'its time is over');
+    t.ok(writes.bytes > 1_000, 'a delete, too');
+    writes.turned({ ...tick, now: 5_000 });
+    t.ok(writes.bytes < 1_000, 'its time is over');
     t.same(given, []);
     state.ledger.synced = state.ledger.last;
-    requests.turned({ ...tick, now: 5_001 });
+    writes.turned({ ...tick, now: 5_001 });
     await settled();
     t.match(given, [{ type: 'WritesReceived', writes: [{ token: 2 }] }]);
   },
@@ -172,12 +165,12 @@ t.test(
 t.test(
   'a write without a request id is one of a client that is never silent for long',
   async (t) => {
-    const { state, given, requests } = await requestsOfB();
+    const { state, given, askAt } = await requestsOfB();
     state.active = view(1, 'b');
     state.seen = state.active;
     const ids: string[] = [];
     for (const now of [0, 1_000, 1_000 + crowdedSilenceMs]) {
-      requests.take([{ token: now, operation: put }], now);
+      askAt(now, put);
       await settled();
       const input = given.at(-1);
       if (input?.type !== 'WritesReceived') continue;
@@ -195,7 +188,7 @@ t.test(
   async (t) => {
     let release = (): void => undefined;
     const isSlow = (key: Uint8Array): boolean => Buffer.from(key).includes('slow');
-    const { state, given, requests } = await requestsOfB((key) =>
+    const { state, given, ask } = await requestsOfB((key) =>
       isSlow(key)
         ? new Promise((resolve) => {
             release = () => resolve(seal(key, encodeVersion(key, 1, { version: 1 })));
@@ -205,8 +198,8 @@ t.test(
     state.active = view(1, 'b');
     state.seen = state.active;
     const slow = increment('slow');
-    requests.take([{ token: 1, operation: slow }], 0);
-    requests.take([{ token: 2, operation: put }], 0);
+    ask(slow);
+    ask(put);
     await settled();
     release();
     await settled();
@@ -258,15 +251,15 @@ t.test('a medium that does not give a record back is damage', async (t) => {
 });
 
 t.test('reads that wait for a hung disk are bounded, also past their deadlines', async (t) => {
-  const { requests, pending, ask } = await requestsOfB(() => new Promise(() => undefined));
+  const { reads, writes, pending, ask } = await requestsOfB(() => new Promise(() => undefined));
   const answers = ask(...Array.from({ length: loadingReadsMax }, () => get));
   t.same(answers, []);
   t.same(ask(get), ['OVERLOADED']);
-  requests.turned({ ...tick, now: 5_000 });
+  writes.turned({ ...tick, now: 5_000 });
   pending.expire(5_000);
   t.equal(answers.length, loadingReadsMax);
   t.equal(answers[0], 'DEADLINE');
-  t.equal(requests.loadingReads, loadingReadsMax, 'the disk holds them yet');
+  t.equal(reads.loading, loadingReadsMax, 'the disk holds them yet');
   t.same(ask(get), ['OVERLOADED']);
 });
 
@@ -283,4 +276,70 @@ t.test('an object that was loaded before a snapshot replaced the data is not use
     await settled();
   }
   t.same(answers, ['NOT_SERVING']);
+});
+
+t.test('a state that a snapshot replaces while it is read is not shown', async (t) => {
+  const { state, ask } = await requestsOfB();
+  const summary = { local: true, summary: true };
+  const read: Operation = { ...put, operation: { $case: 'getAuth', value: summary } };
+  const before = ask(read);
+  await settled();
+  const during = ask(read);
+  state.ledger = emptyLedger();
+  await settled();
+  t.same([before, during], [['getAuth'], ['NOT_SERVING']]);
+});
+
+/** Answers a transaction once more; it ran at revision 8. The key n had the value 4 then, and has 9 now. */
+async function repeated(transaction: Transaction, historyFrom: number, refused = false) {
+  const { state, objects, pending, writes } = await requestsOfB(undefined, 1 << 20);
+  const version = { createRevision: 2, replaced: undefined };
+  const key = Buffer.from('n');
+  objects.commit(key, { ...version, value: Buffer.from('4'), revision: 5, index: 5, version: 3 });
+  objects.commit(key, { ...version, value: Buffer.from('9'), revision: 9, index: 10, version: 5 });
+  state.ledger.historyFrom = historyFrom;
+  const asked = { $case: 'txn', value: txnRequestOf(transaction) } as const;
+  const { promise, resolve } = withResolvers<OperationResult>();
+  const { token } = pending.add({ ...put, operation: asked }, 0, resolve);
+  const outcome = { revision: 8, generation: 1, index: 9, existed: !refused, succeeded: true };
+  const evaluated = { asked, results: undefined };
+  writes.answer({ type: 'answerWrite', token, outcome: { ...outcome, refused }, evaluated });
+  return (await promise).result;
+}
+
+function withResolvers<Value>() {
+  let resolve = (_: Value): void => undefined;
+  const promise = new Promise<Value>((given) => {
+    resolve = given;
+  });
+  return { promise, resolve };
+}
+
+t.test('R22: a repeated transaction shows the objects that it found the first time', async (t) => {
+  const object = { value: Buffer.from('5'), revision: 8, createRevision: 2, version: 4 };
+  t.match(await repeated({ success: [{ get: 'c' }, { increment: 'n' }] }, 1), {
+    $case: 'txn',
+    value: { succeeded: true, revision: 8, results: [{ object: undefined }, { object }] },
+  });
+});
+
+t.test('no answer says that a transaction was not applied because a value is gone', async (t) => {
+  t.match(await repeated({ success: [{ increment: 'k' }] }, 1), {
+    $case: 'error',
+    value: { reason: 'OUTCOME_UNKNOWN', message: /was run before, at revision 8.*is missing/ },
+  });
+});
+
+t.test('a repeated transaction whose old objects are compacted says so', async (t) => {
+  t.match(await repeated({ success: [{ increment: 'n' }] }, 9), {
+    $case: 'error',
+    value: { reason: 'COMPACTED', message: /was run before, at revision 8.*history begins later/ },
+  });
+});
+
+t.test('a repeated transaction that was refused is refused again, without history', async (t) => {
+  t.match(await repeated({ success: [{ put: 'a', value: '1', lease: '7' }] }, 9, true), {
+    $case: 'error',
+    value: { reason: 'LEASE_NOT_FOUND' },
+  });
 });

@@ -28,9 +28,18 @@ t.test('a state waits for the entries that were on their way when it was asked f
   t.equal(c.stateOf(asked), 2);
 });
 
-t.test('a state does not wait for an entry that was cut', async (t) => {
+t.test('a state does not wait for an entry that the tail has not committed', async (t) => {
   const c = chainOf('a b c');
   c.hold = (p) => p.from === 'a' && p.text === 'blocks';
+  const write = c.put('a', 'x', '1');
+  t.equal(c.stateOf(c.ask('a')), 1);
+  t.equal(c.stateOf(c.ask('a', 2)), 'REVISION_NOT_FOUND');
+  t.equal(c.writeOf(write), 'waits');
+});
+
+t.test('a state does not wait for an entry that was cut', async (t) => {
+  const c = chainOf('a b c');
+  c.hold = (p) => p.from === 'a' && (p.text === 'blocks' || p.text === 'watermarkQuery');
   c.put('a', 'x', 'lost');
   const asked = c.ask('a');
   t.equal(c.stateOf(asked), 'waits');

@@ -111,7 +111,7 @@ export class ChainText implements TextWorld {
     const lines = cluster.said.splice(0).map((said) => {
       if (typeof said === 'string') return said;
       const asked = this.#asked.find(({ token }) => token === said.token);
-      const isRead = said.type === 'answerRead';
+      const isRead = said.type === 'answerRead' || said.type === 'refuse';
       const answer = isRead ? cluster.readOf(said.token) : cluster.writeOf(said.token);
       return `${said.id} answers ${asked?.what}: ${answer}`;
     });

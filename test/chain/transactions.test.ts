@@ -1,6 +1,6 @@
 import t from 'tap';
 import { KeychainError } from '../../src/base/errors.js';
-import { revisionFoundBy } from '../../src/chain/requests/write-answers.js';
+import { revisionFoundBy } from '../../src/chain/requests/writes.js';
 import { operationOf } from '../../src/data/lookup.js';
 import type { AskedWrite } from '../../src/data/operation.js';
 import { type Comparison, type Transaction, txnRequestOf } from '../../src/data/transaction.js';

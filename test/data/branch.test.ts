@@ -6,8 +6,8 @@ import { type Ran, runTransaction } from '../../src/data/branch.js';
 import { isIn, namesOf } from '../../src/data/key-range.js';
 import type { KeyValue } from '../../src/data/key-value.js';
 import { operationLimitsDefault } from '../../src/data/limits.js';
-import { isReadOnly } from '../../src/data/read-txn.js';
 import { type Transaction, type TxnStep, txnRequestOf } from '../../src/data/transaction.js';
+import { isReadOnly } from '../../src/data/txn.js';
 import type { TxnRequest } from '../../src/gen/keychaindb/v1/kv.js';
 import { keysOfMap } from '../../tools/lab/chain/keys-of-map.js';
 

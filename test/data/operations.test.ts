@@ -10,14 +10,14 @@ import {
   operationOf,
   readVerbs,
   unaryCalls,
+  validateOperation,
   writeVerbs,
 } from '../../src/data/lookup.js';
-import type { Asked } from '../../src/data/operation.js';
+import type { Asked, StateRead } from '../../src/data/operation.js';
 import { levelOf, writesOf } from '../../src/data/records.js';
 import type { StateView } from '../../src/data/state-read.js';
 import { type Transaction, txnRequestOf } from '../../src/data/transaction.js';
 import { txnOperationsMax } from '../../src/data/txn-check.js';
-import { validateOperation } from '../../src/data/validate.js';
 import { KVService, Relation } from '../../src/gen/keychaindb/v1/kv.js';
 import type { EventLog } from '../../src/log/event-log.js';
 import { keysOfMap } from '../../tools/lab/chain/keys-of-map.js';
@@ -50,7 +50,7 @@ t.test('each operation has its method in KV', async (t) => {
   const paths = Object.values(KVService)
     .filter(({ requestStream }) => !requestStream)
     .map(({ path }) => path);
-  t.same(unaryCalls.map(({ path }) => path).sort(), paths.sort());
+  t.same(unaryCalls.map(({ verb }) => KVService[verb].path).sort(), paths.sort());
   const ofLeases = ['keepLeaseAlive', 'getLease', 'listLeases'];
   const ofKeys = ['get', 'range', 'history', 'readTxn'];
   t.same(readVerbs, [...ofKeys, ...ofLeases, 'getAuth', 'getSalt', 'login']);
@@ -192,7 +192,7 @@ t.test('a history comes in pages, and says where history begins', async (t) => {
     StateView;
   const pageOf = async (before: number, limit: number) => {
     const asked = { key, before, limit, node: '', local: false };
-    const answer = await history.ofState(asked)?.answer(state, served);
+    const answer = await (history.plan(asked) as StateRead).answer(state, served);
     if (answer === undefined || !('$case' in answer) || answer.$case !== 'history') return [];
     const { value: page } = answer;
     return [...page.versions.map(({ revision }) => revision), page.more, page.historyFrom];

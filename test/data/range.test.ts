@@ -3,6 +3,7 @@ import { noUsers } from '../../src/auth/users.js';
 import { noBytes } from '../../src/base/bytes.js';
 import { StoredState } from '../../src/chain/store/stored-state.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
+import type { StateRead } from '../../src/data/operation.js';
 import { range } from '../../src/data/range.js';
 import type { StateView } from '../../src/data/state-read.js';
 import { RangeRequest, type RangeResponse } from '../../src/gen/keychaindb/v1/kv.js';
@@ -42,7 +43,7 @@ async function asked(state: State, more: Partial<RangeRequest>): Promise<RangeRe
     ...{ keysOnly: false, count: true, revision: 0, page: noBytes, node: '', local: false },
     ...more,
   };
-  const answer = await range.ofState(request)?.answer(state, served);
+  const answer = await (range.plan(request) as StateRead).answer(state, served);
   if (answer === undefined || answer instanceof Error || answer.$case !== 'range') throw answer;
   return answer.value;
 }
@@ -72,7 +73,7 @@ t.test('a page token does not lead out of the range, whose rights were checked',
   const { page } = await asked(new State(), {});
   const faultIn = (more: Partial<RangeRequest>): string | undefined => {
     const request = { ...RangeRequest.decode(noBytes), page, ...more };
-    return range.check(request, { keyBytesMax: 16, valueBytesMax: 16 })?.message;
+    return range.check?.(request, { keyBytesMax: 16, valueBytesMax: 16 })?.message;
   };
   t.match(faultIn({ prefix: Buffer.from('k2') }), /of another range/);
   t.match(faultIn({ to: Buffer.from('k10'), descending: true }), /of another range/);

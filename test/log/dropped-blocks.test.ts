@@ -60,8 +60,7 @@ t.test('a reader of dropped blocks gets an error, at the start and while it read
     BlocksDropped,
   );
   await t.rejects(all(log.read(at(10))), BlocksDropped);
-  const reader = { signal: new AbortController().signal, take: () => undefined };
-  await t.rejects(log.follow(origin, reader), BlocksDropped);
+  await t.rejects(async () => log.cursor(origin).next(Infinity), BlocksDropped);
 });
 
 t.test('what is not on the disk is not dropped', async (t) => {

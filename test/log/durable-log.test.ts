@@ -56,19 +56,19 @@ async function voteOf(log: EventLog): Promise<string | undefined> {
   return value && text(value);
 }
 
-/** Follows in the background; `seen` grows. */
+/** A cursor that reads through the synced blocks, or as far as it is told. `read` gives the ends of the new blocks. */
 function following(log: EventLog, after: EntryId) {
-  const stop = new AbortController();
-  const seen: LogBlock[] = [];
-  const ended = (async () => {
-    await log.follow(after, { signal: stop.signal, take: (b) => void seen.push(b) });
-    return 'ended';
-  })();
-  const state = async (): Promise<string> => {
+  const cursor = log.cursor(after);
+  const read = async (through = () => log.synced.index): Promise<string> => {
+    const seen: LogBlock[] = [];
     await turns();
-    return Promise.race([ended, 'follows']);
+    for (let next = cursor.next(through()); next !== undefined; next = cursor.next(through())) {
+      if (next instanceof Promise) await next;
+      else seen.push(next);
+    }
+    return ends(seen);
   };
-  return { stop, seen, ended, state };
+  return { cursor, read };
 }
 
 t.test('what comes in one turn is one batch, and is durable when it is synced', async (t) => {
@@ -327,116 +327,42 @@ async function filled(count: number): Promise<MemoryEngine> {
   return engine;
 }
 
-t.test('follow gives history, then what becomes durable', async (t) => {
+t.test('a cursor gives history, then new blocks as far as its reader asks', async (t) => {
   const engine = new HeldEngine((await filled(150)).crash({ power: true }));
   const { log } = await open(engine);
   const f = following(log, at(100));
-  t.equal(await f.state(), 'follows');
-  t.equal(ends(f.seen), ends(blocks(at(100), 50)));
-  log.append(blocks(at(150), 2));
-  await turns();
-  t.equal(f.seen.length, 50, 'not before the sync');
+  t.equal(await f.read(), ends(blocks(at(100), 50)));
+  log.append(blocks(at(150), 3));
+  t.equal(await f.read(), '');
+  t.equal(await f.read(() => 151), '1/151', 'before its sync');
   await engine.release();
-  t.equal(ends(f.seen.slice(50)), '1/151 1/152');
-  log.record(vote('x'), { sync: true });
-  await engine.release();
-  t.equal(await f.state(), 'follows');
-  t.equal(f.seen.length, 52);
+  t.equal(await f.read(() => Infinity), '1/152 1/153');
 });
 
-t.test('two followers each get everything', async (t) => {
+t.test('two cursors each get everything, and a closed one gets nothing', async (t) => {
   const { log } = await open(await filled(3));
   const [f, g] = [following(log, origin), following(log, at(2))];
   log.append([block(at(3))]);
-  await turns();
-  t.equal(ends(f.seen), '1/1 1/2 1/3 1/4');
-  t.equal(ends(g.seen), '1/3 1/4');
+  t.equal(await f.read(), '1/1 1/2 1/3 1/4');
+  t.equal(await g.read(), '1/3 1/4');
+  f.cursor.close();
+  log.append([block(at(4))]);
+  t.same([await f.read(), await g.read()], ['', '1/5']);
 });
 
-t.test('follow ends when it is aborted, waiting or reading', async (t) => {
-  const { log } = await open(await filled(3));
-  const f = following(log, origin);
-  t.equal(await f.state(), 'follows');
-  f.stop.abort();
-  t.equal(await f.state(), 'ended');
-  log.append([block(at(3))]);
-  await turns();
-  t.equal(f.seen.length, 3);
-  const stop = new AbortController();
-  const seen: LogBlock[] = [];
-  const take = (b: LogBlock): undefined => {
-    if (seen.push(b) === 2) stop.abort();
-  };
-  await log.follow(origin, { signal: stop.signal, take });
-  t.equal(seen.length, 2);
-  await log.follow(origin, { signal: AbortSignal.abort(), take });
-  t.equal(seen.length, 2, 'a reader that has stopped gets no block');
-});
-
-t.test('a reader gets no block during an append, or while the reader is busy', async (t) => {
-  const { log } = await openHeld();
-  const seen: LogBlock[] = [];
-  let free = (): void => undefined;
-  const busy = new Promise<void>((resolve) => {
-    free = resolve;
-  });
-  void log.follow(origin, {
-    signal: new AbortController().signal,
-    ahead: () => log.last.index,
-    take: (b) => (seen.push(b) === 2 ? busy : undefined),
-  });
-  log.append(blocks(origin, 3));
-  t.equal(ends(seen), '');
-  await turns();
-  t.equal(ends(seen), '1/1 1/2');
-  free();
-  await turns();
-  t.equal(ends(seen), '1/1 1/2 1/3');
-});
-
-t.test('follow ends when its position is cut away, and only then', async (t) => {
+t.test('a cursor ends when its position is cut away, and only then', async (t) => {
   const { log } = await open(await filled(5));
-  const [f, g, h] = [following(log, at(2)), following(log, at(5)), following(log, at(3))];
-  t.equal(await f.state(), 'follows');
+  const [past, atCut, below] = [
+    following(log, at(5)),
+    following(log, at(4)),
+    following(log, origin),
+  ];
+  t.equal(await below.read(() => 2), '1/1 1/2', 'it has read further blocks from the disk');
   log.cut(at(4));
-  log.append([block(at(4), 1, 2)]);
-  t.equal(await f.state(), 'ended', 'it had read 5');
-  t.equal(await g.state(), 'ended');
-  t.equal(await h.state(), 'ended');
-  t.equal(ends(f.seen), '1/3 1/4 1/5');
-  const k = following(log, at(4));
-  t.equal(await k.state(), 'follows');
-  t.equal(ends(k.seen), '2/5');
-});
-
-t.test('a follower that stands where the log is cut goes on', async (t) => {
-  const { engine, log } = await openHeld();
-  log.append(blocks(origin, 2));
-  await engine.releaseAll();
-  const f = following(log, origin);
-  log.append([block(at(2))]);
-  await turns();
-  log.cut(at(2));
-  log.append([block(at(2), 1, 2)]);
-  await engine.releaseAll();
-  t.equal(await f.state(), 'follows');
-  t.equal(ends(f.seen), '1/1 1/2 2/3');
-});
-
-t.test('a follower below a cut goes on with what came instead', async (t) => {
-  const { log } = await open(await filled(5));
-  const seen: string[] = [];
-  const stop = new AbortController();
-  const take = ({ end }: LogBlock): undefined => {
-    seen.push(nameOf(end));
-    if (seen.length === 2) {
-      log.cut(at(3));
-      log.append([block(at(3), 1, 2)]);
-    }
-    if (end.generation === 2) stop.abort();
-  };
-  await log.follow(origin, { signal: stop.signal, take });
-  t.same(seen, ['1/1', '1/2', '1/3', '2/4'], '4 and 5 of the old ones are not among them');
+  log.append(blocks(at(4), 2, { generation: 2 }));
+  t.equal(await past.read(), '');
+  t.equal(await atCut.read(), '2/5 2/6');
+  t.equal(await below.read(), '1/3 1/4 2/5 2/6');
 });
 
 t.test('a follower that reads the disk while a cut comes gets nothing that was cut', async (t) => {
@@ -447,15 +373,15 @@ t.test('a follower that reads the disk while a cut comes gets nothing that was c
   engine.scanGate = new Promise((resolve) => {
     go = resolve;
   });
-  const f = following(log, at(1));
+  const read = following(log, at(1)).read();
+  await turns();
   await turns();
   engine.scanGate = undefined;
   log.cut(at(3));
   log.append([block(at(3), 1, 2)]);
   await turns();
   go();
-  t.equal(await f.state(), 'follows');
-  t.equal(ends(f.seen), '1/2 1/3 2/4');
+  t.equal(await read, '1/2 1/3 2/4');
 });
 
 t.test('a failed sync ends the process: nothing after it is durable or settled', async (t) => {
@@ -503,7 +429,7 @@ t.test('close writes what collects, ends followers and completes', async (t) => 
   log.append(blocks(origin, 2));
   await log.close();
   await log.close();
-  t.equal(await f.state(), 'ended');
+  t.equal(await f.read(), '');
   t.same(durable, ['1/1 1/2 | 1/2']);
   t.ok(completed);
   t.throws(() => log.append([block(at(2))]), AssertionError);

@@ -7,7 +7,7 @@ import { proxyChecks, restRoutes } from '../../src/api/rest/routes.js';
 import { noBytes, toHex } from '../../src/base/bytes.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import { KeychainError } from '../../src/base/errors.js';
-import { validateOperation } from '../../src/data/validate.js';
+import { validateOperation } from '../../src/data/lookup.js';
 import { MemberState, NodeStatus, type View } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type { Operation, OperationResult } from '../../src/gen/keychaindb/v1/kv.js';
 import type { Route } from '../../src/net/http/route.js';

@@ -1,8 +1,8 @@
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
-import type { NodeHandle } from '../../src/chain/node.js';
 import type { ChainEvent } from '../../src/chain/protocol/events.js';
 import { logBoundsDefault } from '../../src/chain/protocol/limits.js';
+import type { NodeHandle } from '../../src/chain/runtime.js';
 import { incompleteKey } from '../../src/chain/store/base.js';
 import type { CompactionOptions } from '../../src/chain/store/compaction.js';
 import { txnRequestOf } from '../../src/data/transaction.js';

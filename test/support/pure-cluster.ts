@@ -6,23 +6,25 @@ import type { LogBounds } from '../../src/chain/ledger/log-range.js';
 import { comparePaceDefault } from '../../src/chain/protocol/comparison.js';
 import type { ChainEvent } from '../../src/chain/protocol/events.js';
 import type { ChainInput } from '../../src/chain/protocol/inputs.js';
-import { checkNode } from '../../src/chain/protocol/invariants.js';
 import { logBoundsDefault } from '../../src/chain/protocol/limits.js';
-import type { ReadAnswer, WriteAnswer, WriteRequest } from '../../src/chain/protocol/messages.js';
+import type { ReadRequest, WriteRequest } from '../../src/chain/protocol/messages.js';
 import { startState } from '../../src/chain/protocol/start.js';
 import { needsOf } from '../../src/data/lookup.js';
 import type { AskedWrite } from '../../src/data/operation.js';
 import type { View } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type { LeaseStatus } from '../../src/gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../../src/gen/keychaindb/v1/log.js';
+import { checkNode } from '../../tools/lab/chain/invariants.js';
 import {
   type Answer,
   identityOf,
   type Packet,
   PureNode,
+  type ReadAnswer,
   type Surroundings,
+  type WriteAnswer,
 } from '../../tools/lab/chain/pure-node.js';
-import { getAt, writeAt } from '../../tools/lab/chain/requests.js';
+import { writeAt } from '../../tools/lab/chain/requests.js';
 
 export type { Packet };
 
@@ -57,6 +59,7 @@ export class PureCluster implements Surroundings {
   pace = comparePaceDefault;
   /** How much history those nodes keep. */
   bounds: LogBounds = logBoundsDefault;
+  readonly #together = new Map<number, readonly number[]>();
   #packets: Packet[] = [];
   #token = 1;
   #seq = 1;
@@ -212,59 +215,49 @@ export class PureCluster implements Surroundings {
     return { clientId: new Uint8Array(16), seq: this.#seq++, answeredBelow: 1 };
   }
 
-  /** Reads keys in one request. */
+  /** Reads keys at the same moment; the token stands for all of these reads. */
   get(id: string, ...names: readonly string[]): number {
-    const token = this.#token++;
-    const waiting = { token, deadline: this.now + timeoutMs };
-    const read = getAt(this.node(id).disk, { ...waiting, names: names.map(encoded) });
-    const claim = this.#claim(names.map((name) => toKey('read', encoded(name))));
-    this.node(id).read({ type: 'ReadsReceived', reads: [{ ...read, claim }], now: this.now }, this);
-    this.run();
-    return token;
+    const reads = names.map((key) => this.#readOf({ key }));
+    const tokens = reads.map(({ token }) => token);
+    this.#together.set(tokens[0] ?? 0, tokens);
+    return this.#read(id, reads);
   }
 
-  /** Reads keys, and asks for the newest revision of the data, too (R21). */
-  newest(id: string, ...names: readonly string[]): number {
-    const token = this.#token++;
-    const waiting = { token, deadline: this.now + timeoutMs };
-    const read = getAt(this.node(id).disk, { ...waiting, names: names.map(encoded) });
-    this.give(id, {
-      type: 'ReadsReceived',
-      reads: [{ ...read, withRevision: true }],
-      now: this.now,
-    });
-    this.run();
-    return token;
+  /** Reads a key, and asks for the newest revision of the data, too (R21). */
+  newest(id: string, key: string): number {
+    return this.#read(id, [this.#readOf({ key, withRevision: true })]);
   }
 
   /** Reads a key of the committed state of this node, however old. */
-  getLocally(id: string, name: string): number {
-    const token = this.#token++;
-    const waiting = { token, deadline: this.now + timeoutMs };
-    const read = getAt(this.node(id).disk, { ...waiting, names: [encoded(name)] });
-    const claim = this.#claim([toKey('read', encoded(name))]);
-    const reads = [{ ...read, claim, isLocal: true }];
-    this.give(id, { type: 'ReadsReceived', reads, now: this.now });
-    return token;
+  getLocally(id: string, key: string): number {
+    const read = this.#readOf({ key, isLocal: true });
+    this.give(id, { type: 'ReadsReceived', reads: [read], now: this.now });
+    return read.token;
   }
 
   /** Asks for a whole state; 0: the newest one. */
   ask(id: string, revision = 0, isLocal = false): number {
-    const token = this.#token++;
-    const keys = { from: new Uint8Array(0), to: undefined };
-    const claim = this.#claim([{ to: 'read', keys }]);
-    const state = { token, revision, deadline: this.now + timeoutMs, isLocal, claim };
-    const input = { type: 'StatesAsked', states: [state], now: this.now } as const;
-    if (isLocal) this.give(id, input);
+    return this.#read(id, [this.#readOf({ revision, isLocal })]);
+  }
+
+  #readOf(asked: Partial<ReadRequest>): ReadRequest {
+    const all = { to: 'read', keys: { from: new Uint8Array(0), to: undefined } } as const;
+    const claim = this.#claim([asked.key === undefined ? all : toKey('read', encoded(asked.key))]);
+    return { token: this.#token++, deadline: this.now + timeoutMs, revision: 0, claim, ...asked };
+  }
+
+  #read(id: string, reads: readonly ReadRequest[]): number {
+    const input = { type: 'ReadsReceived', reads, now: this.now } as const;
+    if (reads[0]?.isLocal) this.give(id, input);
     else this.node(id).read(input, this);
     this.run();
-    return token;
+    return reads[0]?.token ?? 0;
   }
 
   /** Asks for a lease, or for all; with `renews` it is a keepalive. */
   askLease(node: string, id: string | undefined, renews = false): number {
     const token = this.#token++;
-    const read = { id, renews, withKeys: false, answer: noAnswer };
+    const read = { type: 'leases', id, renews, withKeys: false, answer: noAnswer } as const;
     const claim = this.#claim([]);
     const asked = [{ token, read, claim, deadline: this.now + timeoutMs }];
     this.give(node, { type: 'LeasesAsked', asked, now: this.now });
@@ -285,12 +278,13 @@ export class PureCluster implements Surroundings {
 
   /** The result of a read: the values, each 'absent' if there is none, the reason of its refusal, or 'waits'. */
   readOf(token: number): string {
-    const answer = this.reads.get(token);
-    if (answer === undefined) return 'waits';
-    if (answer.type === 'refused') return answer.reason;
-    const values = answer.found.map((found) => {
-      return found === undefined ? 'absent' : new TextDecoder().decode(found.value);
-    });
+    const values: string[] = [];
+    for (const each of this.#together.get(token) ?? [token]) {
+      const answer = this.reads.get(each);
+      if (answer === undefined) return 'waits';
+      if (answer.type === 'refused') return answer.reason;
+      values.push(answer.found ? new TextDecoder().decode(answer.found.value) : 'absent');
+    }
     return values.join(' ');
   }
 
@@ -311,6 +305,7 @@ export class PureCluster implements Surroundings {
   }
 
   answered(_: PureNode, effect: Answer): void {
+    if (effect.type === 'refuse') this.reads.set(effect.token, effect.answer);
     if (effect.type === 'answerRead') this.reads.set(effect.token, effect.answer);
     else if (effect.type === 'showState') this.states.set(effect.token, effect.revision);
     else if (effect.type === 'showLeases') this.leases.set(effect.token, effect.leases);

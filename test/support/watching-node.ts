@@ -3,14 +3,14 @@ import { Tickets } from '../../src/auth/tickets.js';
 import { tokenTtlMsDefault } from '../../src/auth/token.js';
 import { noBytes } from '../../src/base/bytes.js';
 import { commitThrough, cutSuffix, stageBlock } from '../../src/chain/ledger/fold.js';
+import type { ChainInput } from '../../src/chain/protocol/inputs.js';
 import { startState } from '../../src/chain/protocol/start.js';
 import { CommitChanges } from '../../src/chain/store/node-log.js';
 import { versionRecordsOf } from '../../src/chain/store/version-record.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
 import { Watches } from '../../src/chain/watches/watches.js';
-import { deletion } from '../../src/data/delete.js';
 import type { KeyValue } from '../../src/data/key-value.js';
-import { put } from '../../src/data/put.js';
+import { deletion, put } from '../../src/data/put.js';
 import { revisionAfter } from '../../src/data/records.js';
 import {
   type KeyChange,
@@ -44,9 +44,10 @@ export async function openNode() {
   state.readLeaseUntil = Number.POSITIVE_INFINITY;
   const history = new VersionStore(log, { cacheBytes: 0 });
   const changes = new CommitChanges(log, history);
-  const damaged = (what: string): void => void t.fail(what);
+  const toCore = (input: ChainInput): void =>
+    input.type === 'DamageFound' ? void t.fail(input.what) : give();
   const tickets = new Tickets(() => state.ledger, clock, tokenTtlMsDefault);
-  const watches = new Watches({ state, log, history, clock, damaged, tickets, give });
+  const watches = new Watches({ state, log, history, clock, tickets, give: toCore });
   const { ledger } = state;
   const objects = new Map<string, KeyValue>();
 

@@ -60,7 +60,7 @@ const roomTests: Readonly<Record<string, readonly string[]>> = {
     'chain/users.test.js',
     'chain/leases.test.js',
     'chain/recovery.test.js',
-    'chain/write-answers.test.js',
+    'chain/requests.test.js',
     'chain/silent-links.test.js',
     'chain/expiry.test.js',
     'chain/snapshot.test.js',

@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.js';
 import { fromMapKey } from '../../base/bytes.js';
-import type { FoundLeases } from '../../data/found.js';
 import { isIn, type NameRange } from '../../data/key-range.js';
+import type { FoundLeases } from '../../data/key-state.js';
 import type { LogRecord } from '../../data/records.js';
 import type { DeleteRecord, Version } from '../../gen/keychaindb/v1/log.js';
 import {

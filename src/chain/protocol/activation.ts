@@ -1,13 +1,13 @@
 import { equalBytes } from '../../base/bytes.js';
 import { recordLevelKnown } from '../../base/record-level.js';
+import type { PeerMessage } from '../../gen/keychaindb/v1/chain.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import { isDamaged } from './compare.js';
 import { closeHellos, reconcileFollowers } from './downstream.js';
 import { closeUp, dropSpares, startOver } from './give-up.js';
-import { headerTo } from './header.js';
 import { markLoss } from './history.js';
 import { askForPromises, holdsNewlyJoining, owedUntil, owesAgainst } from './promise.js';
-import { afterReadLeaseChange, dropQueries, refuseWaitingReads } from './read.js';
+import { advanceReads, afterReadLeaseChange, dropQueries } from './read.js';
 import { keepsSource } from './spares.js';
 import type { NodeIdentity, NodeState } from './state.js';
 import type { Turn } from './turn.js';
@@ -23,7 +23,7 @@ import {
   sameName,
   servesIn,
 } from './views.js';
-import { commitWhatMay, refuseWaitingWrites, takeToken } from './write.js';
+import { commitWhatMay, failCutWrites, takeToken } from './write.js';
 
 /*
  * Views: seen, then active (R1–R3, R5, R8).
@@ -39,11 +39,8 @@ export function onViewPersisted(turn: Turn, view: View, now: number): void {
   const strange = isOther && !isNamedBy(view, state.self);
   turn.emit({ type: 'ViewSeen', view, now });
   if (strange) {
-    remove(
-      turn,
-      'the chain was recovered without this node: its store is of another lineage',
-      true,
-    );
+    const why = 'the chain was recovered without this node: its store is of another lineage';
+    remove(turn, why, true);
     return;
   }
   if (isOfAnotherStore(view, state.self)) {
@@ -86,22 +83,12 @@ function remove(turn: Turn, why: string, isStrange = false): void {
   // R18: the serving members have every committed entry; a damaged store may lack some.
   const wipe = isStrange || isDamaged(state);
   turn.emit({ type: 'Removed' });
-  refuseWaitingWrites(turn);
-  refuseWaitingReads(turn);
+  // R15: the writes that are not committed may be yet. The proxy takes the reads to another node.
+  failCutWrites(turn, -1);
+  advanceReads(turn, Number.NEGATIVE_INFINITY);
   turn.effect({ type: 'releaseReads' });
-  const { seen } = state;
-  if (seen !== undefined) {
-    for (const to of seen.members) {
-      turn.effect({
-        type: 'say',
-        to,
-        message: {
-          header: headerTo(state, to),
-          message: { $case: 'stopped', value: { seenEpoch: seen.epoch } },
-        },
-      });
-    }
-  }
+  const { members = [], epoch: seenEpoch = 0 } = state.seen ?? {};
+  for (const to of members) turn.say(to, { $case: 'stopped', value: { seenEpoch } });
   turn.effect({ type: 'stop', wipe, why });
 }
 
@@ -144,7 +131,7 @@ function activate(turn: Turn, view: View, now: number): void {
   }
   turn.emit({ type: 'Activated', view, now });
   if (wasCurrent && !state.replica.isCurrent) turn.effect({ type: 'releaseReads' });
-  dropQueries(turn);
+  dropQueries(state);
   closeHellos(turn);
   askForPromises(turn, now);
   dialPredecessor(turn);
@@ -159,17 +146,15 @@ function activate(turn: Turn, view: View, now: number): void {
   afterReadLeaseChange(turn, now);
 }
 
-/** Shows the newest seen view to a peer that is named in it, under any incarnation: views spread whole (R1). */
-export function showView(turn: Turn, to: { id: string; incarnation: number }): void {
-  const { state } = turn;
-  const { seen } = state;
-  if (seen === undefined) return;
-  const member = everyoneIn(seen).find((m) => m.id === to.id);
-  if (member === undefined) return;
-  const name = { id: to.id, incarnation: to.incarnation, address: member.address };
-  turn.effect({
-    type: 'say',
-    to: name,
-    message: { header: headerTo(state, name), message: { $case: 'view', value: seen } },
-  });
+/** Views spread whole (R1). */
+export function showView(turn: Turn, to: Name): void {
+  const { seen } = turn.state;
+  if (seen !== undefined) sayToNamed(turn, to, { $case: 'view', value: seen });
+}
+
+/** Sends a message to a peer that the newest seen view names, under any incarnation. */
+export function sayToNamed(turn: Turn, to: Name, message: PeerMessage['message']): void {
+  const { seen } = turn.state;
+  const member = seen && everyoneIn(seen).find((m) => m.id === to.id);
+  if (member !== undefined) turn.say({ ...to, address: member.address }, message);
 }

@@ -10,7 +10,7 @@ import {
   type Round,
   type StateRange,
 } from './comparison.js';
-import { headerTo } from './header.js';
+import type { Input } from './inputs.js';
 import type { NodeState } from './state.js';
 import type { Turn } from './turn.js';
 import { memberOf, type Name, predecessorOf, sameName, servesIn, servingOf } from './views.js';
@@ -42,14 +42,7 @@ export function compareOnTick(turn: Turn, now: number): void {
   if (predecessor === undefined || state.up?.reconciled !== true) return;
   const nonce = state.nextNonce;
   state.nextNonce += 1;
-  const { id, incarnation } = predecessor;
-  turn.emit({
-    type: 'RoundBegan',
-    nonce,
-    epoch: active.epoch,
-    predecessor: { id, incarnation },
-    now,
-  });
+  turn.emit({ type: 'RoundBegan', nonce, epoch: active.epoch, predecessor, now });
   turn.effect({ type: 'readRange', nonce, from: comparison.from });
 }
 
@@ -61,12 +54,7 @@ function roundOf({ state }: Turn, nonce: number): Round | undefined {
 }
 
 /** The own part was read; `range` undefined: the read failed. */
-export function onRangeRead(
-  turn: Turn,
-  nonce: number,
-  range: StateRange | undefined,
-  now: number,
-): void {
+export function onRangeRead(turn: Turn, { nonce, range, now }: Input<'RangeRead'>): void {
   const round = roundOf(turn, nonce);
   if (round === undefined) return;
   if (range === undefined) {
@@ -84,10 +72,8 @@ function ask(turn: Turn, of: Name, nonce: number, { from, to, through }: StateRa
 }
 
 function sayTo(turn: Turn, to: Name, message: PeerMessage['message']): void {
-  const { state } = turn;
-  const member = state.active === undefined ? undefined : memberOf(state.active, to);
-  if (member === undefined) return;
-  turn.effect({ type: 'say', to: member, message: { header: headerTo(state, to), message } });
+  const member = turn.state.active && memberOf(turn.state.active, to);
+  if (member !== undefined) turn.say(member, message);
 }
 
 /** A neighbour asks for the hash of a part. Both nodes serve in one epoch, so this log has the neighbour's committed entries (R11). */
@@ -136,13 +122,7 @@ function isWithin({ range, differ }: Round, to: Uint8Array): boolean {
 }
 
 /** The own part as of the same entry; `own` undefined: the log doesn't reach back that far. */
-export function onRangeRolled(
-  turn: Turn,
-  nonce: number,
-  theirs: RangeHash,
-  own: RangeHash | undefined,
-  now: number,
-): void {
+export function onRangeRolled(turn: Turn, { nonce, theirs, own, now }: Input<'RangeRolled'>): void {
   const round = roundOf(turn, nonce);
   if (round === undefined) return;
   if (own === undefined) {
@@ -176,7 +156,7 @@ function askNextOrJudge(turn: Turn, at: EntryId, now: number): void {
     (m) => !sameName(m, self) && !heard.some((name) => sameName(name, m)),
   );
   if (next !== undefined) {
-    ask(turn, { id: next.id, incarnation: next.incarnation }, nonce, range);
+    ask(turn, next, nonce, range);
     return;
   }
   const isMost = agree.length + 1 > differ.length;

@@ -1,4 +1,5 @@
 import { equalBytes } from '../../base/bytes.js';
+import type { Kinds, OfKind, Rules } from '../../flow/subscribers.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { objectPrefix } from '../../log/keys.js';
 import type { Name } from './views.js';
@@ -84,28 +85,18 @@ export interface Comparison {
   readonly through: number;
 }
 
-export type ComparisonEvent =
-  | {
-      readonly type: 'RoundBegan';
-      readonly nonce: number;
-      readonly epoch: number;
-      readonly predecessor: Name;
-      readonly now: number;
-    }
-  | { readonly type: 'RangeRead'; readonly range: StateRange; readonly now: number }
+export type ComparisonEvent = Kinds<{
+  RoundBegan: { nonce: number; epoch: number; predecessor: Name; now: number };
+  RangeRead: { range: StateRange; now: number };
   /** `to`: the end of the part that differs. */
-  | { readonly type: 'RangeDiffered'; readonly from: Name; readonly to: Uint8Array }
-  | { readonly type: 'RangeAgreed'; readonly from: Name }
-  | { readonly type: 'RangeAsked'; readonly of: Name }
+  RangeDiffered: { from: Name; to: Uint8Array };
+  RangeAgreed: { from: Name };
+  RangeAsked: { of: Name };
   /** The part equals the predecessor's: the next round goes on after it. */
-  | {
-      readonly type: 'RoundEqual';
-      readonly at: EntryId;
-      readonly to: Uint8Array;
-      readonly nextAt: number;
-    }
+  RoundEqual: { at: EntryId; to: Uint8Array; nextAt: number };
   /** The round ended without a verdict: the range is compared again. */
-  | { readonly type: 'RoundEnded'; readonly nextAt: number };
+  RoundEnded: { nextAt: number };
+}>;
 
 const stateBegin = objectPrefix;
 
@@ -120,35 +111,34 @@ export function emptyComparison(pace: ComparePace, now: number): Comparison {
   };
 }
 
-export function evolveComparison(comparison: Comparison, event: ComparisonEvent): Comparison {
-  if (event.type === 'RoundBegan') {
-    const { nonce, epoch, predecessor, now } = event;
-    const round: Round = {
-      ...{ nonce, epoch, predecessor, since: now, tookMs: 0 },
-      ...{ asked: predecessor, range: undefined, agree: [], differ: [] },
-    };
-    return { ...comparison, round };
-  }
-  const { round } = comparison;
-  if (round === undefined) return comparison;
-  switch (event.type) {
-    case 'RangeRead': {
-      const tookMs = event.now - round.since;
-      return { ...comparison, round: { ...round, tookMs, range: event.range } };
-    }
-    case 'RangeDiffered': {
-      const range = round.range && endingAt(round.range, event.to);
-      return { ...comparison, round: { ...round, range, differ: [...round.differ, event.from] } };
-    }
-    case 'RangeAgreed':
-      return { ...comparison, round: { ...round, agree: [...round.agree, event.from] } };
-    case 'RangeAsked':
-      return { ...comparison, round: { ...round, asked: event.of } };
-    case 'RoundEqual':
-      return afterEqual(comparison, round, event);
-    case 'RoundEnded':
-      return { ...comparison, round: undefined, nextAt: event.nextAt };
-  }
+interface Comparing {
+  comparison: Comparison;
+}
+
+export const comparisonRules: Rules<Comparing, ComparisonEvent> = {
+  RoundBegan: (node, { nonce, epoch, predecessor, now: since }) => {
+    const answers = { asked: predecessor, range: undefined, agree: [], differ: [] };
+    const round = { nonce, epoch, predecessor, since, tookMs: 0, ...answers };
+    node.comparison = { ...node.comparison, round };
+  },
+  RangeRead: (node, { range, now }) =>
+    change(node, ({ since }) => ({ range, tookMs: now - since })),
+  RangeDiffered: (node, { from, to }) =>
+    change(node, ({ range, differ }) => ({
+      range: range && endingAt(range, to),
+      differ: [...differ, from],
+    })),
+  RangeAgreed: (node, { from }) => change(node, ({ agree }) => ({ agree: [...agree, from] })),
+  RangeAsked: (node, { of }) => change(node, () => ({ asked: of })),
+  RoundEqual: (node, event) => (node.comparison = afterEqual(node.comparison, event)),
+  RoundEnded: (node, { nextAt }) => {
+    node.comparison = { ...node.comparison, round: undefined, nextAt };
+  },
+};
+
+function change(node: Comparing, changed: (round: Round) => Partial<Round>): void {
+  const { round } = node.comparison;
+  if (round) node.comparison = { ...node.comparison, round: { ...round, ...changed(round) } };
 }
 
 /** The range, cut off at `to`. */
@@ -158,10 +148,10 @@ export function endingAt(range: StateRange, to: Uint8Array): StateRange {
 
 function afterEqual(
   comparison: Comparison,
-  round: Round,
-  { at, to, nextAt }: Extract<ComparisonEvent, { type: 'RoundEqual' }>,
+  { at, to, nextAt }: OfKind<ComparisonEvent, 'RoundEqual'>,
 ): Comparison {
-  if (round.range === undefined) return comparison;
+  const { round } = comparison;
+  if (round?.range === undefined) return comparison;
   const range = endingAt(round.range, to);
   const passFrom = comparison.passFrom ?? at.index;
   const over = { ...comparison, round: undefined, nextAt };

@@ -4,13 +4,11 @@ import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { origin } from '../../log/event-log.js';
 import { holds } from '../ledger/epoch-ranges.js';
 import { dropSpares } from './give-up.js';
-import { headerTo, isForMe } from './header.js';
 import { feedFrom } from './retention.js';
 import type { NodeState, ParkedHello } from './state.js';
-import { syncedThrough } from './synced.js';
-import type { Turn } from './turn.js';
+import { headerTo, isForMe, type Turn } from './turn.js';
 import { isHead, isTail, sameName, servesIn, successorOf } from './views.js';
-import { commitThroughKnown, commitWhatMay } from './write.js';
+import { commitThroughKnown, commitWhatMay, syncedThrough } from './write.js';
 
 /*
  * The link from the successor: the successor dials this node, and the log is fed to it from the last common entry on
@@ -76,7 +74,6 @@ function isInLog({ ledger }: NodeState, id: EntryId): boolean {
 
 function onAck(turn: Turn, synced: EntryId, watermark: EntryId, now: number): void {
   const { state } = turn;
-  assert(state.down !== undefined, 'an acknowledgment came on a link');
   turn.emit({ type: 'DownAcked', synced, now });
   const { active } = state;
   if (active === undefined) return;
@@ -99,20 +96,7 @@ function park(turn: Turn, hello: ParkedHello): void {
     }
   }
   hellos.push(hello);
-  const { state } = turn;
-  turn.effect({
-    type: 'keepWaiting',
-    link: hello.link,
-    message: {
-      header: headerTo(state, hello.from),
-      dial: hello.dial,
-      common: undefined,
-      syncedThrough: undefined,
-      watermark: undefined,
-      items: [],
-      snapshot: undefined,
-    },
-  });
+  turn.effect({ type: 'keepWaiting', link: hello.link, message: messageTo(turn.state, hello) });
 }
 
 /** Drops hellos of older epochs: their senders dial again. */
@@ -129,7 +113,7 @@ export function closeHellos(turn: Turn): void {
 export function reconcileFollowers(turn: Turn): void {
   const { state } = turn;
   const { active, hellos } = state;
-  if (active === undefined || !hasToken(state)) return;
+  if (hellos.length === 0 || active === undefined || !hasToken(state)) return;
   for (const hello of [...hellos]) {
     if (hello.isSpare || hello.epoch > active.epoch) continue;
     hellos.splice(hellos.indexOf(hello), 1);
@@ -147,11 +131,8 @@ export function feed(turn: Turn, hello: ParkedHello): void {
   const { state } = turn;
   if (hello.isSpare) dropSpares(turn, ({ id }) => id === hello.from.id, 'the spare dialed again');
   else if (state.down !== undefined && state.down.link !== hello.link) {
-    turn.effect({
-      type: 'hangUpFollower',
-      link: state.down.link,
-      why: 'the successor dialed again',
-    });
+    const why = 'the successor dialed again';
+    turn.effect({ type: 'hangUpFollower', link: state.down.link, why });
   }
   const { after, isSnapshot } = feedFrom(state, hello.ends);
   const { link, dial, from } = hello;
@@ -160,13 +141,8 @@ export function feed(turn: Turn, hello: ParkedHello): void {
     'what a serving member lacks is in the log',
     { ends: hello.ends, start: state.kept.start.id },
   );
-  turn.emit({
-    type: hello.isSpare ? 'SpareReconciled' : 'DownReconciled',
-    link,
-    dial,
-    from,
-    after,
-  });
+  const type = hello.isSpare ? 'SpareReconciled' : 'DownReconciled';
+  turn.emit({ type, link, dial, from, after });
   const first = downMessage(state, link);
   turn.effect(
     isSnapshot
@@ -189,19 +165,18 @@ export function downMessage(state: NodeState, link = 0): FollowDown {
   const spare = state.spares.get(link);
   const down = spare ?? state.down;
   assert(down !== undefined, 'there is a follower');
-  return {
-    header: headerTo(state, down.from),
-    dial: down.dial,
-    common: undefined,
-    syncedThrough: spare === undefined ? syncedThrough(state) : undefined,
-    watermark: ledger.watermark,
-    items: [],
-    snapshot: undefined,
-  };
+  return messageTo(state, down, ledger.watermark, spare ? undefined : syncedThrough(state));
 }
 
-export function onDownLinkBeat(turn: Turn, link: number, now: number): void {
-  if (turn.state.down?.link === link) turn.emit({ type: 'DownBeat', now });
+function messageTo(
+  state: NodeState,
+  { from, dial }: Pick<ParkedHello, 'from' | 'dial'>,
+  watermark?: EntryId,
+  syncedThrough?: EntryId,
+): FollowDown {
+  const header = headerTo(state, from);
+  const items: FollowDown['items'] = [];
+  return { header, dial, common: undefined, syncedThrough, watermark, items, snapshot: undefined };
 }
 
 export function onDownLinkClosed(turn: Turn, link: number): void {

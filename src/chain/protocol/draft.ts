@@ -1,8 +1,8 @@
 import { assert } from '../../base/assert.js';
 import { toMapKey } from '../../base/bytes.js';
 import { encoded } from '../../base/message-writer.js';
-import type { FoundLeases } from '../../data/found.js';
 import { type NameRange, namesOf } from '../../data/key-range.js';
+import type { FoundLeases } from '../../data/key-state.js';
 import { ChangedState, type Written } from '../../data/key-state.js';
 import type { KeyValue } from '../../data/key-value.js';
 import type { OperationLimits } from '../../data/limits.js';
@@ -154,7 +154,7 @@ export class Draft {
   readonly #historyFrom = (): number =>
     Math.max(historyFromAfter(this.#state.ledger), this.#compacted);
 
-  /** Puts the block into the log. Nothing here sends it on: the forwarder (streams/forwarder.ts) follows the log. */
+  /** Puts the block into the log. Nothing here sends it on: a pipeline wakes the forwarder, which reads the log. */
   appendTo(turn: Turn): void {
     if (this.#entries.length === 0) return;
     const { ledger } = this.#state;

@@ -1,5 +1,5 @@
-import { assert, unreachable } from '../../base/assert.js';
-import type { View } from '../../gen/keychaindb/v1/coordinator.js';
+import { assert } from '../../base/assert.js';
+import { applyRule, type OfKind, type Rules } from '../../flow/subscribers.js';
 import { origin } from '../../log/event-log.js';
 import {
   commitThrough,
@@ -9,296 +9,152 @@ import {
   stageBlock,
 } from '../ledger/fold.js';
 import { everythingKept, keptFrom } from '../ledger/log-range.js';
-import { type ComparisonEvent, evolveComparison } from './comparison.js';
+import { comparisonRules } from './comparison.js';
 import type { ChainEvent } from './events.js';
 import { neededBy, readLeaseEnd } from './read-lease.js';
-import type { NodeState } from './state.js';
+import type { DownLink, NodeState, UpLink } from './state.js';
 import { countsIn, everyoneIn, isHead, isTail, nameKey, sameName, servesIn } from './views.js';
 
 /** Applies an event to the state, in place. A replay runs only this function: no clock, no effects. */
 export function evolve(state: NodeState, event: ChainEvent, changes?: StoreChanges): NodeState {
-  const { ledger } = state;
-  switch (event.type) {
-    case 'BlockAppended':
-      stageBlock(ledger, event.block);
-      break;
-    case 'SuffixCut':
-      cutSuffix(ledger, event.after);
-      break;
-    case 'Synced':
-      assert(event.through.index <= ledger.last.index, 'synced is in the log', { ...event });
-      ledger.synced = event.through;
-      break;
-    case 'Committed':
-      commitThrough(ledger, event.through, changes);
-      break;
-    case 'ViewSeen':
-      seeView(state, event.view, event.now);
-      break;
-    case 'Activated':
-      activate(state, event.view, event.now);
-      break;
-    case 'Removed':
-      state.removed = true;
-      state.replica.isCurrent = false;
-      state.authority = false;
-      break;
-    case 'ReadLeaseLimitRaised':
-      state.readLeaseMaxMs = event.readLeaseMs;
-      break;
-    case 'TokenReceived':
-      state.authorityAt = event.through;
-      break;
-    case 'AuthorityTaken':
-      state.authority = true;
-      break;
-    case 'BaseMade':
-    case 'LogDropped':
-      evolveKept(state, event);
-      break;
-    case 'DamageFound':
-      state.damage = event.damage;
-      break;
-    case 'RoundBegan':
-    case 'RangeRead':
-    case 'RangeAsked':
-    case 'RangeAgreed':
-    case 'RangeDiffered':
-    case 'RoundEqual':
-    case 'RoundEnded':
-      state.comparison = evolveComparison(state.comparison, event);
-      break;
-    default:
-      evolvePeers(state, event);
-  }
+  if (event.type === 'Committed') commitThrough(state.ledger, event.through, changes);
+  else applyRule(rules, state, event);
   return state;
 }
 
-type PeerEvent = Exclude<
-  ChainEvent,
-  {
-    type:
-      | 'BlockAppended'
-      | 'SuffixCut'
-      | 'Synced'
-      | 'Committed'
-      | 'ViewSeen'
-      | 'Activated'
-      | 'Removed'
-      | 'ReadLeaseLimitRaised'
-      | 'TokenReceived'
-      | 'AuthorityTaken'
-      | 'BaseMade'
-      | 'LogDropped'
-      | 'DamageFound'
-      | ComparisonEvent['type'];
-  }
->;
+const rules: Rules<NodeState, Exclude<ChainEvent, { readonly type: 'Committed' }>> = {
+  ...comparisonRules,
+  BlockAppended: ({ ledger }, { block }) => stageBlock(ledger, block),
+  SuffixCut: ({ ledger }, { after }) => cutSuffix(ledger, after),
+  Synced: ({ ledger }, event) => {
+    assert(event.through.index <= ledger.last.index, 'synced is in the log', event);
+    ledger.synced = event.through;
+  },
+  BaseMade: (state, { base }) => {
+    const { watermark } = state.ledger;
+    assert(base.id.index <= watermark.index, 'a base is of what is committed', { base, watermark });
+    state.kept = { start: state.kept.start, base };
+  },
+  LogDropped: (state, { through }) => {
+    const { base } = state.kept;
+    assert(through.id.index <= base.id.index, 'a base stands for what goes', { through, base });
+    state.kept = { start: through, base };
+  },
+  SnapshotBegun: (state, { at, base }) => {
+    const { active, self } = state;
+    const isCounted = active === undefined || countsIn(active, self);
+    assert(!isCounted, 'a snapshot is for a member that counts for nothing', { at });
+    state.incomplete = true;
+    // The store is emptied: no ticket is confirmed any more.
+    state.replica.confirmed = 0;
+    state.replica.queries = [];
+    state.ledger = emptyLedger();
+    state.kept = everythingKept;
+    upOf(state).install = { at, chunks: base.chunks, taken: 0, stored: 0 };
+  },
+  ChunkTaken: (state) => {
+    const { install } = upOf(state);
+    if (install !== undefined) install.taken += 1;
+  },
+  ChunksStored: (state, { chunks }) => {
+    const { install } = upOf(state);
+    if (install !== undefined) install.stored = chunks;
+  },
+  SnapshotInstalled: (state, { ledger }) => {
+    const { last: id, bytes, revision } = ledger;
+    state.ledger = ledger;
+    state.kept = keptFrom({ id, bytes, revision });
+    state.incomplete = false;
+    upOf(state).install = undefined;
+    upOf(state).reconciled = true;
+  },
+  ViewSeen: seeView,
+  Activated: activate,
+  Removed: (state) => {
+    state.removed = true;
+    state.replica.isCurrent = false;
+    state.authority = false;
+  },
+  ReadLeaseLimitRaised: (state, { readLeaseMs }) => (state.readLeaseMaxMs = readLeaseMs),
+  PromiseGiven: ({ given }, { name, until }) => given.set(nameKey(name), { name, until }),
+  PromiseHeld: (state, { name, until, now }) => {
+    const key = nameKey(name);
+    state.held.set(key, Math.max(until, state.held.get(key) ?? Number.NEGATIVE_INFINITY));
+    state.lastGrant.set(key, now);
+    state.readLeaseUntil = readLeaseEnd(state);
+  },
+  PromisesAsked: (state, { now }) => (state.lastPromiseRound = now),
+  ReadLeasesDropped: (state, { now }) => {
+    state.held.clear();
+    state.readLeasesDroppedAt = now;
+    state.readLeaseUntil = readLeaseEnd(state);
+  },
+  PeerStopped: ({ stopped }, { name }) => stopped.add(nameKey(name)),
+  UpDialed: (state, { dial, to, isSpare }) => {
+    const unheard = { reconciled: false, heard: false, beats: false, syncedThrough: origin };
+    state.up = { dial, to, isSpare, ...unheard, install: undefined };
+    state.nextDial = dial + 1;
+    if (isSpare) state.sparing.dials += 1;
+  },
+  UpHeard: (state, { now }) => {
+    upOf(state).heard = true;
+    state.upHeardAt = now;
+  },
+  UpBeat: (state, { now }) => {
+    // Until the predecessor has answered the hello, an empty message shows only that its process lives, not that the link works.
+    if (state.up?.heard !== true) return;
+    state.up.beats = true;
+    state.upHeardAt = now;
+  },
+  UpReconciled: (state, { syncedThrough }) => {
+    upOf(state).reconciled = true;
+    upOf(state).syncedThrough = syncedThrough;
+  },
+  UpSynced: ({ up }, { through }) => {
+    assert(up?.reconciled === true, 'syncedThrough counts only after reconcile (R6)');
+    up.syncedThrough = through;
+  },
+  UpClosed: (state) => (state.up = undefined),
+  DownReconciled: (state, { link, dial, from, after: fedAfter }) => {
+    const epoch = state.active?.epoch ?? 0;
+    state.down = { link, dial, epoch, from, acked: undefined, fedAfter, beats: false, heardAt: 0 };
+  },
+  DownAcked: (state, { synced, now }) => (heardDown(state, now).acked = synced),
+  DownHeard: (state, { now }) => heardDown(state, now),
+  DownBeat: (state, { now }) => (heardDown(state, now).beats = true),
+  DownClosed: (state) => (state.down = undefined),
+  SpareReconciled: ({ spares }, { link, dial, from, after: fedAfter }) =>
+    spares.set(link, { dial, from, fedAfter, acked: undefined }),
+  SpareAcked: ({ spares }, { link, synced }) => {
+    const spare = spares.get(link);
+    assert(spare !== undefined, 'an acknowledgment came on a link');
+    spares.set(link, { ...spare, acked: synced });
+  },
+  SpareClosed: ({ spares }, { link }) => spares.delete(link),
+  TicketConfirmed: ({ replica }, { ticket, askedAt }) => {
+    replica.confirmed = ticket;
+    replica.confirmedAt = askedAt;
+    replica.queries = replica.queries.filter(({ nonce }) => nonce > ticket);
+  },
+  ReplicaCaughtUp: ({ replica }) => (replica.isCurrent = true),
+  ReplicaFellBehind: ({ replica }) => (replica.isCurrent = false),
+  TokenReceived: (state, { through }) => (state.authorityAt = through),
+  AuthorityTaken: (state) => (state.authority = true),
+  DamageFound: (state, { damage }) => (state.damage = damage),
+};
 
-/** The kept part of the log, and the bases. */
-function evolveKept(
-  state: NodeState,
-  event: Extract<ChainEvent, { readonly type: 'BaseMade' | 'LogDropped' }>,
-): void {
-  const { kept, ledger } = state;
-  if (event.type === 'BaseMade') {
-    const { base } = event;
-    assert(base.id.index <= ledger.watermark.index, 'a base is of what is committed', {
-      base: base.id,
-      watermark: ledger.watermark,
-    });
-    state.kept = { start: kept.start, base };
-    return;
-  }
-  const { through } = event;
-  assert(through.id.index <= kept.base.id.index, 'a base stands for what goes', {
-    through: through.id,
-    base: kept.base.id,
-  });
-  state.kept = { ...kept, start: through };
+function upOf({ up }: NodeState): UpLink {
+  assert(up !== undefined, 'a message of the predecessor came on a link');
+  return up;
 }
 
-function evolvePeers(state: NodeState, event: PeerEvent): void {
-  switch (event.type) {
-    case 'PromiseGiven':
-      state.given.set(nameKey(event.name), { name: event.name, until: event.until });
-      break;
-    case 'PromiseHeld': {
-      const key = nameKey(event.name);
-      state.held.set(key, Math.max(event.until, state.held.get(key) ?? Number.NEGATIVE_INFINITY));
-      state.lastGrant.set(key, event.now);
-      state.readLeaseUntil = readLeaseEnd(state);
-      break;
-    }
-    case 'PromisesAsked':
-      state.lastPromiseRound = event.now;
-      break;
-    case 'ReadLeasesDropped':
-      state.held.clear();
-      state.readLeasesDroppedAt = event.now;
-      state.readLeaseUntil = readLeaseEnd(state);
-      break;
-    case 'PeerStopped':
-      state.stopped.add(nameKey(event.name));
-      break;
-    default:
-      evolveLinks(state, event);
-  }
+function heardDown({ down }: NodeState, now: number): DownLink {
+  assert(down !== undefined, 'a message of the successor came on a link');
+  down.heardAt = now;
+  return down;
 }
 
-type LinkEvent = Exclude<
-  PeerEvent,
-  { type: 'PromiseGiven' | 'PromiseHeld' | 'PromisesAsked' | 'ReadLeasesDropped' | 'PeerStopped' }
->;
-
-function evolveLinks(state: NodeState, event: LinkEvent): void {
-  switch (event.type) {
-    case 'UpDialed':
-      state.up = {
-        dial: event.dial,
-        epoch: state.active?.epoch ?? 0,
-        to: event.to,
-        isSpare: event.isSpare,
-        reconciled: false,
-        heard: false,
-        beats: false,
-        syncedThrough: origin,
-        install: undefined,
-      };
-      state.nextDial = event.dial + 1;
-      if (event.isSpare) state.sparing.dials += 1;
-      break;
-    case 'UpHeard':
-      if (state.up !== undefined) state.up.heard = true;
-      state.upHeardAt = event.now;
-      break;
-    case 'UpBeat':
-      // Until the predecessor has answered the hello, an empty message shows only that its process lives, not that the link works.
-      if (state.up?.heard !== true) break;
-      state.up.beats = true;
-      state.upHeardAt = event.now;
-      break;
-    case 'UpReconciled':
-      assert(state.up !== undefined, 'a link was dialed before it is reconciled');
-      state.up.reconciled = true;
-      state.up.syncedThrough = event.syncedThrough;
-      break;
-    case 'UpSynced':
-      assert(state.up?.reconciled === true, 'syncedThrough counts only after reconcile (R6)');
-      state.up.syncedThrough = event.through;
-      break;
-    case 'UpClosed':
-      state.up = undefined;
-      break;
-    case 'DownReconciled':
-      state.down = {
-        link: event.link,
-        dial: event.dial,
-        epoch: state.active?.epoch ?? 0,
-        from: event.from,
-        reconciled: true,
-        acked: undefined,
-        fedAfter: event.after,
-        beats: false,
-        heardAt: 0,
-      };
-      break;
-    case 'DownAcked':
-      assert(state.down !== undefined, 'an acknowledgment came on a link');
-      state.down.acked = event.synced;
-      state.down.heardAt = event.now;
-      break;
-    case 'DownHeard':
-    case 'DownBeat':
-      assert(state.down !== undefined, 'a message came on a link');
-      if (event.type === 'DownBeat') state.down.beats = true;
-      state.down.heardAt = event.now;
-      break;
-    case 'DownClosed':
-      state.down = undefined;
-      break;
-    default:
-      evolveReplicas(state, event);
-  }
-}
-
-type ReplicaEvent = Exclude<LinkEvent, { type: `${'Up' | 'Down'}${string}` }>;
-
-function evolveReplicas(state: NodeState, event: ReplicaEvent): void {
-  const { spares, replica } = state;
-  switch (event.type) {
-    case 'SpareReconciled': {
-      const { link, dial, from, after: fedAfter } = event;
-      spares.set(link, { dial, from, fedAfter, acked: undefined });
-      break;
-    }
-    case 'SpareAcked': {
-      const spare = spares.get(event.link);
-      assert(spare !== undefined, 'an acknowledgment came on a link');
-      spares.set(event.link, { ...spare, acked: event.synced });
-      break;
-    }
-    case 'SpareClosed':
-      spares.delete(event.link);
-      break;
-    case 'TicketConfirmed':
-      replica.confirmed = event.ticket;
-      replica.confirmedAt = event.askedAt;
-      replica.queries = replica.queries.filter(({ nonce }) => nonce > event.ticket);
-      break;
-    case 'ReplicaCaughtUp':
-    case 'ReplicaFellBehind':
-      replica.isCurrent = event.type === 'ReplicaCaughtUp';
-      break;
-    default:
-      evolveInstall(state, event);
-  }
-}
-
-type InstallEvent = Extract<
-  LinkEvent,
-  { type: 'SnapshotBegun' | 'ChunkTaken' | 'ChunksStored' | 'SnapshotInstalled' }
->;
-
-function evolveInstall(state: NodeState, event: InstallEvent): void {
-  const { up, active, self } = state;
-  assert(up !== undefined, 'a snapshot comes on a link');
-  switch (event.type) {
-    case 'SnapshotBegun':
-      assert(
-        active !== undefined && !countsIn(active, self),
-        'a snapshot is for a member that counts for nothing',
-        { epoch: active?.epoch },
-      );
-      state.incomplete = true;
-      // The store is emptied: no ticket is confirmed any more.
-      state.replica.confirmed = 0;
-      state.replica.queries = [];
-      state.ledger = emptyLedger();
-      state.kept = everythingKept;
-      up.install = { at: event.at, chunks: event.base.chunks, taken: 0, stored: 0 };
-      break;
-    case 'ChunkTaken':
-      if (up.install !== undefined) up.install.taken += 1;
-      break;
-    case 'ChunksStored':
-      if (up.install !== undefined) up.install.stored = event.chunks;
-      break;
-    case 'SnapshotInstalled': {
-      const { last: id, bytes, revision } = event.ledger;
-      state.ledger = event.ledger;
-      state.kept = keptFrom({ id, bytes, revision });
-      state.incomplete = false;
-      up.install = undefined;
-      up.reconciled = true;
-      break;
-    }
-    default:
-      unreachable(event);
-  }
-}
-
-function seeView(state: NodeState, view: View, now: number): void {
+function seeView(state: NodeState, { view, now }: OfKind<ChainEvent, 'ViewSeen'>): void {
   assert(view.epoch > (state.seen?.epoch ?? -1), 'the seen view never goes back', {
     seen: state.seen?.epoch,
     view: view.epoch,
@@ -311,7 +167,7 @@ function seeView(state: NodeState, view: View, now: number): void {
   renewNeeded(state, now);
 }
 
-function activate(state: NodeState, view: View, now: number): void {
+function activate(state: NodeState, { view, now }: OfKind<ChainEvent, 'Activated'>): void {
   assert(view.epoch > (state.active?.epoch ?? -1), 'active epochs rise', { epoch: view.epoch });
   assert(view === state.seen, 'only the newest seen view is activated (R3)', { epoch: view.epoch });
   const { active, self, silence, leaseTimes } = state;

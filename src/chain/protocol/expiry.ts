@@ -10,8 +10,7 @@ import {
 } from './limits.js';
 import { appendOwn } from './own-entry.js';
 import type { Silence } from './state.js';
-import type { Turn } from './turn.js';
-import { isHead } from './views.js';
+import { type Turn, viewAsHead } from './turn.js';
 import { shareOfOutcomes } from './write.js';
 
 /*
@@ -24,9 +23,9 @@ import { shareOfOutcomes } from './write.js';
 
 /** Expires clients that have been silent for long, also while writes are under way: a busy chain must forget, too. */
 export function expireSessions(turn: Turn, now: number, wall: number): void {
-  const { state } = turn;
-  const { active, ledger, silence } = state;
-  if (active === undefined || state.removed || !isHead(active, state.self)) return;
+  const { ledger, silence } = turn.state;
+  const active = viewAsHead(turn.state);
+  if (active === undefined) return;
   markCommitted(silence, ledger, now);
   // One entry at a time: the next one would name the same clients.
   if (ledger.expiring.size > 0) return;

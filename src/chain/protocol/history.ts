@@ -4,7 +4,7 @@ import type { Ledger } from '../ledger/ledger.js';
 import { appendOwn } from './own-entry.js';
 import { fillOf } from './retention.js';
 import type { NodeState } from './state.js';
-import type { Turn } from './turn.js';
+import { type Turn, viewAsHead } from './turn.js';
 import { isHead } from './views.js';
 
 /*
@@ -45,8 +45,9 @@ export function markLoss(turn: Turn, active: View): void {
 /** The head makes history begin later by itself: at the newest state that is too old, or when its log is full. */
 export function compactHistory(turn: Turn, now: number, wall: number): void {
   const { state } = turn;
-  const { active, ledger } = state;
-  if (active === undefined || state.removed || !isHead(active, state.self)) {
+  const { ledger } = state;
+  const active = viewAsHead(state);
+  if (active === undefined) {
     // A later head begins anew: an old state may last twice as long.
     state.historyMarks.length = 0;
     return;

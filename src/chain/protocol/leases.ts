@@ -1,7 +1,5 @@
 import { fromMapKey } from '../../base/bytes.js';
 import { promiseMs } from '../../base/timing.js';
-import type { LeaseRead } from '../../data/lease-read.js';
-import type { Answer } from '../../data/operation.js';
 import { type LogRecord, levelOf, writesOf } from '../../data/records.js';
 import type { LeaseStatus } from '../../gen/keychaindb/v1/kv.js';
 import type { LeaseCheckpoint } from '../../gen/keychaindb/v1/log.js';
@@ -18,13 +16,12 @@ import {
   leasesMax,
   parkedReadsMax,
 } from './limits.js';
-import type { LeaseRequest, Refusal, Token } from './messages.js';
+import type { LeaseRequest, Refusal } from './messages.js';
 import { appendOwn } from './own-entry.js';
 import { whyNotPermitted } from './permission.js';
 import { hasReadLease } from './read-lease.js';
 import type { LeaseTime, NodeState } from './state.js';
-import type { Turn } from './turn.js';
-import { isHead } from './views.js';
+import { notHead, type Turn, viewAsHead } from './turn.js';
 
 /*
  * Clients' leases (R25, R26). Only the head knows when a lease ends: it keeps the times in memory, by its monotonic clock. So a
@@ -41,11 +38,16 @@ import { isHead } from './views.js';
 export function onLeasesAsked(turn: Turn, asked: readonly LeaseRequest[], now: number): void {
   const { waiting } = turn.state;
   for (const request of asked) {
+    if (isAnswered(turn, request, now)) continue;
     if (waiting.leases.length < parkedReadsMax) waiting.leases.push(request);
-    else refuse(turn, request.token, 'OVERLOADED', `${parkedReadsMax} reads wait at the head`);
+    else turn.refuse(request.token, tooMany);
   }
-  answerLeases(turn, now);
 }
+
+const tooMany: Refusal = {
+  reason: 'OVERLOADED',
+  message: `${parkedReadsMax} reads wait at the head`,
+};
 
 /** Answers the requests that need not wait any longer. */
 function answerLeases(turn: Turn, now: number): void {
@@ -58,24 +60,21 @@ function answerLeases(turn: Turn, now: number): void {
   }
 }
 
-function isAnswered(turn: Turn, { token, read, claim }: LeaseRequest, now: number): boolean {
+function isAnswered(turn: Turn, request: LeaseRequest, now: number): boolean {
   const { state } = turn;
-  const { active, self } = state;
-  if (state.removed || active === undefined || !isHead(active, self)) {
-    refuse(turn, token, 'NOT_HEAD', `${self.id} is not the head of the chain: the view names it`);
-    return true;
-  }
-  if (!knowsLeases(state, now)) return false;
-  const refusal = whyNotPermitted(state, claim);
+  const { token, read, claim } = request;
+  const isHead = viewAsHead(state) !== undefined;
+  if (isHead && !knowsLeases(state, now)) return false;
+  const refusal = isHead ? whyNotPermitted(state, claim) : notHead(state);
   if (refusal !== undefined) {
-    refuse(turn, token, refusal.reason, refusal.message);
+    turn.refuse(token, refusal);
     return true;
   }
   const { granted, staged } = state.ledger.leases;
   const { id } = read;
   if (id === undefined) {
-    const all = Array.from(granted, ([each, lease]) => statusOf(state, each, lease, now));
-    show(turn, token, read, all);
+    const leases = Array.from(granted, ([each, lease]) => statusOf(state, each, lease, now));
+    turn.effect({ type: 'showLeases', request, leases, keys: [] });
     return true;
   }
   // If the lease is about to end, a client must not be told that it lasts. But the entry may still be cut. The same holds
@@ -83,7 +82,8 @@ function isAnswered(turn: Turn, { token, read, claim }: LeaseRequest, now: numbe
   if (staged.has(id)) return false;
   const lease = granted.get(id);
   if (lease === undefined) {
-    refuse(turn, token, 'LEASE_NOT_FOUND', `there is no lease ${id}: it has ended, or never began`);
+    const message = `there is no lease ${id}: it has ended, or never began`;
+    turn.refuse(token, { reason: 'LEASE_NOT_FOUND', message });
     return true;
   }
   if (read.renews) {
@@ -91,7 +91,8 @@ function isAnswered(turn: Turn, { token, read, claim }: LeaseRequest, now: numbe
     // The next tick clears the checkpoint.
     if (lease.checkpointMs !== undefined) return false;
   }
-  show(turn, token, read, [statusOf(state, id, lease, now)], read.withKeys ? lease.keys : []);
+  const keys = read.withKeys ? Array.from(lease.keys, fromMapKey) : [];
+  turn.effect({ type: 'showLeases', request, leases: [statusOf(state, id, lease, now)], keys });
   return true;
 }
 
@@ -136,38 +137,16 @@ function statusOf(state: NodeState, id: string, lease: Lease, now: number): Leas
   return { id, ttlSeconds, leftMs: shownMs, keyCount: keys.size };
 }
 
-function show(
-  turn: Turn,
-  token: Token,
-  read: LeaseRead<Answer>,
-  leases: readonly LeaseStatus[],
-  names: Iterable<string> = [],
-): void {
-  const { active, ledger } = turn.state;
-  turn.effect({
-    type: 'showLeases',
-    token,
-    read,
-    leases,
-    keys: Array.from(names, fromMapKey),
-    epoch: active?.epoch ?? 0,
-    watermark: ledger.watermark.index,
-  });
-}
-
-function refuse(turn: Turn, token: Token, reason: Refusal['reason'], message: string): void {
-  turn.effect({ type: 'answerRead', token, answer: { type: 'refused', reason, message } });
-}
-
 /** Answers the keepalives that waited, then ends and checkpoints leases. Called at every tick. */
 export function tickLeases(turn: Turn, now: number, wall: number): void {
   const { state } = turn;
-  const { active, ledger, leaseTimes } = state;
+  const { ledger, leaseTimes } = state;
+  const active = viewAsHead(state);
   const isServing = knowsLeases(state, now);
   if (!isServing) leaseTimes.stalledMs += Math.max(0, now - leaseTimes.tickedAt);
   leaseTimes.tickedAt = now;
   answerLeases(turn, now);
-  if (state.removed || active === undefined || !isHead(active, state.self)) return;
+  if (active === undefined) return;
   if (ledger.leases.granted.size === 0 && state.waiting.leases.length === 0) {
     leaseTimes.hasTakenOver ||= ledger.leases.staged.size === 0;
     return;

@@ -1,8 +1,7 @@
 import { equalBytes } from '../../base/bytes.js';
 import { promiseMs } from '../../base/timing.js';
-import type { PeerMessage } from '../../gen/keychaindb/v1/chain.js';
+import type { PromiseRequest } from '../../gen/keychaindb/v1/chain.js';
 import { MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
-import { headerTo } from './header.js';
 import type { NodeState } from './state.js';
 import type { Turn } from './turn.js';
 import { countsIn, everyoneIn, memberOf, type Name, nameKey, sameName, servesIn } from './views.js';
@@ -15,25 +14,10 @@ export function askForPromises(turn: Turn, now: number): void {
   const { active, seen, self } = state;
   if (seen === undefined || state.removed || !servesIn(seen, self)) return;
   turn.emit({ type: 'PromisesAsked', now });
-  const asked = new Map<string, Name & { address: string }>();
-  for (const view of [active, seen]) {
-    if (view === undefined) continue;
-    for (const m of view.members) {
-      if (!sameName(m, self) && countsIn(view, m) && memberOf(seen, m)) asked.set(nameKey(m), m);
-    }
-  }
-  for (const to of asked.values()) {
-    turn.effect({
-      type: 'say',
-      to,
-      message: {
-        header: headerTo(state, to),
-        message: {
-          $case: 'promiseRequest',
-          value: { readLeaseMs: state.timing.readLeaseMs, nonce: microsOf(now) },
-        },
-      },
-    });
+  const value = { readLeaseMs: state.timing.readLeaseMs, nonce: microsOf(now) };
+  for (const to of seen.members) {
+    const counts = countsIn(seen, to) || (active !== undefined && countsIn(active, to));
+    if (counts && !sameName(to, self)) turn.say(to, { $case: 'promiseRequest', value });
   }
 }
 
@@ -52,10 +36,9 @@ export function isRoundDue(state: NodeState, now: number): boolean {
 }
 
 /** Y's side: a promise to a process that serves in the newest view *seen* (R2), kept W from now. */
-export function onPromiseRequest(turn: Turn, from: Name, message: PeerMessage, now: number): void {
+export function onPromiseRequest(turn: Turn, from: Name, asked: PromiseRequest, now: number): void {
   const { state } = turn;
-  if (message.message?.$case !== 'promiseRequest') return;
-  const { readLeaseMs, nonce } = message.message.value;
+  const { readLeaseMs, nonce } = asked;
   const { seen } = state;
   if (seen === undefined || state.removed || !servesIn(seen, from)) return;
   const member = memberOf(seen, from);
@@ -64,17 +47,8 @@ export function onPromiseRequest(turn: Turn, from: Name, message: PeerMessage, n
   const until = now + promiseMs(readLeaseMs, state.timing.drift);
   const old = state.given.get(nameKey(from));
   turn.emit({ type: 'PromiseGiven', name: from, until: Math.max(until, old?.until ?? 0) });
-  turn.effect({
-    type: 'say',
-    to: member,
-    message: {
-      header: headerTo(state, from),
-      message: {
-        $case: 'promiseGrant',
-        value: { nonce, diskRoomBytes: state.space.diskRoomBytes },
-      },
-    },
-  });
+  const { diskRoomBytes } = state.space;
+  turn.say(member, { $case: 'promiseGrant', value: { nonce, diskRoomBytes } });
 }
 
 /** X's side: the read lease runs L from the moment that the request was made, however late the grant is. */

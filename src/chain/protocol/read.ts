@@ -1,378 +1,254 @@
-import { toMapKey } from '../../base/bytes.js';
-import type { KeyValue } from '../../data/key-value.js';
 import type { Member } from '../../gen/keychaindb/v1/coordinator.js';
-import type { EntryId } from '../../gen/keychaindb/v1/log.js';
-import { origin } from '../../log/event-log.js';
-import { objectOf } from '../ledger/fold.js';
 import { type Ledger, type StagedVersion, stagedVersionsOf } from '../ledger/ledger.js';
-import { headerTo } from './header.js';
+import { awaitsLossEntry } from './history.js';
 import { parkedReadsMax } from './limits.js';
-import { whyNoState } from './local-read.js';
-import type { ReadAnswer, ReadRequest } from './messages.js';
+import type { ReadRequest, Refusal } from './messages.js';
 import { whyNotPermitted } from './permission.js';
 import { hasReadLease } from './read-lease.js';
-import { answerReplicas, confirmTickets, isConfirmed } from './replica-reads.js';
-import type { ParkedRead } from './state.js';
-import { showStates } from './states.js';
+import { answerReplicas, confirmTickets, isConfirmed, newestCommittable } from './replica-reads.js';
+import type { NodeState, WaitingRead } from './state.js';
 import type { Turn } from './turn.js';
-import { isTail, memberOf, type Name, sameName, servesIn, servingOf } from './views.js';
+import { isTail, memberOf, type Name, sameName, servesIn, tailOf } from './views.js';
 
 /*
- * Reads (CRAQ §2.3, R4, R14).
+ * Reads (CRAQ §2.3, R4, R14, R20, R21). The core names a revision, and the shell reads the index at that revision.
  *
- * Clean key (nothing staged above the watermark): answered here.
- * Dirty key: the tail is asked for its watermark; the answer is the newest version at or below it.
- * A read that asks for the newest revision is dirty while any change is staged (R21).
- * An answer is never staged data that isn't committed, and never the last committed value while a newer one might be.
- * A local read is answered with the last committed value that this node knows.
+ * A serving node with a read lease has every committed entry in its log (invariant 3). So a read is clean, and answered at once, if
+ * nothing that it depends on is staged. A dirty read is answered when the entries that were staged at its arrival are committed, or
+ * when the tail says how many of them are: whichever comes first. An answer never holds an entry that is not committed.
  */
 
-/** `now` was read after the requests were taken in and after their objects were loaded. */
+/** `now` was read after the requests were taken in. */
 export function onReadsReceived(turn: Turn, reads: readonly ReadRequest[], now: number): void {
-  for (const read of reads) takeRead(turn, read, now);
+  const { waiting, self, nextNonce: firstNonce } = turn.state;
+  for (const read of reads) {
+    const left = advance(turn, { read, through: undefined, firstNonce, askedTail: false }, now);
+    if (left === undefined) continue;
+    if (waiting.reads.length < parkedReadsMax) waiting.reads.push(left);
+    else {
+      const message = `${parkedReadsMax} reads wait at ${self.id} for a read lease or for the tail`;
+      turn.refuse(read.token, { reason: 'OVERLOADED', message });
+    }
+  }
   askTail(turn, now);
 }
 
-function takeRead(turn: Turn, read: ReadRequest, now: number): void {
+/** Answers the reads that need not wait any longer, and forgets those that nobody waits for. */
+export function advanceReads(turn: Turn, now: number): void {
+  const { waiting } = turn.state;
+  if (waiting.reads.length === 0) return;
+  const { reads } = waiting;
+  waiting.reads = [];
+  for (const each of reads) {
+    const left = each.read.deadline > now ? advance(turn, each, now) : undefined;
+    if (left !== undefined) waiting.reads.push(left);
+  }
+}
+
+/** Answers or refuses a read. Returns it if it has to wait. */
+function advance(turn: Turn, waiting: WaitingRead, now: number): WaitingRead | undefined {
   const { state } = turn;
-  if (read.isLocal === true) {
-    takeLocalRead(turn, read);
-    return;
+  const { read } = waiting;
+  const refusal = read.isLocal ? whyNoState(state, read) : whyNotServing(state, read);
+  if (refusal !== undefined) {
+    turn.refuse(read.token, refusal);
+    return undefined;
   }
-  if (isConfirmed(state, read.ticket)) {
-    answerCommitted(turn, read);
-    return;
+  const through = waiting.through ?? newestCommittable(state, now, read.ticket);
+  if (!read.isLocal && !isAnswerable(state, read, through)) {
+    return through === waiting.through ? waiting : { ...waiting, through };
   }
-  if (state.removed || state.active === undefined || !servesIn(state.active, state.self)) {
-    answer(turn, read, {
-      type: 'refused',
-      reason: 'NOT_SERVING',
-      message: `${state.self.id} is not a serving member of the chain`,
-    });
-    return;
-  }
-  if (!hasReadLease(state, now)) {
-    parkForReadLease(turn, read);
-    return;
-  }
-  if (isRefused(turn, read)) return;
-  const { ledger } = state;
-  const isDirty = read.keys.some(({ key }) => stagedVersionsOf(ledger, toMapKey(key)));
-  const isCertain = !isDirty && !mayLackRevision(ledger, read);
-  // The stored objects of a tail with authority are the newest committed ones (R7).
-  if (isCertain || state.authority) {
-    answerFound(turn, read, read.stored, read.askedTail ?? false);
-    return;
-  }
-  // The tail has said that everything through `floor` is committed, even if the watermark of this node is still lower.
-  const { floor } = read;
-  if (floor === undefined) {
-    parkDirty(turn, read);
-    return;
-  }
-  const found = read.keys.map(({ key }, i) => {
-    const staged = newestAt(stagedVersionsOf(ledger, toMapKey(key)), floor);
-    return staged === undefined ? read.stored[i] : objectOf(staged);
-  });
-  answerFound(turn, read, found, true, floor);
+  show(turn, waiting, 0);
+  return undefined;
 }
 
-/** R21: the read asks for the newest revision, and an entry that changes the data may be committed by now. */
-function mayLackRevision(
-  { revision, committedRevision }: Ledger,
-  { withRevision = false }: ReadRequest,
-): boolean {
-  return withRevision && revision > committedRevision;
-}
-
-/** The stored objects are the committed state: staged versions stay out. */
-function answerCommitted(turn: Turn, read: ReadRequest): void {
-  if (!isRefused(turn, read)) answerFound(turn, read, read.stored, false);
-}
-
-function takeLocalRead(turn: Turn, read: ReadRequest): void {
-  const missing = whyNoState(turn.state);
-  if (missing === undefined) answerCommitted(turn, read);
-  else answer(turn, read, { type: 'refused', reason: 'NOT_SERVING', message: missing });
-}
-
-/** Refuses a read that its sender may not send. */
-function isRefused(turn: Turn, read: ReadRequest): boolean {
-  const refusal = whyNotPermitted(turn.state, read.claim);
-  if (refusal === undefined) return false;
-  answer(turn, read, { type: 'refused', reason: refusal.reason, message: refusal.message });
-  return true;
-}
-
-function answer(turn: Turn, read: ReadRequest, what: ReadAnswer): void {
-  turn.effect({ type: 'answerRead', token: read.token, answer: what });
-}
-
-/** @param through the entry through which everything is committed, if the watermark of this node may be lower */
-function answerFound(
-  turn: Turn,
-  read: ReadRequest,
-  found: readonly (KeyValue | undefined)[],
-  askedTail: boolean,
-  through = 0,
-): void {
-  const { state } = turn;
-  const namesRevision = read.isLocal || read.withRevision;
-  answer(turn, read, {
-    type: 'value',
-    found,
-    askedTail,
-    revision: namesRevision ? committedRevisionAt(state.ledger, through) : undefined,
-    epoch: state.active?.epoch ?? 0,
-    watermark: state.ledger.watermark.index,
-  });
-}
-
-/** Of the data after this entry, or after the watermark if that is newer. */
-function committedRevisionAt({ staged, committedRevision }: Ledger, through: number): number {
-  const newest = staged.findLast(({ end }) => end.index <= through);
-  return newest?.revisions.after ?? committedRevision;
-}
-
-function parkForReadLease(turn: Turn, read: ReadRequest): void {
-  const { awaitingReadLease, parked } = turn.state.waiting;
-  if (awaitingReadLease.length + parked.length >= parkedReadsMax) overloaded(turn, read);
-  else awaitingReadLease.push(read);
-}
-
-function parkDirty(turn: Turn, read: ReadRequest): void {
-  const { awaitingReadLease, parked } = turn.state.waiting;
-  const waiting = { read, keys: read.keys.map(({ key }) => toMapKey(key)) };
-  if (awaitingReadLease.length + parked.length >= parkedReadsMax) overloaded(turn, read);
-  else parked.push(waiting);
-}
-
-function overloaded(turn: Turn, read: ReadRequest): void {
-  answer(turn, read, {
-    type: 'refused',
-    reason: 'OVERLOADED',
-    message: `${parkedReadsMax} reads wait at ${turn.state.self.id} for a read lease or for the tail`,
-  });
+function whyNotServing(state: NodeState, { ticket }: ReadRequest): Refusal | undefined {
+  const { active, self, removed } = state;
+  if (active !== undefined && !removed && servesIn(active, self)) return undefined;
+  if (isConfirmed(state, ticket)) return undefined;
+  return { reason: 'NOT_SERVING', message: `${self.id} is not a serving member of the chain` };
 }
 
 /**
- * Answers with the newest versions at or below `through`, which is committed. If a key has no staged version that is so old, its
- * stored object is the newest one, and is loaded again.
+ * A local read shows the committed state of this node, however old, so a node that is cut off or evicted answers it. It refuses if
+ * another node may know more: its store is new or takes in a snapshot, or it lacks the revision.
  */
-function resolveAt(turn: Turn, { read, keys }: ParkedRead, through: number): void {
-  const found: (KeyValue | undefined)[] = [];
-  for (const key of keys) {
-    const staged = newestAt(stagedVersionsOf(turn.state.ledger, key), through);
-    if (staged === undefined) {
-      turn.effect({ type: 'readAgain', read: { ...read, floor: through, askedTail: true } });
-      return;
-    }
-    found.push(objectOf(staged));
-  }
-  answerFound(turn, read, found, true, through);
+function whyNoState({ self, ledger, active }: NodeState, read: ReadRequest): Refusal | undefined {
+  const hasCopy = ledger.watermark.index > 0 || (active !== undefined && servesIn(active, self));
+  if (hasCopy && read.revision <= ledger.committedRevision) return undefined;
+  const message = hasCopy
+    ? `${self.id} has only the revisions up to ${ledger.committedRevision}`
+    : `${self.id} has no whole copy of the data yet`;
+  return { reason: 'NOT_SERVING', message };
 }
 
-function newestAt(
-  versions: readonly StagedVersion[] = [],
-  through: number,
-): StagedVersion | undefined {
-  let newest: StagedVersion | undefined;
-  for (const version of versions) {
-    if (version.index > through) break;
-    newest = version;
-  }
-  return newest;
+/** Is the committed state of this node new enough for a strong read? */
+function isAnswerable(state: NodeState, read: ReadRequest, through: number | undefined): boolean {
+  const { ledger } = state;
+  const { key, revision, withRevision } = read;
+  const isPast = revision > 0 && revision <= ledger.committedRevision && !awaitsLossEntry(state);
+  // The past does not change, but rights do.
+  if (isPast && !withRevision) return through !== undefined || !ledger.users.enabled;
+  if (through === undefined) return false;
+  // A cut may have taken the entry back.
+  if (ledger.watermark.index >= Math.min(through, ledger.last.index)) return true;
+  // R21: an entry that changes the data may be committed by now.
+  const mayLackRevision = withRevision && ledger.revision > ledger.committedRevision;
+  return key !== undefined && !mayLackRevision && stagedVersionsOf(ledger, key) === undefined;
 }
 
-/** Sends one query for all waiting reads that no query covers yet; only one query is in flight. */
+/** @param through the tail has committed this entry; the watermark of this node may still be lower */
+function show(turn: Turn, { read, askedTail }: WaitingRead, through: number): void {
+  const { state } = turn;
+  const refusal = whyNotPermitted(state, read.claim) ?? whyNoRevision(state, read);
+  if (refusal !== undefined) {
+    turn.refuse(read.token, refusal);
+    return;
+  }
+  const revision = read.revision || revisionAt(state.ledger, through);
+  turn.effect({ type: 'showRead', read, revision, through, askedTail });
+}
+
+function whyNoRevision(state: NodeState, { revision, isHeld }: ReadRequest): Refusal | undefined {
+  const { committedRevision, historyFrom } = state.ledger;
+  if (revision > committedRevision) {
+    const message = `there is no revision ${revision} yet: the newest one is ${committedRevision}`;
+    return { reason: 'REVISION_NOT_FOUND', message };
+  }
+  if (revision === 0 || revision >= oldestReadable(state, isHeld)) return undefined;
+  const message = `revision ${revision} can't be read any more: history begins at revision ${historyFrom}`;
+  return { reason: 'COMPACTED', message };
+}
+
+/** A list that began within history goes on until the node gives its state up (R20). */
+export function oldestReadable({ ledger, kept }: NodeState, isHeld = false): number {
+  return isHeld ? kept.base.revision : ledger.historyFrom;
+}
+
+/** The revision of the data after this entry, or after the watermark if that is newer. */
+function revisionAt({ staged, committedRevision, watermark }: Ledger, through: number): number {
+  if (through <= watermark.index) return committedRevision;
+  return staged.findLast(({ end }) => end.index <= through)?.revisions.after ?? committedRevision;
+}
+
+/** The newest version of a key through an entry, if it is still staged here. */
+export function stagedAt(ledger: Ledger, key: string, through: number): StagedVersion | undefined {
+  if (through <= ledger.watermark.index) return undefined;
+  return stagedVersionsOf(ledger, key)?.findLast(({ index }) => index <= through);
+}
+
+/** Sends one query for all reads that wait by now; only one query is in flight. */
 export function askTail(turn: Turn, now: number): void {
   const { state } = turn;
   const { active, waiting } = state;
-  if (waiting.query !== undefined || waiting.parked.length === 0) return;
-  // Without a read lease this node could not use the answer, and would send the next query at once.
-  if (active === undefined || !hasReadLease(state, now)) return;
-  const tail = servingOf(active).at(-1);
-  // A tail without authority answers its own dirty reads once it has authority.
-  if (tail === undefined || sameName(tail, state.self)) return;
-  const nonce = state.nextNonce;
+  if (waiting.query !== undefined || waiting.reads.every(({ askedTail }) => askedTail)) return;
+  const tail = tailToAsk(state, now);
+  if (active === undefined || tail === undefined) return;
+  waiting.query = { nonce: state.nextNonce, epoch: active.epoch, sentAt: now };
   state.nextNonce += 1;
-  waiting.query = { nonce, epoch: active.epoch, sentAt: now, covers: waiting.parked };
-  waiting.parked = [];
-  sendQuery(turn, tail, nonce);
+  sendQuery(turn, tail, waiting.query.nonce);
+}
+
+/** Without a read lease this node could not use the answer. A tail answers its own dirty reads once it has authority. */
+function tailToAsk(state: NodeState, now: number): Member | undefined {
+  const tail = state.active && tailOf(state.active);
+  return tail && !sameName(tail, state.self) && hasReadLease(state, now) ? tail : undefined;
 }
 
 function sendQuery(turn: Turn, tail: Member, nonce: number): void {
-  const { state } = turn;
-  state.counters.queriesSent += 1;
-  turn.effect({
-    type: 'say',
-    to: tail,
-    message: {
-      header: headerTo(state, tail),
-      message: { $case: 'watermarkQuery', value: { nonce } },
-    },
-  });
+  turn.state.counters.queriesSent += 1;
+  turn.say(tail, { $case: 'watermarkQuery', value: { nonce } });
 }
 
-/**
- * Sends an overdue query once more, with the same nonce: an answer to either copy serves the covered reads, however far away the
- * tail is.
- */
+/** Repeats an overdue query with the same nonce: an answer to either copy serves the reads, however far away the tail is. */
 export function repeatLateQuery(turn: Turn, now: number): void {
   const { state } = turn;
   const { query } = state.waiting;
   if (query === undefined || now - query.sentAt <= 2 * state.timing.heartbeatMs) return;
-  const tail = state.active === undefined ? undefined : servingOf(state.active).at(-1);
-  if (tail === undefined || !hasReadLease(state, now)) return;
-  const covers = query.covers.filter(({ read }) => read.deadline > now);
-  state.waiting.query = { ...query, covers, sentAt: now };
+  const tail = tailToAsk(state, now);
+  if (tail === undefined) return;
+  state.waiting.query = { ...query, sentAt: now };
   sendQuery(turn, tail, query.nonce);
 }
 
-/** Gives up the query in flight: its reads wait for the next query. */
-export function dropQuery(turn: Turn): void {
-  const { waiting } = turn.state;
-  if (waiting.query === undefined) return;
-  waiting.parked = [...waiting.query.covers, ...waiting.parked];
-  waiting.query = undefined;
-}
-
 /** At activation: reads of this node need a new query, and queries of older epochs are not answered. */
-export function dropQueries(turn: Turn): void {
-  dropQuery(turn);
-  const { active, waiting } = turn.state;
+export function dropQueries({ active, waiting }: NodeState): void {
+  waiting.query = undefined;
   waiting.queries = waiting.queries.filter((query) => query.epoch >= (active?.epoch ?? 0));
 }
 
-/** The tail's side: answers only with authority in that epoch and valid promises now (R14). */
+/** The tail's side. A query waits until it can be answered, or its epoch is over. */
 export function onWatermarkQuery(
   turn: Turn,
-  from: Name,
-  epoch: number,
-  nonce: number,
+  query: { readonly from: Name; readonly epoch: number; readonly nonce: number },
   now: number,
 ): void {
-  const { state } = turn;
-  const { active, waiting } = state;
-  if (state.removed || active === undefined) return;
-  const current = epoch === active.epoch && isTail(active, state.self);
-  if (current && state.authority && hasReadLease(state, now)) {
-    answerQuery(turn, from, nonce);
-  } else if (epoch >= active.epoch && waiting.queries.length < parkedReadsMax) {
-    const isKnown = waiting.queries.some((q) => q.nonce === nonce && sameName(q.from, from));
-    if (!isKnown) waiting.queries.push({ from, nonce, epoch });
-  }
+  const { active, waiting } = turn.state;
+  if (active === undefined || query.epoch < active.epoch) return;
+  const { from, nonce } = query;
+  const isKnown = waiting.queries.some((q) => q.nonce === nonce && sameName(q.from, from));
+  if (!isKnown && waiting.queries.length < parkedReadsMax) waiting.queries.push(query);
+  answerQueries(turn, now);
 }
 
-function answerQuery(turn: Turn, to: Name, nonce: number): void {
+/** R14: the tail answers only with authority in the epoch of the query, and with valid promises now. */
+function answerQueries(turn: Turn, now: number): void {
   const { state } = turn;
-  const member = state.active === undefined ? undefined : memberOf(state.active, to);
-  if (member === undefined) return;
-  state.counters.queriesAnswered += 1;
-  turn.effect({
-    type: 'say',
-    to: member,
-    message: {
-      header: headerTo(state, to),
-      message: {
-        $case: 'watermarkAnswer',
-        value: { nonce, watermark: state.ledger.watermark },
-      },
-    },
-  });
+  const { active, waiting, ledger } = state;
+  if (waiting.queries.length === 0 || active === undefined) return;
+  if (!state.authority || !hasReadLease(state, now)) return;
+  const { queries } = waiting;
+  waiting.queries = queries.filter(({ epoch }) => epoch > active.epoch);
+  for (const { from, epoch, nonce } of queries) {
+    const to = epoch === active.epoch ? memberOf(active, from) : undefined;
+    if (to === undefined) continue;
+    state.counters.queriesAnswered += 1;
+    turn.say(to, { $case: 'watermarkAnswer', value: { nonce, watermark: ledger.watermark } });
+  }
 }
 
 /** The reader's side: the answer counts only if the epoch is unchanged and this node has its read lease. */
 export function onWatermarkAnswer(
   turn: Turn,
-  epoch: number,
-  nonce: number,
-  watermark: EntryId | undefined,
+  answer: { readonly from: Name; readonly epoch: number; readonly nonce: number },
+  through: number,
   now: number,
 ): void {
   const { state } = turn;
-  const { query } = state.waiting;
-  if (query === undefined || query.nonce !== nonce) return;
-  if (state.active?.epoch !== query.epoch || epoch !== query.epoch || !hasReadLease(state, now)) {
-    dropQuery(turn);
-  } else {
-    state.waiting.query = undefined;
-    const through = Math.max((watermark ?? origin).index, state.ledger.watermark.index);
-    for (const parked of query.covers) {
-      if (parked.read.deadline > now) resolveAt(turn, parked, through);
+  const { active, waiting } = state;
+  const { query, reads } = waiting;
+  if (query?.nonce !== answer.nonce || active === undefined || !isTail(active, answer.from)) return;
+  waiting.query = undefined;
+  if (active.epoch === query.epoch && answer.epoch === query.epoch && hasReadLease(state, now)) {
+    // The tail may have answered before a write that a later read must see.
+    waiting.reads = reads.filter(({ firstNonce }) => firstNonce > query.nonce);
+    for (const each of reads) {
+      if (each.firstNonce > query.nonce) continue;
+      const told = {
+        ...each,
+        through: Math.min(through, each.through ?? through),
+        askedTail: true,
+      };
+      // A whole state is in the index only: the acknowledgment of the commit is on its way up.
+      if (each.read.key === undefined) waiting.reads.push(told);
+      else show(turn, told, through);
     }
+    advanceReads(turn, now);
   }
   askTail(turn, now);
 }
 
-/** The watermark rose or authority came: keys may be clean now, and queries of other nodes may be answered. */
+/** The watermark rose, or authority came: reads may be clean now, and queries of other nodes may be answered. */
 export function afterCommit(turn: Turn, now: number): void {
-  const { state } = turn;
-  const { waiting, ledger } = state;
-  showStates(turn, now);
+  advanceReads(turn, now);
   answerReplicas(turn, now);
   confirmTickets(turn);
-  if (state.authority && hasReadLease(state, now)) answerQueries(turn);
-  if (waiting.parked.length === 0 || !hasReadLease(state, now)) return;
-  const still: ParkedRead[] = [];
-  for (const parked of waiting.parked) {
-    const isDirty = parked.keys.some((key) => stagedVersionsOf(ledger, key));
-    if (state.authority || !(isDirty || mayLackRevision(ledger, parked.read))) {
-      turn.effect({ type: 'readAgain', read: parked.read });
-    } else still.push(parked);
-  }
-  waiting.parked = still;
+  answerQueries(turn, now);
 }
 
-function answerQueries(turn: Turn): void {
-  const { state } = turn;
-  const queries = state.waiting.queries;
-  if (queries.length === 0) return;
-  state.waiting.queries = [];
-  for (const query of queries) {
-    if (query.epoch === state.active?.epoch) answerQuery(turn, query.from, query.nonce);
-    else if (query.epoch > (state.active?.epoch ?? 0)) state.waiting.queries.push(query);
-  }
-}
-
-/** This node may have its read lease again: reads that waited for the read lease are taken up anew. */
+/** This node may have its read lease again. */
 export function afterReadLeaseChange(turn: Turn, now: number): void {
-  const { state } = turn;
-  const { waiting } = state;
-  if (!hasReadLease(state, now)) return;
-  if (state.authority) answerQueries(turn);
-  if (waiting.awaitingReadLease.length > 0) {
-    const reads = waiting.awaitingReadLease;
-    waiting.awaitingReadLease = [];
-    for (const read of reads) turn.effect({ type: 'readAgain', read });
-  }
+  if (!hasReadLease(turn.state, now)) return;
   afterCommit(turn, now);
   askTail(turn, now);
-}
-
-/** Forgets reads after their deadline: the shell has answered them already. */
-export function forgetLate(turn: Turn, now: number): void {
-  const { waiting } = turn.state;
-  if (waiting.awaitingReadLease.length > 0) {
-    waiting.awaitingReadLease = waiting.awaitingReadLease.filter((read) => read.deadline > now);
-  }
-  if (waiting.parked.length > 0) {
-    waiting.parked = waiting.parked.filter(({ read }) => read.deadline > now);
-  }
-}
-
-/** Refuses every waiting read of a removed node, so that the proxy asks another node. */
-export function refuseWaitingReads(turn: Turn): void {
-  dropQuery(turn);
-  const { waiting, self } = turn.state;
-  const reads = [...waiting.awaitingReadLease, ...waiting.parked.map((p) => p.read)];
-  waiting.awaitingReadLease = [];
-  waiting.parked = [];
-  for (const read of reads) {
-    answer(turn, read, {
-      type: 'refused',
-      reason: 'NOT_SERVING',
-      message: `${self.id} is not a serving member of the chain any more`,
-    });
-  }
 }

@@ -1,7 +1,5 @@
-import type { PeerMessage } from '../../gen/keychaindb/v1/chain.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { holds } from '../ledger/epoch-ranges.js';
-import { headerTo } from './header.js';
 import { hasReadLease } from './read-lease.js';
 import type { NodeState, Replica, ReplicaQuery } from './state.js';
 import type { Turn } from './turn.js';
@@ -122,11 +120,7 @@ function ask(turn: Turn, now: number): void {
   replica.sent = nonce;
   replica.isWanted = false;
   replica.queries = [...replica.queries, { nonce, sentAt: now, watermark: undefined }];
-  say(turn, to, { $case: 'replicaQuery', value: { nonce } });
-}
-
-function say(turn: Turn, to: Name & { address: string }, message: PeerMessage['message']): void {
-  turn.effect({ type: 'say', to, message: { header: headerTo(turn.state, to), message } });
+  turn.say(to, { $case: 'replicaQuery', value: { nonce } });
 }
 
 /** An answer counts also if it is late, and a later query went to another member. */
@@ -166,7 +160,7 @@ export function onReplicaQuery(turn: Turn, name: Name, nonce: number, now: numbe
   answerReplicas(turn, now);
 }
 
-/** Answers each query once all is committed that was in the log at its arrival, as for a range (R20). Call this after commits. */
+/** Answers each query once all is committed that was in the log at its arrival. Call this after commits. */
 export function answerReplicas(turn: Turn, now: number): void {
   const { state } = turn;
   const { waiting, ledger } = state;
@@ -177,7 +171,7 @@ export function answerReplicas(turn: Turn, now: number): void {
   waiting.replicaQueries = waiting.replicaQueries.flatMap(({ from, nonce, through = newest }) => {
     // A cut may have taken the entry back.
     if (watermark.index < Math.min(through, ledger.last.index)) return { from, nonce, through };
-    say(turn, from, { $case: 'replicaAnswer', value: { nonce, watermark } });
+    turn.say(from, { $case: 'replicaAnswer', value: { nonce, watermark } });
     return [];
   });
 }

@@ -3,7 +3,6 @@ import { origin } from '../../log/event-log.js';
 import { isDamaged } from './compare.js';
 import { feed } from './downstream.js';
 import { closeUp, startOver } from './give-up.js';
-import { headerTo } from './header.js';
 import { hasReadLease } from './read-lease.js';
 import { isUpToDate } from './replica-reads.js';
 import { isDiskFull } from './space.js';
@@ -66,15 +65,12 @@ function canFeed(state: NodeState, { from, ends }: ParkedHello, now: number): bo
 function offerFeeds(turn: Turn, now: number): void {
   const { state } = turn;
   const { active, self, sparing, timing } = state;
-  if (active === undefined || now - sparing.offeredAt < offerDetections * timing.detectionMs)
-    return;
+  if (!active || now - sparing.offeredAt < offerDetections * timing.detectionMs) return;
   sparing.offeredAt = now;
   if (!isUpToDate(state, now)) return;
   for (const to of sparesOf(active)) {
     const isFed = [...state.spares.values()].some(({ from }) => sameName(from, to));
-    if (isFed || !isMeantFor(active, to, self)) continue;
-    const message = { $case: 'feedOffer', value: {} } as const;
-    turn.effect({ type: 'say', to, message: { header: headerTo(state, to), message } });
+    if (!isFed && isMeantFor(active, to, self)) turn.say(to, { $case: 'feedOffer', value: {} });
   }
 }
 

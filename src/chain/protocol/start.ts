@@ -21,9 +21,9 @@ export interface Remembered {
 }
 
 export interface StartOptions {
-  readonly pace?: ComparePace;
+  readonly pace?: ComparePace | undefined;
   readonly bounds?: LogBounds;
-  readonly silenceMs?: number;
+  readonly silenceMs?: number | undefined;
   readonly limits?: OperationLimits;
 }
 
@@ -106,10 +106,8 @@ function noRequests(): NodeState['waiting'] {
   return {
     writes: new Map(),
     resultBytes: 0,
-    awaitingReadLease: [],
-    states: [],
+    reads: [],
     leases: [],
-    parked: [],
     query: undefined,
     queries: [],
     replicaQueries: [],

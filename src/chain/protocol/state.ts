@@ -4,7 +4,7 @@ import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import type { Lease, Ledger } from '../ledger/ledger.js';
 import type { Kept, LogBounds } from '../ledger/log-range.js';
 import type { Comparison, StoreDamage } from './comparison.js';
-import type { Evaluated, LeaseRequest, ReadRequest, StateRequest, Token } from './messages.js';
+import type { Evaluated, LeaseRequest, ReadRequest, Token } from './messages.js';
 import type { Name } from './views.js';
 
 export interface NodeIdentity extends Name {
@@ -76,15 +76,20 @@ export interface ClockReading {
   readonly wall: number;
 }
 
-export interface WaitingState extends StateRequest {
-  /** Log index through which everything must be committed first; undefined: there was no read lease since it came. */
+/** A strong read that waits for the read lease, for a commit or for the tail. */
+export interface WaitingRead {
+  readonly read: ReadRequest;
+  /** The newest entry that may have been committed when the read came; undefined: there was no read lease since. */
   readonly through: number | undefined;
+  /** Queries with this nonce or a higher one left after the read came (R14). */
+  readonly firstNonce: number;
+  /** `through` is the tail's word. */
+  readonly askedTail: boolean;
 }
 
 /** The link to the predecessor; this node dialed it. */
 export interface UpLink {
   readonly dial: number;
-  readonly epoch: number;
   readonly to: Name;
   /** This node follows as a spare (R32). */
   readonly isSpare: boolean;
@@ -115,8 +120,6 @@ export interface DownLink {
   readonly dial: number;
   readonly epoch: number;
   readonly from: Name;
-  /** This node has answered the hello, and streams entries. */
-  reconciled: boolean;
   /** Everything up to here is synced at the follower, as said in this epoch; undefined before its first acknowledgment. */
   acked: EntryId | undefined;
   /** The follower gets the log after this entry. */
@@ -180,17 +183,11 @@ export interface Replica {
   known: number;
 }
 
-/** The query of a replica at a member. `through` is as in `WaitingState`. */
+/** The query of a replica at a member. `through` is as in `WaitingRead`. */
 interface WaitingReplicaQuery {
   readonly from: Member;
   readonly nonce: number;
   readonly through: number | undefined;
-}
-
-export interface ParkedRead {
-  readonly read: ReadRequest;
-  /** The keys of the read, as in `Ledger.dirty`. */
-  readonly keys: readonly string[];
 }
 
 /** The same request may have come several times. */
@@ -198,14 +195,6 @@ export interface WaitingWrite {
   readonly id: EntryId;
   readonly evaluated: Evaluated | undefined;
   readonly tokens: Token[];
-}
-
-/** One query covers the reads that had arrived before it was sent (R14). */
-export interface TailQuery {
-  readonly nonce: number;
-  readonly epoch: number;
-  readonly sentAt: number;
-  readonly covers: readonly ParkedRead[];
 }
 
 /** What the shell measures at each tick. */
@@ -311,15 +300,11 @@ export interface NodeState {
     writes: Map<number, WaitingWrite>;
     /** Bytes of the results that these requests keep. */
     resultBytes: number;
-    /** Strong reads that wait for the read lease. */
-    awaitingReadLease: ReadRequest[];
-    /** Reads of whole states that wait for a commit or for the read lease. */
-    states: WaitingState[];
+    reads: WaitingRead[];
     /** Reads of leases that wait for the read lease, or for a commit. */
     leases: LeaseRequest[];
-    /** Dirty reads that no query covers yet. */
-    parked: ParkedRead[];
-    query: TailQuery | undefined;
+    /** The query to the tail that is in flight. */
+    query: { readonly nonce: number; readonly epoch: number; readonly sentAt: number } | undefined;
     /** Queries of other nodes that came before this tail had authority. */
     queries: { readonly from: Name; readonly nonce: number; readonly epoch: number }[];
     replicaQueries: readonly WaitingReplicaQuery[];
@@ -335,9 +320,9 @@ export interface NodeState {
   /** Clocks at the last tick, to notice a suspended machine. */
   lastTick: ClockReading | undefined;
   lastPromiseRound: number;
-  /** Head only: tells which clients are silent. */
   /** Of a head that compacts by age: the newest state at each of these times, oldest first. */
   readonly historyMarks: HistoryMark[];
+  /** Head only: tells which clients are silent. */
   readonly silence: Silence;
   readonly leaseTimes: LeaseTimes;
   readonly space: Space;

@@ -1,10 +1,9 @@
 import { levelOf } from '../../data/records.js';
 import type { TokenUse } from '../../gen/keychaindb/v1/chain.js';
 import type { Ledger } from '../ledger/ledger.js';
-import { headerTo } from './header.js';
 import { tokensInEntryMax, tokensMax } from './limits.js';
 import { appendOwn } from './own-entry.js';
-import type { Turn } from './turn.js';
+import { type Turn, viewAsHead } from './turn.js';
 import { isHead, servingOf } from './views.js';
 
 /*
@@ -15,21 +14,18 @@ import { isHead, servingOf } from './views.js';
 const level = levelOf({ $case: 'tokensProlonged' });
 
 export function reportTokens(turn: Turn, all: readonly TokenUse[]): void {
-  const { state } = turn;
-  const { active, self } = state;
+  const { active, self } = turn.state;
   if (active === undefined || active.records < level) return;
   const uses = all.slice(0, tokensInEntryMax);
   const [to] = servingOf(active);
   if (isHead(active, self)) prolongTokens(turn, uses);
-  else if (to !== undefined) {
-    const message = { $case: 'tokensUsed', value: { uses } } as const;
-    turn.effect({ type: 'say', to, message: { header: headerTo(state, to), message } });
-  }
+  else if (to !== undefined) turn.say(to, { $case: 'tokensUsed', value: { uses } });
 }
 
 export function prolongTokens(turn: Turn, uses: readonly TokenUse[]): void {
-  const { active, self, ledger, removed, lastTick } = turn.state;
-  if (removed || active === undefined || !isHead(active, self) || active.records < level) return;
+  const { ledger, lastTick } = turn.state;
+  const active = viewAsHead(turn.state);
+  if (active === undefined || active.records < level) return;
   // One entry at a time: the next one would name the same tokens.
   if (isProlonging(ledger)) return;
   const isFull = ledger.tokens.size >= tokensMax;

@@ -1,30 +1,76 @@
+import type { Header, PeerMessage } from '../../gen/keychaindb/v1/chain.js';
+import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { StoreChanges } from '../ledger/fold.js';
 import type { ChainEvent } from './events.js';
 import { evolve } from './evolve.js';
 import type { ChainEffect } from './inputs.js';
+import type { Refusal, Token } from './messages.js';
 import type { NodeState } from './state.js';
+import { isHead, type Name, sameName } from './views.js';
 
-/**
- * One step of the core: an event is applied as soon as it is decided, so that the next decision of the
- * same step sees it. State changes through `emit` alone.
- */
+/** One step of the core. An event is applied as soon as it is decided, so that the next decision of the same step sees it. */
 export class Turn {
   readonly state: NodeState;
   readonly events: ChainEvent[] = [];
+  /** Released when the events of the step are as durable as they have to be. */
   readonly effects: ChainEffect[] = [];
-  readonly #changes: StoreChanges | undefined;
+  readonly changes: StoreChanges | undefined;
 
   constructor(state: NodeState, changes: StoreChanges | undefined) {
     this.state = state;
-    this.#changes = changes;
+    this.changes = changes;
   }
 
   emit(event: ChainEvent): void {
     this.events.push(event);
-    evolve(this.state, event, this.#changes);
+    evolve(this.state, event, this.changes);
   }
 
   effect(effect: ChainEffect): void {
     this.effects.push(effect);
   }
+
+  say(to: Name & { readonly address: string }, message: PeerMessage['message']): void {
+    this.effects.push({ type: 'say', to, message: { header: headerTo(this.state, to), message } });
+  }
+
+  refuse(token: Token, { reason, message }: Refusal): void {
+    this.effects.push({ type: 'refuse', token, reason, message });
+  }
+}
+
+/** The active view, if this node is its head and has not been removed. */
+export function viewAsHead({ active, removed, self }: NodeState): View | undefined {
+  return active !== undefined && !removed && isHead(active, self) ? active : undefined;
+}
+
+export function notHead({ self }: NodeState): Refusal {
+  const message = `${self.id} is not the head of the chain: the view names it`;
+  return { reason: 'NOT_HEAD', message };
+}
+
+/** The header of every chain message (R1). */
+export function headerTo(state: NodeState, to: Name): Header {
+  return {
+    chainId: state.chainId,
+    lineage: state.seen?.lineage ?? 0,
+    epoch: state.active?.epoch ?? 0,
+    seenEpoch: state.seen?.epoch ?? 0,
+    from: { id: state.self.id, incarnation: state.self.incarnation },
+    to: { id: to.id, incarnation: to.incarnation },
+  };
+}
+
+/** Is the message for this incarnation of this node, of this chain and lineage? */
+export function isForMe(
+  state: NodeState,
+  header: Header | undefined,
+): header is Header & { readonly from: Name } {
+  return (
+    header?.from !== undefined &&
+    header.to !== undefined &&
+    header.chainId === state.chainId &&
+    (state.seen === undefined || header.lineage === state.seen.lineage) &&
+    sameName(header.to, state.self)
+  );
 }

@@ -1,18 +1,23 @@
 import { assert } from '../../base/assert.js';
-import type { FollowDown, FollowUp } from '../../gen/keychaindb/v1/chain.js';
-import type { EntryId, SnapshotChunk } from '../../gen/keychaindb/v1/log.js';
+import type { FollowUp } from '../../gen/keychaindb/v1/chain.js';
+import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { type LogBlock, origin, sameEntry } from '../../log/event-log.js';
 import { holds, idAt } from '../ledger/epoch-ranges.js';
 import { reconcileFollowers } from './downstream.js';
 import { closeUp, startOver } from './give-up.js';
-import { headerTo, isForMe } from './header.js';
+import type { Input } from './inputs.js';
 import { beginInstall, takeChunks } from './snapshot.js';
 import { isDiskFull } from './space.js';
 import type { NodeState } from './state.js';
-import { syncedThrough } from './synced.js';
-import type { Turn } from './turn.js';
+import { headerTo, isForMe, type Turn } from './turn.js';
 import { isSpareIn, isTail, predecessorOf, sameName, servesIn, sourceOf } from './views.js';
-import { commitThroughKnown, commitWhatMay, failCutWrites, takeToken } from './write.js';
+import {
+  commitThroughKnown,
+  commitWhatMay,
+  failCutWrites,
+  syncedThrough,
+  takeToken,
+} from './write.js';
 
 /*
  * The link to the predecessor: this node dials its predecessor and follows that node's log (R6, R7). A link belongs to
@@ -37,19 +42,10 @@ export function dialPredecessor(turn: Turn): void {
   // A spare gives up what it has staged: its source may yet cut the same entries.
   const ends = isSpare ? [] : ledger.staged.map((b) => b.end).reverse();
   const { watermark } = ledger;
-  turn.effect({
-    type: 'dialPredecessor',
-    address: predecessor.address,
-    dial,
-    hello: {
-      header: headerTo(state, predecessor),
-      dial,
-      message: {
-        $case: 'hello',
-        value: { ends: [...ends, watermark], watermark, ...(isSpare && { spare: true }) },
-      },
-    },
-  });
+  const value = { ends: [...ends, watermark], watermark, spare: isSpare || undefined };
+  const header = headerTo(state, predecessor);
+  const hello: FollowUp = { header, dial, message: { $case: 'hello', value } };
+  turn.effect({ type: 'dialPredecessor', address: predecessor.address, dial, hello });
 }
 
 /** The acknowledgment for the predecessor; the shell asks for it when the link is free. */
@@ -66,14 +62,9 @@ export function upMessage(state: NodeState): FollowUp | undefined {
   };
 }
 
-export function onPredecessorSaid(
-  turn: Turn,
-  message: FollowDown,
-  blocks: readonly LogBlock[],
-  chunks: readonly SnapshotChunk[],
-  now: number,
-): void {
+export function onPredecessorSaid(turn: Turn, input: Input<'PredecessorSaid'>): void {
   const { state } = turn;
+  const { message, blocks, chunks, now } = input;
   const { up, active } = state;
   if (state.removed || active === undefined || up === undefined) return;
   if (message.dial !== up.dial || !isForMe(state, message.header)) return;
@@ -102,14 +93,9 @@ export function onPredecessorSaid(
   );
   const through = message.syncedThrough ?? origin;
   if (state.up !== undefined && through.index > state.up.syncedThrough.index) {
-    assert(
-      holds(state.ledger.epochRanges, through) || through.index > state.ledger.last.index,
-      'same log',
-      {
-        through,
-        last: state.ledger.last,
-      },
-    );
+    const { epochRanges, last } = state.ledger;
+    const isOfLog = through.index > last.index || holds(epochRanges, through);
+    assert(isOfLog, 'the predecessor has synced entries of the same log', { through, last });
     turn.emit({ type: 'UpSynced', through });
   }
   if (state.down !== undefined && syncedThrough(state).index > before) {
@@ -175,21 +161,8 @@ function take(turn: Turn, blocks: readonly LogBlock[]): boolean {
   return true;
 }
 
-export function onUpLinkBeat(turn: Turn, dial: number, now: number): void {
-  if (turn.state.up?.dial === dial) turn.emit({ type: 'UpBeat', now });
-}
-
-export function onUpLinkClosed(turn: Turn, dial: number): void {
-  if (turn.state.up?.dial === dial) turn.emit({ type: 'UpClosed' });
-}
-
 /** This node has synced more of its log: it may acknowledge that, tell the follower, and commit. */
-export function onLogSynced(
-  turn: Turn,
-  through: EntryId,
-  blocks: readonly LogBlock[],
-  now: number,
-): void {
+export function onLogSynced(turn: Turn, { through, blocks, now }: Input<'LogSynced'>): void {
   const { state } = turn;
   const { active, ledger } = state;
   for (const block of blocks) {

@@ -17,7 +17,15 @@ export function sameName(a: Name, b: Name): boolean {
 
 /** The SERVING members, head to tail. */
 export function servingOf(view: Pick<View, 'members'>): readonly Member[] {
-  return view.members.filter((m) => m.state === MemberState.SERVING);
+  return view.members.filter(isServing);
+}
+
+export function tailOf(view: View): Member | undefined {
+  return view.members.findLast(isServing);
+}
+
+function isServing({ state }: Member): boolean {
+  return state === MemberState.SERVING;
 }
 
 /** The member that the tail feeds: SYNCING or JOINING, at most one (R9). */
@@ -32,7 +40,8 @@ export function joiningOf(view: View): Member | undefined {
 }
 
 export function memberOf(view: View, name: Name): Member | undefined {
-  return view.members.find((m) => sameName(m, name));
+  for (const member of view.members) if (sameName(member, name)) return member;
+  return undefined;
 }
 
 /** Does this process count for promises in the view? SERVING and JOINING members do. */
@@ -110,12 +119,12 @@ export function sourceOf(view: View, name: Name, failures: number): Member | und
 }
 
 export function isHead(view: View, name: Name): boolean {
-  const head = servingOf(view)[0];
+  const head = view.members.find(isServing);
   return head !== undefined && sameName(head, name);
 }
 
 export function isTail(view: View, name: Name): boolean {
-  const tail = servingOf(view).at(-1);
+  const tail = tailOf(view);
   return tail !== undefined && sameName(tail, name);
 }
 

@@ -4,9 +4,10 @@ import { fingerprintOf, operationOf } from '../../data/lookup.js';
 import type { AskedWrite } from '../../data/operation.js';
 import { fingerprintOfRecord } from '../../data/records.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
+import { origin } from '../../log/event-log.js';
 import { holds } from '../ledger/epoch-ranges.js';
 import { outcomeOf } from '../ledger/fold.js';
-import type { Ledger, Session, StagedEntry } from '../ledger/ledger.js';
+import type { Ledger, Session } from '../ledger/ledger.js';
 import { Draft } from './draft.js';
 import {
   blockBytesMax,
@@ -15,13 +16,12 @@ import {
   stagedBytesMax,
   stagedEntriesMax,
 } from './limits.js';
-import type { Evaluated, Refusal, Token, WriteRequest } from './messages.js';
+import type { Evaluated, Refusal, WriteRequest } from './messages.js';
 import { whyNotPermitted } from './permission.js';
 import { afterCommit } from './read.js';
 import { hasReadLease } from './read-lease.js';
 import type { NodeState } from './state.js';
-import { syncedThrough } from './synced.js';
-import type { Turn } from './turn.js';
+import { notHead, type Turn, viewAsHead } from './turn.js';
 import { isHead, isTail, joiningOf, sameName } from './views.js';
 import { forget, waitFor } from './waiting-writes.js';
 
@@ -38,23 +38,17 @@ export function onWritesReceived(
   wall: number,
 ): void {
   const { state } = turn;
-  const { active, ledger } = state;
-  if (state.removed || active === undefined || !isHead(active, state.self)) {
-    for (const write of writes) {
-      refuse(turn, write.token, {
-        reason: 'NOT_HEAD',
-        message: `${state.self.id} is not the head of the chain: the view names it`,
-      });
-    }
+  if (viewAsHead(state) === undefined) {
+    for (const { token } of writes) turn.refuse(token, notHead(state));
     return;
   }
-  const draft = new Draft(state, Math.max(ledger.lastAt, wall));
+  const draft = new Draft(state, Math.max(state.ledger.lastAt, wall));
   const { alarm } = state.space;
   for (const write of writes) {
     if (now >= write.deadline) continue;
     const refusal = whyNotPermitted(state, write.claim);
     if (refusal === undefined) admit(turn, draft, write);
-    else refuse(turn, write.token, hasReadLease(state, now) ? refusal : uncertain);
+    else turn.refuse(write.token, hasReadLease(state, now) ? refusal : uncertain);
   }
   if (state.space.alarm !== alarm) turn.effect({ type: 'beat' });
   draft.appendTo(turn);
@@ -75,7 +69,7 @@ function admit(turn: Turn, draft: Draft, write: WriteRequest): void {
   if (session !== undefined && answerRepeated(turn, session, write)) return;
   // A write staged after the expiry would give an outcome to a client that must have none.
   if (ledger.expired.has(client) || ledger.expiring.has(client)) {
-    refuse(turn, write.token, {
+    turn.refuse(write.token, {
       reason: 'SESSION_EXPIRED',
       message: 'the session of this client was expired after a long silence: its outcomes are gone',
     });
@@ -85,18 +79,18 @@ function admit(turn: Turn, draft: Draft, write: WriteRequest): void {
   if (drafted !== undefined) {
     if (fingerprintOf(drafted.write.asked) === fingerprintOf(write.asked)) {
       draft.join(drafted, write);
-    } else refuse(turn, write.token, reused(write));
+    } else turn.refuse(write.token, reused(write));
     return;
   }
   const full = whatIsFull(turn.state, draft, write, session);
   if (full !== undefined) {
-    refuse(turn, write.token, { reason: 'OVERLOADED', message: full });
+    turn.refuse(write.token, { reason: 'OVERLOADED', message: full });
     return;
   }
   const isAlone = operationOf(write.asked).needsOwnBlock === true;
   if (isAlone) draft.appendTo(turn);
   const refusal = draft.add(write, client);
-  if (refusal !== undefined) refuse(turn, write.token, refusal);
+  if (refusal !== undefined) turn.refuse(write.token, refusal);
   if (isAlone || draft.bytes >= blockBytesMax) draft.appendTo(turn);
 }
 
@@ -108,32 +102,24 @@ function answerRepeated(turn: Turn, session: Session, write: WriteRequest): bool
   if (outcome !== undefined) {
     const { fingerprint } = outcome;
     if (fingerprint !== 0 && fingerprint !== fingerprintOf(write.asked)) {
-      refuse(turn, write.token, reused(write));
+      turn.refuse(write.token, reused(write));
       return true;
     }
-    turn.effect({
-      type: 'answerWrite',
-      token: write.token,
-      answer: {
-        type: 'committed',
-        outcome,
-        evaluated: evaluatedEarlier(write.asked),
-        ...servedBy(state),
-      },
-    });
+    const evaluated = evaluatedEarlier(write.asked);
+    turn.effect({ type: 'answerWrite', token: write.token, outcome, evaluated });
     return true;
   }
   const staged = session.staged.get(seq);
   if (staged !== undefined) {
     if (!isStagedFor(state.ledger, staged.index, write)) {
-      refuse(turn, write.token, reused(write));
+      turn.refuse(write.token, reused(write));
       return true;
     }
     waitFor(state, staged, evaluatedEarlier(write.asked), write.token);
     return true;
   }
   if (seq < session.answeredBelow) {
-    refuse(turn, write.token, {
+    turn.refuse(write.token, {
       reason: 'SESSION_EXPIRED',
       message: `request ${seq} was answered already: the client said so (answered_below ${session.answeredBelow})`,
     });
@@ -205,14 +191,6 @@ function reused({ request }: WriteRequest): Refusal {
   };
 }
 
-function refuse(turn: Turn, token: Token, refusal: Refusal): void {
-  turn.effect({ type: 'answerWrite', token, answer: { type: 'refused', ...refusal } });
-}
-
-function servedBy(state: NodeState): { readonly epoch: number; readonly watermark: number } {
-  return { epoch: state.active?.epoch ?? 0, watermark: state.ledger.watermark.index };
-}
-
 /** Results are kept until the commit only: afterwards history has the state that gives them again (R22). */
 function evaluatedEarlier(asked: AskedWrite): Evaluated | undefined {
   return operationOf(asked).hasResults ? { asked, results: undefined } : undefined;
@@ -221,6 +199,13 @@ function evaluatedEarlier(asked: AskedWrite): Evaluated | undefined {
 /** The tail has the token: it takes authority once everything that its log has now is committed (R7). */
 export function takeToken(turn: Turn): void {
   turn.emit({ type: 'TokenReceived', through: turn.state.ledger.last.index });
+}
+
+/** Everything up to here is synced at this node and at every member before it (R11). */
+export function syncedThrough({ ledger, up, active, self }: NodeState): EntryId {
+  if (active !== undefined && isHead(active, self)) return ledger.synced;
+  if (up === undefined || !up.reconciled) return origin;
+  return up.syncedThrough.index < ledger.synced.index ? up.syncedThrough : ledger.synced;
 }
 
 /** The tail commits the entries that it, all members before it and the JOINING member have synced (R9, R11). */
@@ -234,7 +219,7 @@ export function commitWhatMay(turn: Turn, now: number): void {
   if (joining !== undefined) {
     const { down } = state;
     const acked = down !== undefined && sameName(down.from, joining) ? (down.acked?.index ?? 0) : 0;
-    if (acked < limit.index) limit = down?.acked ?? { generation: 0, index: 0 };
+    if (acked < limit.index) limit = down?.acked ?? origin;
   }
   if (limit.index > ledger.watermark.index) commit(turn, endAtOrBelow(state, limit.index), now);
   if (!state.authority && ledger.watermark.index >= state.authorityAt) {
@@ -275,20 +260,8 @@ function commit(turn: Turn, through: EntryId, now: number): void {
   const { state } = turn;
   const { ledger } = state;
   if (through.index <= ledger.watermark.index) return;
-  const answers = committedAnswers(state, through);
+  answerCommitted(turn, through);
   turn.emit({ type: 'Committed', through });
-  for (const { token, entry, evaluated } of answers) {
-    turn.effect({
-      type: 'answerWrite',
-      token,
-      answer: {
-        type: 'committed',
-        outcome: outcomeOf(entry),
-        evaluated,
-        ...servedBy(state),
-      },
-    });
-  }
   // The source of a spare knows of the commit.
   if (state.up?.reconciled === true && !state.up.isSpare) {
     turn.effect({ type: 'acknowledge', dial: state.up.dial });
@@ -300,33 +273,24 @@ function commit(turn: Turn, through: EntryId, now: number): void {
   afterCommit(turn, now);
 }
 
-interface Committed {
-  readonly token: Token;
-  readonly entry: StagedEntry;
-  readonly evaluated: Evaluated | undefined;
-}
-
-function committedAnswers(state: NodeState, through: EntryId): Committed[] {
+/** Answers the requests that wait for these entries. Effects leave after the events of their step, so after the commit. */
+function answerCommitted(turn: Turn, through: EntryId): void {
+  const { state } = turn;
   const { writes } = state.waiting;
-  const answers: Committed[] = [];
-  if (writes.size === 0) return answers;
+  if (writes.size === 0) return;
   for (const block of state.ledger.staged) {
     if (block.end.index > through.index) break;
     for (const entry of block.entries) {
-      const waiting = writes.get(entry.envelope.index);
+      const { index, generation } = entry.envelope;
+      const waiting = writes.get(index);
       if (waiting === undefined) continue;
+      const { id, tokens, evaluated } = waiting;
+      assert(id.generation === generation, 'a waiting request is that of the entry', { id });
       forget(state, waiting);
-      assert(
-        waiting.id.generation === entry.envelope.generation,
-        'a waiting request is that of the entry',
-        { waiting: waiting.id, generation: entry.envelope.generation },
-      );
-      for (const token of waiting.tokens) {
-        answers.push({ token, entry, evaluated: waiting.evaluated });
-      }
+      const outcome = outcomeOf(entry);
+      for (const token of tokens) turn.effect({ type: 'answerWrite', token, outcome, evaluated });
     }
   }
-  return answers;
 }
 
 const unknown: Refusal = {
@@ -339,11 +303,6 @@ export function failCutWrites(turn: Turn, after: number): void {
   for (const [index, waiting] of turn.state.waiting.writes) {
     if (index <= after) continue;
     forget(turn.state, waiting);
-    for (const token of waiting.tokens) refuse(turn, token, unknown);
+    for (const token of waiting.tokens) turn.refuse(token, unknown);
   }
-}
-
-/** R15: a head that learns of its removal answers "outcome unknown" to every write that is not committed. */
-export function refuseWaitingWrites(turn: Turn): void {
-  failCutWrites(turn, -1);
 }

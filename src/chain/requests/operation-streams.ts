@@ -1,4 +1,4 @@
-import type { Clock } from '../../base/clock.js';
+import { afterTurn, type Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { messageBytesMax } from '../../base/limits.js';
 import { Portions } from '../../base/portions.js';
@@ -11,38 +11,42 @@ import type {
   SessionResponse,
 } from '../../gen/keychaindb/v1/kv.js';
 import { smallBytes } from '../../rpc/response-budget.js';
-import type { Acceptor, Channel } from '../../wire/channel.js';
+import type { Channel, ChannelHandler } from '../../wire/channel.js';
 import { errorResult } from '../../wire/operation-error.js';
-import { resultsMax, streamReadsMax, streamResultBytesMax, streamWaitingMax } from './limits.js';
 
-/** Bytes of results in one message. */
+/** Reads of one stream that are under way, and bytes of its results that wait to be fetched, before further reads wait. */
+export const streamReadsMax = 1_024;
+export const streamResultBytesMax = 16 << 20;
+/** Operations and results of one stream that may wait; above this limit the stream ends. */
+export const streamWaitingMax = 65_536;
+/** Results in one message, which the proxy handles in one turn, and their bytes. */
+export const resultsMax = 256;
 const resultBytesMax = messageBytesMax / 4;
 
-type Execute = (
-  operations: readonly Operation[],
-  answer: (result: OperationResult) => void,
-) => void;
+/** The node behind a stream. */
+export interface StreamNode {
+  readonly clock: Pick<Clock, 'monotonic' | 'soon'>;
+  view(): View | undefined;
+  execute(operations: readonly Operation[], answer: (result: OperationResult) => void): void;
+}
 
 /**
  * The operation stream (KV.Session) at a node: batches in, batches out. Results that become ready while a message is on its way
  * go with the next one. A refusal carries this node's view.
  */
-export function acceptOperationStreams(
-  view: () => View | undefined,
-  execute: Execute,
-  clock: Pick<Clock, 'monotonic' | 'soon'>,
-): Acceptor<SessionResponse, SessionRequest> {
-  return (channel) => {
-    const stream = new OperationStream(channel, view, execute, clock);
-    return {
-      message: ({ operations, cancelled }) => {
-        // An empty message is a greeting; a message that only cancels reads is none.
-        if (operations.length > 0 || cancelled.length === 0) stream.take(operations);
-        stream.cancel(cancelled);
-      },
-      finished: () => stream.finish(),
-      closed: () => stream.close(),
-    };
+export function acceptOperationStream(
+  channel: Channel<SessionResponse>,
+  node: StreamNode,
+): ChannelHandler<SessionRequest> {
+  const stream = new OperationStream(channel, node);
+  return {
+    message: ({ operations, cancelled }) => {
+      // An empty message is a greeting; a message that only cancels reads is none.
+      if (operations.length > 0 || cancelled.length === 0) stream.take(operations);
+      stream.cancel(cancelled);
+    },
+    finished: () => stream.finish(),
+    closed: () => stream.close(),
   };
 }
 
@@ -60,8 +64,7 @@ interface Held {
  */
 class OperationStream {
   readonly #channel: Channel<SessionResponse>;
-  readonly #view: () => View | undefined;
-  readonly #execute: Execute;
+  readonly #node: StreamNode;
   readonly #answer = (result: OperationResult): void => this.#answered(result);
   readonly #answerRead = (result: OperationResult): void => {
     this.#reads -= 1;
@@ -71,7 +74,6 @@ class OperationStream {
     this.#answered(isUnwanted ? unwanted(result.id) : result);
     if (this.#held.length > 0) this.#resume();
   };
-  readonly #clock: Pick<Clock, 'monotonic' | 'soon'>;
   readonly #portions: Portions<Operation>;
   /** Operations that wait for their portion. */
   #waitingOperations = 0;
@@ -95,17 +97,10 @@ class OperationStream {
   #unanswered = 0;
   #finished = false;
 
-  constructor(
-    channel: Channel<SessionResponse>,
-    view: () => View | undefined,
-    execute: Execute,
-    clock: Pick<Clock, 'monotonic' | 'soon'>,
-  ) {
-    this.#clock = clock;
-    this.#portions = new Portions(clock, (operations) => this.#begin(operations));
+  constructor(channel: Channel<SessionResponse>, node: StreamNode) {
     this.#channel = channel;
-    this.#view = view;
-    this.#execute = execute;
+    this.#node = node;
+    this.#portions = new Portions(node.clock, (operations) => this.#begin(operations));
   }
 
   take(operations: readonly Operation[]): void {
@@ -130,11 +125,11 @@ class OperationStream {
     if (reads.length < operations.length) {
       const writes =
         reads.length === 0 ? operations : operations.filter(({ operation }) => !isRead(operation));
-      this.#execute(writes, this.#answer);
+      this.#node.execute(writes, this.#answer);
     }
     if (this.#held.length === 0 && reads.length <= this.#room) this.#read(reads);
     else if (reads.length > 0) {
-      const now = this.#clock.monotonic();
+      const now = this.#node.clock.monotonic();
       const held = reads.map((read) => ({ read, deadline: now + read.timeoutMs }));
       this.#held = this.#held.concat(held);
       this.#resume();
@@ -174,7 +169,7 @@ class OperationStream {
    * stream, but a view goes out only once.
    */
   #greet(): void {
-    const view = this.#view();
+    const view = this.#node.view();
     const isShown = view?.epoch === this.#shown;
     if (view === undefined) this.#owesView = true;
     else this.#shown = view.epoch;
@@ -189,7 +184,7 @@ class OperationStream {
   #read(reads: readonly Operation[]): void {
     if (reads.length === 0) return;
     this.#reads += reads.length;
-    this.#execute(reads, this.#answerRead);
+    this.#node.execute(reads, this.#answerRead);
   }
 
   /** Begins as many held reads as there is room for; reads that are answered at once make room for more. */
@@ -199,7 +194,7 @@ class OperationStream {
     for (let room = this.#room; room > 0 && this.#held.length > 0; room = this.#room) {
       const next = this.#held.slice(0, room);
       this.#held = this.#held.slice(room);
-      const now = this.#clock.monotonic();
+      const now = this.#node.clock.monotonic();
       const late = next.filter(({ deadline }) => deadline <= now);
       for (const { read } of late) this.#answered(unwanted(read.id));
       this.#read(
@@ -221,21 +216,24 @@ class OperationStream {
     if (result.result?.$case === 'error') this.#refused = true;
     if (this.#scheduled) return;
     this.#scheduled = true;
-    queueMicrotask(() => this.#send());
+    afterTurn(this.#send);
   }
 
-  #send(): void {
-    if (this.#closed || this.#channel.isClosed || this.#results.length + this.#large.length === 0) {
-      this.#scheduled = false;
-      return;
-    }
-    this.#channel.send({ results: this.#take(), view: this.#newView() });
-    void this.#channel.drained().then(() => {
-      if (this.#finished) this.finish();
-      this.#send();
+  readonly #send = (): void => {
+    const channel = this.#channel;
+    while (!this.#closed && !channel.isClosed) {
+      const hasResults = this.#results.length + this.#large.length > 0;
+      if (channel.queued > 0 && (hasResults || this.#finished)) {
+        void channel.drained().then(this.#send);
+        return;
+      }
+      if (!hasResults) break;
+      channel.send({ results: this.#take(), view: this.#newView() });
       if (this.#held.length > 0) this.#resume();
-    });
-  }
+    }
+    this.#scheduled = false;
+    if (this.#finished) this.finish();
+  };
 
   /** Small results first: a read of a few bytes never waits for the large values of others. */
   #take(): readonly OperationResult[] {
@@ -263,7 +261,7 @@ class OperationStream {
 
   /** The view, if this stream hasn't carried it yet, and a request was refused or there was no view for the greeting. */
   #newView(): View | undefined {
-    const view = this.#view();
+    const view = this.#node.view();
     const isWanted = this.#refused || this.#owesView;
     if (!isWanted || view === undefined || view.epoch <= this.#shown) return undefined;
     this.#refused = false;

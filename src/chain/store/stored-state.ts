@@ -28,12 +28,6 @@ export class StoredState implements StateKeys {
     this.revision = revision;
   }
 
-  async objectAt(key: Uint8Array): Promise<KeyValue | undefined> {
-    const name = toMapKey(key);
-    const row = this.#store.index.find(name, this.revision);
-    return row === noRow ? undefined : this.#store.object(name, row);
-  }
-
   count(range: KeyRange): number {
     return this.#store.index.count(namesOf(range), this.revision);
   }

@@ -1,4 +1,4 @@
-import type { Clock } from '../../base/clock.js';
+import { afterTurn, type Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { Pace } from '../../base/pace.js';
 import { RareNotice } from '../../base/rare-notice.js';
@@ -21,10 +21,10 @@ import type { ChainEffect, ChainInput } from '../protocol/inputs.js';
 import type { NodeState } from '../protocol/state.js';
 import { upMessage } from '../protocol/upstream.js';
 import { countsIn, servingOf } from '../protocol/views.js';
-
+import type { VersionStore } from '../store/version-store.js';
 import { FeedFaults } from './feed-faults.js';
 import { Forwarder } from './forwarder.js';
-import { SnapshotFeed, type SnapshotSource } from './snapshot-feed.js';
+import { SnapshotFeed } from './snapshot-feed.js';
 
 type LinkEffect = OfKind<
   ChainEffect,
@@ -45,80 +45,80 @@ interface BlockTimes {
   acknowledge(through: number, now: number): void;
 }
 
+interface UpStream {
+  readonly dial: number;
+  readonly channel: Channel<FollowUp>;
+  /** The last acknowledgment on this stream. */
+  acknowledged: FollowAck | undefined;
+  awaitsChannel: boolean;
+}
+
 /** Milliseconds before the link to a follower that can't be fed is closed: fewer than the follower waits before it reports this node. */
 const feedRetryMs = 200;
 
+export interface LinkParts {
+  readonly state: NodeState;
+  readonly log: EventLog;
+  readonly clock: Clock;
+  readonly versions: VersionStore;
+  readonly notice?: ((text: string) => void) | undefined;
+  /** `share` of the time for feeding a follower that catches up. */
+  readonly pace: { readonly share: number; readonly chunkBytes: number };
+  give(input: ChainInput): void;
+}
+
 /** The streams to the predecessor (dialed) and from successors and spares (accepted); the core knows them by number. */
 export class Links {
-  readonly #state: NodeState;
-  readonly #log: EventLog;
-  readonly #dialer: Dialer<FollowUp, FollowDown>;
-  readonly #clock: Clock;
-  readonly #give: (input: ChainInput) => void;
-  readonly #times: BlockTimes;
-  readonly #catchUpShare: number;
-  readonly #snapshots: Pick<SnapshotSource, 'versions' | 'chunkBytes'>;
-  readonly #notice: RareNotice;
-  readonly #faults = new FeedFaults();
-  readonly #accepted = new Map<number, Channel<FollowDown>>();
+  /** Messages and entries sent to followers. */
   readonly meter = { messages: 0, entries: 0 };
+  readonly faults = new FeedFaults();
   readonly effects: Subscribers<LinkEffect> = {
     dialPredecessor: ({ address, dial, hello }) => this.#dial(address, dial, hello),
     hangUpPredecessor: ({ dial, why }) => this.#hangUp(dial, why),
-    acknowledge: () => {
-      this.#unacknowledged = true;
-      this.#acknowledge();
-    },
+    acknowledge: () => this.#acknowledge(),
     feed: ({ link, first, common }) => this.#feed(link, first, common),
     feedSnapshot: ({ link, first }) => this.#feed(link, first, undefined),
     snapshotAcked: ({ link, chunks }) => this.#feeds.get(link)?.forwarder.chunksAcked(chunks),
     keepWaiting: ({ link, message }) => this.#accepted.get(link)?.send(message),
-    refreshFollower: ({ link }) => this.#feeds.get(link)?.forwarder.refresh(),
+    refreshFollower: ({ link }) => {
+      this.#feeds.get(link)?.forwarder.noteNews();
+      // Blocks that are appended in this turn of the event loop take the header along.
+      this.#parts.clock.soon(this.#pump);
+    },
     hangUpFollower: ({ link, why }) => this.#dropFollower(link, why),
   };
-  #nextLink = 1;
-  #up: { readonly dial: number; readonly channel: Channel<FollowUp> } | undefined;
-  #acknowledging = false;
-  #unacknowledged = false;
-  /** The last acknowledgment on this link. */
-  #acknowledged: FollowAck | undefined;
+  readonly #parts: LinkParts;
+  readonly #dialer: Dialer<FollowUp, FollowDown>;
+  readonly #times: BlockTimes;
+  readonly #notice: RareNotice;
+  readonly #accepted = new Map<number, Channel<FollowDown>>();
   /** Of the successor and of the spares, by link. */
-  readonly #feeds = new Map<
-    number,
-    { readonly forwarder: Forwarder; readonly pace: Pace | undefined }
-  >();
+  readonly #feeds = new Map<number, { readonly forwarder: Forwarder; readonly pace: Pace }>();
+  #nextLink = 1;
+  #up: UpStream | undefined;
   /** The link of the successor that was fed last. */
   #down = 0;
 
-  constructor(
-    state: NodeState,
-    log: EventLog,
-    dialer: Dialer<FollowUp, FollowDown>,
-    clock: Clock,
-    give: (input: ChainInput) => void,
-    times: BlockTimes,
-    options: {
-      /** Share of the time for feeding a follower that catches up. */
-      readonly catchUpShare: number;
-      readonly snapshots: Pick<SnapshotSource, 'versions' | 'chunkBytes'>;
-      readonly notice?: (text: string) => void;
-    },
-  ) {
-    this.#catchUpShare = options.catchUpShare;
-    this.#snapshots = options.snapshots;
-    this.#notice = new RareNotice(options.notice);
-    this.#times = times;
-    this.#state = state;
-    this.#log = log;
+  constructor(parts: LinkParts, dialer: Dialer<FollowUp, FollowDown>, times: BlockTimes) {
+    this.#parts = parts;
     this.#dialer = dialer;
-    this.#clock = clock;
-    this.#give = give;
+    this.#times = times;
+    this.#notice = new RareNotice(parts.notice);
   }
 
-  /** Bytes on the link to the follower that it hasn't acknowledged, or that wait to be sent. */
+  /** Bytes on the link to the successor that it hasn't acknowledged. */
   get windowBytes(): number {
     return this.#feeds.get(this.#down)?.forwarder.windowBytes ?? 0;
   }
+
+  /** The followers get their next blocks after the present turn of the core, and not at all if that turn fails. */
+  forward(): void {
+    if (this.#feeds.size > 0) afterTurn(this.#pump);
+  }
+
+  readonly #pump = (): void => {
+    for (const { forwarder } of this.#feeds.values()) forwarder.pump();
+  };
 
   /** A successor has dialed. */
   accept(channel: Channel<FollowDown>): ChannelHandler<FollowUp> {
@@ -127,9 +127,9 @@ export class Links {
     this.#accepted.set(link, channel);
     return {
       message: (message) => {
-        const now = this.#clock.monotonic();
+        const now = this.#now();
         const isEmpty = emptyMessages.follow.up.isEmpty(message);
-        this.#give(
+        this.#parts.give(
           isEmpty
             ? { type: 'DownLinkBeat', link, now }
             : { type: 'SuccessorSaid', link, message, now },
@@ -137,14 +137,14 @@ export class Links {
       },
       closed: () => {
         this.#dropFollower(link, 'closed by the follower');
-        this.#give({ type: 'DownLinkClosed', link, now: this.#clock.monotonic() });
+        this.#parts.give({ type: 'DownLinkClosed', link, now: this.#now() });
       },
     };
   }
 
   /** A follower, by default the successor, has synced through here: there may be room in its window. */
   acked(index: number, link = this.#down): void {
-    this.#feeds.get(link)?.forwarder.acked(index);
+    if (this.#feeds.get(link)?.forwarder.acked(index)) this.forward();
   }
 
   #dial(address: string, dial: number, hello: FollowUp): void {
@@ -153,19 +153,17 @@ export class Links {
       message: (message) => this.#predecessorSaid(dial, message),
       closed: () => {
         if (this.#up?.dial === dial) this.#up = undefined;
-        this.#give({ type: 'UpLinkClosed', dial, now: this.#clock.monotonic() });
+        this.#parts.give({ type: 'UpLinkClosed', dial, now: this.#now() });
       },
     });
-    this.#up = { dial, channel };
-    this.#acknowledging = false;
-    this.#acknowledged = undefined;
+    this.#up = { dial, channel, acknowledged: undefined, awaitsChannel: false };
     channel.send(hello);
   }
 
   #predecessorSaid(dial: number, message: FollowDown): void {
     if (this.#up?.dial !== dial) return;
     if (emptyMessages.follow.down.isEmpty(message)) {
-      this.#give({ type: 'UpLinkBeat', dial, now: this.#clock.monotonic() });
+      this.#parts.give({ type: 'UpLinkBeat', dial, now: this.#now() });
       return;
     }
     const blocks: LogBlock[] = [];
@@ -177,10 +175,14 @@ export class Links {
       }
     } catch (error) {
       this.#hangUp(dial, `a block came damaged: ${String(error)}`);
-      this.#give({ type: 'UpLinkClosed', dial, now: this.#clock.monotonic() });
+      this.#parts.give({ type: 'UpLinkClosed', dial, now: this.#now() });
       return;
     }
-    this.#give({ type: 'PredecessorSaid', message, blocks, chunks, now: this.#clock.monotonic() });
+    this.#parts.give({ type: 'PredecessorSaid', message, blocks, chunks, now: this.#now() });
+  }
+
+  #now(): number {
+    return this.#parts.clock.monotonic();
   }
 
   #hangUp(dial: number, why: string): void {
@@ -191,99 +193,91 @@ export class Links {
 
   /** Sends one acknowledgment at a time: changes meanwhile go with the next one. */
   #acknowledge(): void {
+    const { state, clock } = this.#parts;
     const up = this.#up;
-    if (up === undefined || this.#acknowledging || !this.#unacknowledged) return;
-    const message = this.#state.up?.dial === up.dial ? upMessage(this.#state) : undefined;
-    if (message === undefined || up.channel.isClosed) return;
-    this.#unacknowledged = false;
-    const ack = message.message?.$case === 'ack' ? message.message.value : undefined;
-    // One step may sync and commit: one message says both.
-    if (ack !== undefined && isSameAck(ack, this.#acknowledged)) return;
-    this.#acknowledged = ack;
-    this.#acknowledging = true;
-    up.channel.send(message);
-    if (ack !== undefined) {
-      this.#times.acknowledge(ack.watermark?.index ?? 0, this.#clock.monotonic());
+    if (up === undefined || up.awaitsChannel || up.channel.isClosed) return;
+    if (up.channel.queued > 0) {
+      up.awaitsChannel = true;
+      void up.channel.drained().then(() => {
+        up.awaitsChannel = false;
+        if (this.#up === up) this.#acknowledge();
+      });
+      return;
     }
-    void up.channel.drained().then(() => {
-      if (this.#up !== up) return;
-      this.#acknowledging = false;
-      this.#acknowledge();
-    });
+    const message = state.up?.dial === up.dial ? upMessage(state) : undefined;
+    const ack = message?.message?.$case === 'ack' ? message.message.value : undefined;
+    // One step may sync and commit: one message says both.
+    if (message === undefined || ack === undefined || isSameAck(ack, up.acknowledged)) return;
+    up.acknowledged = ack;
+    up.channel.send(message);
+    this.#times.acknowledge(ack.watermark?.index ?? 0, clock.monotonic());
   }
 
   /** @param common undefined: the follower needs a snapshot first */
   #feed(link: number, first: FollowDown, common: EntryId | undefined): void {
+    const { state, log, clock, versions, pace: options } = this.#parts;
     const channel = this.#accepted.get(link);
     if (channel === undefined) return;
-    const { active, down, spares } = this.#state;
+    const { active, down, spares } = state;
     const isSpare = spares.has(link);
     if (!isSpare) {
       this.#stopFeeding(this.#down);
       this.#down = link;
     }
-    const forwarder = this.#newForwarder(link, channel, first, isSpare);
-    const follower = spares.get(link)?.from ?? down?.from;
-    // Commits wait for a follower that counts in the chain, so it is fed without rests. So is a follower that will hold the
-    // second copy of the data. A snapshot is always fed with rests.
-    const counts = active !== undefined && follower !== undefined && countsIn(active, follower);
-    const isAwaited = active === undefined || !follower || counts || servingOf(active).length < 2;
-    const paced = new Pace(this.#clock, this.#catchUpShare);
-    const pace = isAwaited && common !== undefined ? undefined : paced;
+    const name = spares.get(link)?.from ?? down?.from;
+    const counts = active !== undefined && name !== undefined && countsIn(active, name);
+    const failed = (error: unknown): void => this.#feedFailed(link, error, counts);
+    const forwarder = new Forwarder({
+      channel,
+      header: () => {
+        const isOpen = isSpare ? spares.has(link) : state.down?.link === link;
+        return isOpen ? downMessage(state, link) : { ...first, common: undefined };
+      },
+      reach: () => feedEnd(state, link),
+      sent: (entries, through) => {
+        this.meter.messages += 1;
+        this.meter.entries += entries;
+        if (!isSpare && through > 0) this.#times.forward(through, clock.monotonic());
+      },
+      failed,
+    });
+    const pace = new Pace(clock, options.share);
     this.#feeds.set(link, { forwarder, pace });
-    const { epochRanges } = this.#state.ledger;
-    const source = { ...this.#snapshots, log: this.#log, clock: this.#clock, epochRanges };
-    const fed =
-      common === undefined
-        ? new SnapshotFeed(forwarder, source, paced).run(first)
-        : forwarder.run(this.#log, first, common, pace);
-    fed.catch((error: unknown) => {
-      const { message: what, reason } = KeychainError.from(error);
-      const now = this.#clock.monotonic();
-      if (reason === 'INTERNAL' && !(error instanceof BlocksDropped)) {
-        if (counts) this.#faults.failed(now);
-        this.#notice.say(`a follower can't catch up: ${what}`, now);
-        // The follower would ask again at once, and each failure may leave something behind.
-        this.#clock.after(feedRetryMs, () => this.#failFollower(link, what));
-        return;
-      }
-      this.#failFollower(link, what);
-      // The follower asks again for ever, so the damage is reported.
-      if (!isDamage(error)) return;
-      this.#give({ type: 'DamageFound', what, now });
-    });
-    this.#clock.after(2 * feedRetryMs, () => {
-      if (this.#down === link && this.#feeds.has(link)) this.#faults.over();
+    if (common === undefined) {
+      const { epochRanges } = state.ledger;
+      const source = { log, clock, versions, epochRanges, chunkBytes: options.chunkBytes };
+      new SnapshotFeed(forwarder, source, pace).run(first).catch(failed);
+    } else {
+      // Commits wait for a follower that counts, and the second copy of the data is urgent: these are fed without rests.
+      const isAwaited = counts || active === undefined || servingOf(active).length < 2;
+      forwarder.say(first);
+      forwarder.follow(log, common, isAwaited ? undefined : pace);
+    }
+    clock.after(2 * feedRetryMs, () => {
+      if (this.#down === link && this.#feeds.has(link)) this.faults.over();
     });
   }
 
-  #newForwarder(
-    link: number,
-    channel: Channel<FollowDown>,
-    first: FollowDown,
-    isSpare: boolean,
-  ): Forwarder {
-    const state = this.#state;
-    const header = (): FollowDown => {
-      const isOpen = isSpare ? state.spares.has(link) : state.down?.link === link;
-      return isOpen ? downMessage(state, link) : { ...first, common: undefined };
+  /** @param counts the chain waits for this follower */
+  #feedFailed(link: number, error: unknown, counts: boolean): void {
+    const { clock, give } = this.#parts;
+    const { message: what, reason } = KeychainError.from(error);
+    const now = clock.monotonic();
+    const hangUp = (): void => {
+      if (!this.#accepted.has(link)) return;
+      this.#dropFollower(link, `its log can't be read: ${what}`);
+      give({ type: 'DownLinkClosed', link, now: clock.monotonic() });
     };
-    const sent = (through: number): void => {
-      if (!isSpare) this.#times.forward(through, this.#clock.monotonic());
-    };
-    const reach = { ahead: () => feedEnd(state, link), isBounded: isSpare };
-    return new Forwarder(channel, header, this.meter, sent, this.#clock, reach);
-  }
-
-  #failFollower(link: number, what: string): void {
-    if (!this.#accepted.has(link)) return;
-    this.#dropFollower(link, `its log can't be read: ${what}`);
-    this.#give({ type: 'DownLinkClosed', link, now: this.#clock.monotonic() });
-  }
-
-  /** Milliseconds for which a follower that the chain waits for could not be fed; 0: feeds go well. */
-  faultMs(now: number): number {
-    return this.#faults.lastedMs(now);
+    if (reason === 'INTERNAL' && !(error instanceof BlocksDropped)) {
+      if (counts) this.faults.failed(now);
+      this.#notice.say(`a follower can't catch up: ${what}`, now);
+      // The follower would ask again at once, and each failure may leave something behind.
+      clock.after(feedRetryMs, hangUp);
+      return;
+    }
+    hangUp();
+    // The follower asks again for ever, so the damage is reported.
+    if (isDamage(error)) give({ type: 'DamageFound', what, now });
   }
 
   #dropFollower(link: number, why: string): void {
@@ -295,12 +289,17 @@ export class Links {
   #stopFeeding(link: number): void {
     const feed = this.#feeds.get(link);
     feed?.forwarder.stop();
-    feed?.pace?.stop();
+    feed?.pace.stop();
     this.#feeds.delete(link);
   }
 
-  close(): void {
+  /** Also called when a turn has failed: its blocks must not leave. */
+  stopFeeds(): void {
     for (const link of this.#feeds.keys()) this.#stopFeeding(link);
+  }
+
+  close(): void {
+    this.stopFeeds();
     this.#up?.channel.close('shutting down');
     this.#up = undefined;
     for (const channel of this.#accepted.values()) channel.close('shutting down');

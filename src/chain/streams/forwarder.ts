@@ -1,155 +1,189 @@
-import type { Clock } from '../../base/clock.js';
 import type { Pace } from '../../base/pace.js';
 import type { CatchUp, FollowDown } from '../../gen/keychaindb/v1/chain.js';
 import type { EntryId, SnapshotChunk } from '../../gen/keychaindb/v1/log.js';
-import type { EventLog, LiveReader, LogBlock } from '../../log/event-log.js';
+import type { EventLog, LogBlock, LogCursor } from '../../log/event-log.js';
 import type { Channel } from '../../wire/channel.js';
 import { joinLagEntriesMax } from '../protocol/limits.js';
-import {
-  catchUpBytes,
-  catchUpFactor,
-  linkMessageBytesMax,
-  linkMessageEntriesMax,
-  linkWindowBytesMax,
-} from './limits.js';
 
-export interface ForwardMeter {
-  messages: number;
-  entries: number;
+/** Unacknowledged bytes on one link before the sender waits. */
+export const linkWindowBytesMax = 16 << 20;
+/** A message ends once its blocks have so many bytes: on a slow line the follower hears nothing until a message is whole. */
+const messageBytes = 256 << 10;
+/** The same for entries: a follower stages all of them in one turn. */
+const messageEntries = 256;
+/** Bytes of blocks that a SYNCING member is fed between two rests. */
+export const catchUpBytes = 256 << 10;
+/** Entries that the member must be fed for each entry that is written meanwhile: if it gets fewer there is no rest. */
+const catchUpFactor = 1.25;
+
+/** The other end of a link. */
+export interface Follower {
+  readonly channel: Channel<FollowDown>;
+  /** A message without items that says what the follower must know now. */
+  header(): FollowDown;
+  /** The index through which it gets the log, also before the blocks are on this disk (R11). */
+  reach(): number;
+  /** A message has left, with so many entries through this index. */
+  sent(entries: number, through: number): void;
+  /** The log can't be read. */
+  failed(error: unknown): void;
 }
 
-type Reach = Pick<LiveReader, 'ahead' | 'isBounded'>;
-
-/** A block, or a chunk of a snapshot, on its way. */
-interface Sent {
-  /** Index of the block's last entry, or number of the chunk. */
+/** A block, by the index of its last entry, or a chunk of a snapshot, by its number. */
+interface Unacknowledged {
   readonly index: number;
   readonly isChunk: boolean;
   readonly bytes: number;
 }
 
-interface Ready extends Sent {
-  readonly item: NonNullable<CatchUp['item']>;
-  readonly entries: number;
-}
-
 /**
- * Streams the write log to one follower: a cursor that reads history and then follows live, so that a
- * new successor, a reconnect and steady state are the same path. While one message is on its way the
- * next one collects; at most `linkWindowBytesMax` are unacknowledged.
+ * Streams the write log to one follower. A cursor reads old and new blocks alike, so that a new successor, a reconnect and steady state
+ * are the same path. The pipelines of the node call `pump` when the log grows, and `acked` when the window opens. Blocks that come
+ * while a message is on its way share the next one.
  */
 export class Forwarder {
-  readonly #channel: Channel<FollowDown>;
-  readonly #header: () => FollowDown;
-  readonly #meter: ForwardMeter;
-  readonly #sent: (through: number) => void;
-  readonly #clock: Pick<Clock, 'soon'>;
-  readonly #reach: Reach;
-  readonly #stop = new AbortController();
-  readonly #unacked: Sent[] = [];
-  #unackedBytes = 0;
-  #ready: Ready[] = [];
-  #readyBytes = 0;
-  #stale = false;
-  #sending = false;
-  #roomCame: (() => void) | undefined;
+  windowBytes = 0;
+  isStopped = false;
+  readonly #follower: Follower;
+  readonly #unacked: Unacknowledged[] = [];
+  #cursor: LogCursor | undefined;
+  #rests: CatchUpRests | undefined;
+  #hasNews = false;
+  #awaitsChannel = false;
+  /** Blocks are being read from the disk, or the feed rests. */
+  #isPaused = false;
   #acked = 0;
   #ackCame: (() => void) | undefined;
 
-  /**
-   * @param sent called with the index of the last entry of each message that went out
-   * @param reach how far blocks are sent, also before they are on this disk (R11)
-   */
-  constructor(
-    channel: Channel<FollowDown>,
-    header: () => FollowDown,
-    meter: ForwardMeter,
-    sent: (through: number) => void,
-    clock: Pick<Clock, 'soon'>,
-    reach: Reach,
-  ) {
-    this.#reach = reach;
-    this.#clock = clock;
-    this.#sent = sent;
-    this.#channel = channel;
-    this.#header = header;
-    this.#meter = meter;
+  constructor(follower: Follower) {
+    this.#follower = follower;
   }
 
-  get windowBytes(): number {
-    return this.#unackedBytes + this.#readyBytes;
-  }
-
-  /** Sends the answer to the hello, then everything after `common`. Ends with the channel. */
-  async run(log: EventLog, first: FollowDown, common: EntryId, pace?: Pace): Promise<void> {
-    this.begin(first);
-    await this.blocks(log, common, pace);
-  }
-
-  /** Sends the answer to the hello. */
-  begin(first: FollowDown): void {
-    this.#channel.send(first);
+  /** Sends a message that carries no items, e.g. the answer to the hello. */
+  say(message: FollowDown): void {
+    this.#follower.channel.send(message);
   }
 
   /**
-   * Sends everything after an entry.
+   * From now on, sends everything after an entry.
    * @param pace for a follower that the chain doesn't wait for: while clients write, its feeding rests in between
    */
-  async blocks(log: EventLog, after: EntryId, pace?: Pace): Promise<void> {
-    const rests = pace === undefined ? undefined : new CatchUpRests(log, after, pace);
-    await log.follow(after, {
-      signal: this.#stop.signal,
-      ...this.#reach,
-      take: (block) => {
-        const hasRoom = this.#put(readyBlock(block));
-        if (rests?.isDueAfter(block) !== true) return hasRoom ? undefined : this.#room();
-        // The follower's work with the blocks is the larger part, and counts for the pace.
-        return this.ackedThrough(block.end.index).then(() => pace?.rest());
-      },
-    });
+  follow(log: Pick<EventLog, 'cursor' | 'last'>, after: EntryId, pace?: Pace): void {
+    if (this.isStopped) return;
+    this.#cursor = log.cursor(after);
+    this.#rests = pace && new CatchUpRests(log, after, pace);
+    this.pump();
+  }
+
+  /** The header has changed: it goes with the next message, or alone at the next `pump`. */
+  noteNews(): void {
+    this.#hasNews = true;
+  }
+
+  readonly pump = (): void => {
+    const follower = this.#follower;
+    const { channel } = follower;
+    while (!this.isStopped && !this.#awaitsChannel && !channel.isClosed) {
+      const hasBlocks = this.#mayRead && (this.#cursor?.index ?? Infinity) < follower.reach();
+      if (!hasBlocks && !this.#hasNews) return;
+      if (channel.queued > 0) {
+        this.#awaitsChannel = true;
+        void channel.drained().then(this.#drained);
+        return;
+      }
+      const items: CatchUp[] = [];
+      const entries = hasBlocks ? this.#takeBlocks(items) : 0;
+      if (items.length === 0 && !this.#hasNews) return;
+      this.#hasNews = false;
+      // Blocks leave here.
+      channel.send({ ...follower.header(), items });
+      follower.sent(entries, items.length > 0 ? (this.#cursor?.index ?? 0) : 0);
+    }
+  };
+
+  readonly #drained = (): void => {
+    this.#awaitsChannel = false;
+    this.pump();
+  };
+
+  get #mayRead(): boolean {
+    return !this.#isPaused && this.windowBytes <= linkWindowBytesMax;
+  }
+
+  /** Adds the blocks of one message to `items`, and returns the number of their entries. */
+  #takeBlocks(items: CatchUp[]): number {
+    const before = this.windowBytes;
+    let entries = 0;
+    while (this.#mayRead && this.windowBytes - before < messageBytes && entries < messageEntries) {
+      const block = this.#nextBlock();
+      if (block === undefined) break;
+      const { bytes, end } = block;
+      items.push({ item: { $case: 'block', value: bytes } });
+      entries += block.entries.length;
+      this.#count({ index: end.index, isChunk: false, bytes: bytes.byteLength });
+      const rests = this.#rests;
+      // The follower's work with the blocks is the larger part, and counts for the pace.
+      if (rests?.isDueAfter(block)) this.#pause(this.ackedThrough(end.index).then(rests.rest));
+    }
+    return entries;
+  }
+
+  #nextBlock(): LogBlock | undefined {
+    try {
+      const next = this.#cursor?.next(this.#follower.reach());
+      if (!(next instanceof Promise)) return next;
+      this.#pause(next);
+    } catch (error) {
+      this.#pause(Promise.reject(error));
+    }
+    return undefined;
+  }
+
+  #pause(until: Promise<void>): void {
+    this.#isPaused = true;
+    const resume = (): void => {
+      this.#isPaused = false;
+      this.pump();
+    };
+    until.then(resume, (error: unknown) => this.isStopped || this.#follower.failed(error));
+  }
+
+  #count(sent: Unacknowledged): void {
+    this.#unacked.push(sent);
+    this.windowBytes += sent.bytes;
   }
 
   /** Sends a chunk of a snapshot; resolves when there is room for more. */
   async chunk(chunk: SnapshotChunk): Promise<void> {
+    const { channel, header, sent } = this.#follower;
+    if (this.isStopped) return;
     const bytes = chunk.records.reduce((sum, r) => sum + r.key.byteLength + r.value.byteLength, 0);
-    const item = { $case: 'snapshot', value: chunk } as const;
-    const ready = { index: chunk.sequence, isChunk: true, bytes, entries: 0, item };
-    if (!this.#put(ready)) await this.#room();
+    this.#count({ index: chunk.sequence, isChunk: true, bytes });
+    channel.send({ ...header(), items: [{ item: { $case: 'snapshot', value: chunk } }] });
+    sent(0, 0);
+    await channel.drained();
+    await this.#until(() => this.windowBytes <= linkWindowBytesMax);
   }
 
   /** Resolves when the follower has this entry on its disk, or the forwarder has stopped. */
-  async ackedThrough(index: number): Promise<void> {
-    while (this.#acked < index && !this.isStopped) {
+  ackedThrough(index: number): Promise<void> {
+    return this.#until(() => this.#acked >= index);
+  }
+
+  async #until(isAcked: () => boolean): Promise<void> {
+    while (!isAcked() && !this.isStopped) {
       await new Promise<void>((resolve) => {
         this.#ackCame = resolve;
       });
     }
   }
 
-  get isStopped(): boolean {
-    return this.#stop.signal.aborted;
-  }
-
-  /** False: there is no room for more. */
-  #put(ready: Ready): boolean {
-    if (this.isStopped) return true;
-    this.#ready.push(ready);
-    this.#readyBytes += ready.bytes;
-    this.#pump();
-    return this.#unackedBytes + this.#readyBytes <= linkWindowBytesMax;
-  }
-
-  /** The header has changed: it goes with the next message, or alone when the link is free. */
-  refresh(): void {
-    this.#stale = true;
-    // Blocks that are appended in this turn take the header along.
-    this.#clock.soon(() => this.#pump());
-  }
-
-  acked(index: number): void {
+  /** The follower has synced through this index. True: the window was full, so blocks may wait for a `pump`. */
+  acked(index: number): boolean {
+    const wasFull = this.windowBytes > linkWindowBytesMax;
     this.#acked = index;
-    this.#ackCame?.();
     this.#release((sent) => sent.isChunk || sent.index <= index);
+    return wasFull;
   }
 
   /** The follower has stored this many chunks. */
@@ -157,79 +191,24 @@ export class Forwarder {
     this.#release((sent) => sent.isChunk && sent.index < chunks);
   }
 
-  #release(isAcked: (sent: Sent) => boolean): void {
-    let count = 0;
-    for (const sent of this.#unacked) {
-      if (!isAcked(sent)) break;
-      this.#unackedBytes -= sent.bytes;
-      count += 1;
+  #release(isAcked: (sent: Unacknowledged) => boolean): void {
+    for (let [first] = this.#unacked; first && isAcked(first); [first] = this.#unacked) {
+      this.windowBytes -= first.bytes;
+      this.#unacked.shift();
     }
-    this.#unacked.splice(0, count);
-    this.#offerRoom();
-  }
-
-  stop(): void {
-    this.#stop.abort();
-    this.#unackedBytes = 0;
-    this.#readyBytes = 0;
-    this.#roomCame?.();
     this.#ackCame?.();
   }
 
-  #room(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#roomCame = resolve;
-      this.#offerRoom();
-    });
-  }
-
-  #offerRoom(): void {
-    if (this.#unackedBytes + this.#readyBytes > linkWindowBytesMax) return;
-    this.#roomCame?.();
-    this.#roomCame = undefined;
-  }
-
-  #pump(): void {
-    if (this.#sending || this.#stop.signal.aborted || this.#channel.isClosed) return;
-    if (this.#ready.length === 0 && !this.#stale) return;
-    const taken = this.#take();
-    this.#stale = false;
-    this.#sending = true;
-    const items = taken.map(({ item }) => ({ item }));
-    this.#meter.messages += 1;
-    // Blocks leave here.
-    this.#channel.send({ ...this.#header(), items });
-    const last = taken.at(-1);
-    if (last?.isChunk === false) this.#sent(last.index);
-    void this.#channel.drained().then(() => {
-      this.#sending = false;
-      this.#pump();
-    });
-  }
-
-  #take(): readonly Ready[] {
-    const taken: Ready[] = [];
-    let bytes = 0;
-    let entries = 0;
-    for (const ready of this.#ready) {
-      const isFull = bytes + ready.bytes > linkMessageBytesMax || entries >= linkMessageEntriesMax;
-      if (bytes > 0 && isFull) break;
-      bytes += ready.bytes;
-      entries += ready.entries;
-      taken.push(ready);
-      this.#meter.entries += ready.entries;
-      this.#unacked.push({ index: ready.index, isChunk: ready.isChunk, bytes: ready.bytes });
-    }
-    this.#ready = this.#ready.slice(taken.length);
-    this.#readyBytes -= bytes;
-    this.#unackedBytes += bytes;
-    return taken;
+  stop(): void {
+    this.isStopped = true;
+    this.#cursor?.close();
+    this.#ackCame?.();
   }
 }
 
 /** Decides when the feeding of a follower that catches up rests, so that the chain's writes go first. */
 class CatchUpRests {
-  readonly #log: EventLog;
+  readonly #log: Pick<EventLog, 'last'>;
   readonly #pace: Pace;
   /** The follower's place and the log's end at the last rest. */
   #from: number;
@@ -237,7 +216,7 @@ class CatchUpRests {
   #bytes = 0;
   #written: number;
 
-  constructor(log: EventLog, from: EntryId, pace: Pace) {
+  constructor(log: Pick<EventLog, 'last'>, from: EntryId, pace: Pace) {
     this.#log = log;
     this.#pace = pace;
     this.#from = from.index;
@@ -245,6 +224,8 @@ class CatchUpRests {
     this.#written = this.#writtenFrom;
     pace.begin();
   }
+
+  readonly rest = (): Promise<void> => this.#pace.rest();
 
   isDueAfter({ bytes, end }: LogBlock): boolean {
     this.#bytes += bytes.byteLength;
@@ -263,14 +244,4 @@ class CatchUpRests {
     this.#writtenFrom = index;
     return true;
   }
-}
-
-function readyBlock({ bytes, end, entries }: LogBlock): Ready {
-  return {
-    index: end.index,
-    isChunk: false,
-    bytes: bytes.byteLength,
-    entries: entries.length,
-    item: { $case: 'block', value: bytes },
-  };
 }

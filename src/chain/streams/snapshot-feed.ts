@@ -46,12 +46,12 @@ export class SnapshotFeed {
     this.#written = source.log.last.index;
   }
 
-  /** Ends with the forwarder. Throws as a reader of the log, and KeychainError CORRUPT. */
+  /** Resolves when the forwarder follows the log. Throws as a reader of the log, and KeychainError CORRUPT. */
   async run(first: FollowDown): Promise<void> {
     const { log, epochRanges } = this.#source;
     const forwarder = this.#forwarder;
     // After one message the follower takes empty messages as signs of life, however long the first pass takes.
-    forwarder.begin({ ...first, common: undefined });
+    forwarder.say({ ...first, common: undefined });
     const whole = await readWholeBase(log);
     if (whole === undefined)
       throw new KeychainError('CORRUPT', 'no base stands for what the log has lost');
@@ -67,14 +67,14 @@ export class SnapshotFeed {
     const stateHash = tally.hashAt(at);
     const ranges = cutAfter(epochRanges, at.index);
     const snapshot = { ...whole.base, chunks, objects, sessions, stateHash, epochRanges: ranges };
-    forwarder.begin({ ...first, snapshot });
+    forwarder.say({ ...first, snapshot });
     let sequence = 0;
     for await (const records of this.#chunks(whole)) {
       await forwarder.chunk(chunkOf(at, sequence, chunks, records));
       sequence += 1;
     }
     await forwarder.ackedThrough(at.index);
-    if (!forwarder.isStopped) await forwarder.blocks(log, at, this.#pace);
+    forwarder.follow(log, at, this.#pace);
   }
 
   async *#chunks(whole: WholeBase): AsyncIterable<readonly SnapshotRecord[]> {

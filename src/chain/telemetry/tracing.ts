@@ -35,7 +35,7 @@ import {
   sameName,
   servingOf,
 } from '../protocol/views.js';
-import type { Answered } from '../requests/pending-operations.js';
+import type { Pending } from '../requests/pending.js';
 import { entryOfRevision } from '../store/entry-of-revision.js';
 import { HopStore } from './hop-store.js';
 import type { Hops, Place } from './hops.js';
@@ -164,14 +164,15 @@ export class NodeTracing {
   }
 
   /** A request was answered here. */
-  answered(answered: Answered, result: OperationResult['result']): void {
-    const { operation, trace, beganAt } = answered;
+  answered(answered: Pending, result: OperationResult['result']): void {
+    const { operation, request, beganAt } = answered;
     const now = this.#clock.monotonic();
     const reason = result?.$case === 'error' ? result.value.reason : '';
     const { requests } = this.#telemetry.meter;
     requests.observe(operation.verb, reasonStatus(reason), reason, now - beganAt);
     const hasEntry = !operation.isRead && reason === '';
-    if (isSampled(trace) && this.isOn && !hasEntry) this.#served(answered, result, reason, now);
+    if (isSampled(request.trace) && this.isOn && !hasEntry)
+      this.#served(answered, result, reason, now);
   }
 
   /** The spans of a trace that this node still remembers, also of writes that were not sampled. */
@@ -256,13 +257,9 @@ export class NodeTracing {
   }
 
   /** The spans of a request that made no entry here: a read, or a write that was refused. */
-  #served(
-    answered: Answered,
-    result: OperationResult['result'],
-    reason: string,
-    now: number,
-  ): void {
-    const { operation, trace, beganAt, handedAt, tailAt } = answered;
+  #served(answered: Pending, result: OperationResult['result'], reason: string, now: number): void {
+    const { operation, request, beganAt, handedAt = beganAt, tailAt } = answered;
+    const { trace } = request;
     const { self, chainId, ledger, active } = this.#state;
     const [traceId, parentId] = [traceIdOf(trace), parentIdOf(trace)];
     const name = operation.isRead ? 'chain.read' : 'chain.refuse';

@@ -21,10 +21,17 @@ import { isConfirmed, isReplica, isUpToDate, nextTicket } from '../protocol/repl
 import type { NodeState } from '../protocol/state.js';
 import { CatchUp } from './catch-up.js';
 import { type ClientWatch, Feed, type FeedOptions, type Reader, type WatchMeter } from './feed.js';
-import { keepTokensMsMax, markMs, nearRevisions, watchesMax } from './limits.js';
 import { ProgressRequests } from './progress.js';
 import { WatchStream } from './watch-stream.js';
 
+/** Watches of one node. */
+export const watchesMax = 250_000;
+/** Milliseconds after which watches hear how far they have come, if nothing changed for them. */
+export const markMs = 5_000;
+/** A watch that lacks fewer revisions than this waits for no watch that lacks more. */
+export const nearRevisions = 10_000;
+/** Open watches renew their tokens at least this often, in milliseconds. */
+const keepTokensMsMax = 1_000;
 /** Milliseconds after which a feed looks again that waits for the read lease, or for the disk. */
 const pauseMs = 10;
 
@@ -33,8 +40,6 @@ export interface WatchesOptions extends Omit<FeedOptions, 'meter'> {
   readonly log: EventLog;
   readonly clock: Clock;
   readonly tickets: Tickets;
-  /** The store is damaged; `what` is for people. */
-  damaged(what: string): void;
   give(input: ChainInput): void;
 }
 
@@ -439,7 +444,8 @@ export class Watches {
     const error = KeychainError.from(thrown);
     // A feed may have been reading when a snapshot began to replace the store.
     if (this.#isClosed || this.#options.state.incomplete) return;
-    if (isDamage(error)) this.#options.damaged(error.message);
+    const { give, clock } = this.#options;
+    if (isDamage(error)) give({ type: 'DamageFound', what: error.message, now: clock.monotonic() });
     this.#endAll(error);
   }
 }

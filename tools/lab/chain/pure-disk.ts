@@ -5,7 +5,6 @@ import type { ChainEvent } from '../../../src/chain/protocol/events.js';
 import { objectIn, objectRecordOf } from '../../../src/chain/store/version-record.js';
 import { isIn, type NameRange } from '../../../src/data/key-range.js';
 import type { KeyValue } from '../../../src/data/key-value.js';
-import type { Named } from '../../../src/data/named.js';
 import type { EntryId, SnapshotBase, SnapshotRecord } from '../../../src/gen/keychaindb/v1/log.js';
 import { type LogBlock, origin } from '../../../src/log/event-log.js';
 
@@ -33,10 +32,6 @@ export class PureDisk implements StoreChanges {
 
   objectOf(key: Uint8Array): KeyValue | undefined {
     return this.objects.get(toMapKey(key));
-  }
-
-  objectsOf(keys: readonly Named[]): readonly (KeyValue | undefined)[] {
-    return keys.map(({ key }) => this.objectOf(key));
   }
 
   /** Does to the log what the node has decided. */

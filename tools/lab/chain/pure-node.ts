@@ -1,10 +1,12 @@
 import { cutAfter } from '../../../src/chain/ledger/epoch-ranges.js';
-import { cutSuffix, emptyLedger } from '../../../src/chain/ledger/fold.js';
+import { cutSuffix, emptyLedger, objectOf } from '../../../src/chain/ledger/fold.js';
 import type { RangeHash } from '../../../src/chain/protocol/comparison.js';
 import { step } from '../../../src/chain/protocol/core.js';
 import { downMessage, feedEnd } from '../../../src/chain/protocol/downstream.js';
 import type { ChainEvent } from '../../../src/chain/protocol/events.js';
 import type { ChainEffect, ChainInput } from '../../../src/chain/protocol/inputs.js';
+import type { Refusal } from '../../../src/chain/protocol/messages.js';
+import { stagedAt } from '../../../src/chain/protocol/read.js';
 import { isConfirmed, nextTicket } from '../../../src/chain/protocol/replica-reads.js';
 import { startState } from '../../../src/chain/protocol/start.js';
 import type { NodeIdentity, NodeState } from '../../../src/chain/protocol/state.js';
@@ -12,13 +14,15 @@ import { upMessage } from '../../../src/chain/protocol/upstream.js';
 import { isSpareIn, type Name, sameName } from '../../../src/chain/protocol/views.js';
 import { revisionOfBase } from '../../../src/chain/store/base.js';
 import { stateEnd } from '../../../src/chain/store/state-scan.js';
+import type { KeyValue } from '../../../src/data/key-value.js';
+import type { Kinds } from '../../../src/flow/subscribers.js';
 import type { FollowDown } from '../../../src/gen/keychaindb/v1/chain.js';
+import type { LeaseStatus } from '../../../src/gen/keychaindb/v1/kv.js';
 import type { EntryId, SnapshotChunk } from '../../../src/gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../../src/log/event-log.js';
 import { memberOf } from '../samples/views.js';
 import { cloneLedger, cloneNode } from './clone.js';
 import { PureDisk } from './pure-disk.js';
-import { loadedAgain } from './requests.js';
 
 /** A message between two nodes, or work that a node has given to itself. */
 export interface Packet {
@@ -34,7 +38,28 @@ export interface Packet {
 
 type EffectOf<T extends ChainEffect['type']> = Extract<ChainEffect, { readonly type: T }>;
 
-export type Answer = EffectOf<'answerRead' | 'answerWrite' | 'showState' | 'showLeases'>;
+type Refused = { readonly type: 'refused' } & Refusal;
+export type WriteAnswer =
+  | Refused
+  | ({ readonly type: 'committed' } & Omit<EffectOf<'answerWrite'>, 'type'>);
+/** `revision`: of the state that was read, if the answer names it. */
+export type ReadAnswer =
+  | Refused
+  | {
+      readonly type: 'value';
+      readonly found: KeyValue | undefined;
+      readonly askedTail: boolean;
+      readonly revision: number | undefined;
+    };
+
+/** What the shell would tell a client. */
+export type Answer = { readonly token: number } & Kinds<{
+  refuse: { answer: Refused };
+  answerWrite: { answer: WriteAnswer };
+  answerRead: { answer: ReadAnswer };
+  showState: { revision: number; watermark: number };
+  showLeases: { leases: readonly LeaseStatus[] };
+}>;
 
 /** The surroundings of a node: they carry its packets and hear its decisions and answers, in order. */
 export interface Surroundings {
@@ -54,7 +79,7 @@ interface Feed {
   readonly isSnapshot: boolean;
 }
 
-type Read = Extract<ChainInput, { readonly type: 'ReadsReceived' | 'StatesAsked' }>;
+type Read = Extract<ChainInput, { readonly type: 'ReadsReceived' }>;
 
 /** A strong read that waits at a replica. */
 interface Held {
@@ -147,15 +172,8 @@ export class PureNode {
     const free = this.held.filter((h) => !state.replica.isCurrent || isConfirmed(state, h.ticket));
     this.held = this.held.filter((held) => !free.includes(held));
     for (const { ticket, read } of free) {
-      this.#later(around, 'read', ({ disk }, now) =>
-        read.type === 'StatesAsked'
-          ? { ...read, now, states: read.states.map((each) => ({ ...each, ticket })) }
-          : {
-              ...read,
-              now,
-              reads: read.reads.map((each) => ({ ...loadedAgain(disk, each), ticket })),
-            },
-      );
+      const reads = read.reads.map((each) => ({ ...each, ticket }));
+      this.#later(around, 'read', (_, now) => ({ ...read, now, reads }));
     }
   }
 
@@ -197,19 +215,12 @@ export class PureNode {
       case 'say':
         this.#say(effect, around);
         break;
-      case 'answerRead':
+      case 'refuse':
       case 'answerWrite':
-      case 'showState':
+      case 'showRead':
       case 'showLeases':
-        around.answered(this, effect);
+        around.answered(this, this.#answerOf(effect));
         break;
-      case 'readAgain': {
-        const { read } = effect;
-        this.#later(around, 'read', ({ disk }, now) => {
-          return { type: 'ReadsReceived', reads: [loadedAgain(disk, read)], now };
-        });
-        break;
-      }
       case 'releaseReads':
         this.#release(around);
         break;
@@ -237,6 +248,33 @@ export class PureNode {
         this.#compare(effect, around);
         break;
       default:
+    }
+  }
+
+  #answerOf(effect: EffectOf<'refuse' | 'answerWrite' | 'showRead' | 'showLeases'>): Answer {
+    switch (effect.type) {
+      case 'refuse':
+        return { type: 'refuse', token: effect.token, answer: { ...effect, type: 'refused' } };
+      case 'answerWrite':
+        return {
+          type: 'answerWrite',
+          token: effect.token,
+          answer: { ...effect, type: 'committed' },
+        };
+      case 'showLeases':
+        return { type: 'showLeases', token: effect.request.token, leases: effect.leases };
+      case 'showRead': {
+        const { ledger } = this.state;
+        const { read, revision, through, askedTail } = effect;
+        const { token, key, isLocal, withRevision } = read;
+        const watermark = ledger.watermark.index;
+        if (key === undefined) return { type: 'showState', token, revision, watermark };
+        const staged = stagedAt(ledger, key, through);
+        const found = staged === undefined ? this.disk.objects.get(key) : objectOf(staged);
+        const named = isLocal || withRevision ? revision : undefined;
+        const answer = { type: 'value', found, askedTail, revision: named } as const;
+        return { type: 'answerRead', token, answer };
+      }
     }
   }
 

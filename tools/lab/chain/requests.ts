@@ -1,10 +1,10 @@
-import type { ReadRequest, WriteRequest } from '../../../src/chain/protocol/messages.js';
+import type { WriteRequest } from '../../../src/chain/protocol/messages.js';
 import type { AskedWrite } from '../../../src/data/operation.js';
 import type { RequestId } from '../../../src/gen/keychaindb/v1/log.js';
 import { keysOfMap } from './keys-of-map.js';
 import type { PureDisk } from './pure-disk.js';
 
-/* Requests with the stored objects, as the shell of a node hands them to the core. */
+/* Writes with the stored objects, as the shell of a node hands them to the core. */
 
 interface Waiting {
   readonly token: number;
@@ -17,17 +17,4 @@ export function writeAt(
 ): WriteRequest {
   const stored = keysOfMap(disk.objects);
   return { ...waiting, asked, trace: new Uint8Array(0), stored };
-}
-
-export function getAt(
-  disk: PureDisk,
-  { names, ...waiting }: Waiting & { readonly names: readonly Uint8Array[] },
-): ReadRequest {
-  const keys = names.map((key) => ({ key }));
-  return { ...waiting, keys, stored: disk.objectsOf(keys) };
-}
-
-/** The same read with the objects that the disk has now. */
-export function loadedAgain(disk: PureDisk, read: ReadRequest): ReadRequest {
-  return { ...read, stored: disk.objectsOf(read.keys) };
 }

@@ -111,8 +111,10 @@ export class Ghost {
 
   answered({ state }: PureNode, answer: Answer): void {
     const { id } = state.self;
+    const isWrite = this.#asked.has(answer.token);
     if (answer.type === 'answerWrite') this.#wrote(id, answer);
-    else if (answer.type === 'answerRead') this.#read(id, answer);
+    else if (answer.type === 'refuse' && isWrite) this.#wrote(id, answer);
+    else if (answer.type === 'answerRead' || answer.type === 'refuse') this.#read(id, answer);
     else if (answer.type === 'showState') this.#showed(id, answer);
     else this.#renewed(id, answer);
   }
@@ -123,7 +125,7 @@ export class Ghost {
     this.keepalives.delete(token);
   }
 
-  #wrote(id: string, { token, answer }: AnswerOf<'answerWrite'>): void {
+  #wrote(id: string, { token, answer }: AnswerOf<'answerWrite' | 'refuse'>): void {
     const seq = this.#asked.get(token) ?? 0;
     if (answer.type !== 'committed') {
       if (meanings[answer.reason].applied !== 'nothing') return;
@@ -152,13 +154,13 @@ export class Ghost {
     this.#results.set(seq, text);
   }
 
-  #read(id: string, { token, answer }: AnswerOf<'answerRead'>): void {
+  #read(id: string, { token, answer }: AnswerOf<'answerRead' | 'refuse'>): void {
     const waiting = this.reads.get(token);
     this.reads.delete(token);
     this.keepalives.delete(token);
     if (waiting === undefined || answer.type === 'refused') return;
     const { found, revision } = answer;
-    if (revision === undefined) this.#isFresh(id, found[0]?.index ?? 0, waiting);
+    if (revision === undefined) this.#isFresh(id, found?.index ?? 0, waiting);
     else {
       const isNewest = revision >= waiting.revision && revision <= this.revision;
       const facts = { id, revision, before: waiting.revision, newest: this.revision };

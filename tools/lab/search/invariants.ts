@@ -1,8 +1,8 @@
-import { checkNode } from '../../../src/chain/protocol/invariants.js';
 import { hasReadLease } from '../../../src/chain/protocol/read-lease.js';
 import { memberOf, servingOf } from '../../../src/chain/protocol/views.js';
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { check } from '../base/check.js';
+import { checkNode } from '../chain/invariants.js';
 import { entriesOf } from './ghost.js';
 import type { World } from './world.js';
 

@@ -1,4 +1,4 @@
-import type { NodeState } from '../../../src/chain/protocol/state.js';
+import type { NodeState, WaitingRead } from '../../../src/chain/protocol/state.js';
 import { nameKey } from '../../../src/chain/protocol/views.js';
 import type { PureNode } from '../chain/pure-node.js';
 import { entriesOf } from './ghost.js';
@@ -37,15 +37,13 @@ function nodeText(node: PureNode): string {
     state.authority,
     state.authorityAt,
     up && `${up.to.id}${up.to.incarnation}${up.reconciled}${up.syncedThrough.index}`,
-    down && `${down.from.id}${down.reconciled}${down.acked?.index}`,
+    down && `${down.from.id}${down.acked?.index}`,
     feedText,
     state.hellos.map((h) => `${h.from.id}${h.epoch}`).join(),
     [...state.stopped].join(),
-    waiting.awaitingReadLease.length,
-    waiting.parked.length,
     waiting.leases.length,
-    waiting.states.map(({ through }) => through).join(),
-    waiting.query?.covers.length,
+    waiting.reads.map((read) => readText(read, waiting.query?.nonce)).join(),
+    waiting.query !== undefined,
     waiting.queries.map((q) => `${q.from.id}${q.epoch}`).join(),
     [...waiting.writes.keys()].join(),
     waiting.replicaQueries.map((q) => `${q.from.id}${q.nonce}:${q.through}`).join(),
@@ -55,6 +53,10 @@ function nodeText(node: PureNode): string {
     state.sparing.dials,
   ];
   return parts.join(' ');
+}
+
+function readText({ read, through, firstNonce, askedTail }: WaitingRead, nonce = 0): string {
+  return `${read.key}:${through}:${askedTail}:${firstNonce <= nonce}`;
 }
 
 /** Milliseconds for which promises, read leases and leases are still valid. */

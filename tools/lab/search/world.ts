@@ -3,11 +3,12 @@ import { comparePaceDefault } from '../../../src/chain/protocol/comparison.js';
 import type { ChainEvent } from '../../../src/chain/protocol/events.js';
 import type { ChainInput } from '../../../src/chain/protocol/inputs.js';
 import { checkpointMsMin, leaseLookMs } from '../../../src/chain/protocol/limits.js';
+import type { ReadRequest } from '../../../src/chain/protocol/messages.js';
 import { joinReport } from '../../../src/chain/protocol/report.js';
 import { startState } from '../../../src/chain/protocol/start.js';
 import type { NodeTiming } from '../../../src/chain/protocol/state.js';
 import { everyoneIn, type Name, sameName } from '../../../src/chain/protocol/views.js';
-import { leaseReadOf } from '../../../src/data/lookup.js';
+import { keepLeaseAlive } from '../../../src/data/lease-operations.js';
 import { txnRequestOf } from '../../../src/data/transaction.js';
 import type { JoinReport } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import {
@@ -17,7 +18,7 @@ import {
   PureNode,
   type Surroundings,
 } from '../chain/pure-node.js';
-import { getAt, writeAt } from '../chain/requests.js';
+import { writeAt } from '../chain/requests.js';
 import { Ghost } from './ghost.js';
 import { type FirstView, Membership } from './membership.js';
 
@@ -180,24 +181,25 @@ export class World implements Surroundings {
 
   keepalive(id: string): void {
     const token = this.ghost.keepaliveUntil(this.now + reliedOnMs);
-    const read = leaseReadOf({ $case: 'keepLeaseAlive', value: lease });
-    const asked = read === undefined ? [] : [{ token, read, deadline: Number.POSITIVE_INFINITY }];
+    const read = keepLeaseAlive.plan(lease);
+    const asked =
+      read.type === 'leases' ? [{ token, read, deadline: Number.POSITIVE_INFINITY }] : [];
     this.give(id, { type: 'LeasesAsked', asked, now: this.now });
   }
 
   /** A stale proxy may ask any node at any time. */
   read(id: string): void {
-    const token = this.ghost.readAt(id);
-    const waiting = { token, deadline: Number.POSITIVE_INFINITY };
-    const read = getAt(this.process(id).disk, { ...waiting, names: [key] });
-    this.#owned(id).read({ type: 'ReadsReceived', reads: [read], now: this.now }, this);
+    this.#read(id, { key: 'k' });
   }
 
-  /** Names no key: only the revision counts. */
+  /** Names a key that is never written: only the revision counts. */
   newest(id: string): void {
+    this.#read(id, { key: 'absent', withRevision: true });
+  }
+
+  #read(id: string, asked: Pick<ReadRequest, 'key' | 'withRevision'>): void {
     const token = this.ghost.readAt(id);
-    const read = { token, keys: [], stored: [], deadline: Number.POSITIVE_INFINITY };
-    const reads = [{ ...read, withRevision: true }];
+    const reads = [{ token, revision: 0, deadline: Number.POSITIVE_INFINITY, ...asked }];
     this.#owned(id).read({ type: 'ReadsReceived', reads, now: this.now }, this);
   }
 
@@ -216,9 +218,7 @@ export class World implements Surroundings {
   }
 
   range(id: string): void {
-    const token = this.ghost.readAt(id);
-    const state = { token, revision: 0, deadline: Number.POSITIVE_INFINITY };
-    this.#owned(id).read({ type: 'StatesAsked', states: [state], now: this.now }, this);
+    this.#read(id, {});
   }
 
   give(id: string, input: ChainInput): void {

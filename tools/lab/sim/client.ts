@@ -3,8 +3,9 @@ import type { Clock } from '../../../src/base/clock.js';
 import { KeychainError } from '../../../src/base/errors.js';
 import { recordLevelKnown } from '../../../src/base/record-level.js';
 import { type AttemptResult, isFailed, runOperation } from '../../../src/client/attempts.js';
-import { isRead, unaryCalls } from '../../../src/data/lookup.js';
+import { isRead } from '../../../src/data/lookup.js';
 import type { Operation, OperationResult } from '../../../src/gen/keychaindb/v1/kv.js';
+import { KVService } from '../../../src/gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../../../src/gen/keychaindb/v1/log.js';
 import { confirm, isFull, nextId, requestIds, take } from '../../../src/retry/request-ids.js';
 import { formatTraceparent } from '../../../src/wire/trace-context.js';
@@ -155,7 +156,7 @@ export class SimClient {
     const { process } = place ?? {};
     const isLost = this.random.chance(0.02);
     const isRepeated = this.#isCommitted(asked);
-    const { path = '' } = unaryCalls.find(({ verb }) => verb === asked.$case) ?? {};
+    const path = asked.$case === 'readTxn' ? '' : KVService[asked.$case].path;
     const trace = this.#cluster.spans.context();
     const headers = {
       ...(trace.byteLength > 0 && { traceparent: formatTraceparent(trace) }),

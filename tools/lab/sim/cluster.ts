@@ -1,10 +1,10 @@
 import { basename } from 'node:path';
 import { KeychainError } from '../../../src/base/errors.js';
 import { type Timing, timingDefault } from '../../../src/base/timing.js';
-import type { NodeHandle } from '../../../src/chain/node.js';
 import { type ComparePace, comparePaceDefault } from '../../../src/chain/protocol/comparison.js';
 import type { ChainEvent } from '../../../src/chain/protocol/events.js';
 import { logBoundsDefault } from '../../../src/chain/protocol/limits.js';
+import type { NodeHandle } from '../../../src/chain/runtime.js';
 import type { CompactionOptions } from '../../../src/chain/store/compaction.js';
 import type { CoordinatorHandle } from '../../../src/coordinator/runtime.js';
 import { WatchService } from '../../../src/gen/etcdserverpb/watch.js';

@@ -1,4 +1,4 @@
-import type { NodeHandle } from '../../../src/chain/node.js';
+import type { NodeHandle } from '../../../src/chain/runtime.js';
 import type { CoordinatorHandle } from '../../../src/coordinator/runtime.js';
 import type { EventLog } from '../../../src/log/event-log.js';
 import type { MemoryEngine } from '../../../src/log/memory-engine.js';

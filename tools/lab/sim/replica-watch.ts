@@ -1,6 +1,6 @@
-import type { NodeHandle } from '../../../src/chain/node.js';
 import type { ChainEvent } from '../../../src/chain/protocol/events.js';
 import { isSpareIn } from '../../../src/chain/protocol/views.js';
+import type { NodeHandle } from '../../../src/chain/runtime.js';
 import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { check } from '../base/check.js';
 import type { Coverage } from './coverage.js';

@@ -106,17 +106,7 @@ export const chain: readonly Mutant[] = [
     'R3, mutant 10',
     'chain/protocol/core.ts',
     "    case 'promiseRequest':\n",
-    `    case 'promiseRequest':
-      if (state.active?.members.some((m) => m.id === state.self.id && m.state > 1) === true) {
-        const seenEpoch = state.seen?.epoch ?? 0;
-        const to = { ...from, address: everyoneIn(state.active).find((m) => m.id === from.id)?.address ?? '' };
-        turn.effect({
-          type: 'say',
-          to,
-          message: { header: headerTo(state, to), message: { $case: 'stopped', value: { seenEpoch } } },
-        });
-      }
-`,
+    "    case 'promiseRequest':\n      if (state.active?.members.some((m) => m.id === state.self.id && m.state > 1) === true) {\n        sayToNamed(turn, from, { $case: 'stopped', value: { seenEpoch: state.seen?.epoch ?? 0 } });\n      }\n",
   ),
   one(
     'promises are not waited out',
@@ -157,8 +147,8 @@ export const chain: readonly Mutant[] = [
     'the read lease is looked at with the time of the last tick',
     'R4, mutant 12',
     'chain/protocol/core.ts',
-    'onReadsReceived(turn, input.reads, input.now);',
-    'onReadsReceived(turn, input.reads, state.lastTick?.now ?? input.now);',
+    'read.onReadsReceived(turn, reads, now)',
+    'read.onReadsReceived(turn, reads, turn.state.lastTick?.now ?? now)',
   ),
   one(
     'no wait after a start',
@@ -294,7 +284,7 @@ export const chain: readonly Mutant[] = [
   one(
     'the tail commits what is not on its disk',
     'R11, mutant 13',
-    'chain/protocol/synced.ts',
+    'chain/protocol/write.ts',
     'return up.syncedThrough.index < ledger.synced.index ? up.syncedThrough : ledger.synced;',
     'return up.syncedThrough.index < ledger.last.index ? up.syncedThrough : ledger.last;',
   ),
@@ -310,43 +300,37 @@ export const chain: readonly Mutant[] = [
     'R15: acknowledge before the tail',
     'chain/protocol/draft.ts',
     'waitFor(this.#state, id, evaluated, write.token);',
-    `const outcome = { index: id.index, revision: id.index, generation: id.generation, existed: false };
-      turn.effect({
-        type: 'answerWrite',
-        token: write.token,
-        answer: { type: 'committed', outcome, evaluated, epoch: 1, watermark: 0 },
-      });`,
+    "const outcome = { index: id.index, revision: id.index, generation: id.generation, existed: false };\n      turn.effect({ type: 'answerWrite', token: write.token, outcome, evaluated });",
   ),
-  one(
-    'a dirty read answers the staged version without asking',
-    'R14, CRAQ §2.3',
-    'chain/protocol/read.ts',
-    `    parkDirty(turn, read);
-    return;`,
-    `    const newest = read.keys.map(({ key }, i) => {
-      const staged = dirty.get(toMapKey(key))?.at(-1);
-      return staged === undefined ? read.stored[i] : objectOf(staged);
-    });
-    answerFound(turn, read, newest, false);
-    return;`,
-  ),
+  {
+    name: 'a dirty read answers the staged version without asking',
+    rule: 'R14, CRAQ §2.3',
+    edits: [
+      {
+        file: 'chain/protocol/read.ts',
+        find: 'return key !== undefined && !mayLackRevision && stagedVersionsOf(ledger, key) === undefined;',
+        put: 'return key !== undefined;',
+      },
+      {
+        file: 'chain/protocol/read.ts',
+        find: 'show(turn, waiting, 0);',
+        put: 'show(turn, waiting, read.isLocal || read.key === undefined ? 0 : state.ledger.last.index);',
+      },
+    ],
+  },
   one(
     'a dirty read answers the last committed version without asking',
     'R14, CRAQ §2.3',
     'chain/protocol/read.ts',
-    `    parkDirty(turn, read);
-    return;`,
-    `    answerFound(turn, read, read.stored, false);
-    return;`,
+    'return key !== undefined && !mayLackRevision && stagedVersionsOf(ledger, key) === undefined;',
+    'return key !== undefined && !mayLackRevision;',
   ),
   one(
     'a dirty read joins the query in flight',
     'R14, mutant 1',
     'chain/protocol/read.ts',
-    '  else parked.push(waiting);',
-    `  else if (turn.state.waiting.query !== undefined) {
-    (turn.state.waiting.query.covers as ParkedRead[]).push(waiting);
-  } else parked.push(waiting);`,
+    'const { waiting, self, nextNonce: firstNonce } = turn.state;',
+    'const { waiting, self } = turn.state;\n  const firstNonce = 0;',
   ),
   {
     name: 'neither the tail nor the reader looks at its read lease for a dirty read',
@@ -354,25 +338,18 @@ export const chain: readonly Mutant[] = [
     edits: [
       {
         file: 'chain/protocol/read.ts',
-        find: 'if (active === undefined || !hasReadLease(state, now)) return;',
-        put: 'if (active === undefined || state.removed) return;',
+        find: '!sameName(tail, state.self) && hasReadLease(state, now) ?',
+        put: '!sameName(tail, state.self) ?',
       },
       {
         file: 'chain/protocol/read.ts',
-        find: 'if (current && state.authority && hasReadLease(state, now)) {',
-        put: 'if (current && state.authority) {',
+        find: 'if (!state.authority || !hasReadLease(state, now)) return;',
+        put: 'if (!state.authority) return;',
       },
       {
         file: 'chain/protocol/read.ts',
-        find: 'if (state.active?.epoch !== query.epoch || epoch !== query.epoch || !hasReadLease(state, now)) {',
-        put: 'if (state.active?.epoch !== query.epoch || epoch !== query.epoch) {',
-      },
-      {
-        file: 'chain/protocol/read.ts',
-        find: `  if (!hasReadLease(state, now)) {
-    parkForReadLease(turn, read);`,
-        put: `  if (!hasReadLease(state, now) && read.floor === undefined && !read.keys.some(({ key }) => state.ledger.dirty.has(toMapKey(key)))) {
-    parkForReadLease(turn, read);`,
+        find: 'answer.epoch === query.epoch && hasReadLease(state, now))',
+        put: 'answer.epoch === query.epoch)',
       },
     ],
   },
@@ -380,8 +357,8 @@ export const chain: readonly Mutant[] = [
     'a node names the revision of its own watermark as the newest one',
     'R21',
     'chain/protocol/read.ts',
-    'return withRevision && revision > committedRevision;',
-    'return withRevision && revision < committedRevision;',
+    'withRevision && ledger.revision > ledger.committedRevision;',
+    'withRevision && ledger.revision < ledger.committedRevision;',
   ),
   one(
     'a range does not wait for the entries on their way',
@@ -389,6 +366,13 @@ export const chain: readonly Mutant[] = [
     'chain/protocol/replica-reads.ts',
     '(state.authority ? ledger.watermark : ledger.last).index',
     'ledger.watermark.index',
+  ),
+  one(
+    'a range takes the word of the tail for its own commit',
+    'R20',
+    'chain/protocol/read.ts',
+    'if (each.read.key === undefined) waiting.reads.push(told);\n      else show(turn, told, through);',
+    'show(turn, told, each.read.key === undefined ? 0 : through);',
   ),
   one(
     'a range needs no read lease',
@@ -401,21 +385,15 @@ export const chain: readonly Mutant[] = [
     'a local read shows staged data',
     'R20',
     'chain/protocol/read.ts',
-    'answerFound(turn, read, read.stored, false);',
-    `{
-    const found = read.keys.map(({ key }, i) => {
-      const staged = turn.state.ledger.dirty.get(toMapKey(key))?.at(-1);
-      return staged === undefined ? read.stored[i] : objectOf(staged);
-    });
-    answerFound(turn, read, found, false);
-  }`,
+    'show(turn, waiting, 0);',
+    'show(turn, waiting, read.isLocal && read.key !== undefined ? state.ledger.last.index : 0);',
   ),
   one(
     'a node without a copy of the data answers local reads',
     'R17, R20',
-    'chain/protocol/local-read.ts',
-    'ledger.watermark.index > 0',
-    'ledger.watermark.index >= 0',
+    'chain/protocol/read.ts',
+    'ledger.watermark.index > 0 ||',
+    'ledger.watermark.index >= 0 ||',
   ),
   one(
     'a range shows objects that are newer than its state',
@@ -429,14 +407,14 @@ export const chain: readonly Mutant[] = [
     rule: 'R20: compaction',
     edits: [
       {
-        file: 'chain/protocol/states.ts',
-        find: 'if (at < oldestReadable(state, isHeld)) {',
-        put: 'if (at < 0) {',
+        file: 'chain/protocol/read.ts',
+        find: 'revision === 0 || revision >= oldestReadable(state, isHeld)',
+        put: 'revision >= 0',
       },
       {
-        file: 'chain/requests/state-reads.ts',
-        find: 'if (oldestReadable(state, read.isHeld) > revision) throw compacted(revision);',
-        put: '',
+        file: 'chain/requests/reads.ts',
+        find: 'oldestReadable(state, plan.isHeld) > view.revision;',
+        put: 'view.revision < 0;',
       },
     ],
   },
@@ -465,8 +443,8 @@ export const chain: readonly Mutant[] = [
     'the tail answers queries without authority and without a read lease',
     'R14, mutant 2',
     'chain/protocol/read.ts',
-    'if (current && state.authority && hasReadLease(state, now)) {',
-    'if (current) {',
+    'if (!state.authority || !hasReadLease(state, now)) return;',
+    'if (!isTail(active, state.self)) return;',
   ),
   one(
     'a staged write is forgotten when the view changes',
@@ -490,8 +468,8 @@ export const chain: readonly Mutant[] = [
     'an overdue query to the tail is given up',
     'R14',
     'chain/protocol/read.ts',
-    'state.waiting.query = { ...query, covers, sentAt: now };\n  sendQuery(turn, tail, query.nonce);',
-    'void covers;\n  dropQuery(turn);',
+    'state.waiting.query = { ...query, sentAt: now };\n  sendQuery(turn, tail, query.nonce);',
+    'state.waiting.query = undefined;',
   ),
   one(
     'a request id may be used again for another operation',
@@ -504,24 +482,13 @@ export const chain: readonly Mutant[] = [
     'a retry is answered from a staged record',
     'R12, mutant 15',
     'chain/protocol/write.ts',
-    '    waitFor(state, staged, evaluatedEarlier(write.asked), write.token);\n    return true;',
-    `    const early = { index: staged.index, revision: staged.index, generation: staged.generation, existed: false };
-    turn.effect({
-      type: 'answerWrite',
-      token: write.token,
-      answer: {
-        type: 'committed',
-        outcome: early,
-        evaluated: evaluatedEarlier(write.asked),
-        ...servedBy(state),
-      },
-    });
-    return true;`,
+    'waitFor(state, staged, evaluatedEarlier(write.asked), write.token);',
+    "const early = { index: staged.index, revision: staged.index, generation: staged.generation, existed: false };\n    turn.effect({ type: 'answerWrite', token: write.token, outcome: early, evaluated: evaluatedEarlier(write.asked) });",
   ),
   one(
     'a repeated transaction is answered from the state after it',
     'R22',
-    'chain/requests/write-answers.ts',
+    'chain/requests/writes.ts',
     'return existed ? revision - 1 : revision;',
     'return existed ? revision : revision - 0;',
   ),
@@ -535,9 +502,9 @@ export const chain: readonly Mutant[] = [
   one(
     'a repeated transaction is answered from the present',
     'R22',
-    'chain/requests/write-answers.ts',
-    'await this.#past(revision,',
-    'await this.#past(revision + Number.MAX_SAFE_INTEGER / 2,',
+    'chain/requests/writes.ts',
+    'await decideAt(this.#parts, revision,',
+    'await decideAt(this.#parts, revision + Number.MAX_SAFE_INTEGER / 2,',
   ),
   one(
     'a failed comparison leaves no outcome',
@@ -734,8 +701,8 @@ export const chain: readonly Mutant[] = [
     'a new head renews leases before its first commit',
     'R26',
     'chain/protocol/leases.ts',
-    'if (!knowsLeases(state, now)) return false;',
-    'if (!hasReadLease(state, now)) return false;',
+    'if (isHead && !knowsLeases(state, now)) return false;',
+    'if (isHead && !hasReadLease(state, now)) return false;',
   ),
   one(
     'a node that is the head again goes on with its old times of leases',
@@ -783,8 +750,8 @@ export const chain: readonly Mutant[] = [
     'the use of a token is not recorded',
     'R29',
     'chain/protocol/core.ts',
-    'reportTokens(turn, input.uses);',
-    'void reportTokens;',
+    'reportTokens(turn, uses)',
+    'void [turn, uses]',
   ),
   one(
     'a chain that lost entries gives their revisions again',

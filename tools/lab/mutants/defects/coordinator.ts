@@ -219,7 +219,7 @@ export const sickMembers: readonly Mutant[] = [
     'space: the head knows only its own disk',
     'R31',
     'chain/protocol/core.ts',
-    'noteRoom(state, from.id, message.message.value.diskRoomBytes);',
+    'noteRoom(state, from.id, value.diskRoomBytes);',
     '',
   ),
   one(

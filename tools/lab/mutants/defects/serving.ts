@@ -124,7 +124,7 @@ export const users: readonly Mutant[] = [
   one(
     'the branch of a transaction that does not run needs no right',
     'R28',
-    'data/txn-needs.ts',
+    'data/txn.ts',
     `    ...success.flatMap(needsOfOperation),
     ...failure.flatMap(needsOfOperation),`,
     '    ...success.flatMap(needsOfOperation),',
@@ -140,8 +140,8 @@ export const users: readonly Mutant[] = [
     'a head refuses users although it may lack the newest ones',
     'R28',
     'chain/protocol/write.ts',
-    'else refuse(turn, write.token, hasReadLease(state, now) ? refusal : uncertain);',
-    'else refuse(turn, write.token, refusal);',
+    'hasReadLease(state, now) ? refusal : uncertain',
+    'refusal',
   ),
   one(
     'a watch goes on after its right was taken away',
@@ -154,8 +154,8 @@ export const users: readonly Mutant[] = [
     'any caller can say which user a certificate names',
     'decision 51',
     'chain/runtime.ts',
-    '(isOfProxy ? undefined : whyNotCertified(operation)));',
-    '(isOfProxy || operation.id >= 0 ? undefined : whyNotCertified(operation)));',
+    'wrong ??= whyNotCertified(operation);',
+    'void whyNotCertified;',
   ),
   one(
     'one member that complains takes the others out',

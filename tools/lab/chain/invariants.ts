@@ -1,12 +1,12 @@
-import { assert } from '../../base/assert.js';
-import { toMapKey } from '../../base/bytes.js';
-import { deletedRangesOf } from '../../data/records.js';
-import { idAt } from '../ledger/epoch-ranges.js';
-import { leaseChangesOf } from '../ledger/leases.js';
-import type { Ledger } from '../ledger/ledger.js';
-import { isReplica } from './replica-reads.js';
-import type { NodeState } from './state.js';
-import { countsIn, isTail, servesIn } from './views.js';
+import { assert } from '../../../src/base/assert.js';
+import { toMapKey } from '../../../src/base/bytes.js';
+import { idAt } from '../../../src/chain/ledger/epoch-ranges.js';
+import { leaseChangesOf } from '../../../src/chain/ledger/leases.js';
+import type { Ledger } from '../../../src/chain/ledger/ledger.js';
+import { isReplica } from '../../../src/chain/protocol/replica-reads.js';
+import type { NodeState } from '../../../src/chain/protocol/state.js';
+import { countsIn, isTail, servesIn } from '../../../src/chain/protocol/views.js';
+import { deletedRangesOf } from '../../../src/data/records.js';
 
 /**
  * Checks the invariants of one node after a step (docs/protocol.md, invariants 8, 9 and the local part of the others). The

@@ -1,0 +1,248 @@
+import { type Claim, callerOf } from '../../auth/claim.js';
+import { noBytes, toMapKey } from '../../base/bytes.js';
+import { KeychainError } from '../../base/errors.js';
+import type { Found, KeyState } from '../../data/key-state.js';
+import { isForHead, isLocalRead, needsOf, operationOf } from '../../data/lookup.js';
+import type { Answer, AskedRead, KeyRead, StateRead } from '../../data/operation.js';
+import type { StateView } from '../../data/state-read.js';
+import type { Served } from '../../gen/keychaindb/v1/kv.js';
+import { objectOf } from '../ledger/fold.js';
+import type { Effect } from '../protocol/inputs.js';
+import { parkedReadsMax } from '../protocol/limits.js';
+import type { LeaseRequest, ReadRequest, Token } from '../protocol/messages.js';
+import { oldestReadable, stagedAt } from '../protocol/read.js';
+import { isConfirmed, nextTicket } from '../protocol/replica-reads.js';
+import { noRow } from '../store/key-index.js';
+import { DecisionState, StoredState } from '../store/stored-state.js';
+import { replaced } from '../store/version-store.js';
+import type { Pending, PendingRequests, RequestParts } from './pending.js';
+
+/** Reads of one key that wait for their value from the disk. */
+export const loadingReadsMax = 16_384;
+/** Whole states that are read at a time, since each holds a page in memory, and such reads that wait for their turn. */
+const openStatesMax = 64;
+const queuedStatesMax = 4_096;
+
+interface PlannedRead extends ReadRequest {
+  readonly plan: KeyRead | StateRead;
+}
+
+/** The reads of a node, between the edge and the core: the core names a revision, and the index has the data at that revision. */
+export class Reads {
+  /** Reads that wait for the disk, also after their deadline. */
+  loading = 0;
+  heldCount = 0;
+  readonly #parts: RequestParts;
+  readonly #pending: PendingRequests;
+  /** Strong reads at a replica, by rising ticket (R33). Their tokens are looked at only afterwards: the replica may not have the user yet. */
+  readonly #held: { readonly ticket: number; readonly reads: Pending[] }[] = [];
+  /** The deadlines of the reads of states that have their turn. */
+  readonly #openStates = new Map<Token, number>();
+  #queuedStates: PlannedRead[] = [];
+
+  constructor(parts: RequestParts, pending: PendingRequests) {
+    this.#parts = parts;
+    this.#pending = pending;
+  }
+
+  /** Valid reads that came together. */
+  take(reads: readonly Pending[]): void {
+    if (!this.#parts.state.replica.isCurrent) {
+      this.#begin(reads, undefined);
+      return;
+    }
+    const strong = reads.filter(isStrong);
+    if (strong.length < reads.length) {
+      const others = reads.filter((read) => !isStrong(read));
+      this.#begin(others, undefined);
+    }
+    if (strong.length > 0) this.#hold(strong);
+  }
+
+  #hold(reads: Pending[]): void {
+    const { state, clock, give } = this.#parts;
+    if (this.heldCount + reads.length > parkedReadsMax) {
+      const message = `${parkedReadsMax} reads wait at the replica ${state.self.id} for a member`;
+      for (const { token } of reads) this.#overloaded(token, message);
+      return;
+    }
+    this.heldCount += reads.length;
+    const ticket = nextTicket(state);
+    const last = this.#held.at(-1);
+    if (last?.ticket === ticket) last.reads.push(...reads);
+    else {
+      this.#held.push({ ticket, reads });
+      give({ type: 'TicketTaken', now: clock.monotonic() });
+    }
+  }
+
+  /** Begins the held reads that are confirmed; all, if the node is no current replica any more. */
+  release(): void {
+    const { state } = this.#parts;
+    for (let [first] = this.#held; first !== undefined; [first] = this.#held) {
+      if (state.replica.isCurrent && !isConfirmed(state, first.ticket)) return;
+      this.#held.shift();
+      this.heldCount -= first.reads.length;
+      this.#begin(first.reads, first.ticket);
+    }
+  }
+
+  #begin(taken: readonly Pending[], ticket: number | undefined): void {
+    const { tickets, clock, give } = this.#parts;
+    const reads: PlannedRead[] = [];
+    const leases: LeaseRequest[] = [];
+    for (const { token, deadline, request } of taken) {
+      const asked = request.operation as AskedRead;
+      const claim = tickets.claimOf(request.token, () => needsOf(asked));
+      const plan = operationOf(asked).plan(asked.value);
+      if (plan.type === 'leases') {
+        leases.push({ token, deadline, claim, read: plan });
+        continue;
+      }
+      const isKey = plan.type === 'key';
+      const read: PlannedRead = {
+        token,
+        deadline,
+        claim,
+        ticket,
+        plan,
+        key: isKey && plan.revision === 0 ? toMapKey(plan.key) : undefined,
+        revision: plan.revision,
+        isHeld: !isKey && plan.isHeld,
+        isLocal: isLocalRead(asked),
+        withRevision: isKey && plan.withRevision,
+      };
+      if (isKey || this.#hasTurn(read)) reads.push(read);
+    }
+    // The clock is read after the requests were taken in (R4).
+    const now = clock.monotonic();
+    for (const pending of taken) pending.handedAt = now;
+    if (reads.length > 0) give({ type: 'ReadsReceived', reads, now });
+    if (leases.length > 0) give({ type: 'LeasesAsked', asked: leases, now });
+  }
+
+  /** False: the read of a state is queued, or refused. */
+  #hasTurn(read: PlannedRead): boolean {
+    const hasTurn = this.#openStates.size < openStatesMax;
+    if (hasTurn) this.#openStates.set(read.token, read.deadline);
+    else if (this.#queuedStates.length < queuedStatesMax) this.#queuedStates.push(read);
+    else {
+      const message = `${queuedStatesMax} ranges and reads of the past wait at this node: send fewer at once`;
+      this.#overloaded(read.token, message);
+    }
+    return hasTurn;
+  }
+
+  /** A request is over: if it was the read of a state, the next one has its turn. */
+  forget(token: Token): void {
+    const next = this.#openStates.delete(token) ? this.#queuedStates.shift() : undefined;
+    if (next === undefined) return;
+    this.#openStates.set(next.token, next.deadline);
+    this.#parts.give({ type: 'ReadsReceived', reads: [next], now: this.#parts.clock.monotonic() });
+  }
+
+  /** Forgets reads after their deadline: their callers have an answer by then. */
+  expire(now: number): void {
+    if (this.#openStates.size === 0) return;
+    this.#queuedStates = this.#queuedStates.filter(({ deadline }) => deadline > now);
+    for (const [token, deadline] of this.#openStates) if (deadline <= now) this.forget(token);
+  }
+
+  showLeases({ request: { token, read }, leases, keys }: Effect<'showLeases'>): void {
+    // A head that renews leases has committed every acknowledged write (R26).
+    const revision = read.renews ? this.#parts.state.ledger.committedRevision : undefined;
+    this.#pending.settle(token, read.answer(leases, keys, this.#pending.served(revision)));
+  }
+
+  show(shown: Effect<'showRead'>): void {
+    const { state, clock } = this.#parts;
+    const { token, plan, claim, isLocal, withRevision } = shown.read as PlannedRead;
+    const { revision, askedTail } = shown;
+    const pending = askedTail ? this.#pending.get(token) : undefined;
+    if (pending !== undefined) pending.tailAt = clock.monotonic();
+    const newest = plan.revision > 0 ? state.ledger.committedRevision : revision;
+    const named = isLocal ? revision : withRevision ? newest : undefined;
+    const served = this.#pending.served(named, askedTail);
+    if (plan.type === 'key') this.#showKey(shown, plan, served);
+    else void this.#showState(token, plan, this.#viewOf(revision, claim), served);
+  }
+
+  /** A version never changes, so its value may be loaded after the core has chosen it. */
+  #showKey({ read, revision, through }: Effect<'showRead'>, plan: KeyRead, served: Served): void {
+    const { state, versions } = this.#parts;
+    const { token, key = toMapKey(plan.key) } = read;
+    const staged = stagedAt(state.ledger, key, through);
+    const row = staged === undefined ? versions.index.find(key, revision) : noRow;
+    const found = row === noRow ? staged && objectOf(staged) : versions.cachedObject(row);
+    if (row === noRow || found !== undefined) {
+      this.#pending.settle(token, plan.answer(found, served));
+    } else if (this.loading >= loadingReadsMax) {
+      // While the disk hangs no load ends, and a read takes up room even after its deadline.
+      const text = `${this.loading} reads wait for the disk: at most ${loadingReadsMax}`;
+      this.#overloaded(token, `${text}; try another node`);
+    } else {
+      this.loading += 1;
+      const loaded = (answer: Answer | KeychainError): void => {
+        this.loading -= 1;
+        this.#pending.settle(token, answer);
+      };
+      versions.object(key, row).then(
+        (object) => loaded(plan.answer(object, served)),
+        (error: unknown) => loaded(this.#pending.notLoaded(error)),
+      );
+    }
+  }
+
+  async #showState(token: Token, plan: StateRead, view: StateView, served: Served): Promise<void> {
+    const { state } = this.#parts;
+    const { ledger } = state;
+    const isGone = oldestReadable(state, plan.isHeld) > view.revision;
+    const answer = isGone
+      ? compacted(view.revision)
+      : await plan.answer(view, served).catch(KeychainError.from);
+    this.forget(token);
+    this.#pending.settle(token, state.ledger === ledger ? answer : replaced());
+  }
+
+  #viewOf(revision: number, claim: Claim | undefined): StateView {
+    const { versions, state, clock, tickets } = this.#parts;
+    const { committedUsers: users, historyFrom } = state.ledger;
+    return Object.assign(new StoredState(versions, revision), {
+      clusterId: state.seen?.clusterId ?? noBytes,
+      auth: { users, caller: callerOf(claim), wall: clock.wall(), tokenTtlMs: tickets.ttlMs },
+      historyFrom,
+      hold: () => versions.holds.add(revision, clock.monotonic()),
+      decide: <Result>(run: (keys: KeyState) => Result) =>
+        decideAt(this.#parts, revision, ({ keys }) => run(keys)),
+    });
+  }
+
+  #overloaded(token: Token, message: string): void {
+    this.#pending.settle(token, new KeychainError('OVERLOADED', message));
+  }
+}
+
+function isStrong({ request: { operation: asked } }: Pending): boolean {
+  return asked !== undefined && !isForHead(asked) && !isLocalRead(asked);
+}
+
+/** Runs a decision on the state at a committed revision, again after it has missed values. Rejects with COMPACTED and CORRUPT. */
+export async function decideAt<Result>(
+  { versions, state }: Pick<RequestParts, 'versions' | 'state'>,
+  revision: number,
+  run: (found: Found) => Result,
+): Promise<Result> {
+  const keys = new DecisionState(versions, () => revision);
+  for (;;) {
+    const { historyFrom } = state.ledger;
+    if (historyFrom > revision) throw compacted(revision);
+    const result = run({ keys, historyFrom: () => historyFrom });
+    if (!keys.lacksValues) return result;
+    await keys.load();
+  }
+}
+
+function compacted(revision: number): KeychainError {
+  const message = `the state at revision ${revision} can't be read any more: history begins later by now`;
+  return new KeychainError('COMPACTED', message);
+}
