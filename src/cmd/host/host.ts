@@ -20,7 +20,7 @@ import { WallTime } from '../../telemetry/wall-time.js';
 import { type ProtocolVersion, protocolVersion } from '../../wire/protocol-version.js';
 import type { TelemetryFlags } from '../flags/role-flags.js';
 import type { TlsFlags } from '../flags/tls-flags.js';
-import { fatal } from '../terminal/process.js';
+import { fatal, optimizeEarly } from '../terminal/process.js';
 import { directories } from './directories.js';
 import { startTls } from './process-tls.js';
 
@@ -35,6 +35,7 @@ export interface HostOptions {
 
 /** The host of a real process: its sockets, disks, clock, certificates and log. Throws BAD_REQUEST. */
 export function realHost(options: HostOptions): Host & { readonly network: SocketNetwork } {
+  optimizeEarly();
   const { role, flags, protocol = protocolVersion } = options;
   const telemetry = startTelemetry(options);
   const { log, metrics } = telemetry;

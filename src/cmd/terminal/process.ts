@@ -68,10 +68,31 @@ export function keepDebuggerShut(): void {
  * a few megabytes, and the buffers of writes fill them several times a second.
  */
 export function collectGarbageRarely(): void {
-  const flag = '--heap-growing-percent';
-  if (!process.execArgv.some((word) => word.startsWith(flag))) setFlagsFromString(`${flag}=200`);
+  setV8Flags(['--heap-growing-percent=200']);
   // Node's pool of 8 KiB holds three values of Kubernetes, and each new pool is work for the collector.
   Buffer.poolSize = 64 << 10;
+}
+
+/** By major version of Node. Later versions have a further compiler, which starts early by itself. */
+const earlyOptimization: Readonly<Record<number, readonly string[]>> = {
+  20: ['--interrupt-budget=6000'],
+  22: ['--invocation-count-for-turbofan=300', '--minimum-invocations-after-ic-update=100'],
+};
+
+/**
+ * For a process that serves: V8 optimizes a function after some hundred calls, instead of some thousand. A lone write passes through
+ * hundreds of functions once, so a cluster with few writes would run unoptimized code for hours, at twice the CPU.
+ */
+export function optimizeEarly(): void {
+  setV8Flags(earlyOptimization[Number.parseInt(process.versions.node, 10)] ?? []);
+}
+
+/** A flag on the command line of Node wins. */
+function setV8Flags(flags: readonly string[]): void {
+  for (const flag of flags) {
+    const [name = ''] = flag.split('=');
+    if (!process.execArgv.some((word) => word.startsWith(name))) setFlagsFromString(flag);
+  }
 }
 
 /** Aborted when `untilStopped` resolves. */
