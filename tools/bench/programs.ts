@@ -6,7 +6,7 @@ import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { say } from './report.js';
+import { attempt, say } from './report.js';
 
 const etcdPackage = 'go.etcd.io/etcd/server/v3';
 const etcdModule = `${etcdPackage}@v3.7.4`;
@@ -70,16 +70,20 @@ export function flagsOf(flags: Readonly<Record<string, string | number>>): reado
 }
 
 const cleanups: (() => unknown)[] = [];
+let cleaning = Promise.resolve();
 
 export function atCleanup(cleanup: () => unknown): void {
   cleanups.push(cleanup);
 }
 
-/** Stops and removes everything that was started, the newest first. */
-export async function cleanUp(): Promise<void> {
-  for (let cleanup = cleanups.pop(); cleanup !== undefined; cleanup = cleanups.pop()) {
-    await cleanup();
-  }
+/** Stops and removes everything that was started, the newest first. A second caller, such as a signal, waits for the first. */
+export function cleanUp(): Promise<void> {
+  cleaning = cleaning.then(async () => {
+    for (let cleanup = cleanups.pop(); cleanup !== undefined; cleanup = cleanups.pop()) {
+      await attempt('a cleanup', async () => cleanup());
+    }
+  });
+  return cleaning;
 }
 
 export async function tempDir(): Promise<string> {
