@@ -12,7 +12,7 @@ import type { Cancel, Clock } from '../base/clock.js';
 import { KeychainError, reasonStatus } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import type { Timing } from '../base/timing.js';
-import { youngMap } from '../base/young-copy.js';
+import { copyEvery, youngMap } from '../base/young-copy.js';
 import type { OperationLimits } from '../data/limits.js';
 import { whyNotCertified } from '../data/login.js';
 import { isLocalRead, memberOf, validateOperation } from '../data/lookup.js';
@@ -124,8 +124,9 @@ class RunningProxy implements ProxyHandle {
   readonly #loop: Loop<ProxyInput, ProxyEvent, ProxyEffect>;
   needsUsers = false;
   #nextToken = 1;
-  #ticking = false;
-  #cancelTick: Cancel = () => undefined;
+  #cancelTick: Cancel | undefined;
+  /** The next token at the last tick. */
+  #tickedToken = 0;
   #closing: Promise<void> | undefined;
   #drained: () => void = () => undefined;
 
@@ -280,7 +281,7 @@ class RunningProxy implements ProxyHandle {
       });
     }
     this.#loop.give({ type: 'Closed', now: this.#clock.monotonic() });
-    this.#cancelTick();
+    this.#cancelTick?.();
     this.#closed.next();
     this.#watch.unsubscribe();
     this.#linkWatch.close();
@@ -318,7 +319,12 @@ class RunningProxy implements ProxyHandle {
         else this.#finish(caller, again);
       });
     } else this.#finish(caller, result);
-    if (this.#callers.size === 0) this.#drained();
+    if (this.#callers.size > 0) return;
+    this.#drained();
+    // A lone request causes no wake-up after its answer. Ticks also copy the busy maps, so many requests leave the timer alone.
+    if (this.#nextToken - this.#tickedToken >= copyEvery) return;
+    this.#cancelTick?.();
+    this.#cancelTick = undefined;
   }
 
   #finish(caller: Caller, result: OperationResult): void {
@@ -376,10 +382,10 @@ class RunningProxy implements ProxyHandle {
 
   /** Runs a timer only while callers wait. */
   #tickSoon(): void {
-    if (this.#ticking || this.#callers.size === 0) return;
-    this.#ticking = true;
+    if (this.#cancelTick !== undefined || this.#callers.size === 0) return;
     this.#cancelTick = this.#clock.after(tickMs, () => {
-      this.#ticking = false;
+      this.#cancelTick = undefined;
+      this.#tickedToken = this.#nextToken;
       this.#callers = youngMap(this.#callers);
       this.#loop.give({ type: 'Ticked', now: this.#clock.monotonic() });
       this.#tickSoon();

@@ -1,4 +1,4 @@
-import type { Clock } from '../base/clock.js';
+import { afterTurn, type Cancel, type Clock } from '../base/clock.js';
 import type { Channel } from './channel.js';
 
 /** Bounds of one message. */
@@ -32,9 +32,10 @@ export class BatchSender<Item, Message> {
   readonly #pace: Pace | undefined;
   readonly #sent: ((items: readonly Item[]) => void) | undefined;
   #isUnanswered = false;
-  #release: (() => void) | undefined;
-  #items: Item[] = [];
-  #bytes: number[] = [];
+  /** Set while items are held. */
+  #cancelHold: Cancel | undefined;
+  readonly #items: Item[] = [];
+  readonly #bytes: number[] = [];
   #waitingBytes = 0;
   #flushing = false;
 
@@ -65,18 +66,16 @@ export class BatchSender<Item, Message> {
     this.#items.push(item);
     this.#bytes.push(bytes);
     this.#waitingBytes += bytes;
-    if (this.#pace !== undefined && this.#items.length >= this.#pace.itemsMin) this.#release?.();
+    if (!this.#isHeld) this.#release();
     if (this.#flushing) return;
     this.#flushing = true;
-    this.#clock.soon(() => {
-      void this.#flush();
-    });
+    this.#clock.soon(this.#flush);
   }
 
   /** An answer has arrived: held items go out. */
   answered(): void {
     this.#isUnanswered = false;
-    this.#release?.();
+    this.#release();
   }
 
   /** Approximate size of the waiting items. */
@@ -94,45 +93,36 @@ export class BatchSender<Item, Message> {
     return true;
   }
 
-  async #flush(): Promise<void> {
+  get #isHeld(): boolean {
+    return this.#isUnanswered && this.#items.length < (this.#pace?.itemsMin ?? 0);
+  }
+
+  #release(): void {
+    if (this.#cancelHold === undefined) return;
+    this.#cancelHold();
+    this.#cancelHold = undefined;
+    afterTurn(this.#flush);
+  }
+
+  readonly #flush = (): void => {
     const channel = this.#channel;
     while (this.#items.length > 0 && !channel.isClosed) {
-      if (channel.queued > 0) {
-        await channel.drained();
-        continue;
+      if (channel.queued === 0 && this.#isHeld) {
+        this.#cancelHold = this.#clock.after(this.#pace?.holdMs ?? 0, () => this.answered());
+        return;
       }
-      if (this.#pace !== undefined && this.#isUnanswered) {
-        if (this.#items.length < this.#pace.itemsMin) {
-          await this.#hold(this.#pace.holdMs);
-          continue;
-        }
-      }
-      const count = this.#cut();
-      const whole = count === this.#items.length;
-      const items = whole ? this.#items : this.#items.slice(0, count);
-      if (!channel.send(this.#wrap(items))) {
-        await channel.drained();
-        continue;
+      const items = this.#items.slice(0, this.#cut());
+      if (channel.queued > 0 || !channel.send(this.#wrap(items))) {
+        void channel.drained().then(this.#flush);
+        return;
       }
       this.#isUnanswered = true;
-      for (let i = 0; i < count; i += 1) this.#waitingBytes -= this.#bytes[i] ?? 0;
-      this.#items = whole ? [] : this.#items.slice(count);
-      this.#bytes = whole ? [] : this.#bytes.slice(count);
+      this.#items.splice(0, items.length);
+      for (const bytes of this.#bytes.splice(0, items.length)) this.#waitingBytes -= bytes;
       this.#sent?.(items);
     }
     this.#flushing = false;
-  }
-
-  #hold(milliseconds: number): Promise<void> {
-    return new Promise((resolve) => {
-      const cancel = this.#clock.after(milliseconds, () => this.answered());
-      this.#release = () => {
-        cancel();
-        this.#release = undefined;
-        resolve();
-      };
-    });
-  }
+  };
 
   /** How many items fit in one message; at least one. */
   #cut(): number {

@@ -124,7 +124,7 @@ export class LinkWatch {
     this.#streams.clear();
   }
 
-  #add(stream: Watched): void {
+  #add<Out, In>(stream: WatchedStream<Out, In>): void {
     if (this.#isClosed || stream.channel?.isWithinProcess === true) return;
     this.#streams.add(stream);
     if (this.#stop !== undefined) return;
@@ -186,19 +186,10 @@ export class LinkWatch {
   }
 }
 
-interface Watched {
-  readonly address: string;
-  /** Patience with the peer when the stream was opened: a multiple of `silenceMs`. */
-  readonly patience: number;
-  readonly isClosed: boolean;
-  readonly channel: { readonly isWithinProcess?: boolean } | undefined;
-  /**
-   * Milliseconds for which the peer has been silent; 0 if its silence means nothing.
-   * @param awake time on a clock that stops while this process is paused
-   */
-  look(awake: number, now: number): number;
-  close(reason: CloseReason): void;
-}
+type Watched = Pick<
+  WatchedStream<never, never>,
+  'address' | 'patience' | 'isClosed' | 'look' | 'close'
+>;
 
 interface WatchedStreamOptions<Out, In> {
   readonly address: string;
@@ -211,8 +202,9 @@ interface WatchedStreamOptions<Out, In> {
   readonly now: number;
 }
 
-class WatchedStream<Out, In> implements Watched, Channel<Out>, ChannelHandler<In> {
+class WatchedStream<Out, In> implements Channel<Out>, ChannelHandler<In> {
   readonly address: string;
+  /** Patience with the peer when the stream was opened: a multiple of `silenceMs`. */
   readonly patience: number;
   readonly #beatMs: number;
   readonly #own: EmptyMessage<Out>;
@@ -288,6 +280,7 @@ class WatchedStream<Out, In> implements Watched, Channel<Out>, ChannelHandler<In
     if (message !== undefined && this.queued === 0) this.channel?.send(message);
   }
 
+  /** Returns the milliseconds for which the peer has been silent; 0 if its silence means nothing. */
   look(awake: number, now: number): number {
     if (this.#hasHeard) this.#heardAt = awake;
     if (this.#hasSent) this.#sentAt = now;

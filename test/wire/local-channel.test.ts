@@ -46,8 +46,6 @@ t.test('messages arrive in order, each in a later turn than it was sent in', asy
   for (const message of ['a', 'b']) t.ok(client.send(message));
   t.same(heard, []);
   await turns.take();
-  t.same(heard, [], 'the channel is accepted first');
-  await turns.take();
   t.same(heard, ['server a']);
   t.equal(client.queued, 1);
   await turns.take();
@@ -58,7 +56,7 @@ t.test(
   'a message that does not fit is not taken, and the next batch knows its moment',
   async (t) => {
     const { turns, heard, client } = pair();
-    for (let sent = 0; sent < channelQueueMax; sent += 1) t.ok(client.send(`${sent}`));
+    for (let sent = 0; sent <= channelQueueMax; sent += 1) client.send(`${sent}`);
     t.notOk(client.send('too many'));
     let isDrained = false;
     void client.drained().then(() => {
@@ -68,7 +66,7 @@ t.test(
     t.notOk(isDrained);
     await turns.takeAll();
     t.ok(isDrained);
-    t.equal(heard.length, channelQueueMax);
+    t.equal(heard.length, channelQueueMax + 1, 'one was on its way');
   },
 );
 

@@ -11,6 +11,7 @@ import {
   requestIdOf,
   withRequestId,
 } from '../../data/lookup.js';
+import { applyRule, type OfKind, type Rules } from '../../flow/subscribers.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { Operation, OperationResult } from '../../gen/keychaindb/v1/kv.js';
 import { isFull, nextId, type RequestIds } from '../../retry/request-ids.js';
@@ -26,12 +27,11 @@ import {
 import { childContext } from '../../telemetry/span-ids.js';
 import { errorResult, fromOperationError } from '../../wire/operation-error.js';
 import { isSampled } from '../../wire/trace-context.js';
-import { nextFreeRetry } from './evolve.js';
+import { nextFreeRetry, Step } from './evolve.js';
 import * as limits from './limits.js';
 import { dialOthers, routeLocal } from './local-reads.js';
 import { isKnown, routeNamed, routeNear, routeRead } from './route.js';
 import type { Attempt, Pending, ProxyInput, ProxyNode, ProxyState } from './state.js';
-import { Step } from './step.js';
 
 /** `due` of an operation that waits for a change of the view or of a link. */
 const onChange = Number.POSITIVE_INFINITY;
@@ -41,65 +41,47 @@ const operationOverheadBytes = 64;
 /** Decides one input. The state is changed by the events of the step, in place. */
 export function step(state: ProxyState, input: ProxyInput): Step {
   const turn = new Step(state);
-  switch (input.type) {
-    case 'OperationReceived':
-      receive(turn, input.token, input.operation, input.timeoutMs, input.now);
-      return turn;
-    case 'ViewReceived':
-      see(turn, input.view, input.now);
-      return turn;
-    case 'NearReported':
-      turn.emit({ type: 'NearChanged', isReady: input.isReady });
-      return turn;
-    case 'StrangerMet':
-      turn.emit({ type: 'StrangerSeen', notice: input.notice });
-      return turn;
-    case 'ResultsReceived':
-      hear(turn, input.node, input.results, input.now);
-      if (input.view !== undefined) see(turn, input.view, input.now);
-      return turn;
-    case 'ReadTakenBack':
-      if (state.late.has(input.id)) turn.emit({ type: 'LateAttemptEnded', id: input.id });
-      return turn;
-    case 'NodeConnected': {
-      const node = state.nodes.get(input.node);
-      if (node === undefined || node.connected) return turn;
-      turn.emit({ type: 'NodeLinked', node, now: input.now });
-      for (const pending of state.pendings) {
-        if (pending.current === undefined && pending.due === onChange)
-          attempt(turn, pending, input.now);
-      }
-      return turn;
-    }
-    case 'NodeLost': {
-      const node = state.nodes.get(input.node);
-      if (node === undefined) return turn;
-      turn.emit({ type: 'NodeUnlinked', node });
-      lose(turn, node, input.unsent, input.now);
-      return turn;
-    }
-    case 'Ticked':
-      tick(turn, input.now);
-      return turn;
-    case 'Closed':
-      for (const pending of state.pendings) {
-        const unknown = pending.history.unresolved > 0;
-        giveUp(turn, pending, unknown ? 'OUTCOME_UNKNOWN' : 'SHUTTING_DOWN');
-      }
-      return turn;
-    default:
-      return unreachable(input);
-  }
+  applyRule(rules, turn, input);
+  return turn;
 }
 
-function receive(
-  turn: Step,
-  token: number,
-  operation: Operation,
-  timeoutMs: number,
-  now: number,
-): void {
+const rules: Rules<Step, ProxyInput> = {
+  OperationReceived: receive,
+  ViewReceived: (turn, { view, now }) => see(turn, view, now),
+  NearReported: (turn, { isReady }) => turn.emit({ type: 'NearChanged', isReady }),
+  StrangerMet: (turn, { notice }) => turn.emit({ type: 'StrangerSeen', notice }),
+  ResultsReceived: (turn, { node, results, view, now }) => {
+    hear(turn, node, results, now);
+    if (view !== undefined) see(turn, view, now);
+  },
+  ReadTakenBack: (turn, { id }) => {
+    if (turn.state.late.has(id)) turn.emit({ type: 'LateAttemptEnded', id });
+  },
+  NodeConnected: (turn, { node: id, now }) => {
+    const node = turn.state.nodes.get(id);
+    if (node === undefined || node.connected) return;
+    turn.emit({ type: 'NodeLinked', node, now });
+    for (const pending of turn.state.pendings) {
+      if (pending.current === undefined && pending.due === onChange) attempt(turn, pending, now);
+    }
+  },
+  NodeLost: (turn, { node: id, unsent, now }) => {
+    const node = turn.state.nodes.get(id);
+    if (node === undefined) return;
+    turn.emit({ type: 'NodeUnlinked', node });
+    lose(turn, node, unsent, now);
+  },
+  Ticked: (turn, { now }) => tick(turn, now),
+  Closed: (turn) => {
+    for (const pending of turn.state.pendings) {
+      giveUp(turn, pending, pending.history.unresolved > 0 ? 'OUTCOME_UNKNOWN' : 'SHUTTING_DOWN');
+    }
+  },
+};
+
+function receive(turn: Step, input: OfKind<ProxyInput, 'OperationReceived'>): void {
   const { state } = turn;
+  const { token, operation, timeoutMs, now } = input;
   const asked = operation.operation;
   assert(asked !== undefined, 'operations are validated before they get here');
   const kind = isRead(asked) ? 'read' : 'write';

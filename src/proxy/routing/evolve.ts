@@ -1,4 +1,5 @@
-import { assert, unreachable } from '../../base/assert.js';
+import { assert } from '../../base/assert.js';
+import { applyRule, type Rules } from '../../flow/subscribers.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import {
   clientIdOf,
@@ -11,79 +12,87 @@ import {
 import { attemptTimeoutMs, begin, end } from '../../retry/retry.js';
 import { laneSpanMax, retriesPerSecond, retriesSavedMax, retryPart } from './limits.js';
 import { replicasFor, servingOf } from './route.js';
-import type { Attempt, NodePlace, Pending, ProxyEvent, ProxyNode, ProxyState } from './state.js';
+import type {
+  Attempt,
+  NodePlace,
+  Pending,
+  ProxyEffect,
+  ProxyEvent,
+  ProxyNode,
+  ProxyState,
+} from './state.js';
 
-/** The only function that changes the state, including its maps. */
-export function evolve(state: ProxyState, event: ProxyEvent): ProxyState {
-  switch (event.type) {
-    case 'OperationTaken':
-      return taken(state, event.pending);
-    case 'AttemptBegun':
-      return begun(state, event.pending, event.node, event.now);
-    case 'AttemptEnded':
-      end(event.attempt.pending.history, event.outcome);
-      forget(state, event.attempt);
-      return abandoned(state, event.attempt);
-    case 'AttemptAbandoned':
-      return abandoned(state, event.attempt);
-    case 'LateAttemptEnded':
-      return lateEnded(state, event.id);
-    case 'FreeRetrySpent':
-      state.freeRetryAt = nextFreeRetry(state, event.now);
-      return state;
-    case 'SavedRetrySpent':
-      state.savedRetries -= 1;
-      return state;
-    case 'AttemptExtended':
-      assert(event.pending.current !== undefined, 'only an attempt that is waited for is extended');
-      event.pending.due = event.due;
-      return state;
-    case 'OperationParked':
-      assert(event.pending.current === undefined, 'a parked operation waits for no attempt');
-      event.pending.due = event.due;
-      return state;
-    case 'LaneReplaced':
-      state.lanes[event.lane] = requestIds(clientIdOf(state.seed, state.idsMade), laneSpanMax);
-      state.idsMade += 1;
-      return state;
-    case 'OperationRenamed':
-      rename(event.pending, event.lane);
-      return state;
-    case 'OperationSettled':
-      return settled(state, event.pending);
-    case 'ViewSeen':
-      return viewSeen(state, event.view);
-    case 'OthersWanted':
-      for (const other of event.others) state.nodes.set(other.id, newNode(other));
-      return state;
-    case 'NearChanged':
-      state.isNearReady = event.isReady;
-      return state;
-    case 'StrangerSeen':
-      state.stranger = event.notice;
-      return state;
-    case 'NodeLinked':
-      event.node.connected = true;
-      event.node.suspected = false;
-      return state;
-    case 'NodeUnlinked':
-      event.node.connected = false;
-      event.node.suspected = false;
-      forgetLate(state, (node) => node === event.node);
-      return state;
-    case 'NodeHeard':
-      event.node.quietSince = event.now;
-      event.node.suspected = false;
-      return state;
-    case 'NodeSuspected':
-      event.node.suspected = true;
-      return state;
-    default:
-      return unreachable(event);
+/** One step of the core: each event is applied as soon as it is decided, and nothing else changes the state. */
+export class Step {
+  readonly state: ProxyState;
+  readonly events: ProxyEvent[] = [];
+  readonly effects: ProxyEffect[] = [];
+
+  constructor(state: ProxyState) {
+    this.state = state;
+  }
+
+  emit(event: ProxyEvent): void {
+    this.events.push(event);
+    evolve(this.state, event);
   }
 }
 
-function taken(state: ProxyState, pending: Pending): ProxyState {
+export function evolve(state: ProxyState, event: ProxyEvent): ProxyState {
+  applyRule(rules, state, event);
+  return state;
+}
+
+const rules: Rules<ProxyState, ProxyEvent> = {
+  OperationTaken: (state, { pending }) => taken(state, pending),
+  AttemptBegun: (state, { pending, node, now }) => begun(state, pending, node, now),
+  AttemptEnded: (state, { attempt, outcome }) => {
+    end(attempt.pending.history, outcome);
+    forget(state, attempt);
+    abandoned(attempt);
+  },
+  AttemptAbandoned: (_, { attempt }) => abandoned(attempt),
+  LateAttemptEnded: ({ late }, { id }) => {
+    const node = late.get(id);
+    assert(node !== undefined, 'a late attempt ends once', { attempt: id });
+    late.delete(id);
+    node.inFlight -= 1;
+  },
+  FreeRetrySpent: (state, { now }) => (state.freeRetryAt = nextFreeRetry(state, now)),
+  SavedRetrySpent: (state) => (state.savedRetries -= 1),
+  AttemptExtended: (_, { pending, due }) => {
+    assert(pending.current !== undefined, 'only an attempt that is waited for is extended');
+    pending.due = due;
+  },
+  OperationParked: (_, { pending, due }) => {
+    assert(pending.current === undefined, 'a parked operation waits for no attempt');
+    pending.due = due;
+  },
+  LaneReplaced: (state, { lane }) => {
+    state.lanes[lane] = requestIds(clientIdOf(state.seed, state.idsMade), laneSpanMax);
+    state.idsMade += 1;
+  },
+  OperationRenamed: (_, { pending, lane }) => rename(pending, lane),
+  OperationSettled: (state, { pending }) => settled(state, pending),
+  ViewSeen: (state, { view }) => viewSeen(state, view),
+  OthersWanted: ({ nodes }, { others }) => {
+    for (const other of others) nodes.set(other.id, newNode(other));
+  },
+  NearChanged: (state, { isReady }) => (state.isNearReady = isReady),
+  StrangerSeen: (state, { notice }) => (state.stranger = notice),
+  NodeLinked: (_, { node }) => Object.assign(node, { connected: true, suspected: false }),
+  NodeUnlinked: (state, { node }) => {
+    Object.assign(node, { connected: false, suspected: false });
+    forgetLate(state, (late) => late === node);
+  },
+  NodeHeard: (_, { node, now }) => {
+    node.quietSince = now;
+    node.suspected = false;
+  },
+  NodeSuspected: (_, { node }) => (node.suspected = true),
+};
+
+function taken(state: ProxyState, pending: Pending): void {
   state.pendings.add(pending);
   state.pendingBytes += pending.bytes;
   state.savedRetries = Math.min(state.savedRetries + retryPart, retriesSavedMax);
@@ -91,10 +100,9 @@ function taken(state: ProxyState, pending: Pending): ProxyState {
     take(pending.lane);
     state.ownWrites += 1;
   }
-  return state;
 }
 
-function begun(state: ProxyState, pending: Pending, node: ProxyNode, now: number): ProxyState {
+function begun(state: ProxyState, pending: Pending, node: ProxyNode, now: number): void {
   assert(pending.current === undefined, 'one attempt at a time is waited for');
   const attempt: Attempt = { id: state.nextAttempt, pending, node, beganAt: now };
   state.nextAttempt += 1;
@@ -105,16 +113,14 @@ function begun(state: ProxyState, pending: Pending, node: ProxyNode, now: number
   pending.open.push(attempt);
   pending.current = attempt;
   pending.due = now + attemptTimeoutMs(pending.history, pending.deadline - now);
-  return state;
 }
 
-function abandoned(state: ProxyState, attempt: Attempt): ProxyState {
+function abandoned(attempt: Attempt): void {
   const { pending } = attempt;
-  if (pending.current !== attempt) return state;
+  if (pending.current !== attempt) return;
   pending.current = undefined;
   pending.due = Number.POSITIVE_INFINITY;
   pending.avoid = attempt.node.id;
-  return state;
 }
 
 function forget(state: ProxyState, attempt: Attempt): void {
@@ -126,14 +132,6 @@ function forget(state: ProxyState, attempt: Attempt): void {
   if (index >= 0) open.splice(index, 1);
 }
 
-function lateEnded(state: ProxyState, id: number): ProxyState {
-  const node = state.late.get(id);
-  assert(node !== undefined, 'a late attempt ends once', { attempt: id });
-  state.late.delete(id);
-  node.inFlight -= 1;
-  return state;
-}
-
 /** Gives a write a new request id, from this lane. */
 function rename(pending: Pending, lane: RequestIds): void {
   if (pending.lane !== undefined) confirm(pending.lane, seqOf(pending));
@@ -143,7 +141,7 @@ function rename(pending: Pending, lane: RequestIds): void {
   take(lane);
 }
 
-function settled(state: ProxyState, pending: Pending): ProxyState {
+function settled(state: ProxyState, pending: Pending): void {
   assert(state.pendings.delete(pending), 'an operation is answered once', { token: pending.token });
   state.pendingBytes -= pending.bytes;
   for (const attempt of pending.open) {
@@ -157,7 +155,6 @@ function settled(state: ProxyState, pending: Pending): ProxyState {
     confirm(pending.lane, seqOf(pending));
     state.ownWrites -= 1;
   }
-  return state;
 }
 
 /** When the next free retry becomes available. Unused ones are kept for a second. */
@@ -182,7 +179,7 @@ function newNode({ id, address }: NodePlace): ProxyNode {
   return { id, address, connected: false, suspected: false, inFlight: 0, quietSince: 0 };
 }
 
-function viewSeen(state: ProxyState, view: View): ProxyState {
+function viewSeen(state: ProxyState, view: View): void {
   const { nodes } = state;
   state.view = view;
   state.stranger = '';
@@ -201,5 +198,4 @@ function viewSeen(state: ProxyState, view: View): ProxyState {
   };
   state.serving = servingOf(view).map(nodeOf);
   state.readers = [...state.serving, ...replicas.map(nodeOf)];
-  return state;
 }

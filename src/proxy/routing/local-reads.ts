@@ -1,6 +1,6 @@
+import type { Step } from './evolve.js';
 import { readRun, routeNear, routeRead } from './route.js';
 import type { Pending, ProxyNode } from './state.js';
-import type { Step } from './step.js';
 
 /**
  * Any node may answer a local read. A current spare in this process and the serving nodes are asked first, one after the other, because the others are further behind. Nodes

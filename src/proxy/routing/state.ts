@@ -1,3 +1,4 @@
+import type { Kinds } from '../../flow/subscribers.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { Operation, OperationResult } from '../../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
@@ -92,83 +93,60 @@ export interface ProxyState {
   freeRetryAt: number;
 }
 
-export type ProxyInput =
-  | {
-      readonly type: 'OperationReceived';
-      readonly token: number;
-      readonly operation: Operation;
-      readonly timeoutMs: number;
-      readonly now: number;
-    }
-  | { readonly type: 'ViewReceived'; readonly view: View; readonly now: number }
-  | { readonly type: 'NearReported'; readonly isReady: boolean; readonly now: number }
+/** `now`: monotonic milliseconds. Nodes are named by their ids. */
+export type ProxyInput = { readonly now: number } & Kinds<{
+  OperationReceived: { token: number; operation: Operation; timeoutMs: number };
+  ViewReceived: { view: View };
+  NearReported: { isReady: boolean };
   /** A process of another cluster has answered; `notice` tells an operator what to do. */
-  | { readonly type: 'StrangerMet'; readonly notice: string; readonly now: number }
-  | {
-      readonly type: 'ResultsReceived';
-      readonly node: string;
-      readonly results: readonly OperationResult[];
-      readonly view: View | undefined;
-      readonly now: number;
-    }
+  StrangerMet: { notice: string };
+  ResultsReceived: { node: string; results: readonly OperationResult[]; view: View | undefined };
   /** A cancelled read never left this process: the node won't answer it. */
-  | { readonly type: 'ReadTakenBack'; readonly id: number; readonly now: number }
-  | { readonly type: 'NodeConnected'; readonly node: string; readonly now: number }
+  ReadTakenBack: { id: number };
+  NodeConnected: { node: string };
   /** `unsent`: attempts that never left this process. */
-  | {
-      readonly type: 'NodeLost';
-      readonly node: string;
-      readonly unsent: ReadonlySet<number>;
-      readonly now: number;
-    }
-  | { readonly type: 'Ticked'; readonly now: number }
+  NodeLost: { node: string; unsent: ReadonlySet<number> };
+  Ticked: unknown;
   /** All waiting callers are answered. */
-  | { readonly type: 'Closed'; readonly now: number };
+  Closed: unknown;
+}>;
 
-export type ProxyEvent =
-  | { readonly type: 'OperationTaken'; readonly pending: Pending }
-  | {
-      readonly type: 'AttemptBegun';
-      readonly pending: Pending;
-      readonly node: ProxyNode;
-      readonly now: number;
-    }
+export type ProxyEvent = Kinds<{
+  OperationTaken: { pending: Pending };
+  AttemptBegun: { pending: Pending; node: ProxyNode; now: number };
   /** The attempt was answered or lost, and can't be answered again. */
-  | { readonly type: 'AttemptEnded'; readonly attempt: Attempt; readonly outcome: AttemptOutcome }
+  AttemptEnded: { attempt: Attempt; outcome: AttemptOutcome };
   /** The operation no longer waits for this attempt, but still takes an answer to it. */
-  | { readonly type: 'AttemptAbandoned'; readonly attempt: Attempt }
+  AttemptAbandoned: { attempt: Attempt };
   /** A node has answered an attempt after the caller had its answer. */
-  | { readonly type: 'LateAttemptEnded'; readonly id: number }
-  | { readonly type: 'FreeRetrySpent'; readonly now: number }
-  | { readonly type: 'SavedRetrySpent' }
-  | { readonly type: 'AttemptExtended'; readonly pending: Pending; readonly due: number }
-  | { readonly type: 'OperationParked'; readonly pending: Pending; readonly due: number }
-  | { readonly type: 'LaneReplaced'; readonly lane: number }
-  | { readonly type: 'OperationRenamed'; readonly pending: Pending; readonly lane: RequestIds }
-  | { readonly type: 'OperationSettled'; readonly pending: Pending }
-  | { readonly type: 'ViewSeen'; readonly view: View }
+  LateAttemptEnded: { id: number };
+  FreeRetrySpent: { now: number };
+  SavedRetrySpent: unknown;
+  AttemptExtended: { pending: Pending; due: number };
+  OperationParked: { pending: Pending; due: number };
+  LaneReplaced: { lane: number };
+  OperationRenamed: { pending: Pending; lane: RequestIds };
+  OperationSettled: { pending: Pending };
+  ViewSeen: { view: View };
   /** A read needs the nodes outside of the chain. */
-  | { readonly type: 'OthersWanted'; readonly others: readonly NodePlace[] }
-  | { readonly type: 'NearChanged'; readonly isReady: boolean }
-  | { readonly type: 'StrangerSeen'; readonly notice: string }
-  | { readonly type: 'NodeLinked'; readonly node: ProxyNode; readonly now: number }
-  | { readonly type: 'NodeUnlinked'; readonly node: ProxyNode }
-  | { readonly type: 'NodeHeard'; readonly node: ProxyNode; readonly now: number }
-  | { readonly type: 'NodeSuspected'; readonly node: ProxyNode };
+  OthersWanted: { others: readonly NodePlace[] };
+  NearChanged: { isReady: boolean };
+  StrangerSeen: { notice: string };
+  NodeLinked: { node: ProxyNode; now: number };
+  NodeUnlinked: { node: ProxyNode };
+  NodeHeard: { node: ProxyNode; now: number };
+  NodeSuspected: { node: ProxyNode };
+}>;
 
-export type ProxyEffect =
-  | {
-      readonly type: 'send';
-      readonly node: string;
-      readonly operation: Operation;
-      /** Approximate size of the operation in a message. */
-      readonly bytes: number;
-    }
+export type ProxyEffect = Kinds<{
+  /** `bytes`: the approximate size of the operation in a message. */
+  send: { node: string; operation: Operation; bytes: number };
   /** Nobody waits for this read any more. */
-  | { readonly type: 'cancel'; readonly node: string; readonly id: number }
-  | { readonly type: 'answer'; readonly token: number; readonly result: OperationResult }
-  | { readonly type: 'dial'; readonly node: string; readonly address: string }
-  | { readonly type: 'hangUp'; readonly node: string };
+  cancel: { node: string; id: number };
+  answer: { token: number; result: OperationResult };
+  dial: { node: string; address: string };
+  hangUp: { node: string };
+}>;
 
 /** @param seed 16 random bytes, new for every process start */
 export function initialState(seed: Uint8Array, near = { id: '', address: '' }): ProxyState {
