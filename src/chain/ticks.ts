@@ -3,16 +3,21 @@ import { activationDue } from './protocol/activation.js';
 import type { ChainInput } from './protocol/inputs.js';
 import type { NodeState } from './protocol/state.js';
 
-/** Ticks in one heartbeat interval. With fewer, a node that gets little processor time loses its place. */
+/** Ticks in one heartbeat interval while something is unusual: a view changes, a link is lost, or the read lease gets short. */
 const ticksPerHeartbeat = 4;
-/** The same for a node at rest, because each tick wakes the process. A node rests after so many ticks without work. */
-const restingTicksPerHeartbeat = 2;
+/** Each tick wakes the process. So a node rests after so many ticks in which all was well, and ticks once in an interval. */
 const ticksBeforeRest = 40;
-/** These inputs also come to a node without work. */
-const routine: ReadonlySet<ChainInput['type']> = new Set([
+/** The inputs of a chain that works. */
+const routine = new Set<ChainInput['type']>([
   'PeerSaid',
   'UpLinkBeat',
   'DownLinkBeat',
+  'ReadsReceived',
+  'TicketTaken',
+  'WritesReceived',
+  'LogSynced',
+  'PredecessorSaid',
+  'SuccessorSaid',
 ]);
 
 /** Ticks of a node: regular ones, and one at the moment when the node may activate the newest view. */
@@ -21,7 +26,7 @@ export class Ticks {
   readonly #clock: Clock;
   readonly #tick: () => void;
   #stop: Cancel;
-  #idleTicks = 0;
+  #calmTicks = 0;
   #isClosed = false;
   #due: number | undefined;
   #cancel: Cancel = () => undefined;
@@ -45,15 +50,17 @@ export class Ticks {
   }
 
   #setPace({ type, now }: ChainInput): void {
-    const { readLeaseUntil, timing, active, seen, replica } = this.#state;
+    const { readLeaseUntil, timing, active, seen, replica, waiting } = this.#state;
     const mayRead = replica.isCurrent || readLeaseUntil - now > timing.readLeaseMs / 2;
-    const isSafe = active === seen && mayRead;
-    const wasResting = this.#idleTicks >= ticksBeforeRest;
-    this.#idleTicks = type === 'Ticked' && isSafe ? this.#idleTicks + 1 : 0;
-    const isResting = this.#idleTicks >= ticksBeforeRest;
+    // Keepalives wait for ticks (R26).
+    const isSafe = active === seen && mayRead && waiting.leases.length === 0;
+    const wasResting = this.#calmTicks >= ticksBeforeRest;
+    if (type === 'LeasesAsked' && isSafe) return;
+    this.#calmTicks = type === 'Ticked' && isSafe ? this.#calmTicks + 1 : 0;
+    const isResting = this.#calmTicks >= ticksBeforeRest;
     if (isResting === wasResting) return;
     this.#stop();
-    this.#stop = this.#begin(isResting ? restingTicksPerHeartbeat : ticksPerHeartbeat);
+    this.#stop = this.#begin(isResting ? 1 : ticksPerHeartbeat);
   }
 
   /** Sets a tick for the next activation, since writes and reads of dirty keys wait for it. */

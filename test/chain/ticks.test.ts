@@ -5,7 +5,7 @@ import { PureCluster } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 
 t.test(
-  'a node without work ticks half as often, until work comes or its read lease gets short',
+  'a node ticks once in an interval, until a link is lost or its read lease gets short',
   async (t) => {
     const c = new PureCluster();
     c.serve(view(1, 'a b c'));
@@ -26,11 +26,13 @@ t.test(
       for (let i = 0; i < 100; i += 1) ticks.turned({ type: 'Ticked', now, wall: now });
     };
     idle(state.timing.readLeaseMs);
-    t.same(perHeartbeat, [4, 2]);
     ticks.turned({ type: 'ReadsReceived', reads: [], now: c.now });
-    t.same(perHeartbeat, [4, 2, 4]);
+    ticks.turned({ type: 'LeasesAsked', asked: [], now: c.now });
+    t.same(perHeartbeat, [4, 1]);
+    ticks.turned({ type: 'UpLinkClosed', dial: 1, now: c.now });
+    t.same(perHeartbeat, [4, 1, 4]);
     idle(state.timing.readLeaseMs);
     idle(1);
-    t.same(perHeartbeat, [4, 2, 4, 2, 4]);
+    t.same(perHeartbeat, [4, 1, 4, 1, 4]);
   },
 );

@@ -26,13 +26,13 @@ function microsOf(milliseconds: number): number {
   return Math.floor(milliseconds * 1_000);
 }
 
-/** Is it time to ask for promises? Every h, and four times as often while a promise is missing. */
+/** Is it time to ask for promises? Every h, and four times as often while a promise is missing. A node that ticks once in h must not skip a round. */
 export function isRoundDue(state: NodeState, now: number): boolean {
   const { active, seen, timing } = state;
   const lacking = active?.epoch !== seen?.epoch || now >= state.readLeaseUntil;
   const interval = lacking ? timing.heartbeatMs / 4 : timing.heartbeatMs;
-  // A tick may come a little early.
-  return now - state.lastPromiseRound >= interval - 1;
+  // The tick before may have been late.
+  return now - state.lastPromiseRound > 0.8 * interval;
 }
 
 /** Y's side: a promise to a process that serves in the newest view *seen* (R2), kept W from now. */

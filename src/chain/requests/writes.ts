@@ -20,9 +20,9 @@ import { decideAt } from './reads.js';
 const blockEntriesMin = 32;
 const blockEntriesMax = 1_024;
 /** Milliseconds that a turn may spend on one block, about. */
-const blockMs = 8;
+const blockMs = 16;
 /** Bytes of writes that make a block of their own, also while more writes are on their way. */
-const blockWorthBytes = 64 << 10;
+const blockWorthBytes = 512 << 10;
 /** Bytes that the write of a key keeps in memory besides key and value, about. */
 const overheadBytes = 256;
 
