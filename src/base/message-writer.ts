@@ -9,6 +9,7 @@ const lowEnd = 2 ** 28;
 /** Writes messages; a uint64 without a BigInt. */
 export class MessageWriter extends BinaryWriter {
   override uint64(value: string | number | bigint): this {
+    if (typeof value === 'string') return this.raw(varintOf(value));
     if (typeof value !== 'number' || value < 0 || !Number.isSafeInteger(value)) {
       return super.uint64(value);
     }
@@ -23,8 +24,23 @@ export class MessageWriter extends BinaryWriter {
   }
 
   override int64(value: string | number | bigint): this {
-    return typeof value === 'number' && value >= 0 ? this.uint64(value) : super.int64(value);
+    const isNegative = typeof value === 'string' ? value.startsWith('-') : value < 0;
+    return isNegative ? super.int64(value) : this.uint64(value);
   }
+}
+
+/** Ids of 64 bits are decimal text, and every answer of etcd's API has the same few. */
+const varints = new Map<string, Uint8Array>();
+const varintsMax = 256;
+
+function varintOf(decimal: string): Uint8Array {
+  let bytes = varints.get(decimal);
+  if (bytes === undefined) {
+    if (varints.size >= varintsMax) varints.clear();
+    bytes = new BinaryWriter().uint64(decimal).finish();
+    varints.set(decimal, bytes);
+  }
+  return bytes;
 }
 
 export interface Encoder<Message> {

@@ -11,8 +11,8 @@ import { keyValueOf } from './keys.js';
 import type { Positioned } from './stream-progress.js';
 import type { WatchSender } from './watch-sender.js';
 
-/** If more revisions come at once, they go out in few answers, as etcd sends them to a client that lags behind. */
-const revisionsAloneMax = 100;
+/** More revisions of one commit share an answer, as for a client of etcd that lags: each answer costs both sides more than an event. */
+const revisionsAloneMax = 3;
 
 export interface WatcherOptions {
   readonly id: string;
@@ -75,7 +75,7 @@ export class Watcher implements WatchReader, Positioned {
     this.#open.resume();
   }
 
-  /** Changes from before the watch come together; after them, each revision has an answer of its own, unless very many come at once. */
+  /** Changes from before the watch come together; after them, each revision has an answer of its own, unless many come at once. */
   tell(changes: readonly KeyChange[], revision: number): void {
     const live = changes.findIndex((change) => change.revision > this.#options.newest);
     if (live !== 0) this.#gather(live < 0 ? changes : changes.slice(0, live));
