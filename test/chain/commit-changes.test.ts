@@ -5,8 +5,8 @@ import { watermarkKey } from '../../src/chain/store/node-store.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
 import { EntryId } from '../../src/gen/keychaindb/v1/log.js';
 import type { WriteOp } from '../../src/log/engine.js';
-import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { openLog } from '../../src/log/open-log.js';
+import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { turns } from '../log/held-engine.js';
 import { block } from '../log/support.js';
 

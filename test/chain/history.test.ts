@@ -11,8 +11,8 @@ import { ChainRecord } from '../../src/gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../src/log/block.js';
 import { type LogBlock, origin } from '../../src/log/event-log.js';
 import { blockKey, versionKey, versionPrefix } from '../../src/log/keys.js';
-import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { openLog } from '../../src/log/open-log.js';
+import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { refusal } from '../support/refusal.js';
 

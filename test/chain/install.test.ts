@@ -3,8 +3,8 @@ import { Installer } from '../../src/chain/store/install.js';
 import { CommitChanges } from '../../src/chain/store/node-log.js';
 import { watermarkKey } from '../../src/chain/store/node-store.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
-import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { openLog } from '../../src/log/open-log.js';
+import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 
 const fatal = (error: unknown): void => {
   throw error;

@@ -13,10 +13,10 @@ import {
 import { encodeBlock, payloadChecksum } from '../../src/log/block.js';
 import { DataFolder } from '../../src/log/data-folder.js';
 import { blockKey, metaKey, sessionKey } from '../../src/log/keys.js';
-import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { openLog } from '../../src/log/open-log.js';
 import { seal, unseal } from '../../src/log/record.js';
 import { readError } from '../../src/log/rocks-status.js';
+import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { view } from '../support/views.js';
 

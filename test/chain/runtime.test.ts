@@ -11,10 +11,10 @@ import type {
   View,
 } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type { Operation, SessionRequest, SessionResponse } from '../../src/gen/keychaindb/v1/kv.js';
-import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { openLog } from '../../src/log/open-log.js';
 import type { Span } from '../../src/telemetry/span.js';
 import { contextOf } from '../../src/wire/trace-context.js';
+import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { identityOf } from '../../tools/lab/chain/pure-node.js';
 import { FakeChannel, FakeDialer } from '../support/fake-channel.js';
 import { ManualClock, settled } from '../support/manual-clock.js';

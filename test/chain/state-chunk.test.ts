@@ -32,9 +32,9 @@ import {
 import { encodeBlock, payloadChecksum } from '../../src/log/block.js';
 import type { EventLog, LogBlock } from '../../src/log/event-log.js';
 import { objectPrefix, sessionPrefix, usersKey, versionKey } from '../../src/log/keys.js';
-import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { openLog } from '../../src/log/open-log.js';
 import { seal } from '../../src/log/record.js';
+import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { addRole, addUser, type Change, grantRole } from '../auth/support.js';
 import { ManualClock } from '../support/manual-clock.js';

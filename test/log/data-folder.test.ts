@@ -11,10 +11,10 @@ import {
 import type { StorageEngine, WriteOp } from '../../src/log/engine.js';
 import { origin } from '../../src/log/event-log.js';
 import { blockKey, metaKey, objectKey } from '../../src/log/keys.js';
-import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { openLog } from '../../src/log/open-log.js';
 import { seal } from '../../src/log/record.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
+import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { refusal } from '../support/refusal.js';
 import { all, blocks, key, nameOf, text } from './support.js';
 

@@ -2,8 +2,8 @@ import t from 'tap';
 import type { EntryId } from '../../src/gen/keychaindb/v1/log.js';
 import { BlocksDropped, type EventLog, origin } from '../../src/log/event-log.js';
 import { metaKey } from '../../src/log/keys.js';
-import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { openLog } from '../../src/log/open-log.js';
+import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { all, block, blocks, ends, key, nameOf, text } from './support.js';
 

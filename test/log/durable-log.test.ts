@@ -12,8 +12,8 @@ import {
   origin,
 } from '../../src/log/event-log.js';
 import { blockKey, metaKey } from '../../src/log/keys.js';
-import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { openLog } from '../../src/log/open-log.js';
+import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { HeldEngine, turns } from './held-engine.js';
 import { all, block, blocks, ends, key, nameOf, text } from './support.js';
 

@@ -1,5 +1,5 @@
 import type { Page, ScanRange, StorageEngine, WriteOp } from '../../src/log/engine.js';
-import { MemoryEngine } from '../../src/log/memory-engine.js';
+import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 
 interface Held {
   readonly ops: readonly WriteOp[];

@@ -6,9 +6,9 @@ import { BaseTally, hashStored } from '../../src/chain/store/state-hash.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
 import { DataFolder, readIdentity } from '../../src/log/data-folder.js';
 import type { EventLog } from '../../src/log/event-log.js';
-import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { unseal } from '../../src/log/record.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
+import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { replay } from '../../tools/lab/chain/replay.js';
 
 const fatal = (error: unknown): never => {

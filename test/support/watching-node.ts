@@ -20,8 +20,8 @@ import {
 } from '../../src/gen/keychaindb/v1/kv.js';
 import { ChainRecord, type Envelope } from '../../src/gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../src/log/block.js';
-import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { openLog } from '../../src/log/open-log.js';
+import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { keysOfMap } from '../../tools/lab/chain/keys-of-map.js';
 import { identityOf } from '../../tools/lab/chain/pure-node.js';
 import { FakeChannel } from './fake-channel.js';

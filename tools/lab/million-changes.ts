@@ -8,9 +8,9 @@ import { timingDefault } from '../../src/base/timing.js';
 import { encodeRegistry } from '../../src/coordinator/registry/registry-state.js';
 import { RegistryMachine } from '../../src/coordinator/registry-machine.js';
 import { RegistryCommand } from '../../src/gen/keychaindb/v1/coordinator.js';
-import { MemoryEngine } from '../../src/log/memory-engine.js';
 import { openLog } from '../../src/log/open-log.js';
 import { startRaft } from '../../src/raft/runtime.js';
+import { MemoryEngine } from './base/memory-engine.js';
 
 const changes = Number(process.argv[2] ?? 1_000_000);
 /** Nodes that are added and removed at a time. */

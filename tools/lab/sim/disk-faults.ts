@@ -8,9 +8,9 @@ import {
   versionKey,
   versionPrefix,
 } from '../../../src/log/keys.js';
-import type { MemoryEngine } from '../../../src/log/memory-engine.js';
 import { seal, unseal } from '../../../src/log/record.js';
 import { foldVersion } from '../../log/folder.js';
+import type { MemoryEngine } from '../base/memory-engine.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { canForget, canSpare } from './bearable-losses.js';
 import type { SimCluster } from './cluster.js';

@@ -1,9 +1,9 @@
 import type { NodeHandle } from '../../../src/chain/runtime.js';
 import type { CoordinatorHandle } from '../../../src/coordinator/runtime.js';
 import type { EventLog } from '../../../src/log/event-log.js';
-import type { MemoryEngine } from '../../../src/log/memory-engine.js';
 import type { RaftHandle } from '../../../src/raft/runtime.js';
 import type { RunningServer } from '../../../src/server/server.js';
+import type { MemoryEngine } from '../base/memory-engine.js';
 import type { Calls } from './host.js';
 import type { SimProcess } from './process.js';
 

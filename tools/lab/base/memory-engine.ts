@@ -1,6 +1,13 @@
-import { fromMapKey, toMapKey } from '../base/bytes.js';
-import { type Clock, pause } from '../base/clock.js';
-import type { DiskSpace, Page, ScanRange, StorageEngine, StoredRecord, WriteOp } from './engine.js';
+import { fromMapKey, toMapKey } from '../../../src/base/bytes.js';
+import { type Clock, pause } from '../../../src/base/clock.js';
+import type {
+  DiskSpace,
+  Page,
+  ScanRange,
+  StorageEngine,
+  StoredRecord,
+  WriteOp,
+} from '../../../src/log/engine.js';
 
 /** Records in a page: few, so that tests meet the ends of pages. */
 const pageRecords = 3;
