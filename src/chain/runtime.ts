@@ -224,7 +224,7 @@ export class NodeHandle {
       (lateMs) => this.#heartbeat(lateMs),
       (push) => this.#pushed(push),
     );
-    this.#ticks = new Ticks(state, clock, () => this.#tick());
+    this.#ticks = new Ticks(state, clock, this.#vitals, () => this.#tick());
   }
 
   /** Notices a suspension of the machine before a read is decided: the next tick may come too late for that. */
@@ -349,7 +349,7 @@ export class NodeHandle {
   #tick(): void {
     const { clock, log } = this.#options;
     const now = clock.monotonic();
-    this.#vitals.ticked(now);
+    this.#vitals.ticked(now, this.#ticks.everyMs);
     if (needsProbes(this.state)) this.#vitals.probe();
     this.#changes.look(now);
     const { bytes: dataBytes, pastVersions } = this.versions.index;
@@ -469,7 +469,7 @@ export class NodeHandle {
   async #close(): Promise<void> {
     this.#pending.failAll(this.#shuttingDown());
     // A pause that ends this incarnation may do so before its first tick.
-    this.#vitals.ticked(this.#now());
+    this.#vitals.ticked(this.#now(), this.#ticks.everyMs);
     const quiet = [this.#hops, this.tracing, this.#loop, this.#ticks, this.#linkWatch];
     const streams = [this.#heartbeats, this.links, this.#peers, this.watches];
     for (const part of [...quiet, ...streams]) part.close();

@@ -2,8 +2,9 @@ import { type Cancel, type Clock, every } from '../base/clock.js';
 import { activationDue } from './protocol/activation.js';
 import type { ChainInput } from './protocol/inputs.js';
 import type { NodeState } from './protocol/state.js';
+import type { Vitals } from './vitals.js';
 
-/** Ticks in one heartbeat interval while something is unusual: a view changes, a link is lost, or the read lease gets short. */
+/** Ticks in one heartbeat interval while something is unusual: a view changes, a link is lost, the read lease gets short, or the process is strained. */
 const ticksPerHeartbeat = 4;
 /** Each tick wakes the process. So a node rests after so many ticks in which all was well, and ticks once in an interval. */
 const ticksBeforeRest = 40;
@@ -25,17 +26,29 @@ export class Ticks {
   readonly #state: NodeState;
   readonly #clock: Clock;
   readonly #tick: () => void;
+  readonly #vitals: Pick<Vitals, 'isStrained'>;
   #stop: Cancel;
   #calmTicks = 0;
   #isClosed = false;
   #due: number | undefined;
   #cancel: Cancel = () => undefined;
 
-  constructor(state: NodeState, clock: Clock, tick: () => void) {
+  constructor(
+    state: NodeState,
+    clock: Clock,
+    vitals: Pick<Vitals, 'isStrained'>,
+    tick: () => void,
+  ) {
     this.#state = state;
     this.#clock = clock;
+    this.#vitals = vitals;
     this.#tick = tick;
-    this.#stop = this.#begin(ticksPerHeartbeat);
+    this.#stop = every(clock, this.everyMs, tick);
+  }
+
+  get everyMs(): number {
+    const isResting = this.#calmTicks >= ticksBeforeRest;
+    return this.#state.timing.heartbeatMs / (isResting ? 1 : ticksPerHeartbeat);
   }
 
   /** Call this after every turn. */
@@ -45,22 +58,18 @@ export class Ticks {
     this.#awaitActivation();
   }
 
-  #begin(perHeartbeat: number): Cancel {
-    return every(this.#clock, this.#state.timing.heartbeatMs / perHeartbeat, this.#tick);
-  }
-
   #setPace({ type, now }: ChainInput): void {
     const { readLeaseUntil, timing, active, seen, replica, waiting } = this.#state;
     const mayRead = replica.isCurrent || readLeaseUntil - now > timing.readLeaseMs / 2;
     // Keepalives wait for ticks (R26).
     const isSafe = active === seen && mayRead && waiting.leases.length === 0;
-    const wasResting = this.#calmTicks >= ticksBeforeRest;
     if (type === 'LeasesAsked' && isSafe) return;
-    this.#calmTicks = type === 'Ticked' && isSafe ? this.#calmTicks + 1 : 0;
-    const isResting = this.#calmTicks >= ticksBeforeRest;
-    if (isResting === wasResting) return;
+    const before = this.everyMs;
+    const isCalm = type === 'Ticked' && isSafe && !this.#vitals.isStrained;
+    this.#calmTicks = isCalm ? this.#calmTicks + 1 : 0;
+    if (this.everyMs === before) return;
     this.#stop();
-    this.#stop = this.#begin(isResting ? 1 : ticksPerHeartbeat);
+    this.#stop = every(this.#clock, this.everyMs, this.#tick);
   }
 
   /** Sets a tick for the next activation, since writes and reads of dirty keys wait for it. */

@@ -32,6 +32,8 @@ const probeMs = 400;
 const pauseMemoryMs = 30_000;
 /** A process that used this share of a core between two ticks was late because of its own work. */
 const busyShare = 0.1;
+/** A process that used this share has no wake-ups to save. */
+const strainedShare = 0.25;
 
 export class Vitals {
   readonly #parts: VitalsParts;
@@ -46,6 +48,7 @@ export class Vitals {
   readonly #roundTrips = new Map<string, readonly Peak[]>();
   #lastTick: { readonly at: number; readonly cpuMs: number } | undefined;
   #gap = { at: 0, ms: 0, isBusy: false };
+  #isStrained = false;
   #resident = { at: Number.NEGATIVE_INFINITY, bytes: 0 };
 
   /** @param pauses of the process; the array outlives this incarnation, because a pause often ends one */
@@ -92,7 +95,13 @@ export class Vitals {
     this.#roundTrips.set(peer, [...longer, { at, ms }]);
   }
 
-  ticked(at: number): void {
+  /** The last tick was late, or the process works hard: rare ticks would not measure its turns. */
+  get isStrained(): boolean {
+    return this.#isStrained;
+  }
+
+  /** @param everyMs the interval of the ticks; gaps are reported as if it were a quarter of the heartbeat interval */
+  ticked(at: number, everyMs = this.#parts.timing.heartbeatMs / 4): void {
     const { usage, timing } = this.#parts;
     const pauses = this.#pauses;
     this.#awake.monotonic();
@@ -100,9 +109,12 @@ export class Vitals {
     const last = this.#lastTick ?? { at, cpuMs };
     this.#lastTick = { at, cpuMs };
     const ms = at - last.at;
-    const gap = { at, ms, isBusy: cpuMs - last.cpuMs > busyShare * ms };
-    this.#gap = peakOf(this.#gap, gap);
-    if (ms > timing.detectionMs / 2 + timing.heartbeatMs / 2 && !gap.isBusy) pauses.push(gap);
+    const usedMs = cpuMs - last.cpuMs;
+    const isBusy = usedMs > busyShare * ms;
+    const lateMs = ms - everyMs;
+    this.#isStrained = lateMs >= timing.heartbeatMs / 5 || usedMs > strainedShare * ms;
+    this.#gap = peakOf(this.#gap, { at, ms: Math.max(0, lateMs + timing.heartbeatMs / 4), isBusy });
+    if (ms > timing.detectionMs / 2 + timing.heartbeatMs / 2 && !isBusy) pauses.push({ at, ms });
     while (at - (pauses[0]?.at ?? at) > pauseMemoryMs) pauses.shift();
   }
 

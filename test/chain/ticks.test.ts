@@ -5,7 +5,7 @@ import { PureCluster } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 
 t.test(
-  'a node ticks once in an interval, until a link is lost or its read lease gets short',
+  'a node ticks once in an interval, until a link is lost, its read lease gets short or it is strained',
   async (t) => {
     const c = new PureCluster();
     c.serve(view(1, 'a b c'));
@@ -20,7 +20,8 @@ t.test(
         return () => undefined;
       },
     };
-    const ticks = new Ticks(state, clock, () => undefined);
+    const vitals = { isStrained: false };
+    const ticks = new Ticks(state, clock, vitals, () => undefined);
     const idle = (leaseLeftMs: number): void => {
       const now = state.readLeaseUntil - leaseLeftMs;
       for (let i = 0; i < 100; i += 1) ticks.turned({ type: 'Ticked', now, wall: now });
@@ -34,5 +35,9 @@ t.test(
     idle(state.timing.readLeaseMs);
     idle(1);
     t.same(perHeartbeat, [4, 1, 4, 1, 4]);
+    idle(state.timing.readLeaseMs);
+    vitals.isStrained = true;
+    idle(state.timing.readLeaseMs);
+    t.same(perHeartbeat, [4, 1, 4, 1, 4, 1, 4]);
   },
 );

@@ -77,6 +77,23 @@ t.test('a late tick is a pause only if the process did not work meanwhile', asyn
   t.has(report(), { tickGapMs: 25, pauses: 0 });
 });
 
+t.test(
+  'the rare ticks of a resting node are no gaps, and a late or busy one ends the rest',
+  async (t) => {
+    const { vitals, time, report } = setUp();
+    const tick = (ms: number, cpuMs: number) => {
+      time.now += ms;
+      time.cpuMs += cpuMs;
+      vitals.ticked(time.now, 100);
+      return [report().tickGapMs, vitals.isStrained];
+    };
+    tick(0, 0);
+    t.same(tick(100, 2), [25, false]);
+    t.same(tick(100, 30), [25, true]);
+    t.same(tick(140, 2), [65, true]);
+  },
+);
+
 t.test('the longest round trip of the last two seconds is reported', async (t) => {
   const { vitals, time, run, report } = setUp();
   vitals.answered('b', 200, time.now);

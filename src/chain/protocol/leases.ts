@@ -164,7 +164,7 @@ export function tickLeases(turn: Turn, now: number, wall: number): void {
   };
   checkpoint(findCleared(state));
   if (now < leaseTimes.lookAt) return;
-  leaseTimes.lookAt = now + leaseLookMs;
+  leaseTimes.lookAt = Math.max(leaseTimes.lookAt + leaseLookMs, now);
   const { ended, checkpoints } = findDue(state, now);
   leaseTimes.hasTakenOver = true;
   state.counters.leasesExpired += ended.length;

@@ -33,7 +33,7 @@ import type { VersionStore } from './version-store.js';
 
 /* What a running node writes to its log: events, views and commits. `node-store.ts` reads all of it at a start. */
 
-/** Milliseconds that commits may wait to be stored. */
+/** Commits are stored at the first tick that finds them so many milliseconds old. */
 export const storeDelayMs = 100;
 /** Entries that are committed and not stored: all their outcomes are encoded in one turn. */
 export const unstoredEntriesMax = 1_024;
