@@ -46,6 +46,11 @@ export class Lateness {
     return this.#ms;
   }
 
+  /** `ms`, for a timer that is rare: a stall begins half an interval before the timer is due, on average. */
+  get stallMs(): number {
+    return this.#ms < this.#everyMs / 4 ? this.#ms : this.#ms + this.#everyMs / 2;
+  }
+
   /** The share of real time that a clock of `AwakeClock` counts at least while the timers are so late. @param lookMs that of the clock */
   awakeShare(lookMs: number): number {
     return Math.min(1, lookMs / (this.#everyMs + this.ms));

@@ -152,7 +152,11 @@ export class CoordinatorHandle {
     const { heartbeatMs } = this.#options.timing;
     const lateness = new Lateness(this.#clock, heartbeatMs);
     const tick = (): void =>
-      this.#give({ type: 'Ticked', lateMs: lateness.ms, awakeShare: lateness.awakeShare(awakeMs) });
+      this.#give({
+        type: 'Ticked',
+        lateMs: lateness.stallMs,
+        awakeShare: lateness.awakeShare(awakeMs),
+      });
     return every(this.#clock, heartbeatMs, () => {
       lateness.ticked();
       tick();

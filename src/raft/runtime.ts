@@ -170,7 +170,7 @@ export class RaftHandle implements RaftMember {
 
   #tick(): void {
     const now = this.#clock.monotonic();
-    const lateMs = this.#lateness.ms;
+    const lateMs = this.#lateness.stallMs;
     if (!isIdle(this.state, now, lateMs)) this.#give({ type: 'Ticked', lateMs });
     // All members tick at the same moments: elections that are due between two ticks would take each other's votes.
     const left = this.state.electionAt - now;

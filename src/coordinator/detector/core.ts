@@ -168,6 +168,7 @@ function decide(turn: Turn, input: CoordinatorInput): void {
       return;
     case 'Woken':
       state.isAsleep = false;
+      judgeSpeeds(turn);
       look(turn);
       return;
     case 'StreamOpened':
