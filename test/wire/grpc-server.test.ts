@@ -526,24 +526,22 @@ t.test(
       stream.end(getOf('k'));
       return stream;
     });
+    const closings = streams.map(closing);
     const heads = streams.map((stream) => once(stream, 'response'));
     let answered = 0;
     for (const head of heads) void head.then(() => (answered += 1));
     await Promise.all(heads.slice(0, 16));
     while (served.kv.operations.length < 150) await new Promise(setImmediate);
     t.equal(answered, 16, 'as many as fit into 16 MiB: none of them is read');
-    const gone = streams.slice(100).map((stream) => {
-      stream.close();
-      return closing(stream);
-    });
-    await Promise.all(gone);
+    for (const stream of streams.slice(100)) stream.close();
+    await Promise.all(closings.slice(100));
     const bytes = await Promise.all(
-      streams.slice(0, 100).map(async (stream) => {
+      streams.slice(0, 100).map(async (stream, at) => {
         let count = 0;
         stream.on('data', (chunk: Buffer) => {
           count += chunk.byteLength;
         });
-        await closing(stream);
+        await closings[at];
         return count;
       }),
     );

@@ -11,7 +11,7 @@ import { endGently, owned, takeOver } from '../socket/sockets.js';
 
 /**
  * The kinds of frames, by their first byte. HTTP/1.1, HTTP/2 and TLS begin with other bytes, in both directions: so each end
- * of a connection sees at the first byte whether the other end speaks frames.
+ * of a connection sees in the first five bytes whether the other end speaks frames.
  */
 export const frameKind = { opening: 1, opened: 2, message: 3, closing: 4 } as const;
 

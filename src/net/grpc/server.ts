@@ -146,9 +146,11 @@ class Requests implements Arrival, StreamOwner {
       if (call.isOver || !reader.next()) return undefined;
       const isCompressed = reader.bytes[reader.head] === 1;
       const encoding = (isCompressed && call.header('grpc-encoding')) || 'identity';
-      // A request refers to its bytes, and the part belongs to the socket.
-      const message = reader.bytes === part ? Buffer.from(reader.payload) : reader.payload;
-      const { definition } = this.#method;
+      const { definition, kind } = this.#method;
+      let message = reader.payload;
+      // A request refers to its bytes, and the part belongs to the socket. A watch lasts: it must not hold a whole pool of Node.
+      if (kind === 'stream') message = Buffer.from(new Uint8Array(message).buffer);
+      else if (reader.bytes === part) message = Buffer.from(message);
       return definition.requestDeserialize(decompressed(message, encoding, this.#bytesMax));
     } catch (thrown) {
       if (thrown instanceof StatusError || thrown instanceof KeychainError) call.refuse(thrown);
