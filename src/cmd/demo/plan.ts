@@ -188,11 +188,12 @@ const sharedFlags: Record<DemoProcess['role'], FlagTable> = {
   server: { ...ofNodes, ...workersFlags },
 };
 
-/** The demo's value of every flag that the role takes, too. Flags of telemetry are left out where they have their defaults. */
+/** The demo's value of every flag that the role takes, too. Without a collector, flags of telemetry are left out where they have their defaults. */
 function sharedArgs(role: DemoProcess['role'], flags: DemoFlags): readonly string[] {
   const values = new Map<string, unknown>(Object.entries(flags));
   const changed = optionsOf(telemetryFlags).filter(
-    (option) => values.get(option.attributeName()) !== option.defaultValue,
+    (option) =>
+      flags.otlp !== undefined || values.get(option.attributeName()) !== option.defaultValue,
   );
   return [...optionsOf(sharedFlags[role]), ...changed].flatMap((option) => {
     const value = values.get(option.attributeName());
