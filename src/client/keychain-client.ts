@@ -301,7 +301,7 @@ export interface KeychainClient {
   drainMember(id: string, options?: ChangeOptions): Promise<void>;
   /** `ids` are exactly the serving members, head to tail. */
   reorderChain(ids: readonly string[], options?: ChangeOptions): Promise<void>;
-  /** Spares join until the chain has this many members; 0: spares wait. */
+  /** Spares join until the chain has this many members; 0: spares stay replicas. */
   setChainLength(length: number, options?: ChangeOptions): Promise<void>;
   /**
    * Loses data; for a chain of which no serving member comes back. The chain goes on with the store of the waiting node

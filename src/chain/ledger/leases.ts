@@ -18,7 +18,7 @@ import {
  * key detaches it. When a lease ends, its entry deletes the keys that are attached.
  *
  * A comparison (R18) folds entries over a part of the state that may have them already. So the fold takes a lease that it does
- * not know without complaint, and `protocol/invariants.ts` checks that keys and leases belong together.
+ * not know without complaint, and the simulator checks that keys and leases belong together.
  */
 
 export function emptyLeases(): Leases {
