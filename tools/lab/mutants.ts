@@ -52,6 +52,7 @@ const roomTests: Readonly<Record<string, readonly string[]>> = {
     'chain/space.test.js',
     'chain/states.test.js',
     'chain/local-reads.test.js',
+    'chain/newest-revision.test.js',
     'chain/compact.test.js',
     'chain/history.test.js',
     'chain/revisions.test.js',
@@ -202,6 +203,15 @@ function run(
 /** Neighbours in the list of defects mostly fail the same test file, so a quick run tries that file first. */
 const failedFiles: string[] = [];
 
+const cleanRuns = new Map<string, ReturnType<typeof run>>();
+
+/** A test that fails without any defect would seem to catch all of them. */
+async function refuseBroken(file: string): Promise<void> {
+  const clean = cleanRuns.get(file) ?? run(root, [join('dist/test', file)], 120_000);
+  cleanRuns.set(file, clean);
+  if ((await clean).code !== 0) throw new Error(`${file} fails without a defect`);
+}
+
 /** The first example-based test of its rooms that fails, or ''. */
 async function failingTest(dir: string, { edits }: Mutant): Promise<string> {
   const rooms = new Set(edits.map(({ file }) => file.split('/')[0] ?? ''));
@@ -210,11 +220,12 @@ async function failingTest(dir: string, { edits }: Mutant): Promise<string> {
       (a, b) => failedFiles.lastIndexOf(b) - failedFiles.lastIndexOf(a),
     );
     for (const file of files) {
-      const { code, output, late } = await run(dir, [join('dist/test', file)], 60_000);
+      const { code, output, late } = await run(dir, [join('dist/test', file)], 60_000, { TAP_BAIL: '1' });
       // On a busy machine a test may be late without any defect.
       if (code === 0 || late) continue;
+      await refuseBroken(file);
       if (values.quick) failedFiles.push(file);
-      const [, name = file] = /^not ok \d+ - (.*?)( # time.*)?$/m.exec(output) ?? [];
+      const [, name = file] = /^ *not ok \d+ - (.*?)( # time.*)?$/m.exec(output) ?? [];
       return name;
     }
   }
