@@ -32,27 +32,24 @@ type Methods<Name extends keyof KeychainClient> = Pick<KeychainClient, Name>;
 export function readMethods(
   operations: Operations,
 ): Methods<'get' | 'range' | 'entries' | 'history' | 'versions'> {
-  const range: KeychainClient['range'] = async (options = {}) =>
-    operations.run('range', rangeRequestOf(options), options);
-  const history: KeychainClient['history'] = async (key, options = {}) =>
-    operations.run('history', historyRequestOf(key, options), options);
   return {
     get: async (key, options = {}) => operations.get(getRequestOf(key, options), options),
-    range,
+    range: async (options = {}) => operations.run('range', rangeRequestOf(options), options),
     async *entries(options = {}) {
       let { page = noBytes } = options;
       do {
-        const answer = await range({ ...options, page });
+        const answer = await this.range({ ...options, page });
         yield* answer.entries;
         page = answer.page;
       } while (page.byteLength > 0);
     },
-    history,
+    history: async (key, options = {}) =>
+      operations.run('history', historyRequestOf(key, options), options),
     async *versions(key, options = {}) {
       let { before = 0 } = options;
       let page: HistoryResponse;
       do {
-        page = await history(key, { ...options, before });
+        page = await this.history(key, { ...options, before });
         yield* page.versions;
         before = page.versions.at(-1)?.revision ?? 0;
       } while (page.more);

@@ -92,6 +92,6 @@ t.test('a client can not change the chain, neither over gRPC nor over HTTP', asy
   const at = lab.named('server-1').grpc;
   const drain = (by: typeof tls) =>
     ask(at, '/v1/chain/members/nobody/drain', { method: 'POST' }, by);
-  t.match(await drain(files), { status: 403 });
-  t.match(await drain(tls), { status: 404 }, 'an operator may, and there is no such node');
+  t.match(await drain(files), { statusCode: 403 });
+  t.match(await drain(tls), { statusCode: 404 }, 'an operator may, and there is no such node');
 });
