@@ -25,6 +25,13 @@ export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
+/** Small copies share Node's pool. Cheaper than `Buffer.from`, which first tries every other kind of argument. */
+export function copyOf(bytes: Uint8Array): Buffer {
+  const copy = Buffer.allocUnsafe(bytes.length);
+  copy.set(bytes);
+  return copy;
+}
+
 /** A string that stands for the bytes as a Map key: one char a byte, so that order is kept. */
 export function toMapKey(bytes: Uint8Array): string {
   return asBuffer(bytes).toString('latin1');

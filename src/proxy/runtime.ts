@@ -1,5 +1,6 @@
 import {
   distinctUntilChanged,
+  EMPTY,
   filter,
   type Observable,
   ReplaySubject,
@@ -17,7 +18,7 @@ import type { OperationLimits } from '../data/limits.js';
 import { whyNotCertified } from '../data/login.js';
 import { isLocalRead, memberOf, validateOperation } from '../data/lookup.js';
 import { Loop } from '../flow/loop.js';
-import type { Subscribers } from '../flow/subscribers.js';
+import type { OfKind, Subscribers } from '../flow/subscribers.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import type {
   Operation,
@@ -157,7 +158,7 @@ class RunningProxy implements ProxyHandle {
       fatal: options.fatal,
     });
     this.#loop.follow([
-      ...(this.#tracing?.pipelines(this.#loop, (token) => this.#callers.get(token)) ?? []),
+      this.#tracing?.pipeline(this.#loop) ?? EMPTY,
       this.#loop.eventsOf('ViewSeen').pipe(tap(({ view }) => this.#views.next(view))),
     ]);
     this.view$ = this.#views.pipe(distinctUntilChanged((a, b) => a.epoch === b.epoch));
@@ -298,7 +299,7 @@ class RunningProxy implements ProxyHandle {
         if (this.#links.get(node)?.cancel(id) !== true) return;
         this.#loop.give({ type: 'ReadTakenBack', id, now: this.#clock.monotonic() });
       },
-      answer: ({ token, result }) => this.#answer(token, result),
+      answer: (effect) => this.#answer(effect),
       dial: ({ node, address }) => this.#dial(node, address),
       hangUp: ({ node }) => {
         this.#links.get(node)?.close('the node left the chain');
@@ -308,10 +309,12 @@ class RunningProxy implements ProxyHandle {
     };
   }
 
-  #answer(token: number, result: OperationResult): void {
+  #answer({ token, result, pending }: OfKind<ProxyEffect, 'answer'>): void {
     const caller = this.#callers.get(token);
     if (caller === undefined) return;
     this.#callers.delete(token);
+    caller.request = pending?.request;
+    caller.attempts = pending?.history.begun ?? 0;
     this.needsUsers = needsUsersBy(result) ?? this.needsUsers;
     if (caller.user !== undefined && isOfNobody(result)) {
       void this.users.named(caller.user, caller, result).then((again) => {

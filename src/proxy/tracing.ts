@@ -1,4 +1,4 @@
-import { type Observable, tap } from 'rxjs';
+import { merge, type Observable, Subject, switchMap, take, tap } from 'rxjs';
 import { reasonStatus } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import { isRead, keysOf, revisionIn, verbOf } from '../data/lookup.js';
@@ -83,6 +83,7 @@ export class ProxyTracing {
   readonly #ids: FreshIds;
   /** The attempt that each sampled operation waits for. */
   readonly #open = new Map<Pending, { readonly attempt: Attempt; readonly number: number }>();
+  readonly #sampled = new Subject<void>();
   /** When the reports so far are paid for. */
   #notedUntil = Number.NEGATIVE_INFINITY;
   #unsaid = 0;
@@ -104,18 +105,23 @@ export class ProxyTracing {
       const { ratio } = this.#telemetry;
       if (ratio === 0 || (ratio < 1 && this.#random.float() >= ratio)) return operation;
     }
+    this.#sampled.next();
     const traceId = traceIdOf(trace) || this.#ids.traceId();
     return { ...operation, trace: contextOf(traceId, this.#ids.spanId(), true) };
   }
 
-  /** Follows the core's decisions about operations: attempts begin and end. */
-  pipelines(
-    events: Events<ProxyInput, ProxyEvent>,
-    callerOf: (token: number) => Caller | undefined,
-  ): readonly Observable<unknown>[] {
+  /** Follows the attempts of operations, from the first sampled one on: a proxy that traces nothing pays nothing. */
+  pipeline(events: Events<ProxyInput, ProxyEvent>): Observable<unknown> {
+    return this.#sampled.pipe(
+      take(1),
+      switchMap(() => this.#attempts(events)),
+    );
+  }
+
+  #attempts(events: Events<ProxyInput, ProxyEvent>): Observable<unknown> {
     const ended = (attempt: Attempt, error: string): void =>
       this.#ended(attempt, events.input.now, error);
-    return [
+    return merge(
       events.eventsOf('AttemptBegun').pipe(
         tap(({ pending }) => {
           const { current, operation, history } = pending;
@@ -136,13 +142,9 @@ export class ProxyTracing {
         tap(({ pending }) => {
           const open = this.#open.get(pending);
           if (open !== undefined) ended(open.attempt, 'no answer in time');
-          const caller = callerOf(pending.token);
-          if (caller === undefined) return;
-          caller.request = pending.request;
-          caller.attempts = pending.history.begun;
         }),
       ),
-    ];
+    );
   }
 
   /** An operation is over. Records its span if the operation was sampled, or if it is a write that failed or was slow. */

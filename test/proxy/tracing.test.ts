@@ -2,7 +2,12 @@ import t from 'tap';
 import { Loop } from '../../src/flow/loop.js';
 import type { Operation, OperationResult } from '../../src/gen/keychaindb/v1/kv.js';
 import { step } from '../../src/proxy/routing/core.js';
-import { initialState, type ProxyEvent, type ProxyInput } from '../../src/proxy/routing/state.js';
+import {
+  initialState,
+  type ProxyEffect,
+  type ProxyEvent,
+  type ProxyInput,
+} from '../../src/proxy/routing/state.js';
 import {
   type Caller,
   type NotedWrite,
@@ -50,32 +55,35 @@ class Bench {
       },
       { bytes: (n) => new Uint8Array(n).fill(3), float: () => this.chance },
     );
+    this.#loop.follow([this.tracing.pipeline(this.#loop)]);
     this.do({ type: 'ViewReceived', view: viewOf(1, ['a', 'b']) });
     this.do({ type: 'NodeConnected', node: 'a' });
     this.do({ type: 'NodeConnected', node: 'b' });
   }
 
   do(input: Unclocked<ProxyInput>): void {
-    const given = { ...input, now: this.now } as ProxyInput;
-    const decision = step(this.state, given);
-    const { effects } = decision;
-    const loop = new Loop<ProxyInput, ProxyEvent, never>({
-      step: () => ({ ...decision, effects: [] }),
-      effects: {},
-      fatal: (error) => {
-        throw error;
-      },
-    });
-    loop.follow(this.tracing.pipelines(loop, (token) => this.callers.get(token)));
-    loop.give(given);
-    for (const effect of effects) {
-      if (effect.type === 'send') this.sent.push(effect.operation);
-      if (effect.type !== 'answer') continue;
-      const caller = this.callers.get(effect.token);
-      this.callers.delete(effect.token);
-      if (caller !== undefined) this.tracing.answered(caller, effect.result.result, this.now);
-    }
+    this.#loop.give({ ...input, now: this.now } as ProxyInput);
   }
+
+  readonly #loop = new Loop<ProxyInput, ProxyEvent, ProxyEffect>({
+    step: (input) => step(this.state, input),
+    effects: {
+      send: ({ operation }) => this.sent.push(operation),
+      answer: ({ token, result, pending }) => {
+        const caller = this.callers.get(token);
+        this.callers.delete(token);
+        if (caller === undefined) return;
+        const [request, attempts] = [pending?.request, pending?.history.begun ?? 0];
+        this.tracing.answered({ ...caller, request, attempts }, result.result, this.now);
+      },
+      cancel: () => undefined,
+      dial: () => undefined,
+      hangUp: () => undefined,
+    },
+    fatal: (error) => {
+      throw error;
+    },
+  });
 
   /** Returns the operation as the core passes it on. */
   receive(asked: Operation, trace: Uint8Array = new Uint8Array(0)): Operation {

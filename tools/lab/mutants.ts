@@ -220,7 +220,9 @@ async function failingTest(dir: string, { edits }: Mutant): Promise<string> {
       (a, b) => failedFiles.lastIndexOf(b) - failedFiles.lastIndexOf(a),
     );
     for (const file of files) {
-      const { code, output, late } = await run(dir, [join('dist/test', file)], 60_000, { TAP_BAIL: '1' });
+      const { code, output, late } = await run(dir, [join('dist/test', file)], 60_000, {
+        TAP_BAIL: '1',
+      });
       // On a busy machine a test may be late without any defect.
       if (code === 0 || late) continue;
       await refuseBroken(file);

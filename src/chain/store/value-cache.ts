@@ -13,7 +13,8 @@ const spareFactor = 1.125;
 
 interface Segment {
   readonly number: number;
-  readonly bytes: Buffer;
+  /** No Buffer: its `subarray` is several times slower. */
+  readonly bytes: Uint8Array;
   filled: number;
   /** Pairs of a row and the offset of its record. */
   listed: number[];
@@ -42,14 +43,13 @@ export class ValueCache {
     return this.#wantedBytes <= this.#limit;
   }
 
-  /** The record of a version. The next `put` may move the bytes: copy them at once. */
-  find(row: Row): Buffer | undefined {
-    const { rows } = this.#index;
-    const place = rows.cached.of(row) - 1;
+  /** The record of a version, or a part of it. The next `put` may move the bytes: copy them at once. */
+  find(row: Row, start = 0, end = this.#index.rows.bytes.of(row)): Uint8Array | undefined {
+    const place = this.#index.rows.cached.of(row) - 1;
     if (place < 0) return undefined;
     const offset = place % this.#segmentBytes;
     const segment = this.#segments[(place - offset) / this.#segmentBytes];
-    return segment?.bytes.subarray(offset, offset + rows.bytes.of(row));
+    return segment?.bytes.subarray(offset + start, offset + end);
   }
 
   put(row: Row, record: Uint8Array): void {
@@ -79,7 +79,7 @@ export class ValueCache {
   }
 
   #grow(): Segment {
-    const bytes = Buffer.allocUnsafeSlow(this.#segmentBytes);
+    const bytes = new Uint8Array(this.#segmentBytes);
     const segment = { number: this.#segments.length, bytes, filled: 0, listed: [] };
     this.#segments.push(segment);
     return segment;

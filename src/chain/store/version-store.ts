@@ -1,4 +1,4 @@
-import { fromMapKey, toMapKey } from '../../base/bytes.js';
+import { copyOf, fromMapKey, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import type { NameRange } from '../../data/key-range.js';
 import type { KeyValue } from '../../data/key-value.js';
@@ -166,19 +166,18 @@ export class VersionStore {
   }
 
   /** The record of a version, if it is in memory. Copy its bytes before anything else is committed or loaded. */
-  cachedRecord(row: Row): Buffer | undefined {
-    const record = this.#cache.find(row);
+  cachedRecord(row: Row, start?: number, end?: number): Uint8Array | undefined {
+    const record = this.#cache.find(row, start, end);
     if (record !== undefined) this.hits += 1;
     return record;
   }
 
   /** A version with a copy of its value, if the value is in memory. */
   cachedObject(row: Row): KeyValue | undefined {
-    const record = this.cachedRecord(row);
-    if (record === undefined) return undefined;
     const { rows } = this.index;
-    const end = valueEndOf(record.length, rows.lease(row));
-    return rows.describe(row, Buffer.from(record.subarray(end - rows.valueBytes.of(row), end)));
+    const end = valueEndOf(rows.bytes.of(row), rows.lease(row));
+    const value = this.cachedRecord(row, end - rows.valueBytes.of(row), end);
+    return value && rows.describe(row, copyOf(value));
   }
 
   /** @param isOneOfMany a list would push more useful values out of a cache that can't hold everything */

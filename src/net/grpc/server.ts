@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { gunzipSync, inflateSync } from 'node:zlib';
 import { status } from '@grpc/grpc-js';
+import { copyOf } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { messageBytesMax } from '../../base/limits.js';
 import type { Connection } from '../../rpc/call.js';
@@ -150,7 +151,7 @@ class Requests implements Arrival, StreamOwner {
       let message = reader.payload;
       // A request refers to its bytes, and the part belongs to the socket. A watch lasts: it must not hold a whole pool of Node.
       if (kind === 'stream') message = Buffer.from(new Uint8Array(message).buffer);
-      else if (reader.bytes === part) message = Buffer.from(message);
+      else if (reader.bytes === part) message = copyOf(message);
       return definition.requestDeserialize(decompressed(message, encoding, this.#bytesMax));
     } catch (thrown) {
       if (thrown instanceof StatusError || thrown instanceof KeychainError) call.refuse(thrown);

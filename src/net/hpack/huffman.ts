@@ -21,14 +21,25 @@ const lengths =
 const endBits = 30;
 const bitsMin = 5;
 
-/** The code is canonical: the codes of one length count up from `first`, and stand for `symbols` in order. */
-const byLength: { readonly first: number; readonly symbols: readonly number[] }[] = [];
-for (let bits = 0, first = 0; bits <= endBits; bits += 1) {
-  const digit = bits.toString(32);
-  const symbols = [...lengths].flatMap((each, byte) => (each === digit ? [byte] : []));
-  byLength.push({ first, symbols });
-  first = 2 * (first + symbols.length);
+/** The code is canonical: the codes of one length stand for bytes in their order, and follow the shorter ones. */
+const codes = [...lengths]
+  .map((digit, byte) => ({ byte, bits: Number.parseInt(digit, 32) }))
+  .sort((a, b) => a.bits - b.bits);
+/** The two children of each node of the tree of codes. Negative: `~byte`. 0 is the root, and as a child the code that ends a string. */
+const tree = new Int16Array(2 * codes.length);
+/** A string ends with fewer than eight bits, which are all ones: at one of these nodes. */
+const ends = [0];
+let [code, nodes] = [0, 1];
+for (const { byte, bits } of codes) {
+  let slot = code >>> (endBits - 1);
+  for (let bit = 2; bit <= bits; bit += 1) {
+    tree[slot] ||= 2 * nodes++;
+    slot = (tree[slot] as number) + ((code >>> (endBits - bit)) & 1);
+  }
+  tree[slot] = ~byte;
+  code += 1 << (endBits - bits);
 }
+while (ends.length < 8) ends.push(tree[(ends.at(-1) as number) + 1] as number);
 
 const text = Buffer.allocUnsafeSlow(256);
 
@@ -37,20 +48,16 @@ export function huffmanDecoded(bytes: Uint8Array, begin: number, end: number): s
   const longest = Math.ceil(((end - begin) * 8) / bitsMin);
   const target = longest <= text.byteLength ? text : Buffer.allocUnsafeSlow(longest);
   let length = 0;
-  let code = 0;
-  let bits = 0;
+  let node = 0;
   for (let at = begin; at < end; at += 1) {
+    const byte = bytes[at] as number;
     for (let shift = 7; shift >= 0; shift -= 1) {
-      code = (code << 1) | (((bytes[at] ?? 0) >> shift) & 1);
-      bits += 1;
-      const codes = byLength[bits];
-      if (codes === undefined) return undefined;
-      if (code - codes.first >= codes.symbols.length) continue;
-      target[length++] = codes.symbols[code - codes.first] ?? 0;
-      code = 0;
-      bits = 0;
+      node = tree[node + ((byte >> shift) & 1)] as number;
+      if (node > 0) continue;
+      if (node === 0) return undefined;
+      target[length++] = ~node;
+      node = 0;
     }
   }
-  // A string ends with fewer than eight bits, which are all ones.
-  return bits < 8 && code === (1 << bits) - 1 ? target.toString('latin1', 0, length) : undefined;
+  return ends.includes(node) ? target.toString('latin1', 0, length) : undefined;
 }

@@ -321,7 +321,7 @@ function settle(turn: Step, pending: Pending, result: OperationResult): void {
     }
   }
   turn.emit({ type: 'OperationSettled', pending });
-  turn.effects.push({ type: 'answer', token: pending.token, result: { ...result, id } });
+  turn.effects.push({ type: 'answer', token: pending.token, result: { ...result, id }, pending });
 }
 
 function refuse(turn: Step, pending: Pending, error: KeychainError): void {

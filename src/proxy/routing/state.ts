@@ -143,7 +143,8 @@ export type ProxyEffect = Kinds<{
   send: { node: string; operation: Operation; bytes: number };
   /** Nobody waits for this read any more. */
   cancel: { node: string; id: number };
-  answer: { token: number; result: OperationResult };
+  /** Without `pending` the operation was refused at once. */
+  answer: { token: number; result: OperationResult; pending?: Pending };
   dial: { node: string; address: string };
   hangUp: { node: string };
 }>;

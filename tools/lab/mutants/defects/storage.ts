@@ -64,8 +64,8 @@ export const store: readonly Mutant[] = [
     'store: a value is handed out as a slice of the cache',
     'R14',
     'chain/store/version-store.ts',
-    'Buffer.from(record.subarray(end - rows.valueBytes.of(row), end))',
-    'record.subarray(end - rows.valueBytes.of(row), end)',
+    'rows.describe(row, copyOf(value))',
+    'rows.describe(row, value)',
   ),
   one(
     'store: a late load is cached for the next user of its row',
