@@ -75,7 +75,7 @@ export function collectGarbageRarely(): void {
 
 /** By major version of Node. Later versions have a further compiler, which starts early by itself. */
 const earlyOptimization: Readonly<Record<number, readonly string[]>> = {
-  20: ['--interrupt-budget=3000'],
+  20: ['--interrupt-budget=6000'],
   22: ['--invocation-count-for-turbofan=300', '--minimum-invocations-after-ic-update=100'],
 };
 
