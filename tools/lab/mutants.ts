@@ -6,10 +6,10 @@
  * hunted once more with the rooms' own assertions off. With --quick the first check that notices a defect is enough.
  * Exit code 1 if a defect is not caught, or has a type error.
  */
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import ts from 'typescript';
@@ -63,7 +63,6 @@ const roomTests: Readonly<Record<string, readonly string[]>> = {
     'chain/recovery.test.js',
     'chain/requests.test.js',
     'chain/silent-links.test.js',
-    'chain/expiry.test.js',
     'chain/snapshot.test.js',
     'chain/open-store.test.js',
     'sim/snapshot.test.js',
@@ -71,6 +70,7 @@ const roomTests: Readonly<Record<string, readonly string[]>> = {
     'chain/state-chunk.test.js',
     'chain/commit-changes.test.js',
     'chain/runtime.test.js',
+    'chain/expiry.test.js',
   ],
   auth: ['auth/rights.test.js', 'auth/change.test.js', 'auth/login.test.js', 'chain/users.test.js'],
   data: ['chain/revisions.test.js', 'chain/transactions.test.js', 'auth/rights.test.js'],
@@ -96,9 +96,10 @@ class Types {
     const read = ts.readConfigFile(path, ts.sys.readFile);
     const parsed = ts.parseJsonConfigFileContent(read.config, ts.sys, root);
     this.options = { ...parsed.options, noUnusedLocals: false, noUnusedParameters: false };
+    const sources = parsed.fileNames.filter((file) => file.startsWith(join(root, 'src/')));
     const host: ts.LanguageServiceHost = {
       getCompilationSettings: () => this.options,
-      getScriptFileNames: () => parsed.fileNames,
+      getScriptFileNames: () => sources,
       getScriptVersion: (file) => String(this.#texts.get(file)?.version ?? 0),
       getScriptSnapshot: (file) => {
         const text = this.#texts.get(file)?.text ?? ts.sys.readFile(file);
@@ -144,10 +145,16 @@ function patched({ name, edits }: Mutant): ReadonlyMap<string, string> {
   return texts;
 }
 
+/** The copies of all defects are hard links to this one. */
+const pristine = mkdtempSync(join(tmpdir(), 'mutants-'));
+process.once('exit', () => rmSync(pristine, { recursive: true }));
+const filter = (file: string): boolean => !/\.(map|d\.ts)$/.test(file);
+cpSync(join(root, 'dist'), join(pristine, 'dist'), { recursive: true, filter });
+
 /** A copy of the build with a defect. */
 function build(texts: ReadonlyMap<string, string>, options: ts.CompilerOptions): string {
   const dir = mkdtempSync(join(tmpdir(), 'mutant-'));
-  cpSync(join(root, 'dist'), join(dir, 'dist'), { recursive: true });
+  execFileSync('cp', ['-al', join(pristine, 'dist'), dir]);
   for (const name of ['node_modules', 'package.json', 'src', 'test', 'docs', 'proto']) {
     symlinkSync(join(root, name), join(dir, name));
   }
@@ -168,6 +175,7 @@ function compile(
       fileName: path,
     });
     const below = path.slice(join(root, 'src').length + 1).replace(/\.ts$/, '.js');
+    rmSync(join(dir, 'dist/src', below));
     writeFileSync(join(dir, 'dist/src', below), outputText);
   }
 }
@@ -200,8 +208,16 @@ function run(
   });
 }
 
-/** Neighbours in the list of defects mostly fail the same test file, so a quick run tries that file first. */
-const failedFiles: string[] = [];
+/** A quick run first tries the tests that are named like the source, or have failed for it; then those that failed last. */
+const failures: { readonly source: string; readonly file: string }[] = [];
+
+function chanceOf(file: string, source: string): number {
+  const last = failures.findLastIndex((each) => each.file === file);
+  const isKin =
+    basename(file).startsWith(basename(source, '.ts').slice(0, 5)) ||
+    failures.some((each) => each.file === file && each.source === source);
+  return last + (isKin ? mutants.length + 1 : 0);
+}
 
 const cleanRuns = new Map<string, ReturnType<typeof run>>();
 
@@ -215,9 +231,10 @@ async function refuseBroken(file: string): Promise<void> {
 /** The first example-based test of its rooms that fails, or ''. */
 async function failingTest(dir: string, { edits }: Mutant): Promise<string> {
   const rooms = new Set(edits.map(({ file }) => file.split('/')[0] ?? ''));
+  const source = edits[0]?.file ?? '';
   for (const room of rooms) {
     const files = (roomTests[room] ?? []).toSorted(
-      (a, b) => failedFiles.lastIndexOf(b) - failedFiles.lastIndexOf(a),
+      (a, b) => chanceOf(b, source) - chanceOf(a, source),
     );
     for (const file of files) {
       const { code, output, late } = await run(dir, [join('dist/test', file)], 60_000, {
@@ -226,9 +243,9 @@ async function failingTest(dir: string, { edits }: Mutant): Promise<string> {
       // On a busy machine a test may be late without any defect.
       if (code === 0 || late) continue;
       await refuseBroken(file);
-      if (values.quick) failedFiles.push(file);
-      const [, name = file] = /^ *not ok \d+ - (.*?)( # time.*)?$/m.exec(output) ?? [];
-      return name;
+      if (values.quick) failures.push({ source, file });
+      const [, name = ''] = /.*^# Subtest: (.*?)$/ms.exec(output) ?? [];
+      return `${file} ${name}`;
     }
   }
   return '';
