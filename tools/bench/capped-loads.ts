@@ -20,7 +20,7 @@ const writesPerSecond = 10;
 const readsInFlight = 256;
 const writesInFlight = 128;
 /** Requests that each server gets without the cap, for each unit of `--warm-up`. After fewer, the compiler takes much of the cap. */
-const warmUpRequests = { reads: 30_000, writes: 10_000 };
+const warmUpRequests = { reads: 10_000, writes: 3_000 };
 const silenceMsMax = 20_000;
 const connections = 4;
 
@@ -151,13 +151,21 @@ async function capped(
     const capMs = 1_000 * seconds * share;
     usedShares = pids.map((pid, i) => (cpuOf([pid]) - (before[i] ?? 0)) / capMs);
   };
+  const underCap = async <Result>(work: () => Promise<Result>): Promise<Result> => {
+    const lifts = pids.map((pid) => capCpu(pid, share));
+    return work().finally(() => {
+      for (const lift of lifts) lift();
+    });
+  };
+  // The cap causes paths of its own, e.g. for late timers. Their code is compiled while the cap is lifted.
+  for (let round = 0; round < settings.warmUp / 6; round += 1) {
+    await underCap(() => load({ seconds: 3 }));
+    await load({ seconds: 1 + pids.length / 2 });
+  }
   const answers = await allOk(clusters, async () => {
     // Code that the scrape may have deoptimized is compiled again before the cap.
     await load({ seconds: 2 });
-    const lifts = pids.map((pid) => capCpu(pid, share));
-    const [answered] = await Promise.all([load({ seconds, leadSeconds }), watchShares()]);
-    for (const lift of lifts) lift();
-    return answered;
+    return (await underCap(() => Promise.all([load({ seconds, leadSeconds }), watchShares()])))[0];
   });
   return { perSecond: answers / seconds, usedShares };
 }

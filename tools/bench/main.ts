@@ -31,7 +31,7 @@ const { values, positionals } = parseArgs({
     keys: { type: 'string' },
     rounds: { type: 'string', default: '3' },
     seconds: { type: 'string', default: '1.5' },
-    'warm-up': { type: 'string', default: '4' },
+    'warm-up': { type: 'string', default: '12' },
     batch: { type: 'string', default: '20' },
     pods: { type: 'string', default: '150' },
     workers: { type: 'string', default: '2' },

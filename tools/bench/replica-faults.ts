@@ -40,7 +40,7 @@ export async function writesAmidFaults(settings: Settings): Promise<WriteLatenci
     await holds(head);
     return latency;
   };
-  await amid(() => undefined, Math.max(1, 2 * settings.warmUp));
+  await amid(() => undefined, Math.max(1, settings.warmUp));
   const undisturbed = await amid(() => undefined);
   const whilePaused = await amid(() => paused.process?.kill('SIGSTOP'));
   await kill(paused);
