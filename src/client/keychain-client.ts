@@ -221,7 +221,7 @@ export interface ChangeOptions extends OperationOptions {
 }
 
 export interface AddOptions extends ChangeOptions {
-  /** The node waits until the chain is shorter than `setChainLength` says. */
+  /** A read replica, which enters the chain while that is shorter than `setChainLength` says. */
   readonly spare?: boolean;
 }
 
