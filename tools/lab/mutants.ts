@@ -44,6 +44,7 @@ const roomTests: Readonly<Record<string, readonly string[]>> = {
     'coordinator/older-copy.test.js',
     'coordinator/flapping.test.js',
     'coordinator/slowness.test.js',
+    'coordinator/record-levels.test.js',
     'coordinator/runtime.test.js',
   ],
   chain: [
@@ -228,27 +229,45 @@ async function refuseBroken(file: string): Promise<void> {
   if ((await clean).code !== 0) throw new Error(`${file} fails without a defect`);
 }
 
-/** The first example-based test of its rooms that fails, or ''. */
-async function failingTest(dir: string, { edits }: Mutant): Promise<string> {
-  const rooms = new Set(edits.map(({ file }) => file.split('/')[0] ?? ''));
-  const source = edits[0]?.file ?? '';
-  for (const room of rooms) {
-    const files = (roomTests[room] ?? []).toSorted(
-      (a, b) => chanceOf(b, source) - chanceOf(a, source),
-    );
-    for (const file of files) {
-      const { code, output, late } = await run(dir, [join('dist/test', file)], 60_000, {
-        TAP_BAIL: '1',
-      });
-      // On a busy machine a test may be late without any defect.
-      if (code === 0 || late) continue;
-      await refuseBroken(file);
-      if (values.quick) failures.push({ source, file });
-      const [, name = ''] = /.*^# Subtest: (.*?)$/ms.exec(output) ?? [];
-      return `${file} ${name}`;
-    }
+/** The example-based tests of its rooms, the likeliest first. */
+function testsOf(mutant: Mutant): readonly string[] {
+  if (streams.includes(mutant)) return [];
+  const source = mutant.edits[0]?.file ?? '';
+  const rooms = new Set(mutant.edits.map(({ file }) => file.split('/')[0] ?? ''));
+  const files = [...rooms].flatMap((room) => roomTests[room] ?? []);
+  return files.sort((a, b) => chanceOf(b, source) - chanceOf(a, source));
+}
+
+/** The first test that fails, or ''. */
+async function failingTest(
+  dir: string,
+  { edits }: Mutant,
+  files: readonly string[],
+): Promise<string> {
+  for (const file of files) {
+    const { code, output, late } = await run(dir, [join('dist/test', file)], 60_000, {
+      TAP_BAIL: '1',
+    });
+    // On a busy machine a test may be late without any defect.
+    if (code === 0 || late) continue;
+    await refuseBroken(file);
+    if (values.quick) failures.push({ source: edits[0]?.file ?? '', file });
+    const [, name = ''] = /.*^# Subtest: (.*?)$/ms.exec(output) ?? [];
+    return `${file} ${name}`;
   }
   return '';
+}
+
+/** Tries the checks by their cost, until one notices the defect. A short search finds most defects of the protocol. */
+async function firstCatch(dir: string, mutant: Mutant): Promise<Pick<Row, 'test' | 'on'>> {
+  const files = testsOf(mutant);
+  let test = await failingTest(dir, mutant, files.slice(0, 2));
+  if (test === '' && mutant.edits[0]?.file.startsWith('chain/protocol/')) {
+    const on = await hunt(dir, mutant, {}, { ...values, seeds: '0', states: '500' });
+    if (isCaught(on)) return { test, on };
+  }
+  test ||= await failingTest(dir, mutant, files.slice(2));
+  return { test, on: test === '' ? await hunt(dir, mutant, { HUNT_ONCE: '1' }) : {} };
 }
 
 function roomOf(mutant: Mutant): string {
@@ -259,9 +278,9 @@ async function hunt(
   dir: string,
   mutant: Mutant,
   env: Readonly<Record<string, string>>,
+  { seeds, seconds, states } = values,
 ): Promise<Hunted> {
   const room = roomOf(mutant);
-  const { seeds, seconds, states } = values;
   // Scripts, walks and the search run before the seeds, and take minutes on a busy machine: a process that takes longer hangs.
   const limit = (Number(seconds) + 600) * 1_000;
   const args = ['dist/tools/lab/mutants/hunt.js', room, seeds, seconds, states];
@@ -337,9 +356,9 @@ async function work(index: number, mutant: Mutant): Promise<void> {
   const fault = types.faults(texts);
   const dir = build(texts, types.options);
   try {
-    const test = streams.includes(mutant) ? '' : await failingTest(dir, mutant);
-    const isNoticed = values.quick && test !== '';
-    const on = isNoticed ? {} : await hunt(dir, mutant, values.quick ? { HUNT_ONCE: '1' } : {});
+    const { test, on } = values.quick
+      ? await firstCatch(dir, mutant)
+      : { test: await failingTest(dir, mutant, testsOf(mutant)), on: await hunt(dir, mutant, {}) };
     if (!values.quick) compile(dir, patched(assertionsOff), types.options);
     const off = values.quick ? {} : await hunt(dir, mutant, { HUNT_ONCE: '1' });
     const row = { mutant, types: fault, test, on, off };
