@@ -4,6 +4,7 @@ import { activationDue } from '../../src/chain/protocol/activation.js';
 import { heartbeatOf } from '../../src/chain/protocol/report.js';
 import { startState } from '../../src/chain/protocol/start.js';
 import { headerTo } from '../../src/chain/protocol/turn.js';
+import type { Member, View } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { type Packet, PureCluster, promise, timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
@@ -272,6 +273,25 @@ t.test(
     t.equal(c.readOf(c.get('c', 'k')), 'waits', 'and not any more when the write was acknowledged');
   },
 );
+
+t.test('R3: a newer incarnation ends a promise only if it runs on the same store', async (t) => {
+  const onStore = (shown: View, store: number): View => {
+    const storeId = Uint8Array.of(store);
+    const place = (m: Member): Member => (m.id === 'c' ? { ...m, storeId } : m);
+    return { ...shown, members: shown.members.map(place), others: shown.others.map(place) };
+  };
+  for (const [store, epoch] of [
+    [1, 3],
+    [2, 2],
+  ] as const) {
+    const c = new PureCluster();
+    c.serve(view(1, 'a b c'));
+    c.show(onStore(view(2, 'a b c'), 1), 'a', 'b');
+    c.hold = (p) => p.to === 'c' || p.from === 'c';
+    c.show(onStore(view(3, 'a b', 'c2'), store), 'a', 'b');
+    t.equal(c.node('a').state.active?.epoch, epoch);
+  }
+});
 
 t.test(
   'R5: a process that promised takes part in nothing before its old promises have run out',
