@@ -60,6 +60,7 @@ const roomTests: Readonly<Record<string, readonly string[]>> = {
     'chain/transactions.test.js',
     'chain/watches.test.js',
     'chain/users.test.js',
+    'chain/tokens.test.js',
     'chain/leases.test.js',
     'chain/recovery.test.js',
     'chain/requests.test.js',
@@ -231,7 +232,6 @@ async function refuseBroken(file: string): Promise<void> {
 
 /** The example-based tests of its rooms, the likeliest first. */
 function testsOf(mutant: Mutant): readonly string[] {
-  if (streams.includes(mutant)) return [];
   const source = mutant.edits[0]?.file ?? '';
   const rooms = new Set(mutant.edits.map(({ file }) => file.split('/')[0] ?? ''));
   const files = [...rooms].flatMap((room) => roomTests[room] ?? []);
