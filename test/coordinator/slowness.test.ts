@@ -208,7 +208,7 @@ t.test('a member that is short of space leaves only if two others have clearly m
     'evict b after 10 s',
     'it may only be the last to free its disk',
   );
-  t.equal(new Leader('a b c').run(1, { ...sick, c: disk(300) }), '');
+  t.equal(new Leader('a b c').run(20, { ...sick, c: disk(300) }), '');
   t.equal(new Leader('a b c').run(1, { ...sick, c: { isOld: true } }), '');
   t.equal(new Leader('a b').run(1, sick), '');
   t.equal(

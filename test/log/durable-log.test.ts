@@ -11,7 +11,7 @@ import {
   type LogBlock,
   origin,
 } from '../../src/log/event-log.js';
-import { blockKey, metaKey } from '../../src/log/keys.js';
+import { blockKey, metaKey, versionKey } from '../../src/log/keys.js';
 import { openLog } from '../../src/log/open-log.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { HeldEngine, turns } from './held-engine.js';
@@ -131,6 +131,20 @@ t.test('a cut takes the end of the log, durable or not', async (t) => {
   t.equal(await engine.get(blockKey(4)), undefined);
   const again = await open(engine.crash({ power: true }));
   t.equal(ends(await all(again.log.read(origin))), '1/1 1/2 1/3');
+});
+
+t.test('a cut takes the versions of its blocks from the disk', async (t) => {
+  const engine = new MemoryEngine();
+  const { log } = await open(engine);
+  const keyOf = (index: number) => versionKey(index, Uint8Array.of(1), false);
+  log.append(blocks(origin, 2), [], ({ end }) => [
+    { key: keyOf(end.index), sealed: Uint8Array.of(7), valueStart: 0, valueBytes: 0 },
+  ]);
+  await log.settled();
+  log.cut(at(1));
+  await log.settled();
+  t.ok(await engine.get(keyOf(1)));
+  t.equal(await engine.get(keyOf(2)), undefined);
 });
 
 t.test('a cut to the end changes nothing, a cut beyond it is refused', async (t) => {

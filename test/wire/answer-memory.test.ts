@@ -58,6 +58,32 @@ t.test('of many reads at once no more values are sent than there is room for', a
   t.equal(answers.length, 16, 'each goes on when one before it was fetched');
 });
 
+t.test('a range that finds no room is read again when an earlier call is gone', async (t) => {
+  const { room } = readers(0).connect();
+  const ends: (() => void)[] = [];
+  const call = {
+    leftMs: 60_000,
+    whenGone: (end: () => void) => {
+      ends.push(end);
+      return () => undefined;
+    },
+  };
+  let answered = 0;
+  for (let i = 0; i < 2; i += 1) {
+    const loading = room.load(
+      call,
+      async () => unfetchedBytesMax,
+      (heldBytes) => ({ heldBytes }),
+    );
+    void loading.then(() => (answered += 1));
+  }
+  await settled();
+  t.same([answered, room.bytes], [1, unfetchedBytesMax]);
+  ends[0]?.();
+  await settled();
+  t.same([answered, room.bytes], [2, unfetchedBytesMax]);
+});
+
 t.test(
   'a transaction runs once, after those before it have left room for its answer',
   async (t) => {

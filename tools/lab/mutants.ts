@@ -76,13 +76,18 @@ const roomTests: Readonly<Record<string, readonly string[]>> = {
   ],
   auth: ['auth/rights.test.js', 'auth/change.test.js', 'auth/login.test.js', 'chain/users.test.js'],
   data: ['chain/revisions.test.js', 'chain/transactions.test.js', 'auth/rights.test.js'],
-  log: ['log/damage.test.js', 'log/data-folder.test.js', 'log/engine.test.js'],
+  log: [
+    'log/durable-log.test.js',
+    'log/damage.test.js',
+    'log/data-folder.test.js',
+    'log/engine.test.js',
+  ],
   retry: ['retry/retry.test.js', 'retry/request-ids.test.js', 'proxy/watches.test.js'],
   etcd: ['etcd/watch-stream.test.js'],
   locks: ['locks/locks.test.js', 'locks/elections.test.js'],
   proxy: ['proxy/runtime.test.js'],
   server: ['cmd/lost-folder.test.js', 'integration/transports.test.js'],
-  rpc: ['integration/transports.test.js'],
+  rpc: ['wire/answer-memory.test.js', 'integration/transports.test.js'],
   wire: ['wire/watch-parts.test.js'],
 };
 

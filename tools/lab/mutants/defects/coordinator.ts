@@ -208,13 +208,14 @@ export const sickMembers: readonly Mutant[] = [
     'if (beat.vitals?.pauses && areOthersOnTime) return;',
     '',
   ),
-  one(
-    'space: a member leaves although the others are nearly as full',
-    'R31',
-    'coordinator/detector/stores.ts',
-    'roomShareOf(state, m) >= plenty',
-    'roomShareOf(state, m) > 0',
-  ),
+  {
+    name: 'space: a member leaves although the others are nearly as full',
+    rule: 'R31',
+    edits: [
+      { file: 'coordinator/detector/stores.ts', find: 'm) >= plenty', put: 'm) > 0' },
+      { file: 'coordinator/detector/stores.ts', find: 'member) < plenty', put: 'member) <= 0' },
+    ],
+  },
   one(
     'space: the head knows only its own disk',
     'R31',

@@ -39,7 +39,7 @@ export const replicas: readonly Mutant[] = [
     'R33, R1',
     'chain/protocol/core.ts',
     'if (!isForMe(state, header)) {',
-    "if (!isForMe(state, message.message?.$case === 'replicaAnswer' ? { ...header, lineage: state.seen?.lineage ?? 0 } : header)) {",
+    "if (!isForMe(state, message?.$case === 'replicaAnswer' ? { ...header, lineage: state.seen?.lineage ?? 0 } : header)) {",
   ),
   {
     name: 'replica: a spare counts as a survivor',
