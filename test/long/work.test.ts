@@ -25,9 +25,9 @@ import type { Totals } from './work-probe.js';
  * servers; `heapBytes` and `bufferBytes` are allocated, the latter mostly for copies of the value. Lower a limit when the work shrinks.
  */
 const limits = {
-  get: { messages: 0.5, syncs: 0, sentBytes: 50, heapBytes: 52_000, bufferBytes: 1_000 },
-  put: { messages: 10, syncs: 3, sentBytes: 6_500, heapBytes: 310_000, bufferBytes: 50_000 },
-  cas: { messages: 10, syncs: 3, sentBytes: 6_500, heapBytes: 330_000, bufferBytes: 55_000 },
+  get: { messages: 0.5, syncs: 0, sentBytes: 50, heapBytes: 40_000, bufferBytes: 1_000 },
+  put: { messages: 9, syncs: 3, sentBytes: 6_500, heapBytes: 240_000, bufferBytes: 42_000 },
+  cas: { messages: 9, syncs: 3, sentBytes: 6_500, heapBytes: 260_000, bufferBytes: 44_000 },
 };
 
 const valueBytes = 2_000;
