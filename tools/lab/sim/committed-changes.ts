@@ -65,7 +65,7 @@ export class CommittedChanges {
     const { index, revision = index, writes, historyFrom = 0 } = entry;
     const from = entry.revision === undefined ? index : historyFrom;
     this.#historyFrom = Math.max(this.#historyFrom, from);
-    this.#changesFrom = Math.max(this.#changesFrom, historyFrom === revision ? from + 1 : from);
+    this.#changesFrom = Math.max(this.#changesFrom, from === revision ? from + 1 : from);
     for (const { key, value, isFirst = false, lease } of writes) {
       const previous = this.#objects.get(key);
       if (value === undefined) {
