@@ -77,11 +77,9 @@ async function pageAt(
     const entries = found.map(([key, object]) => entryOf(key, object, request.hold === true));
     return { entries, revision, count, page: tokenFor(next) };
   }
-  const totalBytes =
-    encodedLimit === 0 ? 0 : state.encodedBytes(keys, { limit: encodedLimit, reverse });
-  const { found, keys: length, next } = await state.encodedPage(keys, options);
-  const encoded = { kvs: found, keys: length, totalBytes };
-  return { entries: [], encoded, revision, count, page: tokenFor(next) };
+  const page = await state.encodedPage(keys, options, encodedLimit);
+  const encoded = { kvs: page.found, keys: page.keys, totalBytes: page.totalBytes };
+  return { entries: [], encoded, revision, count, page: tokenFor(page.next) };
 }
 
 function entryOf(key: Uint8Array, object: KeyValue, withSize: boolean): RangeEntry {

@@ -39,10 +39,7 @@ export interface StateKeys {
     range: KeyRange,
     options: PageOptions,
   ): Promise<Page<readonly (readonly [key: Uint8Array, object: KeyValue])[]>>;
-  /** A page as the `kvs` of etcd's RangeResponse. */
-  encodedPage(range: KeyRange, options: PageOptions): Promise<Page<Uint8Array>>;
-  /** Bytes of the first keys of a range in encoded pages. */
-  encodedBytes(range: KeyRange, options: Omit<PageOptions, 'bytesMax'>): number;
+  encodedPage(range: KeyRange, options: PageOptions, totalKeys: number): Promise<EncodedPage>;
   /** The number of keys in a range. */
   count(range: KeyRange): number;
   /** The writes of a key through a revision, newest first, as far back as history goes. */
@@ -67,4 +64,10 @@ export interface Page<Found> {
   readonly keys: number;
   /** The first key of the next page; undefined: this is the last one. */
   readonly next: Uint8Array | undefined;
+}
+
+/** A page as the `kvs` of etcd's RangeResponse. */
+export interface EncodedPage extends Page<Uint8Array> {
+  /** Of the first `totalKeys` keys of the range, in this page and later ones. */
+  readonly totalBytes: number;
 }

@@ -91,12 +91,13 @@ async function differenceAt(
     .sort(([a], [b]) => (a < b === options.reverse ? 1 : -1));
   const state = new StoredState(store.versions, index + 1);
   const { found } = await state.page(range, options);
-  const encoded = (await state.encodedPage(range, options)).found;
+  const encoded = (await state.encodedPage(range, options, 0)).found;
+  const first = await state.encodedPage(range, { ...options, bytesMax: 1 }, options.limit);
   const seen = JSON.stringify([
     state.count(range),
     found.map(([key, { value }]) => [toMapKey(key), toMapKey(value)]),
     RangeResponse.decode(encoded).kvs.map(({ key, value }) => [toMapKey(key), toMapKey(value)]),
-    state.encodedBytes(range, options),
+    first.totalBytes,
   ]);
   const page = inside.slice(0, options.limit);
   const wanted = JSON.stringify([inside.length, page, page, encoded.length]);

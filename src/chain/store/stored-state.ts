@@ -4,7 +4,13 @@ import type { KeyRange } from '../../data/key-range.js';
 import { type NameRange, namesOf } from '../../data/key-range.js';
 import type { Entry, StoredKeys } from '../../data/key-state.js';
 import type { KeyValue } from '../../data/key-value.js';
-import type { KeyVersion, Page, PageOptions, StateKeys } from '../../data/state-read.js';
+import type {
+  EncodedPage,
+  KeyVersion,
+  Page,
+  PageOptions,
+  StateKeys,
+} from '../../data/state-read.js';
 import { noRow, type Row } from './key-index.js';
 import { damaged, type VersionStore } from './version-store.js';
 
@@ -36,26 +42,48 @@ export class StoredState implements StateKeys {
   async page(range: KeyRange, options: PageOptions, isFromDisk = false): Promise<Page<Objects>> {
     const store = this.#store;
     const { rows } = store.index;
-    const { located, next } = this.#locate(range, options);
+    const { limit, bytesMax, reverse = false, keysOnly = false } = options;
+    const located: Located[] = [];
+    let next: string | undefined;
+    let bytes = 0;
+    store.index.scan(namesOf(range), this.revision, reverse, (name, row) => {
+      if (located.length >= limit || bytes >= bytesMax) next = name;
+      else located.push([name, row]);
+      bytes += name.length + (keysOnly ? 0 : rows.valueBytes.of(row));
+      return next === undefined;
+    });
     const objects = located.map(([name, row]) => {
       if (isFromDisk) return store.objectFromDisk(name, rows.entry.of(row));
-      if (!options.keysOnly) return store.cachedObject(row) ?? store.object(name, row, true);
+      if (!keysOnly) return store.cachedObject(row) ?? store.object(name, row, true);
       store.refuseDamaged(name, row);
       return rows.describe(row);
     });
     const loaded = await Promise.all(objects);
     const found = located.map(([name], at) => [keyOf(name), loaded[at] as KeyValue] as const);
-    return { found, keys: located.length, next };
+    return { found, keys: located.length, next: next === undefined ? undefined : keyOf(next) };
   }
 
-  /** A page as the `kvs` of etcd's RangeResponse. */
-  async encodedPage(range: KeyRange, options: PageOptions): Promise<Page<Uint8Array>> {
+  async encodedPage(
+    range: KeyRange,
+    { limit, bytesMax, reverse = false }: PageOptions,
+    totalKeys: number,
+  ): Promise<EncodedPage> {
     const store = this.#store;
     const { rows } = store.index;
-    const { located, next } = this.#locate(range, options);
-    const found = Buffer.allocUnsafe(
-      located.reduce((sum, [, row]) => sum + fieldBytes(rows.bytes.of(row)), 0),
-    );
+    const located: Located[] = [];
+    let next: string | undefined;
+    let [pageBytes, totalBytes, keys] = [0, 0, 0];
+    store.index.scan(namesOf(range), this.revision, reverse, (name, row) => {
+      const bytes = fieldBytes(rows.bytes.of(row));
+      if (keys < limit && pageBytes < bytesMax) {
+        located.push([name, row]);
+        pageBytes += bytes;
+      } else next ??= name;
+      if (keys < totalKeys) totalBytes += bytes;
+      keys += 1;
+      return next === undefined || keys < totalKeys;
+    });
+    const found = Buffer.allocUnsafe(pageBytes);
     const loads: Promise<void>[] = [];
     let end = 0;
     for (const [name, row] of located) {
@@ -67,19 +95,12 @@ export class StoredState implements StateKeys {
       else loads.push(this.#loadInto(found.subarray(at, end), name, row));
     }
     await Promise.all(loads);
-    return { found, keys: located.length, next };
-  }
-
-  /** Bytes of the first keys of a range in encoded pages. */
-  encodedBytes(range: KeyRange, { limit, reverse = false }: Omit<PageOptions, 'bytesMax'>): number {
-    const { index } = this.#store;
-    let [bytes, keys] = [0, 0];
-    index.scan(namesOf(range), this.revision, reverse, (_, row) => {
-      bytes += fieldBytes(index.rows.bytes.of(row));
-      keys += 1;
-      return keys < limit;
-    });
-    return bytes;
+    return {
+      found,
+      keys: located.length,
+      next: next === undefined ? undefined : keyOf(next),
+      totalBytes,
+    };
   }
 
   /** The writes of a key through a revision, newest first, back to the state at which history begins. */
@@ -112,23 +133,6 @@ export class StoredState implements StateKeys {
     const record = await this.#store.load(name, row, true);
     if (record.length !== target.length) throw damaged(name, entry, 'has another size than it had');
     target.set(record);
-  }
-
-  #locate(
-    range: KeyRange,
-    { limit, bytesMax, reverse = false, keysOnly = false }: PageOptions,
-  ): { readonly located: readonly Located[]; readonly next: Uint8Array | undefined } {
-    const { index } = this.#store;
-    const located: Located[] = [];
-    let next: string | undefined;
-    let bytes = 0;
-    index.scan(namesOf(range), this.revision, reverse, (name, row) => {
-      if (located.length >= limit || bytes >= bytesMax) next = name;
-      else located.push([name, row]);
-      bytes += name.length + (keysOnly ? 0 : index.rows.valueBytes.of(row));
-      return next === undefined;
-    });
-    return { located, next: next === undefined ? undefined : keyOf(next) };
   }
 }
 
