@@ -25,7 +25,7 @@ const ownPlaces: Plugin = {
       { filter: /\/node_modules\/(grpc-health-check|@grpc\/grpc-js)\/.*\.js$/ },
       ({ path }) => {
         const module_ = JSON.stringify(path.replace(/^.*\/node_modules\//, ''));
-        return replaced(path, '__dirname', `require("node:path").dirname(placeOf(${module_}))`);
+        return replaced(path, '__dirname', `require("node:path").dirname(__resolve(${module_}))`);
       },
     );
   },
@@ -72,7 +72,7 @@ const { metafile } = await build({
   alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' },
   banner: {
     // The global Buffer is a getter, which V8 calls at each use.
-    js: "import{Buffer}from'node:buffer';import{createRequire as requireOf}from'node:module';const require=requireOf(import.meta.url);const placeOf=require.resolve;",
+    js: "import{Buffer}from'node:buffer';import{createRequire as __requireOf}from'node:module';const require=__requireOf(import.meta.url);const __resolve=require.resolve;",
   },
   plugins: [ownPlaces, namedExports],
   logLevel: 'warning',
