@@ -29,6 +29,7 @@ const backgroundCheckMs = 1_000;
 const hungChecks = 60;
 /** Bytes of records that are read at a time. */
 const pageBytesMax = 256 << 10;
+const pagesBeforeReadAhead = 8;
 /**
  * A reader beside the process that writes a store opens all tables at once and keeps them open: the writer removes tables that it
  * has merged, and only an open table can still be read. The binding takes -1, all, as an unsigned number.
@@ -200,24 +201,29 @@ export class RocksEngine implements StorageEngine {
       highWaterMark: pageBytesMax,
     });
     this.#open += 1;
-    let stuck = false;
+    let reading: Promise<Page | Error> | undefined;
     try {
-      for (let left = range.limit ?? Infinity; left > 0; ) {
-        stuck = true;
-        const page = await nextPage(iterator);
-        stuck = false;
+      for (let [left, pages] = [range.limit ?? Infinity, 1]; left > 0; pages += 1) {
+        reading ??= nextPage(iterator);
+        const page = await reading;
+        if (page instanceof Error) throw page;
         if (page.length === 0) return;
-        yield page;
         left -= page.length;
+        // In a long scan another thread reads the next page while the caller works on this one.
+        reading = pages >= pagesBeforeReadAhead && left > 0 ? nextPage(iterator) : undefined;
+        yield page;
       }
     } finally {
       // The caller need not wait for the end, but `close` does.
-      iterator.end(() => (stuck ? undefined : this.#release()));
-      if (stuck) {
-        this.#stuck = true;
-        this.#release();
-      }
+      void this.#end(iterator, reading);
     }
+  }
+
+  async #end(iterator: RocksIterator, reading: Promise<Page | Error> | undefined): Promise<void> {
+    const hasFailed = (await reading) instanceof Error;
+    iterator.end(() => (hasFailed ? undefined : this.#release()));
+    this.#stuck ||= hasFailed;
+    if (hasFailed) this.#release();
   }
 
   reclaim({ gte, lt }: ScanRange): Promise<void> {
@@ -336,11 +342,8 @@ async function emptyIfMarked(dir: string): Promise<readonly WriteOp[] | undefine
 }
 
 /** The next records; none: there are no more. */
-function nextPage(iterator: RocksIterator): Promise<Page> {
-  return new Promise((resolve, reject) => {
-    iterator.nextPage((error, page) => {
-      if (error) reject(readError(error));
-      else resolve(page ?? []);
-    });
+function nextPage(iterator: RocksIterator): Promise<Page | Error> {
+  return new Promise((resolve) => {
+    iterator.nextPage((error, page) => resolve(error ? readError(error) : (page ?? [])));
   });
 }

@@ -34,8 +34,7 @@ export function encodeStoredBlock(block: LogBlock, versions: readonly VersionRec
   let [from, at] = [0, 0];
   for (const { key, sealed, valueStart: start, valueBytes: length } of versions) {
     if (length <= key.length + gapBytes) continue;
-    // Any place with these bytes will do. The versions are in the order of the block, so the search is short.
-    const found = bytes.indexOf(sealed.subarray(start, start + length), from);
+    const found = placeOf(sealed.subarray(start, start + length), bytes, from);
     if (found < 0) continue;
     pieces.push(bytes.subarray(from, found));
     at += found - from;
@@ -46,6 +45,18 @@ export function encodeStoredBlock(block: LogBlock, versions: readonly VersionRec
   pieces.push(bytes.subarray(from));
   const rest = Buffer.concat(pieces);
   return encoded(SplitBlock, { previous: block.previous, end: block.end, rest, gaps }, splitMark);
+}
+
+/**
+ * Any place with the bytes of a value will do. The versions are in the order of the block, so the search is short. A search for
+ * all bytes first builds large tables, so the first few are tried alone.
+ */
+function placeOf(value: Uint8Array, block: Buffer, from: number): number {
+  const guess = block.indexOf(value.subarray(0, 6), from);
+  const end = guess + value.length;
+  const isRight =
+    guess >= 0 && end <= block.length && block.compare(value, 0, value.length, guess, end) === 0;
+  return isRight ? guess : block.indexOf(value, from);
 }
 
 /** The place of a stored block in the log. Throws CORRUPT. */

@@ -134,3 +134,27 @@ for (const { name, prepare } of engines) {
     await engine.close();
   });
 }
+
+for (const { name, prepare } of engines) {
+  t.test(`${name}: a long scan has each record once, and may end at any page`, async (t) => {
+    const dir = t.testdir();
+    await prepare(dir);
+    const engine = await RocksEngine.open(dir);
+    const names = Array.from({ length: 60 }, (_, i) => `a${100 + i}`);
+    const value = randomBytes(100_000);
+    await engine.write(
+      names.map((of) => ({ type: 'put', key: key(of), value })),
+      { sync: true },
+    );
+    for (const wanted of [1, 30, 45, 60]) {
+      const seen = [];
+      for await (const [of] of engine.scan({ gte: key('a'), lt: key('b') })) {
+        if (seen.push(Buffer.from(of).toString()) === wanted) break;
+      }
+      t.same(seen, names.slice(0, wanted));
+    }
+    await engine.close();
+    // The folder would still be locked if a scan had not ended.
+    await (await RocksEngine.open(dir)).close();
+  });
+}
