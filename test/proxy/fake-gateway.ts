@@ -79,7 +79,7 @@ export async function startFake(
     cluster: coordinatorsOf(backend),
     limits,
     traces: tracesOf(backend),
-    checks: (query) => proxyChecks(proxy, 'node-1', query),
+    checks: (query) => proxyChecks(proxy, 'node-1', query, true),
     metrics: { text: () => Promise.resolve('') },
   });
   const memory = { requests: arriving, responses: new ResponseMemory(systemClock) };

@@ -320,6 +320,14 @@ t.test('a spare is ready when it is current, and a member only when it serves', 
   t.match(failureOf(false, true), 'not SERVING');
 });
 
+t.test('a restarted member is not ready while the view names its former process', async (t) => {
+  const proxy = { view: viewOf(3, ['a']), trouble: '' };
+  const failureOf = (isNodeReady: boolean) =>
+    proxyChecks(proxy, 'a', new URLSearchParams('node'), isNodeReady).at(-1)?.failed;
+  t.match(failureOf(false), 'not SERVING');
+  t.equal(failureOf(true), '');
+});
+
 t.test('readiness follows the view', async (t) => {
   const fake = await startFake(t);
   t.equal((await ask(fake, 'GET', '/livez')).status, 200);

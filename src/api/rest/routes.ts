@@ -77,7 +77,8 @@ export function proxyChecks(
     { name: 'requests', failed: trouble },
   ];
   if (!query.has('node')) return checks;
-  const serves = node === undefined || serving.some(({ id }) => id === node);
+  // After a restart the view may still name the former process, while this one reads its store.
+  const serves = node === undefined || (isNodeReady && serving.some(({ id }) => id === node));
   const all = [...(view?.members ?? []), ...(view?.others ?? [])];
   const isSpare = all.some(({ id, spare, drained }) => id === node && spare && !drained);
   const why = isSpare ? 'is a replica that is not current' : 'is not SERVING in the chain';
