@@ -19,9 +19,6 @@ const keys: readonly string[] = Array.from({ length: 10 }, (_, i) => `key-${i}`)
 const writesPerSecond = 10;
 const readsInFlight = 256;
 const writesInFlight = 128;
-/** Requests that each server gets without the cap, for each unit of `--warm-up`. After fewer, the compiler takes much of the cap. */
-const warmUpRequests = { reads: 10_000, writes: 3_000 };
-const silenceMsMax = 20_000;
 const connections = 4;
 
 export interface Rate {
@@ -67,7 +64,6 @@ export async function ownWrites(replicas: number, settings: Settings): Promise<R
     return (span) =>
       h2load(head, { request, connections, streams: writesInFlight / connections, ...span });
   };
-  await warmUp(settings.warmUp * warmUpRequests.writes, loadOf(randomBytes(valueBytes)));
   const value = randomBytes(valueBytes);
   // One full garbage collection or one compaction takes seconds of a capped server, so writes are counted for longer.
   const rate = await capped([cluster], settings, loadOf(value), 4 * settings.seconds);
@@ -86,19 +82,6 @@ async function mustServe(cluster: Cluster, members: number): Promise<void> {
   if (length === members) return;
   const notes = (await cluster.client.members()).others.map(({ id, note }) => `${id} ${note}`);
   throw new Error(`${length} of ${members} members serve after the load: ${notes.join('; ')}`);
-}
-
-/** Counts answers, not time: so the servers of a long chain, which share the machine, get as warm as a single one. */
-async function warmUp(answers: number, load: Load): Promise<void> {
-  let answeredAt = performance.now();
-  for (let left = answers; left > 0; ) {
-    const answered = await load({ seconds: 2 });
-    left -= answered;
-    if (answered > 0) answeredAt = performance.now();
-    else if (performance.now() - answeredAt > silenceMsMax) {
-      throw new Error(`the servers answered nothing for ${silenceMsMax} ms of the warm-up`);
-    }
-  }
 }
 
 async function reads(clusters: readonly Cluster[], settings: Settings): Promise<Rate> {
@@ -121,9 +104,7 @@ async function reads(clusters: readonly Cluster[], settings: Settings): Promise<
   await write(keys.length, 1);
   // Cold servers that share a small machine could lose their read leases under the whole load.
   await read({ seconds: 1 + servers.length / 2 }, 4);
-  await warmUp(settings.warmUp * warmUpRequests.reads * servers.length, (span) =>
-    load(5 * writesPerSecond, span),
-  );
+  await load(5 * writesPerSecond, { seconds: 1 + settings.warmUp });
   value = randomBytes(valueBytes);
   const rate = await capped(clusters, settings, (span) => load(writesPerSecond, span));
   for (const [i, server] of servers.entries()) await mustHold(server, keyAt(i), value);
@@ -157,14 +138,14 @@ async function capped(
       for (const lift of lifts) lift();
     });
   };
-  // The cap causes paths of its own, e.g. for late timers. Their code is compiled while the cap is lifted.
-  for (let round = 0; round < settings.warmUp / 6; round += 1) {
-    await underCap(() => load({ seconds: 3 }));
-    await load({ seconds: 1 + pids.length / 2 });
+  // The code of timers and of late timers gets hot only within a minute. It is compiled while the cap is lifted.
+  for (let round = 0; round < settings.warmUp / 2; round += 1) {
+    await allOk(clusters, () => load({ seconds: 8 }));
+    await underCap(() => load({ seconds: 2 }));
   }
   const answers = await allOk(clusters, async () => {
     // Code that the scrape may have deoptimized is compiled again before the cap.
-    await load({ seconds: 2 });
+    await load({ seconds: 4 });
     return (await underCap(() => Promise.all([load({ seconds, leadSeconds }), watchShares()])))[0];
   });
   return { perSecond: answers / seconds, usedShares };

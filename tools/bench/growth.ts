@@ -15,6 +15,7 @@ const columns = [
   'MB written',
   'resident MB',
   'start, s',
+  'resident MB after it',
   'join, s',
   'backup, s',
   'restore, s',
@@ -113,6 +114,8 @@ async function timesOf(cluster: Cluster): Promise<Costs> {
   }
   await kill(last);
   costs['start, s'] = await secondsOf('start', () => cluster.launch(last));
+  // A mapped file counts only after it was read, and a start reads all of it.
+  costs['resident MB after it'] = procField(last, 'status', 'VmRSS') / 1_024;
   await cluster.wipe(last);
   costs['join, s'] = await secondsOf('join', () => cluster.launch(last));
   return costs;
