@@ -29,6 +29,7 @@ const backgroundCheckMs = 1_000;
 const hungChecks = 60;
 /** Bytes of records that are read at a time. */
 const pageBytesMax = 256 << 10;
+/** A short scan often ends early, and would not use the page that was read ahead. */
 const pagesBeforeReadAhead = 8;
 /**
  * A reader beside the process that writes a store opens all tables at once and keeps them open: the writer removes tables that it

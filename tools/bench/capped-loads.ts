@@ -138,7 +138,7 @@ async function capped(
       for (const lift of lifts) lift();
     });
   };
-  // The code of timers and of late timers gets hot only within a minute. It is compiled while the cap is lifted.
+  // Code that only timers run needs about a minute to get hot. V8 compiles it while the cap is lifted.
   for (let round = 0; round < settings.warmUp / 2; round += 1) {
     await allOk(clusters, () => load({ seconds: 8 }));
     await underCap(() => load({ seconds: 2 }));
