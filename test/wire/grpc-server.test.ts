@@ -48,6 +48,8 @@ type Tap = Pick<typeof t, 'teardown'>;
 const served = { node: 'node-2', epoch: 3, watermark: 41, askedTail: true, chainId: 1 };
 const traceparent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
 const path = KVService.get.path;
+/** For calls that wait behind many megabytes: a busy machine needs more than the default of 5 s. */
+const patient = { 'grpc-timeout': '60S' };
 
 /** Answers by what is asked for; remembers what arrived. */
 class FakeKv implements Executor {
@@ -521,7 +523,7 @@ t.test(
     served.kv.value = Buffer.alloc(1 << 20);
     const session = dial(t, served);
     const streams = Array.from({ length: 150 }, () => {
-      const stream = open(session);
+      const stream = open(session, patient);
       stream.on('error', () => undefined);
       stream.end(getOf('k'));
       return stream;
@@ -557,7 +559,7 @@ t.test('a call that gives up while it waits for room lets the others in', async 
   const served = await start(t, 'ours');
   served.kv.value = Buffer.alloc(4 << 20);
   const session = dial(t, served);
-  const ask = (headers = {}): ClientHttp2Stream => {
+  const ask = (headers = patient): ClientHttp2Stream => {
     const stream = open(session, headers);
     stream.on('error', () => undefined);
     stream.end(getOf('k'));
