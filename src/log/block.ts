@@ -35,8 +35,10 @@ export function encodeBlock(block: {
 }): LogBlock {
   const wrong = faultOf(block.previous, block.entries);
   assert(wrong === undefined, `a block is made right: ${wrong}`);
-  const { chainId, previous, entries } = block;
-  return { bytes: encoded(Block, block), chainId, previous, end: endOf(entries), entries };
+  const { chainId, previous } = block;
+  const bytes = encoded(Block, block);
+  const { entries } = Block.decode(bytes);
+  return { bytes, chainId, previous, end: endOf(entries), entries };
 }
 
 /** Decodes and checks: order, checksums. Throws CORRUPT, naming the entry. */

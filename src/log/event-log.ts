@@ -30,7 +30,7 @@ import {
 } from './keys.js';
 import { RecentBlocks } from './recent-blocks.js';
 import { getChecked, putSealed, unseal } from './record.js';
-import { decodeStoredBlock, encodeStoredBlock, type VersionRecord } from './stored-block.js';
+import { encodeStoredBlock, readStoredBlocks, type VersionRecord } from './stored-block.js';
 
 export { type LogBlock, origin, sameEntry } from './block.js';
 
@@ -478,7 +478,8 @@ export class EventLog {
       const cuts = this.#cuts;
       const isCutting = (this.#collecting?.cutAfter ?? this.#inFlight?.cutAfter) !== undefined;
       try {
-        return await readStoredBlocks(this.#engine, { ...blocksBetween(after, through()), limit });
+        const range = { ...blocksBetween(after, through()), limit };
+        return await readStoredBlocks(this.#engine, range, readBytesMax);
       } catch (error) {
         const isOvertaken = isCutting || cuts !== this.#cuts || after < this.#start.index;
         if (!isDamage(error) || !isOvertaken) throw error;
@@ -491,18 +492,4 @@ export class EventLog {
 
 function addRecords(batch: Batch, ops: readonly WriteOp[]): void {
   for (const op of ops) batch.ops.push(op.type === 'put' ? putSealed(op.key, op.value) : op);
-}
-
-async function readStoredBlocks(engine: StorageEngine, range: ScanRange): Promise<LogBlock[]> {
-  const blocks: LogBlock[] = [];
-  let bytes = 0;
-  for await (const [key, sealed] of engine.scan(range)) {
-    const block = await decodeStoredBlock(engine, unseal(key, sealed));
-    const { end } = block;
-    assert(end.index === numberOf(key), 'a block is stored under its last index', { end });
-    blocks.push(block);
-    bytes += block.bytes.length;
-    if (bytes >= readBytesMax) break;
-  }
-  return blocks;
 }

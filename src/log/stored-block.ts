@@ -1,10 +1,11 @@
-import { asBuffer, toMapKey } from '../base/bytes.js';
+import { assert } from '../base/assert.js';
+import { toMapKey } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import { encoded } from '../base/message-writer.js';
 import { type BlockGap, SplitBlock } from '../gen/keychaindb/v1/store.js';
 import { decodeBlock, type LogBlock, origin } from './block.js';
-import type { StorageEngine } from './engine.js';
-import { versionsBetween } from './keys.js';
+import type { ScanRange, StorageEngine } from './engine.js';
+import { numberOf, versionsBetween } from './keys.js';
 import { nameOf, unseal } from './record.js';
 
 /*
@@ -17,10 +18,12 @@ import { nameOf, unseal } from './record.js';
 export interface VersionRecord {
   /** From `versionKey`. */
   readonly key: Uint8Array;
+  /** The record, without and with its checksum. */
+  readonly bytes: Uint8Array;
   readonly sealed: Uint8Array;
-  /** The place of the value in the record: the stored block need not repeat it. */
+  /** A view of the block, and the offset of the same bytes in the record: the stored block need not repeat them. */
+  readonly value: Uint8Array;
   readonly valueStart: number;
-  readonly valueBytes: number;
 }
 
 const splitMark = Uint8Array.of(0);
@@ -28,14 +31,17 @@ const splitMark = Uint8Array.of(0);
 const gapBytes = 16;
 
 export function encodeStoredBlock(block: LogBlock, versions: readonly VersionRecord[]): Uint8Array {
-  const bytes = asBuffer(block.bytes);
+  const { bytes } = block;
+  const { buffer, byteOffset } = bytes;
   const pieces: Uint8Array[] = [];
   const gaps: BlockGap[] = [];
   let [from, at] = [0, 0];
-  for (const { key, sealed, valueStart: start, valueBytes: length } of versions) {
+  for (const { key, value, valueStart: start } of versions) {
+    const { length } = value;
     if (length <= key.length + gapBytes) continue;
-    const found = placeOf(sealed.subarray(start, start + length), bytes, from);
-    if (found < 0) continue;
+    const found = value.byteOffset - byteOffset;
+    const isInBlock = value.buffer === buffer && found >= from && found + length <= bytes.length;
+    assert(isInBlock, 'values are views of their block, in its order');
     pieces.push(bytes.subarray(from, found));
     at += found - from;
     gaps.push({ at, record: key, start, length });
@@ -45,18 +51,6 @@ export function encodeStoredBlock(block: LogBlock, versions: readonly VersionRec
   pieces.push(bytes.subarray(from));
   const rest = Buffer.concat(pieces);
   return encoded(SplitBlock, { previous: block.previous, end: block.end, rest, gaps }, splitMark);
-}
-
-/**
- * Any place with the bytes of a value will do. The versions are in the order of the block, so the search is short. A search for
- * all bytes first builds large tables, so the first few are tried alone.
- */
-function placeOf(value: Uint8Array, block: Buffer, from: number): number {
-  const guess = block.indexOf(value.subarray(0, 6), from);
-  const end = guess + value.length;
-  const isRight =
-    guess >= 0 && end <= block.length && block.compare(value, 0, value.length, guess, end) === 0;
-  return isRight ? guess : block.indexOf(value, from);
 }
 
 /** The place of a stored block in the log. Throws CORRUPT. */
@@ -69,37 +63,72 @@ export function endsOfStored(stored: Uint8Array): Pick<LogBlock, 'previous' | 'e
 /** A store, or the records of one batch. */
 type Source = Pick<StorageEngine, 'get'> & Partial<Pick<StorageEngine, 'pages'>>;
 
+type Pieces = Pick<SplitBlock, 'rest' | 'gaps'>;
+/** Sealed version records, by `toMapKey` of their keys. */
+type Records = ReadonlyMap<string, Uint8Array | undefined>;
+
 /** Reads the values of a stored block, and checks its entries. Throws CORRUPT. */
 export async function decodeStoredBlock(source: Source, stored: Uint8Array): Promise<LogBlock> {
-  if (stored[0] !== splitMark[0]) return decodeBlock(stored);
-  const split = SplitBlock.decode(stored.subarray(1));
-  const { rest, gaps } = split;
-  const records = await recordsOf(source, split);
-  const pieces: Uint8Array[] = [];
+  const pieces = piecesOf(stored);
+  return joined(pieces, await recordsOf(source, pieces.gaps));
+}
+
+/** The first blocks of a range, until they have so many bytes. One scan reads all their values. Throws CORRUPT. */
+export async function readStoredBlocks(
+  engine: StorageEngine,
+  range: ScanRange,
+  bytesMax: number,
+): Promise<LogBlock[]> {
+  const stored: (Pieces & { readonly index: number })[] = [];
+  let bytes = 0;
+  for await (const [key, sealed] of engine.scan(range)) {
+    const { rest, gaps } = piecesOf(unseal(key, sealed));
+    stored.push({ rest, gaps, index: numberOf(key) });
+    bytes += gaps.reduce((sum, { length }) => sum + length, rest.length);
+    if (bytes >= bytesMax) break;
+  }
+  const records = await recordsOf(
+    engine,
+    stored.flatMap(({ gaps }) => gaps),
+  );
+  return stored.map((pieces) => {
+    const block = joined(pieces, records);
+    const { end } = block;
+    assert(end.index === pieces.index, 'a block is stored under its last index', { end });
+    return block;
+  });
+}
+
+function piecesOf(stored: Uint8Array): Pieces {
+  if (stored[0] !== splitMark[0]) return { rest: stored, gaps: [] };
+  return SplitBlock.decode(stored.subarray(1));
+}
+
+function joined({ rest, gaps }: Pieces, records: Records): LogBlock {
+  if (gaps.length === 0) return decodeBlock(rest);
+  const parts: Uint8Array[] = [];
   let from = 0;
   for (const { at, record, start, length } of gaps) {
     const sealed = records.get(toMapKey(record));
     if (sealed === undefined) {
       throw new KeychainError('CORRUPT', `record ${nameOf(record)} is missing`);
     }
-    pieces.push(rest.subarray(from, at), unseal(record, sealed).subarray(start, start + length));
+    parts.push(rest.subarray(from, at), unseal(record, sealed).subarray(start, start + length));
     from = at;
   }
-  return decodeBlock(Buffer.concat([...pieces, rest.subarray(from)]));
+  return decodeBlock(Buffer.concat([...parts, rest.subarray(from)]));
 }
 
-/** The sealed version records of a block, by `toMapKey` of their keys. */
-async function recordsOf(
-  source: Source,
-  { previous = origin, end = origin, gaps }: SplitBlock,
-): Promise<ReadonlyMap<string, Uint8Array | undefined>> {
+async function recordsOf(source: Source, gaps: readonly BlockGap[]): Promise<Records> {
   const records = new Map<string, Uint8Array | undefined>();
+  const [first, last] = [gaps[0], gaps.at(-1)];
   // An iterator costs several times as much as a get.
-  if (source.pages === undefined || gaps.length === 1) {
+  if (source.pages === undefined || first === undefined || last === undefined || first === last) {
     for (const { record } of gaps) records.set(toMapKey(record), await source.get(record));
     return records;
   }
-  for await (const page of source.pages(versionsBetween(previous.index, end.index))) {
+  const range = versionsBetween(numberOf(first.record) - 1, numberOf(last.record));
+  for await (const page of source.pages(range)) {
     for (const [key, sealed] of page) records.set(toMapKey(key), sealed);
   }
   return records;

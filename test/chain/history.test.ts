@@ -163,6 +163,26 @@ t.test('a value is stored once, and its block is read as it was written', async 
   await t.rejects(store.versions.open(1), refusal('CORRUPT'), 'a missing record is no absent key');
 });
 
+t.test('writes fill a quarter of the cache, and reads the rest', async (t) => {
+  const limit = 256 << 10;
+  const { versions, stage, commit, ledger } = await openStore(limit);
+  for (let key = 0; key < 150; key += 1) stage(`key ${key}`, 'x'.repeat(1_000));
+  await commit();
+  t.equal(versions.bytes, limit / 4);
+  await versions.open(ledger.watermark.index);
+  t.ok(versions.bytes <= limit / 4, 'a start takes no more');
+  const all = { from: noBytes, to: undefined };
+  const list = () =>
+    new StoredState(versions, ledger.revision).page(all, { limit: 150, bytesMax: limit });
+  await list();
+  await list();
+  const { misses } = versions;
+  t.ok(misses > 0);
+  await list();
+  t.equal(versions.misses, misses, 'now it holds all values');
+  t.ok(versions.bytes <= limit);
+});
+
 t.test('R6: a cut deletes the versions of its blocks, written or not', async (t) => {
   const store = await openStore(0);
   store.stage('a', 'x'.repeat(100));

@@ -6,24 +6,26 @@ import { versionKey } from '../../src/log/keys.js';
 import { seal } from '../../src/log/record.js';
 import { decodeStoredBlock, encodeStoredBlock } from '../../src/log/stored-block.js';
 
-const value = Buffer.from('a value that begins like the text before it'.repeat(10));
+const bytes = Buffer.from('a large value'.repeat(30));
+const payload = Buffer.concat([Buffer.from('before'), bytes]);
+const entry = {
+  ...Envelope.decode(noBytes),
+  index: 1,
+  payload,
+  checksum: payloadChecksum(payload),
+};
+const block = encodeBlock({ chainId: 1, previous: origin, entries: [entry] });
+const key = versionKey(1, Buffer.from('key'), false);
+const version = { key, bytes, sealed: seal(key, bytes), valueStart: 0 };
 
-for (const before of ['', 'a value, but another one']) {
-  t.test(`a block is stored without its value, and read back, after "${before}"`, async (t) => {
-    const payload = Buffer.concat([Buffer.from(before), value]);
-    const entry = {
-      ...Envelope.decode(noBytes),
-      index: 1,
-      payload,
-      checksum: payloadChecksum(payload),
-    };
-    const block = encodeBlock({ chainId: 1, previous: origin, entries: [entry] });
-    const key = versionKey(1, Buffer.from('key'), false);
-    const sealed = seal(key, value);
-    const version = { key, sealed, valueStart: 0, valueBytes: value.length };
-    const stored = encodeStoredBlock(block, [version]);
-    t.ok(stored.length < value.length / 2);
-    const read = await decodeStoredBlock({ get: async () => sealed }, stored);
-    t.same(Buffer.from(read.bytes), Buffer.from(block.bytes));
-  });
-}
+t.test('a block is stored without its value, and read back', async (t) => {
+  const value = block.entries[0]?.payload.subarray(-bytes.length) ?? noBytes;
+  const stored = encodeStoredBlock(block, [{ ...version, value }]);
+  t.ok(stored.length < bytes.length / 2);
+  const read = await decodeStoredBlock({ get: async () => version.sealed }, stored);
+  t.same(Buffer.from(read.bytes), Buffer.from(block.bytes));
+});
+
+t.test('a value from elsewhere cuts no bytes out of a block', async (t) => {
+  t.throws(() => encodeStoredBlock(block, [{ ...version, value: bytes }]), /views of their block/);
+});

@@ -83,14 +83,17 @@ export function emptyLedger(): Ledger {
 }
 
 /** Appends a block: its versions and outcomes are staged, kept apart from committed ones (R12). */
-export function stageBlock(ledger: Ledger, block: LogBlock): void {
+export function stageBlock(
+  ledger: Ledger,
+  block: LogBlock,
+  entries: readonly StagedEntry[] = block.entries.map(decodeEntry),
+): void {
   const { previous, end } = block;
   const { last, revision: before } = ledger;
   assert(sameEntry(previous, last), 'a block follows the end of the one before', {
     previous,
     last,
   });
-  const entries = block.entries.map(decodeEntry);
   for (const entry of entries) stageEntry(ledger, entry);
   const bytes = block.bytes.length;
   ledger.staged.push({
@@ -162,7 +165,7 @@ function stagedWriteOf(write: Write, revision: number, index: number): StagedWri
     version: write.version ?? 0,
     replaced: write.replaced,
     lease: write.lease,
-    encoded: undefined,
+    record: undefined,
     key: write.key,
     mapKey: toMapKey(write.key),
     isChange: changesKey(write),

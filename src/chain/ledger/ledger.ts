@@ -10,6 +10,7 @@ import type {
   StoredLease,
   Version,
 } from '../../gen/keychaindb/v1/log.js';
+import type { VersionRecord } from '../../log/stored-block.js';
 
 /** An entry above the watermark: in the log, not known to be committed. */
 export interface StagedEntry {
@@ -44,8 +45,8 @@ export interface StagedVersion {
   readonly replaced: Version | undefined;
   /** The lease that the key belongs to. */
   readonly lease?: string | undefined;
-  /** Its record, from the append on: the commit puts the same bytes into the cache. */
-  encoded?: Uint8Array | undefined;
+  /** Set by `recordOf`: the log and the cache take the same bytes. */
+  record?: VersionRecord | undefined;
 }
 
 /** A version in its entry; `dirty` has the same object. */

@@ -166,7 +166,7 @@ export class Draft {
     for (const { id, write, evaluated } of this.#waiting) {
       waitFor(this.#state, id, evaluated, write.token);
     }
-    turn.emit({ type: 'BlockAppended', block, stored: false });
+    turn.append(block);
     this.#entries = [];
     this.#waiting = [];
     this.#requests.clear();

@@ -2,7 +2,7 @@ import type { Kinds } from '../../flow/subscribers.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId, SnapshotBase } from '../../gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../log/event-log.js';
-import type { Ledger } from '../ledger/ledger.js';
+import type { Ledger, StagedEntry } from '../ledger/ledger.js';
 import type { LogMark } from '../ledger/log-range.js';
 import type { ComparisonEvent, StoreDamage } from './comparison.js';
 import type { Name } from './views.js';
@@ -18,7 +18,7 @@ export type ChainEvent = ComparisonEvent | NodeEvent;
 
 export type NodeEvent = Kinds<{
   /** `stored`: the block came from the log, so the shell doesn't append it. */
-  BlockAppended: { block: LogBlock; stored: boolean };
+  BlockAppended: { block: LogBlock; entries: readonly StagedEntry[]; stored: boolean };
   /** Everything after `after` was removed, with its staged versions and outcomes. */
   SuffixCut: { after: EntryId };
   Synced: { through: EntryId };

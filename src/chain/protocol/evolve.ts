@@ -24,7 +24,7 @@ export function evolve(state: NodeState, event: ChainEvent, changes?: StoreChang
 
 const rules: Rules<NodeState, Exclude<ChainEvent, { readonly type: 'Committed' }>> = {
   ...comparisonRules,
-  BlockAppended: ({ ledger }, { block }) => stageBlock(ledger, block),
+  BlockAppended: ({ ledger }, { block, entries }) => stageBlock(ledger, block, entries),
   SuffixCut: ({ ledger }, { after }) => cutSuffix(ledger, after),
   Synced: ({ ledger }, event) => {
     assert(event.through.index <= ledger.last.index, 'synced is in the log', event);

@@ -31,5 +31,5 @@ export function appendOwn(
     };
   });
   const block = encodeBlock({ chainId, previous: ledger.last, entries });
-  turn.emit({ type: 'BlockAppended', block, stored: false });
+  turn.append(block);
 }

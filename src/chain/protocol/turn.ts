@@ -1,6 +1,7 @@
 import type { Header, PeerMessage } from '../../gen/keychaindb/v1/chain.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
-import type { StoreChanges } from '../ledger/fold.js';
+import type { LogBlock } from '../../log/block.js';
+import { decodeEntry, type StoreChanges } from '../ledger/fold.js';
 import type { ChainEvent } from './events.js';
 import { evolve } from './evolve.js';
 import type { ChainEffect } from './inputs.js';
@@ -24,6 +25,11 @@ export class Turn {
   emit(event: ChainEvent): void {
     this.events.push(event);
     evolve(this.state, event, this.changes);
+  }
+
+  /** @param stored the block came from the log */
+  append(block: LogBlock, stored = false): void {
+    this.emit({ type: 'BlockAppended', block, entries: block.entries.map(decodeEntry), stored });
   }
 
   effect(effect: ChainEffect): void {

@@ -156,7 +156,7 @@ function take(turn: Turn, blocks: readonly LogBlock[]): boolean {
       closeUp(turn, `a gap: ${block.previous.index} after ${state.ledger.last.index}`);
       return false;
     }
-    turn.emit({ type: 'BlockAppended', block, stored: false });
+    turn.append(block);
   }
   return true;
 }
@@ -168,7 +168,7 @@ export function onLogSynced(turn: Turn, { through, blocks, now }: Input<'LogSync
   for (const block of blocks) {
     // An entry can be put into the log directly, without a request: it goes through the chain all the same.
     if (sameEntry(block.previous, ledger.last)) {
-      turn.emit({ type: 'BlockAppended', block, stored: true });
+      turn.append(block, true);
     }
   }
   if (!holds(ledger.epochRanges, through) || through.index <= ledger.synced.index) return;

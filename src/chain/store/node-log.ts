@@ -52,12 +52,11 @@ export class NodeLog implements EventStore<ChainEvent, ChainEffect> {
     const { ledger } = this.#state;
     switch (event.type) {
       case 'BlockAppended': {
-        const { block, stored } = event;
+        const { block, entries, stored } = event;
         const isNewEpoch = beginsAt(ledger.epochRanges, block.previous.index + 1);
         const ops = isNewEpoch ? [recordEpochRanges(ledger)] : [];
-        const staged = ledger.staged.findLast(({ end }) => end === block.end);
         if (stored) this.#log.record([...ops, ...putVersions(block)], { sync: true });
-        else this.#log.append([block], ops, () => versionRecordsOf(block, staged?.entries));
+        else this.#log.append([block], ops, () => versionRecordsOf(block, entries));
         return false;
       }
       case 'SuffixCut':

@@ -3,13 +3,17 @@ import { type KeyIndex, noRow, type Row } from './key-index.js';
 /*
  * Version records in a ring of large segments outside the V8 heap. The ring grows with the live data, up to a limit. When it is full,
  * the oldest segment is used again: the newest versions of keys slide to its front, and replaced versions go. So busy keys can't push
- * quiet keys out. If the live data is larger than the limit, the oldest segment is simply emptied.
+ * quiet keys out. If the live data is larger than the ring, the oldest segment is simply emptied.
+ *
+ * Writes alone fill a quarter of the limit. Only reads that miss let the ring grow further, so data that nobody reads takes no memory.
  */
 
 const segmentBytesMax = 4 << 20;
 const segmentsMin = 4;
 /** The ring may have this many times the bytes of the live data, and one segment more. */
 const spareFactor = 1.125;
+/** A miss allows this many times its bytes: the ring must outgrow a list that pushes its own later keys out. */
+const growthByMiss = 4;
 
 interface Segment {
   readonly number: number;
@@ -26,11 +30,14 @@ export class ValueCache {
   readonly #segmentBytes: number;
   readonly #segments: Segment[] = [];
   #current: Segment | undefined;
+  /** Bytes up to which the ring may grow by now. */
+  #allowed: number;
 
   /** @param limit bytes; 0: nothing is kept */
   constructor(index: KeyIndex, limit: number) {
     this.#index = index;
     this.#limit = limit;
+    this.#allowed = limit / segmentsMin;
     this.#segmentBytes = Math.min(segmentBytesMax, Math.floor(limit / segmentsMin));
   }
 
@@ -40,6 +47,11 @@ export class ValueCache {
 
   /** Is there room for the newest version of every key? */
   get holdsAll(): boolean {
+    return this.#wantedBytes <= this.#allowed;
+  }
+
+  /** Would there be room at the limit? */
+  get mayHoldAll(): boolean {
     return this.#wantedBytes <= this.#limit;
   }
 
@@ -58,6 +70,12 @@ export class ValueCache {
     segment.bytes.set(record, this.#place(segment, row));
   }
 
+  /** Takes a record that a read has loaded from the disk. */
+  putMissed(row: Row, record: Uint8Array): void {
+    this.#allowed = Math.min(this.#limit, this.#allowed + growthByMiss * record.length);
+    this.put(row, record);
+  }
+
   get #wantedBytes(): number {
     return this.#index.live.bytes * spareFactor + this.#segmentBytes;
   }
@@ -67,7 +85,7 @@ export class ValueCache {
     for (let reused = 0; segment.filled + bytes > this.#segmentBytes; reused += 1) {
       // Large records can leave a gap at the end of every segment, so that a whole round finds no room.
       const isCramped = reused >= this.#segments.length;
-      const mayGrow = this.bytes + this.#segmentBytes <= this.#limit;
+      const mayGrow = this.bytes + this.#segmentBytes <= this.#allowed;
       if (mayGrow && (isCramped || this.bytes < this.#wantedBytes)) segment = this.#grow();
       else {
         segment = this.#segments[(segment.number + 1) % this.#segments.length] ?? segment;

@@ -8,7 +8,7 @@ import { KeyValue as WireKeyValue } from '../../gen/mvccpb/kv.js';
 import type { LogBlock } from '../../log/block.js';
 import { put, type WriteOp } from '../../log/engine.js';
 import { objectKey, objectPrefix, rangeDeletionKey, versionKey } from '../../log/keys.js';
-import { encodeSealed, unseal } from '../../log/record.js';
+import { encodeSealed } from '../../log/record.js';
 import type { VersionRecord } from '../../log/stored-block.js';
 import { decodeEntry } from '../ledger/fold.js';
 import type { StagedEntry, StagedVersion } from '../ledger/ledger.js';
@@ -50,6 +50,18 @@ export function valueEndOf(recordBytes: number, lease: string | undefined): numb
   return recordBytes - 1 - Math.ceil(BigInt(lease).toString(2).length / 7);
 }
 
+/** Encodes a version only once. */
+export function recordOf(key: Uint8Array, version: StagedVersion): VersionRecord {
+  const { index, revision, value = noBytes, lease } = version;
+  if (version.record === undefined) {
+    const name = versionKey(index, key, version.value === undefined);
+    const { bytes, sealed } = encodeSealed(name, WireKeyValue, wireOf(key, revision, version));
+    const valueStart = valueEndOf(bytes.length, lease) - value.length;
+    version.record = { key: name, bytes, sealed, value, valueStart };
+  }
+  return version.record;
+}
+
 /** The records of all versions that a block writes, in its order. A node passes the entries that it has staged. */
 export function versionRecordsOf(
   block: LogBlock,
@@ -57,19 +69,11 @@ export function versionRecordsOf(
 ): readonly VersionRecord[] {
   const records: VersionRecord[] = [];
   for (const { envelope, revision, record, writes } of entries) {
-    for (const write of writes) {
-      if (!write.isChange) continue;
-      const key = versionKey(write.index, write.key, write.value === undefined);
-      const { bytes, sealed } = encodeSealed(key, WireKeyValue, wireOf(write.key, revision, write));
-      write.encoded = bytes;
-      const valueBytes = write.value?.length ?? 0;
-      const valueStart = valueEndOf(bytes.length, write.lease) - valueBytes;
-      records.push({ key, sealed, valueStart, valueBytes });
-    }
+    for (const write of writes) if (write.isChange) records.push(recordOf(write.key, write));
     for (const { from, to } of deletedRangesOf(record)) {
       const key = rangeDeletionKey(envelope.index, from);
-      const { sealed } = encodeSealed(key, WireKeyValue, wireOf(from, revision, { value: to }));
-      records.push({ key, sealed, valueStart: 0, valueBytes: 0 });
+      const deletion = encodeSealed(key, WireKeyValue, wireOf(from, revision, { value: to }));
+      records.push({ key, value: noBytes, valueStart: 0, ...deletion });
     }
   }
   return records;
@@ -77,7 +81,7 @@ export function versionRecordsOf(
 
 /** Stores the versions of a block that is in the log already. */
 export function putVersions(block: LogBlock): readonly WriteOp[] {
-  return versionRecordsOf(block).map(({ key, sealed }) => put(key, unseal(key, sealed)));
+  return versionRecordsOf(block).map(({ key, bytes }) => put(key, bytes));
 }
 
 /** Stores an object that came without its entry: from a snapshot, a backup or an older store. */

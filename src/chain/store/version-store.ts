@@ -17,13 +17,7 @@ import { tombstone } from '../ledger/fold.js';
 import type { StagedVersion } from '../ledger/ledger.js';
 import { KeyIndex, type Row } from './key-index.js';
 import { ValueCache } from './value-cache.js';
-import {
-  decodeRangeDeletion,
-  decodeVersion,
-  encodeVersion,
-  valueEndOf,
-  type Written,
-} from './version-record.js';
+import { decodeRangeDeletion, decodeVersion, recordOf, valueEndOf } from './version-record.js';
 
 /** Figures of the newest state, stored with the watermark. An iterator skips damaged parts of a table without an error. */
 const tallyKey = metaKey('version-tally');
@@ -113,19 +107,16 @@ export class VersionStore {
           index.add(name, { ...tombstone, revision, index: entry, version: isDeletion ? 0 : 1 }, 0);
           continue;
         }
-        if (isRange) this.deleteRange(decodeRangeDeletion(record, entry));
-        else {
-          const { value, createRevision, modRevision, version, lease } = decodeVersion(
-            record,
-            entry,
-          );
-          revision = modRevision;
-          this.#add(
-            name,
-            { revision, index: entry, value, createRevision, version, lease },
-            record,
-          );
+        if (isRange) {
+          this.deleteRange(decodeRangeDeletion(record, entry));
+          continue;
         }
+        const { value, createRevision, modRevision, version, lease } = decodeVersion(record, entry);
+        revision = modRevision;
+        const written = { revision, index: entry, value, createRevision, version, lease };
+        const row = index.add(name, written, record.length);
+        // In a full cache each value would only push another one out.
+        if (version > 0 && this.#cache.holdsAll) this.#cache.put(row, record);
       }
     }
     const stored = await this.#log.get(tallyKey);
@@ -146,12 +137,9 @@ export class VersionStore {
   commit(key: Uint8Array, version: StagedVersion, name = toMapKey(key)): void {
     const { index } = this;
     if (version.value === undefined && !index.rows.exists(index.newest(name))) return;
-    this.#add(name, version, version.encoded ?? encodeVersion(key, version.revision, version));
-  }
-
-  #add(name: string, written: Written, record: Uint8Array): void {
-    const row = this.index.add(name, written, record.length);
-    if (written.version > 0) this.#cache.put(row, record);
+    const { bytes } = recordOf(key, version);
+    const row = index.add(name, version, bytes.length);
+    if (version.version > 0) this.#cache.put(row, bytes);
   }
 
   deleteRange(deletion: NameRange & Version): void {
@@ -194,7 +182,7 @@ export class VersionStore {
     this.misses += 1;
     const record = await this.#readRecord(name, entry);
     const isSame = rows.entry.of(row) === entry && rows.bytes.of(row) === record.length;
-    if (isSame && (cache.holdsAll || !isOneOfMany)) cache.put(row, record);
+    if (isSame && (cache.mayHoldAll || !isOneOfMany)) cache.putMissed(row, record);
     return record;
   }
 

@@ -422,8 +422,8 @@ export const chain: readonly Mutant[] = [
     'a deletion leaves no version record',
     'R20',
     'chain/store/version-record.ts',
-    'if (!write.isChange) continue;',
-    'if (write.value === undefined) continue;',
+    'if (write.isChange) records',
+    'if (write.value !== undefined) records',
   ),
   one(
     'a sweep deletes versions that history needs',

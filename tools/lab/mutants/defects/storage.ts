@@ -30,6 +30,13 @@ export const log: readonly Mutant[] = [
     'for await (const [key] of this.#engine.scan({ ...range, limit: 0 })) ops.push(del(key));',
   ),
   one(
+    'the scan for the values of blocks ends an entry early',
+    'log',
+    'log/stored-block.ts',
+    'numberOf(last.record));',
+    'numberOf(last.record) - 1);',
+  ),
+  one(
     'the cache moves the place of a value, and not its bytes',
     'R14',
     'chain/store/value-cache.ts',
@@ -130,8 +137,8 @@ export const store: readonly Mutant[] = [
     'store: versions of one entry share their record',
     'R12',
     'chain/store/version-record.ts',
-    'versionKey(write.index, write.key,',
-    'versionKey(write.index, write.key.subarray(0, 1),',
+    'versionKey(index, key, version',
+    'versionKey(index, key.subarray(0, 1), version',
   ),
   one(
     'store: the id of a lease has 32 bits',
