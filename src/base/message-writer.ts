@@ -48,7 +48,7 @@ export interface Encoder<Message> {
 }
 
 /** After a message above this many bytes the writer is dropped, to free its buffer. */
-const keptBytesMax = 256 << 10;
+const keptBytesMax = 1 << 20;
 /** One writer for all messages; undefined while a message is being written, and after an encoder threw. */
 let free: MessageWriter | undefined;
 

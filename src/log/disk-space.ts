@@ -36,7 +36,7 @@ const reserveBytesMin = 1 << 20;
 const stepBytesMax = 8 << 20;
 /** With so many free bytes, a reading is trusted for so many milliseconds. */
 const plentyBytes = 2 ** 30;
-const trustedMs = 25;
+const trustedMs = 100;
 
 /**
  * A file beside a store that holds space for the day on which another program fills the disk. The file is deleted just before a
@@ -47,6 +47,7 @@ export class Reserve {
   readonly #dir: string;
   readonly #file: string;
   readonly #share: number;
+  #reading: DiskSpace | undefined;
   #trustedUntil = 0;
   #growing: Promise<void> | undefined;
 
@@ -57,17 +58,18 @@ export class Reserve {
     this.#share = share;
   }
 
-  /** As `spaceOf`. A node reads this at each tick, so its writes seldom need a reading of their own. */
+  /** As `spaceOf`. Each tick and each write asks, so they share their readings. */
   space(): DiskSpace | undefined {
-    const space = spaceOf(this.#dir);
-    const isPlenty = (space?.freeBytes ?? Infinity) > plentyBytes;
-    this.#trustedUntil = isPlenty ? systemClock.monotonic() + trustedMs : 0;
-    return space;
+    const now = systemClock.monotonic();
+    if (now < this.#trustedUntil) return this.#reading;
+    this.#reading = spaceOf(this.#dir);
+    const isPlenty = (this.#reading?.freeBytes ?? Infinity) > plentyBytes;
+    this.#trustedUntil = isPlenty ? now + trustedMs : 0;
+    return this.#reading;
   }
 
   /** Call this before the store writes about so many bytes. */
   releaseFor(bytes: number): void {
-    if (systemClock.monotonic() < this.#trustedUntil) return;
     const free = this.space()?.freeBytes ?? Infinity;
     if (free < bytes + reserveBytesMin) rmSync(this.#file, { force: true });
   }

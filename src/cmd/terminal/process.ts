@@ -75,14 +75,13 @@ export function collectGarbageRarely(): void {
 
 /** By major version of Node. Later versions have a further compiler, which starts early by itself. */
 const earlyOptimization: Readonly<Record<number, readonly string[]>> = {
-  20: ['--interrupt-budget=6000', '--max-inlined-bytecode-size-cumulative=300'],
+  20: ['--interrupt-budget=6000'],
   22: ['--invocation-count-for-turbofan=300', '--minimum-invocations-after-ic-update=100'],
 };
 
 /**
  * For a process that serves: V8 optimizes a function after some hundred calls, instead of some thousand. A lone write passes through
- * hundreds of functions once, so a cluster with few writes would run unoptimized code for hours, at twice the CPU. Less inlining
- * halves the compiler's work.
+ * hundreds of functions once, so a cluster with few writes would run unoptimized code for hours, at twice the CPU.
  */
 export function optimizeEarly(): void {
   setV8Flags(earlyOptimization[Number.parseInt(process.versions.node, 10)] ?? []);
