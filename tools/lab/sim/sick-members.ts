@@ -1,5 +1,6 @@
 import { KeychainError } from '../../../src/base/errors.js';
 import { compactionDefault } from '../../../src/chain/store/compaction.js';
+import { freeingMs } from '../../../src/coordinator/detector/limits.js';
 import type { RequestId } from '../../../src/gen/keychaindb/v1/log.js';
 import { check } from '../base/check.js';
 import { SeededRandom } from '../base/seeded-random.js';
@@ -195,6 +196,7 @@ export async function fillsAndEmpties(seed: number): Promise<void> {
     await putsGoOn('writes resume after deletions and a compaction');
   }
   check(scenario.serving().length === 3, 'space', 'equal disks evict nobody');
+  await scenario.until(scenario.cluster.schedule.now + freeingMs);
   head?.disk?.setSpace({ totalBytes: diskBytes, takenBytes: diskBytes });
   await putsGoOn('a member that alone is full makes way');
   middle?.disk?.setSpace({ totalBytes: diskBytes, takenBytes: diskBytes });
