@@ -90,6 +90,24 @@ t.test('R24: a watch begins where history begins, and not before', async (t) => 
   t.same(client.told(2), ['3 a=3', '4 a=4']);
 });
 
+t.test('R24: a watch ends if the log loses its changes while it waits for a feed', async (t) => {
+  const node = await openNode();
+  for (const value of ['2', '3', '4']) node.write('a', value);
+  await node.commit();
+  const client = streamAt(node);
+  const started = client.start({ id: 1, revision: 3 }, { id: 2, revision: 4 });
+  node.log.drop({ generation: 1, index: 2 });
+  await started;
+  t.match(client.error(1), { reason: 'COMPACTED', metadata: { historyFrom: '4' } });
+  t.same(client.told(1), []);
+  t.same(client.told(2), ['4 a=4']);
+  const last = client.start({ id: 3, revision: 4 });
+  node.log.drop({ generation: 1, index: 3 });
+  await last;
+  t.match(client.error(3), { reason: 'COMPACTED', metadata: { historyFrom: '5' } }, 'empty log');
+  t.notOk(client.channel.isClosed, 'the other watches go on');
+});
+
 t.test(
   'R24: a watch that a proxy resumes goes on from the log, but not across a leap',
   async (t) => {

@@ -101,7 +101,7 @@ export async function openNode() {
     log.cut(ledger.watermark);
     cutSuffix(ledger, ledger.watermark);
   };
-  return { clock, state, history, watches, write, writeAll, sync, commit, cut };
+  return { clock, state, log, history, watches, write, writeAll, sync, commit, cut };
 }
 
 type Node = Awaited<ReturnType<typeof openNode>>;

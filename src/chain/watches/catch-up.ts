@@ -1,6 +1,8 @@
 import { KeychainError } from '../../base/errors.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import type { EventLog } from '../../log/event-log.js';
+import { revisionBefore } from '../ledger/fold.js';
+import type { Ledger } from '../ledger/ledger.js';
 import type { NodeState } from '../protocol/state.js';
 import { firstEntryFrom } from '../store/entry-of-revision.js';
 import type { ClientWatch, Feed } from './feed.js';
@@ -80,10 +82,17 @@ export class CatchUp {
     let next = Number.POSITIVE_INFINITY;
     for (const watch of this.#late) next = Math.min(next, watch.next);
     try {
-      const { watermark, synced } = state.ledger;
+      const { watermark, synced, committedRevision } = state.ledger;
       // A replica commits before it syncs, and the search reads the disk.
       if (synced.index < watermark.index) await log.settled();
       const entry = await firstEntryFrom(log, watermark.index, next);
+      // The log may have dropped changes while these watches waited, or all of its entries.
+      const ofEmptyLog = log.start.index >= watermark.index ? committedRevision : 0;
+      const dropped = entry === undefined ? ofEmptyLog : revisionBefore(entry);
+      if (dropped >= next) {
+        this.#refuseBefore(dropped + 1);
+        return undefined;
+      }
       const block = entry && (await log.blockOf(entry.index));
       if (block !== undefined) return feedFrom(block.previous, next - 1);
       if (log.start.index === start.index)
@@ -94,4 +103,24 @@ export class CatchUp {
     }
     return undefined;
   }
+
+  #refuseBefore(revision: number): void {
+    const { ledger } = this.#options.state;
+    for (const watch of this.#late) {
+      if (watch.next >= revision) continue;
+      this.#late.delete(watch);
+      const first = Math.max(revision, ledger.historyFrom);
+      watch.reader.refuse(watch.id, compacted(ledger, watch.next, first));
+    }
+  }
+}
+
+/** The error for a watch that needs revision `next`, while history begins at `first`. */
+export function compacted(ledger: Ledger, next: number, first: number): KeychainError {
+  // An entry raises the revision by one at most (R19), so only a leap (R27) explains a longer distance.
+  const hasLeapt = ledger.committedRevision - next > ledger.watermark.index;
+  const message = hasLeapt
+    ? `revision ${next} is from before a restore, an import or a recovery of this cluster, and changes may be lost: history begins at revision ${first}; read the keys again`
+    : `the changes of revision ${next} can't be read any more: history begins at revision ${first}`;
+  return new KeychainError('COMPACTED', message, { historyFrom: String(first) });
 }

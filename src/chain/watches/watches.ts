@@ -19,7 +19,7 @@ import type { ChainInput } from '../protocol/inputs.js';
 import { whyNotPermitted } from '../protocol/permission.js';
 import { isConfirmed, isReplica, isUpToDate, nextTicket } from '../protocol/replica-reads.js';
 import type { NodeState } from '../protocol/state.js';
-import { CatchUp } from './catch-up.js';
+import { CatchUp, compacted } from './catch-up.js';
 import { type ClientWatch, Feed, type FeedOptions, type Reader, type WatchMeter } from './feed.js';
 import { ProgressRequests } from './progress.js';
 import { WatchStream } from './watch-stream.js';
@@ -319,12 +319,7 @@ export class Watches {
     const first = Math.max(ledger.historyFrom, isWhole ? 0 : kept.start.revision + 1);
     if (next === 0 || next >= first) return undefined;
     if ((watch.hasBegun || watch.isResumed) && this.#logHas(next)) return undefined;
-    // An entry raises the revision by one at most (R19), so only a leap (R27) explains a longer distance.
-    const hasLeapt = ledger.committedRevision - next > ledger.watermark.index;
-    const message = hasLeapt
-      ? `revision ${next} is from before a restore, an import or a recovery of this cluster, and changes may be lost: history begins at revision ${first}; read the keys again`
-      : `the changes of revision ${next} can't be read any more: history begins at revision ${first}`;
-    return new KeychainError('COMPACTED', message, { historyFrom: String(first) });
+    return compacted(ledger, next, first);
   }
 
   /** Does the log still have every change from this revision on, without a leap (R27)? An entry raises the revision by one at most (R19). */

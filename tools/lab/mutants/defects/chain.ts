@@ -614,6 +614,13 @@ export const chain: readonly Mutant[] = [
     ],
   },
   one(
+    'a late watch skips the changes that the log has dropped meanwhile',
+    'R24',
+    'chain/watches/catch-up.ts',
+    'if (dropped >= next) {',
+    'if (dropped < 0) {',
+  ),
+  one(
     'a node that is behind begins a watch at its own watermark',
     'R24',
     'chain/watches/watches.ts',
