@@ -21,7 +21,7 @@ import { isNotFound, openError, readError, writeError } from './rocks-status.js'
 /** Bytes of RocksDB's block cache, which holds little that is read twice: a node caches its values itself. */
 const cacheBytes = 1 << 20;
 const writeBufferBytes = 16 << 20;
-/** Bytes of the largest write that goes through the kept batch, which never gives memory back. A joining node writes a link's window at once. */
+/** Bytes of the largest write that goes through the kept batch, which never gives memory back. A joining node writes about 16 MiB at once. */
 const keptBytesMax = 24 << 20;
 /** Milliseconds between two looks at RocksDB's count of background errors. */
 const backgroundCheckMs = 1_000;

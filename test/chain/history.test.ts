@@ -163,7 +163,7 @@ t.test('a value is stored once, and its block is read as it was written', async 
   await t.rejects(store.versions.open(1), refusal('CORRUPT'), 'a missing record is no absent key');
 });
 
-t.test('writes fill a quarter of the cache, and reads the rest', async (t) => {
+t.test('writes fill a quarter of the cache, and misses let it grow', async (t) => {
   const limit = 256 << 10;
   const { versions, stage, commit, ledger } = await openStore(limit);
   for (let key = 0; key < 150; key += 1) stage(`key ${key}`, 'x'.repeat(1_000));

@@ -81,6 +81,7 @@ const roomTests: Readonly<Record<string, readonly string[]>> = {
     'log/damage.test.js',
     'log/data-folder.test.js',
     'log/engine.test.js',
+    'log/stored-block.test.js',
   ],
   retry: ['retry/retry.test.js', 'retry/request-ids.test.js', 'proxy/watches.test.js'],
   etcd: ['etcd/watch-stream.test.js'],

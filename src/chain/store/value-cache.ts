@@ -5,14 +5,15 @@ import { type KeyIndex, noRow, type Row } from './key-index.js';
  * the oldest segment is used again: the newest versions of keys slide to its front, and replaced versions go. So busy keys can't push
  * quiet keys out. If the live data is larger than the ring, the oldest segment is simply emptied.
  *
- * Writes alone fill a quarter of the limit. Only reads that miss let the ring grow further, so data that nobody reads takes no memory.
+ * Writes alone fill a quarter of the limit. Only cache misses let the ring grow further.
  */
 
 const segmentBytesMax = 4 << 20;
+/** The limit holds at least so many segments. So the quarter that writes fill is never less than one segment. */
 const segmentsMin = 4;
 /** The ring may have this many times the bytes of the live data, and one segment more. */
 const spareFactor = 1.125;
-/** A miss allows this many times its bytes: the ring must outgrow a list that pushes its own later keys out. */
+/** A miss lets the ring grow by this many times its bytes. Otherwise a list would evict the values that it reads next. */
 const growthByMiss = 4;
 
 interface Segment {
@@ -30,7 +31,7 @@ export class ValueCache {
   readonly #segmentBytes: number;
   readonly #segments: Segment[] = [];
   #current: Segment | undefined;
-  /** Bytes up to which the ring may grow by now. */
+  /** Bytes that the ring may have now; misses raise it to the limit. */
   #allowed: number;
 
   /** @param limit bytes; 0: nothing is kept */
@@ -50,7 +51,7 @@ export class ValueCache {
     return this.#wantedBytes <= this.#allowed;
   }
 
-  /** Would there be room at the limit? */
+  /** Would the ring hold them all if it grew to the limit? */
   get mayHoldAll(): boolean {
     return this.#wantedBytes <= this.#limit;
   }

@@ -86,7 +86,7 @@ export class CatchUp {
       // A replica commits before it syncs, and the search reads the disk.
       if (synced.index < watermark.index) await log.settled();
       const entry = await firstEntryFrom(log, watermark.index, next);
-      // The log may have dropped changes while these watches waited, or all of its entries.
+      // While these watches waited, a compaction may have dropped the log through this revision.
       const ofEmptyLog = log.start.index >= watermark.index ? committedRevision : 0;
       const dropped = entry === undefined ? ofEmptyLog : revisionBefore(entry);
       if (dropped >= next) {

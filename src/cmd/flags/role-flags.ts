@@ -104,7 +104,7 @@ export function quarterOfMemory(): number {
 
 export const cacheFlags = {
   '--object-cache-bytes <bytes>': {
-    help: 'limit of the value cache, of which writes fill a quarter and reads the rest; 0: no cache',
+    help: 'limit of the value cache; above a quarter of it, only cache misses make it grow; 0: no cache',
     parse: size(0, 16 * 2 ** 30),
     default: Math.min(quarterOfMemory(), 2 * 2 ** 30),
     defaultText: 'a quarter of the memory, at most 2GiB',
