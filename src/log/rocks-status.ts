@@ -11,6 +11,8 @@ const lost =
   /No such file or directory|Input\/output error|I\/O error|Structure needs cleaning|Bad message/i;
 /** LevelDB reads beyond the end of a table with a damaged index. */
 const beyondTable = /\.ldb: Invalid argument/;
+/** The binding doesn't check the checksums of tables. A changed byte can give a record a type that no store of ours contains. */
+const foreignType = /merge_operator|blob (index|value)/;
 const inUse =
   /^IO error: (lock hold by current process|(While lock file:|lock) .*(temporarily|already held))/i;
 
@@ -39,7 +41,7 @@ export function isNotFound(text: string): boolean {
  */
 export function isLoss(text: string): boolean {
   if (text.startsWith('IO error:')) return lost.test(text) || beyondTable.test(text);
-  if (!text.startsWith('Corruption:')) return false;
+  if (!text.startsWith('Corruption:')) return foreignType.test(text);
   // Opening a store reports `Corruption:` also for tables that it can't look at for any other reason, each on a line of its own.
   const lines = text.trim().split('\n');
   return lines.some((line) => !line.includes('IO error:') || lost.test(line));
