@@ -24,8 +24,11 @@ const { values, positionals: names } = parseArgs({
 const allowedSkips = values['allow-skips']?.split(',').filter((text) => text !== '');
 /** On a busy machine the longest files take several times their usual time. */
 const fileMs = 900_000;
-/** The lowest priority, the same as for `log dump --follow`: the two share the time that clusters leave. */
-const niceness = 19;
+/**
+ * Simulations have no real clock, and run at the lowest priority, like `log dump --follow`. Other files have real deadlines:
+ * at that priority a busy cluster would stop them for half a second at a time.
+ */
+const nicenessOf = (file: string): number => (/^(sim|search)\//.test(file) ? 19 : 10);
 /** Source maps cost a sixth of the time of a small file, so only files that are run by name have them. */
 const nodeFlags = names.length === 0 ? [] : ['--enable-source-maps'];
 
@@ -58,7 +61,7 @@ async function runFile(file: string): Promise<Outcome> {
     env: { ...process.env, TAP_TIMEOUT: `${fileMs / 1_000}` },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
-  if (!clusters.includes(file) && child.pid !== undefined) setPriority(child.pid, niceness);
+  if (!clusters.includes(file) && child.pid !== undefined) setPriority(child.pid, nicenessOf(file));
   const timer = setTimeout(() => child.kill('SIGKILL'), fileMs);
   const outcome: Outcome = { passed: 0, failed: 0, skipped: [] };
   const parser = new Parser();

@@ -1,6 +1,8 @@
+import { Client, credentials } from '@grpc/grpc-js';
 import { ROOT_CONTEXT, SpanKind, SpanStatusCode, TraceFlags, trace } from '@opentelemetry/api';
 import { OTLPTraceExporter as GrpcExporter } from '@opentelemetry/exporter-trace-otlp-grpc';
 import { OTLPTraceExporter as HttpExporter } from '@opentelemetry/exporter-trace-otlp-proto';
+import { ProtobufTraceSerializer } from '@opentelemetry/otlp-transformer';
 import { resources, tracing } from '@opentelemetry/sdk-node';
 import t from 'tap';
 import { type Collector, startCollector } from './collector.js';
@@ -19,11 +21,8 @@ const provider = new tracing.BasicTracerProvider({
 const tracer = provider.getTracer('keychaindb', '1.2.3');
 const linked = { traceId: '0af7651916cd43dd8448eb211c80319c', spanId: 'b7ad6b7169203331' };
 
-function exporterTo(
-  collector: Collector,
-  protocol: Protocol,
-  timeoutMillis = 10_000,
-): tracing.SpanExporter {
+function exporterTo(collector: Collector, protocol: Protocol): tracing.SpanExporter {
+  const timeoutMillis = 60_000;
   const compression = (protocol.startsWith('gzipped') ? 'gzip' : 'none') as never;
   return protocol.endsWith('gRPC')
     ? new GrpcExporter({ url: collector.grpcUrl, timeoutMillis, compression })
@@ -35,6 +34,32 @@ function send(
   spans: readonly tracing.ReadableSpan[],
 ): Promise<Outcome> {
   return new Promise((resolve) => exporter.export([...spans], resolve));
+}
+
+/** Exports one span, with one attempt and no deadline. Returns whether the collector took it. */
+async function exportOnce(
+  collector: Collector,
+  protocol: Protocol,
+  name: string,
+  signal: AbortSignal | null = null,
+): Promise<boolean> {
+  const body = Buffer.from(ProtobufTraceSerializer.serializeRequest([oneSpan(name)]) ?? []);
+  if (protocol === 'HTTP') {
+    const headers = { 'content-type': 'application/x-protobuf', connection: 'close' };
+    return fetch(`${collector.httpUrl}/v1/traces`, { method: 'POST', headers, body, signal }).then(
+      ({ ok }) => ok,
+      () => false,
+    );
+  }
+  const client = new Client(new URL(collector.grpcUrl).host, credentials.createInsecure(), {
+    'grpc.use_local_subchannel_pool': 1,
+  });
+  const path = '/opentelemetry.proto.collector.trace.v1.TraceService/Export';
+  const raw = (bytes: Buffer): Buffer => bytes;
+  return new Promise<boolean>((resolve) => {
+    const call = client.makeUnaryRequest(path, raw, raw, body, (error) => resolve(!error));
+    signal?.addEventListener('abort', () => call.cancel());
+  }).finally(() => client.close());
 }
 
 /** Ends a span. Returns it as the exporters of the SDK read it. */
@@ -149,13 +174,15 @@ for (const protocol of ['HTTP', 'gRPC'] as const) {
   t.test(`over ${protocol}, spans that an exporter gave up are never taken`, async (t) => {
     const collector = await startCollector();
     t.teardown(() => collector.close());
-    const exporter = exporterTo(collector, protocol, 200);
-    t.teardown(() => exporter.shutdown());
     collector.hang();
-    t.equal((await send(exporter, [oneSpan('given up')])).code, 1);
+    const patience = new AbortController();
+    const givenUp = exportOnce(collector, protocol, 'given up', patience.signal);
+    await collector.until(() => collector.hanging === 1);
+    patience.abort();
+    t.notOk(await givenUp);
     await collector.until(() => collector.hanging === 0);
     collector.resume();
-    t.equal((await send(exporter, [oneSpan('kept')])).code, 0);
+    t.ok(await exportOnce(collector, protocol, 'kept'));
     t.same(
       collector.spans.map(({ name }) => name),
       ['kept'],
@@ -166,38 +193,31 @@ for (const protocol of ['HTTP', 'gRPC'] as const) {
   t.test(`over ${protocol}, it refuses until it resumes`, async (t) => {
     const collector = await startCollector();
     t.teardown(() => collector.close());
-    // Too short for a second attempt.
-    const exporter = exporterTo(collector, protocol, 500);
-    t.teardown(() => exporter.shutdown());
     for (const status of [503, 400]) {
       collector.refuse(status);
-      t.equal((await send(exporter, [oneSpan()])).code, 1);
+      t.notOk(await exportOnce(collector, protocol, 'refused'));
     }
     t.equal(collector.requests, 2);
     t.equal(collector.spans.length, 0);
     collector.resume();
-    t.equal((await send(exporter, [oneSpan()])).code, 0);
+    t.ok(await exportOnce(collector, protocol, 'taken'));
     t.equal(collector.spans.length, 1);
   });
 
   t.test(`over ${protocol}, another takes the ports of one that closed`, async (t) => {
     const first = await startCollector();
-    const exporter = exporterTo(first, protocol, 500);
-    t.teardown(() => exporter.shutdown());
-    t.equal((await send(exporter, [oneSpan()])).code, 0);
+    t.ok(await exportOnce(first, protocol, 'before'));
     first.hang();
-    const cut = send(exporter, [oneSpan()]);
+    const cut = exportOnce(first, protocol, 'cut');
     await first.until(() => first.requests === 2);
     await first.close();
-    t.equal((await cut).code, 1);
+    t.notOk(await cut);
 
     const second = await startCollector({ port: first.httpPort, grpcPort: first.grpcPort });
     t.teardown(() => second.close());
     t.equal(second.httpUrl, first.httpUrl);
     t.equal(second.grpcUrl, first.grpcUrl);
-    const fresh = exporterTo(second, protocol);
-    t.teardown(() => fresh.shutdown());
-    t.equal((await send(fresh, [oneSpan('after')])).code, 0);
+    t.ok(await exportOnce(second, protocol, 'after'));
     t.same(
       second.spans.map(({ name }) => name),
       ['after'],
