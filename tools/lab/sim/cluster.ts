@@ -11,7 +11,7 @@ import { WatchService } from '../../../src/gen/etcdserverpb/watch.js';
 import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../../../src/gen/keychaindb/v1/kv.js';
 import { DataFolder, readIdentity } from '../../../src/log/data-folder.js';
-import type { LogBlock } from '../../../src/log/event-log.js';
+import { isDamage, type LogBlock } from '../../../src/log/event-log.js';
 import { noPages } from '../../../src/net/http/web-pages.js';
 import type { RaftHandle } from '../../../src/raft/runtime.js';
 import { isBlankStore } from '../../../src/server/admission.js';
@@ -282,9 +282,17 @@ export class SimCluster {
             node.rotten = false;
           }
           const held: LogBlock[] = [];
-          for await (const block of log.read(log.start)) held.push(block);
+          let isWhole = true;
+          try {
+            for await (const block of log.read(log.start)) held.push(block);
+          } catch (error) {
+            // A block gets its long values from the records of their objects.
+            if (node.rotten !== true || !isDamage(error)) throw error;
+            isWhole = false;
+          }
           return (handle) => {
             if (process.isDead) return;
+            check(isWhole, 'log', 'a node does not start on a damaged log', { id: node.id });
             node.log = log;
             this.#watchNode(node, process, handle, held);
             void handle.removed.then(({ wipe }) => {

@@ -10,6 +10,8 @@ import { type AskedRead, Recorder } from './recorder.js';
 const prefix = 'key-';
 /** Revisions that lie behind the newest one when a client reads the past, or makes history begin. */
 const pastMax = 20;
+/** Every second value is so long that a node stores its block without it. */
+const longValueBytes = 48;
 
 /** Clients that read, write, run transactions and compact history through the proxies. The recorder checks the answers. */
 export class Workload {
@@ -118,7 +120,7 @@ export class Workload {
 
   #valueOf(key: string): string {
     this.#values += 1;
-    return `${key}=${this.#values}`;
+    return `${key}=${this.#values}`.padEnd(this.#values % 2 === 0 ? longValueBytes : 0, '.');
   }
 
   #write(client: SimClient, key: string): Promise<boolean> {
