@@ -7,6 +7,7 @@ import type { ScanRange } from './engine.js';
  *
  *   a entry, kind, key             version of a key; kind 1: a deletion; 2: the deletion of a range from this key on. It sorts
  *                                  before all keys that are rewritten, so that RocksDB's flushes don't overlap the older versions
+ *   i entry, number                chunk of the index as it was at an entry; `m saved-index` says which chunks count
  *   k [number]                     the base, and its chunks
  *   m name                         meta records
  *   l last index of the block      blocks, 8 bytes big-endian
@@ -26,6 +27,7 @@ import type { ScanRange } from './engine.js';
 const prefix = (letter: string): Uint8Array => new TextEncoder().encode(letter);
 
 export const versionPrefix = prefix('a');
+export const indexPrefix = prefix('i');
 export const baseKey = prefix('k');
 export const metaPrefix = prefix('m');
 export const blockPrefix = prefix('l');
@@ -112,6 +114,16 @@ export function hopKey(lastIndex: number): Uint8Array {
 
 export function chunkKey(sequence: number): Uint8Array {
   return numbered(baseKey, sequence);
+}
+
+/** Every chunk of the index that was saved at an entry. */
+export function indexChunksOf(entry: number): Uint8Array {
+  return numbered(indexPrefix, entry);
+}
+
+/** @param first the number of versions in the chunks before this one */
+export function indexChunkKey(entry: number, first: number): Uint8Array {
+  return numbered(indexChunksOf(entry), first);
 }
 
 /** Every chunk of the base at an entry, in the old layout. */

@@ -2,6 +2,7 @@ import t from 'tap';
 import { fromMapKey, noBytes, toMapKey } from '../../src/base/bytes.js';
 import { commitThrough, emptyLedger, stageBlock } from '../../src/chain/ledger/fold.js';
 import { CommitChanges } from '../../src/chain/store/node-log.js';
+import { savedIndexKey } from '../../src/chain/store/saved-index.js';
 import { DecisionState, StoredState } from '../../src/chain/store/stored-state.js';
 import { versionRecordsOf } from '../../src/chain/store/version-record.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
@@ -10,7 +11,13 @@ import { RangeResponse } from '../../src/gen/etcdserverpb/kv.js';
 import { ChainRecord } from '../../src/gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../src/log/block.js';
 import { type LogBlock, origin } from '../../src/log/event-log.js';
-import { blockKey, versionKey, versionPrefix } from '../../src/log/keys.js';
+import {
+  blockKey,
+  indexChunkKey,
+  indexPrefix,
+  versionKey,
+  versionPrefix,
+} from '../../src/log/keys.js';
 import { openLog } from '../../src/log/open-log.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
@@ -129,9 +136,11 @@ for (const cacheBytes of [0, 1_500, 12_000, 1 << 20]) {
         }
         await store.commit();
         const last = store.ledger.last.index;
-        start += random.int(last - start);
+        if (random.chance(0.5)) start += random.int(last - start);
+        store.log.drop({ generation: 1, index: start });
         for await (const _ of store.versions.sweep(start))
           differences.push(await differenceAt(store, start, random));
+        if (random.chance(0.3)) await save(store);
         if (random.chance(0.3)) await store.versions.open(last);
         for (let at = start; at <= last; at += 1)
           differences.push(await differenceAt(store, at, random));
@@ -146,6 +155,92 @@ for (const cacheBytes of [0, 1_500, 12_000, 1 << 20]) {
     },
   );
 }
+
+/** Saves the index with one version in each chunk. @param between runs after each chunk */
+async function save({ versions, ledger }: Store, between = async (): Promise<void> => undefined) {
+  const goesOn = () => between().then(() => true);
+  const { watermark, committedRevision: revision } = ledger;
+  await versions.save({ entry: watermark.index, revision, chunkBytes: 1, goesOn });
+  await versions.deleteOldCopies(async () => true);
+}
+
+/** Entries 1 to 4 put a, b and c, and delete b by a range. The index is saved while three more entries write c. */
+async function savedStore(): Promise<Store> {
+  const store = await openStore(0);
+  for (const name of ['a', 'b', 'c']) store.stage(name, name, '7');
+  store.stageRange('b', 'c');
+  await store.commit();
+  await save(store, async () => {
+    if (store.ledger.last.index < 7) store.stage('c', `later ${store.ledger.last.index}`);
+    await store.commit();
+  });
+  return store;
+}
+
+t.test('a start reads only the records after the saved index', async (t) => {
+  const { engine, versions } = await savedStore();
+  const described = ({ index } = versions) =>
+    [...index.versionsThrough(7)].map(([name, row]) => [
+      name,
+      index.rows.describe(row),
+      index.rows.bytes.of(row),
+    ]);
+  const before = described();
+  engine.flipByte(versionKey(1, Buffer.from('a'), false), 1);
+  t.equal(await versions.open(7), undefined);
+  t.equal(before.length, 7);
+  t.same(described(), before);
+  t.equal(versions.unsaved, 3);
+  t.equal(await objectAt(new StoredState(versions, 5), 'b'), undefined);
+  await t.rejects(objectAt(new StoredState(versions, 8), 'a'), refusal('CORRUPT'), 'a read checks');
+});
+
+t.test('a start reads all records if the saved index is damaged', async (t) => {
+  const harms: Record<string, (engine: MemoryEngine) => void> = {
+    'a lost chunk': (engine) => engine.lose(indexChunkKey(4, 1)),
+    'a changed chunk': (engine) => engine.flipByte(indexChunkKey(4, 1), 1),
+    'a changed name': (engine) => engine.flipByte(savedIndexKey, 1),
+  };
+  for (const [what, harm] of Object.entries(harms)) {
+    const { engine, versions } = await savedStore();
+    harm(engine);
+    t.equal(await versions.open(7), undefined, what);
+    t.same([versions.index.rows.size, versions.unsaved], [7, 7], what);
+  }
+});
+
+t.test('damage that one start has found is found by the next one, too', async (t) => {
+  const store = await openStore(0);
+  store.stage('a', 'a');
+  await store.commit();
+  store.engine.flipByte(versionKey(1, Buffer.from('a'), false), 1);
+  await store.versions.open(1);
+  await save(store);
+  t.match(await store.versions.open(1), /record a\/1\/a/);
+});
+
+t.test('a saved index is deleted, and counts no more, when the log is dropped', async (t) => {
+  const { log, versions, records } = await savedStore();
+  await versions.open(7);
+  log.drop({ generation: 1, index: 7 });
+  t.equal(versions.unsaved, 7);
+  for await (const _ of versions.sweep(7));
+  log.record([], { sync: true });
+  await log.settled();
+  t.equal(records(), 2, 'the deletion of the range is swept, too');
+  await versions.open(7);
+  t.equal(versions.index.rows.size, 2);
+  t.ok((await versions.deleteOldCopies(async () => true)) > 0);
+  for await (const [key] of log.scan(indexPrefix)) t.fail(`chunk ${toMapKey(key)} is left`);
+});
+
+t.test('an interrupted save leaves the older copy', async (t) => {
+  const { versions } = await savedStore();
+  await versions.save({ entry: 7, revision: 8, chunkBytes: 1, goesOn: async () => false });
+  await versions.deleteOldCopies(async () => true);
+  await versions.open(7);
+  t.equal(versions.unsaved, 3);
+});
 
 async function objectAt(state: StoredState, name: string) {
   const range = { from: Buffer.from(name), to: Buffer.from(`${name}\0`) };

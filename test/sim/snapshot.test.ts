@@ -23,6 +23,7 @@ const compaction: CompactionOptions = {
   bounds: { ...logBoundsDefault, entriesMax: 10 },
   share: 1,
   chunkBytes: 100,
+  unsavedMin: 4,
 };
 const clientId = new Uint8Array(16).fill(7);
 

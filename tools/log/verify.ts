@@ -8,6 +8,7 @@ import { type LogBlock, origin } from '../../src/log/event-log.js';
 import {
   blockKey,
   hopPrefix,
+  indexPrefix,
   markerPrefix,
   metaPrefix,
   sessionPrefix,
@@ -126,7 +127,7 @@ function takeEntry(check: LogCheck, block: LogBlock, entry: Envelope, found: Fin
 async function checkRecords(folder: LogFolder, found: Findings): Promise<void> {
   for (const [from, through] of [
     [versionPrefix, versionPrefix],
-    [markerPrefix, hopPrefix],
+    [markerPrefix, indexPrefix],
     [metaPrefix, sessionPrefix],
   ] as const) {
     for await (const [key, sealed] of folder.sealed(from, through)) {
@@ -135,7 +136,8 @@ async function checkRecords(folder: LogFolder, found: Findings): Promise<void> {
       } catch (error) {
         found.add('records', undefined, damageOf(error).message);
         // A state can't be compared with objects, sessions or a watermark that can't be read.
-        if (key[0] !== hopPrefix[0] && key[0] !== markerPrefix[0]) found.isComparable = false;
+        const isBeside = [markerPrefix, hopPrefix, indexPrefix].some(([first]) => first === key[0]);
+        if (!isBeside) found.isComparable = false;
       }
     }
   }

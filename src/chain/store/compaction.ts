@@ -21,6 +21,7 @@ import { logBoundsDefault } from '../protocol/limits.js';
 import { fillOf, isBaseDue, isWorthBase } from '../protocol/retention.js';
 import { canRewrite, isTight } from '../protocol/space.js';
 import type { NodeState } from '../protocol/state.js';
+import { servesIn } from '../protocol/views.js';
 import { chunkBytesMax, deleteRecords, readWholeBase, recordBase, type WholeBase } from './base.js';
 import { compactionShareDefault } from './limits.js';
 import { type CommittedPart, RecordChanges } from './node-log.js';
@@ -33,7 +34,8 @@ import { holdMs, type VersionStore } from './version-store.js';
  * 1. The old base and the log after it are folded into a new base. No live value is written again.
  * 2. The core drops the log before the new base, once no follower needs it.
  * 3. The dropped blocks are deleted, and so are the versions that only states before the log show.
- * 4. When the deleted records are a large part of the store, RocksDB rewrites its tables without them.
+ * 4. A large index is saved, since no older copy of it counts any more. It is also saved when it has grown by half.
+ * 5. When the deleted records are a large part of the store, RocksDB rewrites its tables without them.
  */
 
 export interface CompactionOptions {
@@ -42,12 +44,15 @@ export interface CompactionOptions {
   readonly share: number;
   /** Bytes of the records in one chunk; one record may be larger. */
   readonly chunkBytes: number;
+  /** The index is not saved for fewer versions: a start reads 131,072 records in about two seconds. */
+  readonly unsavedMin: number;
 }
 
 export const compactionDefault: CompactionOptions = {
   bounds: logBoundsDefault,
   share: compactionShareDefault,
   chunkBytes: chunkBytesMax,
+  unsavedMin: 1 << 17,
 };
 
 interface CompactionParts {
@@ -116,7 +121,8 @@ export class Compaction {
       return;
     }
     const isDue = this.#isBaseDue();
-    if (isDue || this.#hasDropped) this.#start({ isDue, isAll: false }).catch(failed);
+    if (isDue || this.#hasDropped || this.#isSaveDue())
+      this.#start({ isDue, isAll: false }).catch(failed);
   }
 
   /** Frees all that history does not need, however little. Resolves when the disk has the space back. */
@@ -153,6 +159,17 @@ export class Compaction {
     );
   }
 
+  /** A node that catches up would save its index again and again. */
+  #isSaveDue(): boolean {
+    const { state, versions } = this.#parts;
+    const { active, self, replica } = state;
+    if (versions.unsaved < Math.max(this.#options.unsavedMin, versions.index.rows.size / 3))
+      return false;
+    return (
+      !isTight(state) && (replica.isCurrent || (active !== undefined && servesIn(active, self)))
+    );
+  }
+
   /** The oldest state that history has, or that a list has read within this time. A log far above its bound waits for no list. */
   #keptFrom(withinMs: number): number {
     const { state, versions, clock } = this.#parts;
@@ -185,6 +202,7 @@ export class Compaction {
     }
     if (isDue && !this.#isOver) await this.#moveBase(isAll);
     if (this.#hasDropped && !this.#isOver) await this.#deleteDropped();
+    if (!this.#hasDropped && !this.#isOver && this.#isSaveDue()) await this.#saveIndex();
     const deleted = this.#deletedBytes;
     const isMuch = deleted >= versions.index.bytes / 2 && isWorthBase(state, deleted, 0);
     if (this.#isOver || !(isAll || isMuch) || !canRewrite(state, versions.index.bytes)) return;
@@ -280,14 +298,25 @@ export class Compaction {
     const { start } = log;
     this.#hasDropped = false;
     if (start.index === 0) return;
-    this.#deletedBytes += await deleteRecords(log, blocksBetween(0, start.index), () =>
-      this.#goesOn(),
-    );
+    const goesOn = (): Promise<boolean> => this.#goesOn();
+    this.#deletedBytes += await versions.deleteOldCopies(goesOn);
+    this.#deletedBytes += await deleteRecords(log, blocksBetween(0, start.index), goesOn);
     if (this.#isOver) return;
     for await (const bytes of versions.sweep(start.index)) {
       this.#deletedBytes += bytes;
       if (!(await this.#goesOn())) return;
     }
+  }
+
+  async #saveIndex(): Promise<void> {
+    const { versions, stored } = this.#parts;
+    const { watermark, committedRevision: revision } = this.#ledger;
+    const { chunkBytes } = this.#options;
+    const goesOn = (): Promise<boolean> => this.#goesOn();
+    await stored();
+    if (!this.#isOver)
+      await versions.save({ entry: watermark.index, revision, chunkBytes, goesOn });
+    if (!this.#isOver) await versions.deleteOldCopies(goesOn);
   }
 }
 

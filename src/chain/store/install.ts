@@ -7,7 +7,14 @@ import {
 } from '../../gen/keychaindb/v1/log.js';
 import { del, put } from '../../log/engine.js';
 import { type EventLog, origin } from '../../log/event-log.js';
-import { baseKey, rangeOfPrefix, sessionPrefix, usersKey, versionPrefix } from '../../log/keys.js';
+import {
+  baseKey,
+  indexPrefix,
+  rangeOfPrefix,
+  sessionPrefix,
+  usersKey,
+  versionPrefix,
+} from '../../log/keys.js';
 import type { ChainInput } from '../protocol/inputs.js';
 import {
   chunkBytesMax,
@@ -25,14 +32,15 @@ import {
   rememberLedger,
   watermarkKey,
 } from './node-store.js';
+import { savedIndexKey } from './saved-index.js';
 import { BaseTally } from './state-hash.js';
 import { objectIn, putObject } from './version-record.js';
 import type { VersionStore } from './version-store.js';
 
-/** The records of a state: versions, the base, and those of the ledger. */
+/** The records of a state: versions, the saved index, the base, and those of the ledger. */
 const stateRanges = [
   rangeOfPrefix(versionPrefix),
-  rangeOfPrefix(baseKey),
+  rangeOfPrefix(indexPrefix, baseKey),
   rangeOfPrefix(usersKey, sessionPrefix),
 ];
 
@@ -75,7 +83,8 @@ export class Installer {
     this.#present = { dial, base, tally: new BaseTally(), records: [] };
     // Set the mark and clear the log in one batch, so that a crash cannot leave one without the other.
     const mark = put(incompleteKey, EntryId.encode(entryOf(base)).finish());
-    log.record([mark, del(watermarkKey), del(epochRangesKey), del(baseKey)], { sync: true });
+    const old = [watermarkKey, epochRangesKey, baseKey, savedIndexKey];
+    log.record([mark, ...old.map(del)], { sync: true });
     log.reset(origin);
     forget();
     versions.clear();

@@ -20,6 +20,9 @@ import type { Written } from './version-record.js';
 export type Row = number;
 export const noRow: Row = 0;
 
+/** The index needs no more of a value than its size. */
+type Indexed = Omit<Written, 'value'> & Partial<Pick<Written, 'value'>>;
+
 /** A version that has left the index. */
 interface Pruned {
   readonly name: string;
@@ -82,6 +85,13 @@ class Rows {
     return this.#version.of(row) > 0;
   }
 
+  /** The first version of the same key. */
+  oldest(row: Row): Row {
+    let oldest = row;
+    while (this.previous.of(oldest) !== noRow) oldest = this.previous.of(oldest);
+    return oldest;
+  }
+
   lease(row: Row): string | undefined {
     const high = this.#leaseHigh.of(row);
     const low = this.#leaseLow.of(row);
@@ -100,7 +110,7 @@ class Rows {
     };
   }
 
-  add(written: Written, bytes: number, previous: Row): Row {
+  add(written: Indexed, bytes: number, valueBytes: number, previous: Row): Row {
     const { lease } = written;
     this.size += 1;
     // Without a free row, the rows from 1 on are all in use.
@@ -109,7 +119,7 @@ class Rows {
     this.revision.set(row, written.revision);
     this.entry.set(row, written.index);
     this.bytes.set(row, bytes);
-    this.valueBytes.set(row, written.value?.length ?? 0);
+    this.valueBytes.set(row, valueBytes);
     this.previous.set(row, previous);
     this.next.set(row, noRow);
     this.cached.set(row, 0);
@@ -192,14 +202,19 @@ export class KeyIndex {
   }
 
   /** Adds the newest version of a key. @param bytes of its record */
-  add(name: string, version: Written, bytes: number): Row {
+  add(
+    name: string,
+    version: Indexed,
+    bytes: number,
+    valueBytes: number = version.value?.length ?? 0,
+  ): Row {
     const unsettled = this.#unsettled.pop();
     if (unsettled !== undefined) this.#settle(unsettled);
     const place = search(this.#bounds, name);
     const leaf = this.#leaf(place);
     const at = search(leaf.names, name);
     const previous = leaf.names[at] === name ? (leaf.rows[at] ?? noRow) : noRow;
-    const row = this.rows.add(version, bytes, previous);
+    const row = this.rows.add(version, bytes, valueBytes, previous);
     this.bytes += bytes;
     this.#tally(leaf, previous, -1);
     this.#tally(leaf, row, 1);
@@ -283,13 +298,10 @@ export class KeyIndex {
   *prune(entry: number): Iterable<readonly Pruned[]> {
     const { rows } = this;
     const pruned: Pruned[] = [];
-    for (let from: string | undefined = '', leaves = 1; from !== undefined; leaves += 1) {
-      const place: number = search(this.#bounds, from);
-      const bound: string | undefined = this.#bounds[place];
-      from = bound === undefined ? undefined : `${bound}\0`;
-      for (let [name, row] of this.#detach(place, entry)) {
-        while (rows.previous.of(row) !== noRow) row = rows.previous.of(row);
-        while (row !== noRow) {
+    let leaves = 0;
+    for (const place of this.#places()) {
+      for (const [name, newest] of this.#detach(place, entry)) {
+        for (let row = rows.oldest(newest); row !== noRow; ) {
           const bytes = rows.bytes.of(row);
           const next = rows.next.of(row);
           pruned.push({ name, entry: rows.entry.of(row), isDeletion: !rows.exists(row), bytes });
@@ -299,7 +311,33 @@ export class KeyIndex {
           if (pruned.length === prunedMax) yield pruned.splice(0);
         }
       }
-      if (leaves % prunedLeavesMax === 0 || from === undefined) yield pruned.splice(0);
+      leaves += 1;
+      if (leaves % prunedLeavesMax === 0) yield pruned.splice(0);
+    }
+    yield pruned;
+  }
+
+  /** All versions through an entry, by key and oldest first. Between two of them the index may gain versions, but must lose none. */
+  *versionsThrough(entry: number): Iterable<readonly [name: string, row: Row]> {
+    const { rows } = this;
+    for (const place of this.#places()) {
+      const leaf = this.#leaf(place);
+      const keys = leaf.names.map((name, at) => [name, leaf.rows[at] ?? noRow] as const);
+      for (const [name, newest] of keys) {
+        let row = rows.oldest(newest);
+        for (; row !== noRow && rows.entry.of(row) <= entry; row = rows.next.of(row))
+          yield [name, row];
+      }
+    }
+  }
+
+  /** The place of each leaf, in order, while leaves are split and removed. */
+  *#places(): Iterable<number> {
+    for (let from: string | undefined = ''; from !== undefined; ) {
+      const place: number = search(this.#bounds, from);
+      const bound: string | undefined = this.#bounds[place];
+      from = bound === undefined ? undefined : `${bound}\0`;
+      yield place;
     }
   }
 
@@ -349,7 +387,7 @@ export class KeyIndex {
   #addTombstones(leaf: Leaf, deletion: Written, begin: number, end: number): void {
     for (let at = begin; at < end; at += 1) {
       const row = leaf.rows[at] ?? noRow;
-      if (this.rows.exists(row)) leaf.rows[at] = this.rows.add(deletion, 0, row);
+      if (this.rows.exists(row)) leaf.rows[at] = this.rows.add(deletion, 0, 0, row);
     }
   }
 

@@ -3,10 +3,15 @@ import { KeychainError } from '../../base/errors.js';
 import type { NameRange } from '../../data/key-range.js';
 import type { KeyValue } from '../../data/key-value.js';
 import type { Version } from '../../gen/keychaindb/v1/log.js';
+import type { SavedIndex } from '../../gen/keychaindb/v1/store.js';
 import { del, put, type WriteOp } from '../../log/engine.js';
-import type { EventLog } from '../../log/event-log.js';
+import { type EventLog, leaveDamage } from '../../log/event-log.js';
 import {
+  indexChunksOf,
+  indexPrefix,
+  lastEntry,
   metaKey,
+  numberOf,
   parseVersionKey,
   rangeDeletionKey,
   versionKey,
@@ -15,7 +20,9 @@ import {
 import { nameOf, unseal } from '../../log/record.js';
 import { tombstone } from '../ledger/fold.js';
 import type { StagedVersion } from '../ledger/ledger.js';
+import { deleteRecords } from './base.js';
 import { KeyIndex, type Row } from './key-index.js';
+import { loadIndex, type Saving, saveIndex } from './saved-index.js';
 import { ValueCache } from './value-cache.js';
 import { decodeRangeDeletion, decodeVersion, recordOf, valueEndOf } from './version-record.js';
 
@@ -62,8 +69,9 @@ export class VersionStore {
   readonly #log: EventLog;
   readonly #options: VersionStoreOptions;
   #cache: ValueCache;
-  /** The deletions of ranges that have a record, oldest first. */
-  #rangeDeletions: (NameRange & Version)[] = [];
+  /** The keys of the records that delete ranges, oldest first. */
+  #rangeDeletions: Uint8Array[] = [];
+  #saved: SavedIndex | undefined;
   readonly #loads = new Set<Promise<unknown>>();
 
   constructor(log: EventLog, options: VersionStoreOptions) {
@@ -83,18 +91,26 @@ export class VersionStore {
     this.index = new KeyIndex(this.#options.leafKeys);
     this.#cache = new ValueCache(this.index, this.#options.cacheBytes);
     this.#rangeDeletions = [];
+    this.#saved = undefined;
   }
 
   /**
-   * Builds index and cache from the records through the stored watermark. A damaged record becomes a version that can't be read,
-   * so that the last copy of the data still serves its other keys. Returns the first such damage. Throws CORRUPT if records are missing.
+   * Builds index and cache from the saved index, and the records after it through the stored watermark. A damaged record becomes a
+   * version that can't be read, so that the last copy of the data still serves its other keys. Returns the first such damage.
+   * Throws CORRUPT if records are missing.
    */
   async open(watermark: number): Promise<string | undefined> {
     this.clear();
+    const loading = this.index;
+    const saved = await loadIndex(this.#log, loading, watermark).catch(leaveDamage);
+    if (loading !== this.index) throw replaced();
+    if (saved === undefined) this.clear();
+    this.#saved = saved;
+    this.#rangeDeletions = [...(saved?.rangeDeletions ?? [])];
     const { index } = this;
     let damage: string | undefined;
-    let revision = 0;
-    for await (const page of this.#log.sealedPages(versionsBetween(0, watermark))) {
+    let revision = saved?.revision ?? 0;
+    for await (const page of this.#log.sealedPages(versionsBetween(saved?.entry ?? 0, watermark))) {
       if (index !== this.index) throw replaced();
       for (const [key, sealed] of page) {
         const { entry, name, isDeletion, isRange } = parseVersionKey(key);
@@ -128,6 +144,30 @@ export class VersionStore {
     return damage;
   }
 
+  /** The number of versions that a start would read from their records. */
+  get unsaved(): number {
+    return this.index.rows.size - (this.#valid?.versions ?? 0);
+  }
+
+  /** The saved index, unless the log was dropped since. */
+  get #valid(): SavedIndex | undefined {
+    return this.#saved?.logStart === this.#log.start.index ? this.#saved : undefined;
+  }
+
+  /** No sweep may run meanwhile. */
+  async save(saving: Saving): Promise<void> {
+    const { index } = this;
+    const ranges = this.#rangeDeletions.filter((key) => numberOf(key) <= saving.entry);
+    const saved = await saveIndex(this.#log, index, ranges, saving);
+    if (index === this.index) this.#saved = saved ?? this.#saved;
+  }
+
+  /** Deletes the copies of the index that no start would use. Returns their bytes. */
+  deleteOldCopies(goesOn: Saving['goesOn']): Promise<number> {
+    const lt = indexChunksOf(this.#valid?.entry ?? lastEntry);
+    return deleteRecords(this.#log, { gte: indexPrefix, lt }, goesOn);
+  }
+
   /** The record that lets the next start check its index; it belongs into the batch of the watermark. */
   recordTally(watermark: number): WriteOp {
     return put(tallyKey, fromMapKey(tallyOf(this.index, watermark)));
@@ -144,7 +184,7 @@ export class VersionStore {
 
   deleteRange(deletion: NameRange & Version): void {
     this.index.deleteRange(deletion);
-    this.#rangeDeletions.push(deletion);
+    this.#rangeDeletions.push(rangeDeletionKey(deletion.index, fromMapKey(deletion.from)));
   }
 
   /** Throws CORRUPT if the record of a version was damaged at the start. */
@@ -223,11 +263,9 @@ export class VersionStore {
       yield pruned.reduce((sum, { bytes }) => sum + bytes, 0);
     }
     if (index !== this.index) return;
-    const ranges = this.#rangeDeletions.filter((range) => range.index <= entry);
+    const ranges = this.#rangeDeletions.filter((key) => numberOf(key) <= entry);
     this.#rangeDeletions.splice(0, ranges.length);
-    await this.#delete(
-      ranges.map((range) => rangeDeletionKey(range.index, fromMapKey(range.from))),
-    );
+    await this.#delete(ranges);
   }
 
   async #delete(keys: readonly Uint8Array[]): Promise<void> {

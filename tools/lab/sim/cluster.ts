@@ -6,12 +6,13 @@ import type { ChainEvent } from '../../../src/chain/protocol/events.js';
 import { logBoundsDefault } from '../../../src/chain/protocol/limits.js';
 import type { NodeHandle } from '../../../src/chain/runtime.js';
 import type { CompactionOptions } from '../../../src/chain/store/compaction.js';
+import { readWatermark } from '../../../src/chain/store/node-store.js';
 import type { CoordinatorHandle } from '../../../src/coordinator/runtime.js';
 import { WatchService } from '../../../src/gen/etcdserverpb/watch.js';
 import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../../../src/gen/keychaindb/v1/kv.js';
 import { DataFolder, readIdentity } from '../../../src/log/data-folder.js';
-import { isDamage, type LogBlock } from '../../../src/log/event-log.js';
+import { type LogBlock, leaveDamage } from '../../../src/log/event-log.js';
 import { noPages } from '../../../src/net/http/web-pages.js';
 import type { RaftHandle } from '../../../src/raft/runtime.js';
 import { isBlankStore } from '../../../src/server/admission.js';
@@ -63,7 +64,7 @@ export interface ClusterOptions {
   readonly drift?: number;
   readonly trace?: (line: string) => void;
   /** For nodes. Drawn by chance if absent, small in most runs, so that logs lose their beginnings. */
-  readonly compaction?: CompactionOptions;
+  readonly compaction?: Partial<CompactionOptions>;
   /** Milliseconds between two comparisons of the nodes' states. */
   readonly compareMs?: number;
   /** Milliseconds of silence after which nodes forget the requests of a client; absent: longer than a run. */
@@ -97,7 +98,7 @@ export class SimCluster {
   readonly raftWatch = new RaftWatch();
   /** Small in most runs, so that logs lose their beginnings. */
   readonly #raftLimits: { readonly snapshotEntries: number; readonly keptEntries: number };
-  readonly #compaction: CompactionOptions;
+  readonly #compaction: Partial<CompactionOptions>;
   readonly answers = new Answers(this.schedule);
   readonly spans: Spans;
   readonly #programs: Programs;
@@ -140,6 +141,7 @@ export class SimCluster {
       keptEntries: this.random.int(6),
     };
     this.#compaction = options.compaction ?? {
+      unsavedMin: 16,
       bounds: { ...logBoundsDefault, entriesMax: this.random.pick([4, 12, 60, 4_096]) },
       share: this.random.pick([0.05, 0.5, 1]),
       chunkBytes: this.random.pick([1, 200, 100_000]),
@@ -282,17 +284,16 @@ export class SimCluster {
             node.rotten = false;
           }
           const held: LogBlock[] = [];
-          let isWhole = true;
-          try {
-            for await (const block of log.read(log.start)) held.push(block);
-          } catch (error) {
-            // A block gets its long values from the records of their objects.
-            if (node.rotten !== true || !isDamage(error)) throw error;
-            isWhole = false;
-          }
+          // A block gets its long values from their records, and a start reads only the blocks that are not committed.
+          const after = node.rotten === true ? await readWatermark(log) : log.start;
+          const read = async (): Promise<void> => {
+            for await (const block of log.read(after)) held.push(block);
+          };
+          await (node.rotten === true ? read().catch(leaveDamage) : read());
           return (handle) => {
             if (process.isDead) return;
-            check(isWhole, 'log', 'a node does not start on a damaged log', { id: node.id });
+            const { unsaved, index } = handle.versions;
+            if (unsaved < index.rows.size) this.coverage.count('started from a saved index');
             node.log = log;
             this.#watchNode(node, process, handle, held);
             void handle.removed.then(({ wipe }) => {

@@ -42,6 +42,7 @@ export const mustMeet = [
   'log made shorter',
   'synced by a snapshot',
   'snapshot broken off',
+  'started from a saved index',
   'states compared',
   'states compared amid writes',
   'difference found',

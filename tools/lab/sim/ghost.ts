@@ -99,7 +99,7 @@ export class Ghost {
       id,
       start: start.id,
     });
-    const entries = this.committed.slice(0, start.id.index);
+    const entries = this.committed.slice(0, (held[0]?.previous ?? handle.state.ledger.last).index);
     for (const block of held) entries.push(...block.entries.map(ghostOf));
     const watched: Watched = {
       process,

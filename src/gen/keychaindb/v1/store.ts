@@ -29,6 +29,37 @@ export interface BlockGap {
   readonly length: number;
 }
 
+/** Names the chunks that hold a copy of a node's index. It is written after them. */
+export interface SavedIndex {
+  /** The chunks have so many versions: all that the index had through this entry. */
+  readonly entry: number;
+  readonly versions: number;
+  /** The copy counts only while the log begins after this entry. When the log is dropped further, versions are deleted. */
+  readonly logStart: number;
+  /** The keys of the records that delete ranges, oldest first. */
+  readonly rangeDeletions: readonly Uint8Array[];
+  /** Of the data after `entry`. */
+  readonly revision: number;
+}
+
+/** Versions in the order of their keys, and those of one key oldest first. */
+export interface IndexChunk {
+  readonly versions: readonly IndexedVersion[];
+}
+
+export interface IndexedVersion {
+  readonly key: Uint8Array;
+  readonly revision: number;
+  /** Of the entry that wrote it. */
+  readonly index: number;
+  readonly createRevision: number;
+  /** 0: a deletion. */
+  readonly version: number;
+  readonly lease?: string | undefined;
+  readonly recordBytes: number;
+  readonly valueBytes: number;
+}
+
 function createBaseSplitBlock(): SplitBlock {
   return { previous: undefined, end: undefined, rest: noBytes, gaps: [] };
 }
@@ -172,6 +203,274 @@ export const BlockGap: MessageFns<BlockGap> = {
             }
 
             message.length = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSavedIndex(): SavedIndex {
+  return { entry: 0, versions: 0, logStart: 0, rangeDeletions: [], revision: 0 };
+}
+
+export const SavedIndex: MessageFns<SavedIndex> = {
+  encode(message: SavedIndex, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.entry !== 0) {
+      writer.uint32(8).uint64(message.entry);
+    }
+    if (message.versions !== 0) {
+      writer.uint32(16).uint64(message.versions);
+    }
+    if (message.logStart !== 0) {
+      writer.uint32(24).uint64(message.logStart);
+    }
+    for (const v of message.rangeDeletions) {
+      writer.uint32(34).bytes(v!);
+    }
+    if (message.revision !== 0) {
+      writer.uint32(40).uint64(message.revision);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SavedIndex {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSavedIndex() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.entry = reader.uint64Number();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.versions = reader.uint64Number();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.logStart = reader.uint64Number();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.rangeDeletions.push(reader.bytes());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.revision = reader.uint64Number();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseIndexChunk(): IndexChunk {
+  return { versions: [] };
+}
+
+export const IndexChunk: MessageFns<IndexChunk> = {
+  encode(message: IndexChunk, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.versions) {
+      IndexedVersion.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): IndexChunk {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseIndexChunk() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.versions.push(IndexedVersion.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseIndexedVersion(): IndexedVersion {
+  return {
+    key: noBytes,
+    revision: 0,
+    index: 0,
+    createRevision: 0,
+    version: 0,
+    lease: undefined,
+    recordBytes: 0,
+    valueBytes: 0,
+  };
+}
+
+export const IndexedVersion: MessageFns<IndexedVersion> = {
+  encode(message: IndexedVersion, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.revision !== 0) {
+      writer.uint32(16).uint64(message.revision);
+    }
+    if (message.index !== 0) {
+      writer.uint32(24).uint64(message.index);
+    }
+    if (message.createRevision !== 0) {
+      writer.uint32(32).uint64(message.createRevision);
+    }
+    if (message.version !== 0) {
+      writer.uint32(40).uint64(message.version);
+    }
+    if (message.lease !== undefined) {
+      writer.uint32(48).uint64(message.lease);
+    }
+    if (message.recordBytes !== 0) {
+      writer.uint32(56).uint32(message.recordBytes);
+    }
+    if (message.valueBytes !== 0) {
+      writer.uint32(64).uint32(message.valueBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): IndexedVersion {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseIndexedVersion() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.bytes();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.revision = reader.uint64Number();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.index = reader.uint64Number();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.createRevision = reader.uint64Number();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.version = reader.uint64Number();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.lease = reader.uint64().toString();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.recordBytes = reader.uint32();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.valueBytes = reader.uint32();
             continue;
           }
         }

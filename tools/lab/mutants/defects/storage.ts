@@ -94,8 +94,8 @@ export const store: readonly Mutant[] = [
     edits: [
       {
         file: 'chain/store/key-index.ts',
-        find: 'while (rows.previous.of(row) !== noRow) row = rows.previous.of(row);',
-        put: '',
+        find: 'for (let row = rows.oldest(newest); row !== noRow; ) {',
+        put: 'for (let row = newest; row !== noRow; ) {',
       },
       {
         file: 'chain/store/key-index.ts',
@@ -109,8 +109,36 @@ export const store: readonly Mutant[] = [
     'R17',
     'chain/store/version-store.ts',
     'for (const pruned of index.prune(entry)) {',
-    `await this.#delete(this.#rangeDeletions.map((it) => rangeDeletionKey(it.index, fromMapKey(it.from))));
+    `await this.#delete(this.#rangeDeletions);
     for (const pruned of index.prune(entry)) {`,
+  ),
+  one(
+    'store: a saved index counts after the log was dropped further',
+    'R17',
+    'chain/store/saved-index.ts',
+    'saved?.logStart !== log.start.index ||',
+    'saved === undefined ||',
+  ),
+  one(
+    'store: a saved index has versions that came while it was written',
+    'R20',
+    'chain/store/saved-index.ts',
+    'index.versionsThrough(entry)',
+    'index.versionsThrough(Infinity)',
+  ),
+  one(
+    'store: a saved index counts without one of its chunks',
+    'R18',
+    'chain/store/saved-index.ts',
+    'if (index.rows.size === saved.versions) return saved;',
+    'if (index.rows.size <= saved.versions) return saved;',
+  ),
+  one(
+    'store: a start from a saved index forgets the deletions of ranges',
+    'R17',
+    'chain/store/version-store.ts',
+    '[...(saved?.rangeDeletions ?? [])]',
+    '[]',
   ),
   one(
     'store: a version without its record reads as empty',

@@ -1,0 +1,93 @@
+import { toMapKey } from '../../base/bytes.js';
+import { KeychainError } from '../../base/errors.js';
+import { encoded } from '../../base/message-writer.js';
+import { IndexChunk, type IndexedVersion, SavedIndex } from '../../gen/keychaindb/v1/store.js';
+import { put } from '../../log/engine.js';
+import type { EventLog } from '../../log/event-log.js';
+import { indexChunkKey, indexChunksOf, metaKey } from '../../log/keys.js';
+import type { KeyIndex } from './key-index.js';
+
+/*
+ * A large store keeps a copy of its index, so that a start reads only the version records that were written after it. The copy is
+ * never the only source of anything: without it a start reads all records.
+ */
+
+export const savedIndexKey = metaKey('saved-index');
+
+/** Bytes of a saved version besides its key, about. */
+const versionBytes = 24;
+
+export interface Saving {
+  /** The index is saved through this entry, which the store has as committed. */
+  readonly entry: number;
+  readonly revision: number;
+  readonly chunkBytes: number;
+  /** Asked after each chunk; false ends the work. Meanwhile the index may gain versions, but must lose none. */
+  readonly goesOn: () => Promise<boolean>;
+}
+
+/** Writes the chunks, then the record that names them. Returns that record; undefined: the work was ended. */
+export async function saveIndex(
+  log: EventLog,
+  index: KeyIndex,
+  rangeDeletions: readonly Uint8Array[],
+  { entry, revision, chunkBytes, goesOn }: Saving,
+): Promise<SavedIndex | undefined> {
+  const logStart = log.start.index;
+  let count = 0;
+  for (const versions of chunksOf(index, entry, chunkBytes)) {
+    const chunk = put(indexChunkKey(entry, count), encoded(IndexChunk, { versions }));
+    count += versions.length;
+    log.record([chunk], { sync: false });
+    await log.settled();
+    if (!(await goesOn())) return undefined;
+  }
+  const saved = { entry, revision, versions: count, logStart, rangeDeletions };
+  log.record([put(savedIndexKey, encoded(SavedIndex, saved))], { sync: false });
+  await log.settled();
+  return saved;
+}
+
+function* chunksOf(index: KeyIndex, entry: number, chunkBytes: number): Iterable<IndexedVersion[]> {
+  const { rows } = index;
+  const chunk: IndexedVersion[] = [];
+  let bytes = 0;
+  for (const [name, row] of index.versionsThrough(entry)) {
+    const { modRevision, createRevision, version, lease } = rows.describe(row);
+    chunk.push({
+      key: Buffer.from(name, 'latin1'),
+      revision: modRevision,
+      index: rows.entry.of(row),
+      createRevision,
+      version,
+      lease,
+      recordBytes: rows.bytes.of(row),
+      valueBytes: rows.valueBytes.of(row),
+    });
+    bytes += name.length + versionBytes;
+    if (bytes < chunkBytes) continue;
+    yield chunk.splice(0);
+    bytes = 0;
+  }
+  if (chunk.length > 0) yield chunk;
+}
+
+/** Fills an empty index. Returns undefined if the store has no copy that counts. Throws CORRUPT; the index is useless then. */
+export async function loadIndex(
+  log: EventLog,
+  index: KeyIndex,
+  watermark: number,
+): Promise<SavedIndex | undefined> {
+  const bytes = await log.get(savedIndexKey);
+  const saved = bytes && SavedIndex.decode(bytes);
+  if (saved?.logStart !== log.start.index || saved.entry > watermark) return undefined;
+  for await (const [, chunk] of log.scan(indexChunksOf(saved.entry))) {
+    for (const each of IndexChunk.decode(chunk).versions) {
+      // A version with a damaged record is left out, so that the start reads all records and reports the damage again.
+      if (each.version > 0 && each.recordBytes === 0) continue;
+      index.add(toMapKey(each.key), each, each.recordBytes, each.valueBytes);
+    }
+  }
+  if (index.rows.size === saved.versions) return saved;
+  throw new KeychainError('CORRUPT', 'the saved index lacks versions');
+}
