@@ -3,7 +3,7 @@ import { type Clock, pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { version } from '../base/version.js';
 import type { KeychainClient } from '../client/keychain-client.js';
-import type { SavedOthers, SnapshotEnd } from '../gen/keychaindb/v1/backup.js';
+import type { SavedKeys, SavedOthers, SnapshotEnd } from '../gen/keychaindb/v1/backup.js';
 import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
 import type { RangeResponse } from '../gen/keychaindb/v1/kv.js';
 import { afterKey } from '../log/keys.js';
@@ -97,27 +97,36 @@ async function copyPages(
   let from: Uint8Array = noBytes;
   let before: ReadPage | undefined;
   let keys = 0;
+  const unwritten: SavedKeys[] = [];
+  const flush = async (): Promise<void> => {
+    for (const value of unwritten.splice(0)) await write({ $case: 'keys', value });
+  };
   for (;;) {
-    const read = await readPage(options, from, before?.node);
+    // The node reads this page while the one before is written. If both fail, the error of the write counts.
+    const reading = readPage(options, from, before?.node);
+    reading.catch(() => undefined);
+    await flush();
+    const read = await reading;
     const { entries, revision, page, tookMs } = read;
     const last = page.byteLength === 0 ? undefined : entries.at(-1)?.key;
     pages.add(last && new Uint8Array(last), revision);
-    if (entries.length > 0) await write({ $case: 'keys', value: { put: entries, deleted: [] } });
+    if (entries.length > 0) unwritten.push({ put: entries, deleted: [] });
     keys += entries.length;
     progress(keys);
-    if (last === undefined) return revision;
+    if (last === undefined) return flush().then(() => revision);
     from = afterKey(last);
     // While no client writes, the copy slows nobody down.
     const isBusy = revision > (before?.revision ?? 0);
     before = read;
     let restMs = isBusy ? Math.min(restMsMax, tookMs * (1 / share - 1)) : 0;
-    do {
+    for (; ; restMs -= saveEveryMs) {
       // No page is being read now, so later pages will have all changes of keys that are not copied yet.
       const lacking = pages.lacking(changes.take());
-      if (lacking !== undefined) await write({ $case: 'keys', value: lacking });
+      if (lacking !== undefined) unwritten.push(lacking);
+      if (restMs <= 0) break;
+      await flush();
       await pause(clock, Math.min(restMs, saveEveryMs));
-      restMs -= saveEveryMs;
-    } while (restMs > 0);
+    }
   }
 }
 

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import { KeychainError } from '../base/errors.js';
+import { encoded } from '../base/message-writer.js';
 import { SnapshotPart } from '../gen/keychaindb/v1/backup.js';
 
 /*
@@ -44,7 +45,7 @@ export class PartEncoder {
   }
 
   encode(part: Part): readonly Uint8Array[] {
-    const bytes = SnapshotPart.encode({ part }).finish();
+    const bytes = encoded(SnapshotPart, { part });
     const head = Buffer.alloc(headBytes);
     head.writeUInt32BE(bytes.byteLength, 0);
     this.#sum = crc32(bytes, crc32(head.subarray(0, 4), this.#sum));

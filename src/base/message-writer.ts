@@ -47,8 +47,8 @@ export interface Encoder<Message> {
   encode(message: Message, writer: BinaryWriter): BinaryWriter;
 }
 
-/** After a message above this many bytes the writer is dropped, to free its buffer. */
-const keptBytesMax = 1 << 20;
+/** After a message above this many bytes the writer is dropped, to free its buffer. A page of keys has a little over 1 MiB. */
+const keptBytesMax = 2 << 20;
 /** One writer for all messages; undefined while a message is being written, and after an encoder threw. */
 let free: MessageWriter | undefined;
 

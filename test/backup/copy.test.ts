@@ -147,6 +147,22 @@ t.test('a copy has the state of one revision, whatever is written meanwhile', as
   );
 });
 
+t.test('in an idle cluster the next page is read while one is written', async (t) => {
+  const { client } = new BusyCluster([], 3);
+  const { range } = client;
+  let asked = 0;
+  client.range = (options) => {
+    asked += 1;
+    return range(options);
+  };
+  const askedAtWrite: number[] = [];
+  await copyState({
+    ...{ client, clock, share: 1, progress: () => undefined },
+    write: async (part) => void (part.$case === 'keys' && askedAtWrite.push(asked)),
+  });
+  t.same(askedAtWrite, [2, 3, 4, 4]);
+});
+
 t.test('the rest after a slow page has a limit, and saves changes meanwhile', async (t) => {
   const cluster = new BusyCluster([], 6);
   let [now, restedMs] = [0, 0];
