@@ -10,7 +10,9 @@ import { allHold } from './all-hold.js';
  * These seeds meet every situation of coverage.ts. When a change gives them another meaning, the test looks for seeds that meet what is
  * missing, and names them: put these here, so that it need not look again. new-seeds.test.ts tries others.
  */
-const covering = [308, 336, 368, 3009, 9806, 35192, 59500, 80299, 94142, 118073, 309295, 502022];
+const covering = [
+  308, 336, 368, 3009, 9806, 35192, 59500, 80299, 94142, 118073, 282037, 309295, 502022,
+];
 const triesMax = 40;
 
 tap.test('clusters keep their promises in every situation', async (t) => {
