@@ -16,7 +16,7 @@ export function clientPage(): string {
   return page('The TypeScript client', 'src/client', [
     '`connect(options: ConnectOptions)` returns a `KeychainClient`. [TypeScript](../typescript.md) has examples. The\n' +
       'responses are the messages of [kv.proto](../../proto/keychaindb/v1/kv.proto), with fields in camelCase.\n' +
-      'A `Key` is a string (as UTF-8) or a `Uint8Array`; `options?` without a type are `OperationOptions`.\n' +
+      'A string stands for its UTF-8 bytes; `options?` without a type are `OperationOptions`.\n' +
       '`→ T` stands for `Promise<T>`, and a method without a result returns `Promise<void>`.',
     ...withMethods.map(methodsOf),
     '## Options',
@@ -24,10 +24,12 @@ export function clientPage(): string {
       .filter((each) => !withMethods.includes(each))
       .map(fieldsOf)
       .join('\n'),
+    '## Types',
+    statements.filter(ts.isTypeAliasDeclaration).filter(isExported).map(aliasOf).join('\n'),
   ]);
 }
 
-function isExported({ modifiers }: ts.InterfaceDeclaration): boolean {
+function isExported({ modifiers }: ts.InterfaceDeclaration | ts.TypeAliasDeclaration): boolean {
   return modifiers?.some(({ kind }) => kind === ts.SyntaxKind.ExportKeyword) ?? false;
 }
 
@@ -51,6 +53,16 @@ function fieldsOf(declaration: ts.InterfaceDeclaration): string {
     return `${place === 0 ? ':' : ''} ${field}`;
   });
   return `- ${code(titleOf(declaration))}${fields.join('')}`;
+}
+
+function aliasOf({ name, type }: ts.TypeAliasDeclaration): string {
+  const text = type
+    .getText()
+    .replaceAll(/\/\*\*.*?\*\/|readonly | \| undefined/gs, '')
+    .replace('keyof typeof relationOf', "'=' | '!=' | '<' | '>'")
+    .replaceAll(/\s+/g, ' ')
+    .replaceAll(/(?<=^|\() ?\| | (?=\))|;(?= \})/g, '');
+  return `- ${code(`${name.text} = ${text}`)}`;
 }
 
 function titleOf({ name, heritageClauses }: ts.InterfaceDeclaration): string {

@@ -16,7 +16,8 @@ export function commandsPage(): string {
   );
   return page('Commands and flags', 'src/cmd', [
     'The variable of `--data-dir` is `KEYCHAINDB_DATA_DIR`, and so on; a flag with † has none. A default follows its flag\n' +
-      'after `=`. An operand is explained at the first of its commands. [The command line](../cli.md) has examples and formats.',
+      'after `=`. `--config <file>` reads flags from a file. An operand is explained at the first of its commands.\n' +
+      '[The command line](../cli.md) has examples and formats.',
     '## Processes',
     processes.map((command) => itemOf(command, flagsOf(command), [])).join('\n'),
     ...processFlags(processes),
