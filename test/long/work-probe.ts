@@ -2,9 +2,12 @@
  * Loaded into a server with `node --import`. It answers each byte on the socket DATA_DIR.probe with one line of `Totals`.
  * V8 optimizes nothing here: its escape analysis would let the allocated bytes depend on how warm the code is.
  */
-import { createServer, Socket } from 'node:net';
+import fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import { createServer } from 'node:net';
 import { setFlagsFromString } from 'node:v8';
 import { isMainThread } from 'node:worker_threads';
+import { isFrameKind } from '../../src/net/frames/connection.js';
 
 export interface Totals {
   /** Writes to the sockets of other servers, and their bytes. */
@@ -22,18 +25,18 @@ function flag(name: string): string {
 if (isMainThread) {
   setFlagsFromString('--no-opt');
   setFlagsFromString('--no-maglev');
-  const clientPort = Number(flag('listen').split(':')[1]);
   let [messages, sentBytes] = [0, 0];
-  for (const method of ['_write', '_writev'] as const) {
-    const write = Socket.prototype[method] as (...args: unknown[]) => void;
-    Socket.prototype[method] = function (this: Socket, ...args: unknown[]): void {
-      if (this.localPort !== undefined && this.localPort !== clientPort) {
-        messages += 1;
-        sentBytes += this.writableLength;
-      }
-      write.apply(this, args);
-    };
-  }
+  const { writevSync } = fs;
+  fs.writevSync = (fd, parts) => {
+    const bytes = writevSync(fd, parts);
+    // Clients get HTTP/2, which begins with another byte.
+    if (isFrameKind((parts[0] as Uint8Array)[0])) {
+      messages += 1;
+      sentBytes += bytes;
+    }
+    return bytes;
+  };
+  syncBuiltinESMExports();
   const probe = createServer((socket) => {
     socket.on('data', () => {
       const { heapUsed: heapBytes, arrayBuffers: bufferBytes } = process.memoryUsage();

@@ -7,7 +7,7 @@ import type { CloseReason } from '../../wire/channel.js';
 import { toOperationError } from '../../wire/operation-error.js';
 import type { MessageStream, StreamChannel } from '../../wire/stream-channel.js';
 import { FrameCutter } from '../socket/frame-cutter.js';
-import { endGently, owned, takeOver } from '../socket/sockets.js';
+import { endGently, owned, takeOver, write } from '../socket/sockets.js';
 
 /**
  * The kinds of frames, by their first byte. HTTP/1.1, HTTP/2 and TLS begin with other bytes, in both directions: so each end
@@ -66,7 +66,7 @@ export interface FrameHandler {
 /** Bytes that may wait in the socket before further messages wait in their channel. */
 const unsentBytesMax = 64 << 10;
 /** A frame below this many bytes is copied to one buffer with its head: a system call takes fewer buffers then. */
-const copiedBytesMax = 4 << 10;
+const copiedBytesMax = 16 << 10;
 /** Milliseconds of silence after which the kernel asks whether the other machine is still there. */
 const keepAliveMs = 10_000;
 
@@ -77,7 +77,10 @@ export class FrameConnection {
   readonly #reader = frameReader();
   #isOver = false;
   #isHolding = false;
-  readonly #taken: (() => void)[] = [];
+  /** The bytes of this turn's frames, and the callbacks of their senders. */
+  #unsent: Uint8Array[] = [];
+  #taken: (() => void)[] = [];
+  #unsentBytes = 0;
 
   /** @param given is replaced by `socket` */
   constructor(given: Socket, handler: FrameHandler) {
@@ -92,7 +95,7 @@ export class FrameConnection {
   }
 
   get hasRoom(): boolean {
-    return this.socket.writableLength < unsentBytesMax;
+    return this.socket.writableLength + this.#unsentBytes < unsentBytesMax;
   }
 
   /**
@@ -100,33 +103,38 @@ export class FrameConnection {
    * this call puts all that it has in one turn into one message
    */
   send(kind: FrameKind, body: Uint8Array, taken?: () => void): void {
-    const socket = this.socket;
-    if (socket.writableCorked === 0) {
-      socket.cork();
-      process.nextTick(this.#uncork);
-    }
-    const isCopied = body.byteLength < copiedBytesMax;
-    const head = Buffer.allocUnsafe(frameHeadBytes + (isCopied ? body.byteLength : 0));
-    writeHead(head, kind, body.byteLength);
+    if (this.#unsent.length === 0) process.nextTick(this.#flush);
+    const isCopied = body.length < copiedBytesMax;
+    const head = Buffer.allocUnsafe(frameHeadBytes + (isCopied ? body.length : 0));
+    writeHead(head, kind, body.length);
+    this.#unsent.push(head);
     if (isCopied) head.set(body, frameHeadBytes);
-    else socket.write(head);
-    socket.write(isCopied ? head : body, taken && (() => this.#later(taken)));
+    else this.#unsent.push(body);
+    this.#unsentBytes += frameHeadBytes + body.length;
+    if (taken !== undefined) this.#taken.push(taken);
   }
 
-  readonly #uncork = (): void => this.socket.uncork();
-
-  #later(taken: () => void): void {
-    if (this.#taken.push(taken) > 1) return;
-    setImmediate(() => {
-      for (const each of this.#taken.splice(0)) each();
-    });
-  }
+  readonly #flush = (): void => {
+    const parts = this.#unsent;
+    const taken = this.#taken;
+    if (parts.length === 0) return;
+    this.#unsent = [];
+    this.#taken = [];
+    this.#unsentBytes = 0;
+    const written = (): void => {
+      setImmediate(() => {
+        for (const each of taken) each();
+      });
+    };
+    if (write(this.socket, parts, written)) written();
+  };
 
   /** Ends the connection. Frames that were sent before, and the reason, arrive first. */
   close(closing: StreamClosing): void {
     if (this.#isOver) return;
     this.#over();
     this.send(frameKind.closing, StreamClosing.encode(closing).finish());
+    this.#flush();
     endGently(this.socket);
   }
 

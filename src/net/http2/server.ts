@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { endGently, OpenConnections, takeOver } from '../socket/sockets.js';
+import { endGently, OpenConnections, takeOver, write } from '../socket/sockets.js';
 import { type ConnectionPort, Http2Connection } from './connection.js';
 import type { RequestHead } from './request-head.js';
 import type { Http2Stream, StreamOwner } from './stream.js';
@@ -98,7 +98,7 @@ class ServedSocket implements ConnectionPort {
       const isEncrypted = socket instanceof TLSSocket && socket.writableLength === 0;
       // A callback costs a tick.
       const mayBlock = socket.writableLength + output.byteLength > unsentBytesMax;
-      socket.write(output.take(), mayBlock ? this.#written : undefined);
+      write(socket, [output.take()], mayBlock ? this.#written : undefined);
       // Unless bytes are left, the kernel has copied them.
       output.reuse(isEncrypted || socket.writableLength === 0);
       sender.isBlocked = socket.writableLength > unsentBytesMax;

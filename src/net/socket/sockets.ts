@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { writevSync } from 'node:fs';
 import { type OnReadOpts, Socket, type SocketConstructorOpts } from 'node:net';
 import { TLSSocket } from 'node:tls';
 
@@ -44,6 +45,38 @@ export function takeOver(socket: Socket, take: TakeChunk): Socket {
   if (begin !== null) process.nextTick(take, begin);
   same.resume();
   return same;
+}
+
+/**
+ * Writes the parts in order. Node's streams cost a small message more than its system call, so they only get the bytes that the kernel
+ * does not take at once. True: the kernel has all bytes. Otherwise `written` is called when it has, or when the connection is over.
+ */
+export function write(socket: Socket, parts: readonly Uint8Array[], written?: () => void): boolean {
+  let taken = tryWrite(socket, parts);
+  const rest: Uint8Array[] = [];
+  for (const part of parts) {
+    if (taken < part.length) rest.push(taken > 0 ? part.subarray(taken) : part);
+    taken -= part.length;
+  }
+  const last = rest.pop();
+  if (last === undefined) return true;
+  if (rest.length > 0) socket.cork();
+  for (const part of rest) socket.write(part);
+  socket.write(last, written);
+  if (rest.length > 0) socket.uncork();
+  return false;
+}
+
+/** Returns the bytes that the kernel took: none with TLS, or behind bytes that wait in the socket. */
+function tryWrite(socket: Socket, parts: readonly Uint8Array[]): number {
+  if (socket instanceof TLSSocket || socket.writableLength > 0 || !socket.writable) return 0;
+  const fd = (socket as { _handle?: { fd?: number } | null })._handle?.fd ?? -1;
+  try {
+    return fd < 0 || socket.connecting ? 0 : writevSync(fd, parts);
+  } catch {
+    // The kernel's buffer is full, or the connection is broken: `socket.write` handles both.
+    return 0;
+  }
 }
 
 /** Milliseconds for which an ended connection may make no progress with its last bytes. */
