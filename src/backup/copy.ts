@@ -23,6 +23,8 @@ export interface CopyOptions {
   readonly write: (part: Part) => Promise<void>;
   /** Part of the time in which the copy reads: 1 is as fast as it can. Slow pages take a larger part, because a rest has a limit. */
   readonly share: number;
+  /** Chooses the node to read from; '': the proxy chooses. By default `quietNode`. */
+  readonly nodeIn?: typeof quietNode;
   /** Called after each page. */
   readonly progress: (keys: number) => void;
 }
@@ -116,7 +118,7 @@ async function copyPages(
     if (last === undefined) return flush().then(() => revision);
     from = afterKey(last);
     // While no client writes, the copy slows nobody down.
-    const isBusy = revision > (before?.revision ?? 0);
+    const isBusy = before !== undefined && revision > before.revision;
     before = read;
     let restMs = isBusy ? Math.min(restMsMax, tookMs * (1 / share - 1)) : 0;
     for (; ; restMs -= saveEveryMs) {
@@ -137,9 +139,9 @@ interface ReadPage extends RangeResponse {
   readonly tookMs: number;
 }
 
-/** Reads from the node of the page before. At first, and if that node goes, it chooses one that has less to do than the head. */
+/** Reads from the node of the page before. At first, and if that node goes, it chooses one. */
 async function readPage(
-  { client, clock }: CopyOptions,
+  { client, clock, nodeIn = quietNode }: CopyOptions,
   from: Uint8Array,
   nodeBefore: string | undefined,
 ): Promise<ReadPage> {
@@ -147,7 +149,7 @@ async function readPage(
   let node = nodeBefore;
   for (let tryMs = firstTryMs; ; tryMs = Math.min(2 * tryMs, answerMs)) {
     try {
-      node ??= quietNode(await client.members());
+      node ??= nodeIn(await client.members());
       const began = clock.monotonic();
       const answer = await client.range({ from, limit: pageKeys, node, timeoutMs: tryMs });
       return { ...answer, node, tookMs: clock.monotonic() - began };

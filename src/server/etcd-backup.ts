@@ -17,6 +17,8 @@ export function etcdBackup(watches: Watching, clock: Clock): SaveBackup {
       client: clusterOf(call, watches),
       clock,
       share: readShareDefault,
+      // As in etcd, the server that was asked reads its own data: no value crosses the network twice.
+      nodeIn: () => '',
       progress: () => undefined,
       write: (part) => {
         // The first line waits for the first part, so that a refused call sends no bytes.

@@ -164,7 +164,7 @@ t.test('in an idle cluster the next page is read while one is written', async (t
 });
 
 t.test('the rest after a slow page has a limit, and saves changes meanwhile', async (t) => {
-  const cluster = new BusyCluster([], 6);
+  const cluster = new BusyCluster([[{ key: 0, deletes: false }]], 4);
   let [now, restedMs] = [0, 0];
   const slow: Clock = {
     ...clock,
@@ -189,6 +189,39 @@ t.test('the rest after a slow page has a limit, and saves changes meanwhile', as
   t.ok(parts.length > 50, 'the changes are saved in many parts');
   t.same(restored(parts), cluster.at(end.revision));
 });
+
+t.test(
+  'a copy of an idle cluster never rests, and reads from the node that its caller chooses',
+  async (t) => {
+    const { client } = new BusyCluster([], 2);
+    const nodes: unknown[] = [];
+    let [now, restedMs] = [0, 0];
+    await copyState({
+      client: {
+        ...client,
+        range: (options) => {
+          if (options?.count !== true) nodes.push(options?.node);
+          return client.range(options);
+        },
+      },
+      clock: {
+        ...clock,
+        monotonic: () => ++now,
+        after: (milliseconds, then) => {
+          if (milliseconds < 60_000) restedMs += milliseconds;
+          return clock.after(milliseconds, then);
+        },
+      },
+      share: 0.05,
+      nodeIn: () => 'chosen',
+      progress: () => undefined,
+      write: async () => undefined,
+    });
+    t.equal(restedMs, 0);
+    t.ok(nodes.length > 2, 'the copy has several pages');
+    t.same([...new Set(nodes)], ['chosen']);
+  },
+);
 
 t.test('a copy ends with the first error, also if it is one of the watch', async (t) => {
   const { client } = new BusyCluster([], 3);
