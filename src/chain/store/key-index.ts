@@ -38,24 +38,28 @@ const prunedLeavesMax = 64;
 const chunkBits = 12;
 const chunkMask = (1 << chunkBits) - 1;
 
-/** One number of each row. It grows in chunks, so that no number is ever copied. */
-class Column {
-  readonly #chunks: (Float64Array | Uint32Array)[] = [];
-  readonly #Chunk: Float64ArrayConstructor | Uint32ArrayConstructor;
+/** A row fills one cache line: a look-up reads most of its numbers. */
+const rowBytes = 64;
 
-  constructor(Chunk: Float64ArrayConstructor | Uint32ArrayConstructor) {
-    this.#Chunk = Chunk;
-    this.set(noRow, 0);
+/** One number of each row: the one at `slot`, if a row is read as numbers of this type. */
+class Column {
+  readonly #chunks: readonly (Float64Array | Uint32Array)[];
+  readonly #slot: number;
+  readonly #slots: number;
+
+  constructor(chunks: readonly (Float64Array | Uint32Array)[], slot: number) {
+    this.#chunks = chunks;
+    this.#slot = slot;
+    this.#slots = (chunks[0] as Float64Array).length >>> chunkBits;
   }
 
   of(row: Row): number {
-    return this.#chunks[row >>> chunkBits]?.[row & chunkMask] ?? 0;
+    return this.#chunks[row >>> chunkBits]?.[(row & chunkMask) * this.#slots + this.#slot] ?? 0;
   }
 
   set(row: Row, value: number): void {
-    if (row >>> chunkBits === this.#chunks.length)
-      this.#chunks.push(new this.#Chunk(1 << chunkBits));
-    (this.#chunks[row >>> chunkBits] as Float64Array)[row & chunkMask] = value;
+    const chunk = this.#chunks[row >>> chunkBits] as Float64Array;
+    chunk[(row & chunkMask) * this.#slots + this.#slot] = value;
   }
 }
 
@@ -63,21 +67,24 @@ class Column {
 class Rows {
   /** Versions that the table holds. */
   size = 0;
-  readonly revision = new Column(Float64Array);
+  /** Two views of the same memory. It grows in chunks, so that no row is ever copied. */
+  readonly #doubles = [new Float64Array(new ArrayBuffer(rowBytes << chunkBits))];
+  readonly #words = this.#doubles.map(({ buffer }) => new Uint32Array(buffer));
+  readonly revision = new Column(this.#doubles, 0);
   /** Log index of the entry that wrote the version. */
-  readonly entry = new Column(Float64Array);
+  readonly entry = new Column(this.#doubles, 1);
   /** Size of its record; 0: it has none, or the record is damaged and only the entry is certain. */
-  readonly bytes = new Column(Uint32Array);
-  readonly valueBytes = new Column(Uint32Array);
+  readonly bytes = new Column(this.#words, 10);
+  readonly valueBytes = new Column(this.#words, 11);
   /** The versions of the same key before and after this one. */
-  readonly previous = new Column(Uint32Array);
-  readonly next = new Column(Uint32Array);
+  readonly previous = new Column(this.#words, 12);
+  readonly next = new Column(this.#words, 13);
   /** The place of its record in the value cache; 0: the cache does not have it. */
-  readonly cached = new Column(Float64Array);
-  readonly #createRevision = new Column(Float64Array);
-  readonly #version = new Column(Float64Array);
-  readonly #leaseHigh = new Column(Uint32Array);
-  readonly #leaseLow = new Column(Uint32Array);
+  readonly cached = new Column(this.#doubles, 2);
+  readonly #createRevision = new Column(this.#doubles, 3);
+  readonly #version = new Column(this.#doubles, 4);
+  readonly #leaseHigh = new Column(this.#words, 14);
+  readonly #leaseLow = new Column(this.#words, 15);
   /** The first of the free rows, which are linked by `previous`. */
   #free = noRow;
 
@@ -116,6 +123,11 @@ class Rows {
     // Without a free row, the rows from 1 on are all in use.
     const row = this.#free === noRow ? this.size : this.#free;
     this.#free = this.previous.of(this.#free);
+    if (row >>> chunkBits === this.#doubles.length) {
+      const chunk = new ArrayBuffer(rowBytes << chunkBits);
+      this.#doubles.push(new Float64Array(chunk));
+      this.#words.push(new Uint32Array(chunk));
+    }
     this.revision.set(row, written.revision);
     this.entry.set(row, written.index);
     this.bytes.set(row, bytes);
