@@ -414,8 +414,9 @@ export class NodeHandle {
     const beat = heartbeatOf(state, join, state.seen?.clusterId ?? noBytes, now, stuckMs, lateMs);
     const install = state.up?.install;
     const transferShare = install && install.stored / install.chunks;
-    const vitals = { ...this.#vitals.report(now), ...spaceReport(state), transferShare };
-    return { ...beat, spare, version, records, vitals };
+    // A spread that adds fields would make new hidden classes for each heartbeat.
+    const vitals = Object.assign(this.#vitals.report(now), spaceReport(state), { transferShare });
+    return Object.assign(beat, { spare, version, records, vitals });
   }
 
   /** Runs one operation; `timeoutMs` counts from now. Never rejects. */

@@ -144,7 +144,7 @@ export class RocksEngine implements StorageEngine {
       this.property('rocksdb.is-write-stopped') +
         this.property('rocksdb.actual-delayed-write-rate') >
         0;
-    return space && { ...space, isThrottled };
+    return space && { freeBytes: space.freeBytes, totalBytes: space.totalBytes, isThrottled };
   }
 
   get(key: Uint8Array): Promise<Uint8Array | undefined> {

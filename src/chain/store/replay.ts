@@ -137,7 +137,18 @@ export class Replay {
     // The value is a view of its block: without a copy the whole block would stay in memory.
     const value = keepsValues ? new Uint8Array(object.value) : undefined;
     const digest = objectDigest(key, object);
-    return this.#set(name, { ...object, value, valueBytes: object.value.length, digest });
+    const { createRevision, modRevision, version, index, lease } = object;
+    const valueBytes = object.value.length;
+    return this.#set(name, {
+      createRevision,
+      modRevision,
+      version,
+      index,
+      lease,
+      value,
+      valueBytes,
+      digest,
+    });
   }
 
   #deleteRange(range: NameRange): ObjectChange[] {

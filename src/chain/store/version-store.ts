@@ -274,21 +274,29 @@ export class VersionStore {
     await this.#log.settled();
   }
 
-  /** The version that a later write has replaced; undefined: it was swept. Throws CORRUPT. */
-  async replacedObject(key: Uint8Array, replaced: Version): Promise<KeyValue | undefined> {
+  /** The version that a later write has replaced; undefined: it was swept. A promise: the disk is being read. Rejects with CORRUPT. */
+  replacedObject(
+    name: string,
+    replaced: Version,
+  ): KeyValue | undefined | Promise<KeyValue | undefined> {
     const { rows } = this.index;
-    const name = toMapKey(key);
     let row = this.index.newest(name);
     for (let steps = 0; rows.entry.of(row) > replaced.index; steps += 1) {
-      if (steps === walkMax) {
-        const record = await this.#log.get(versionKey(replaced.index, key, false));
-        if (record !== undefined) return decodeVersion(record, replaced.index);
-        row = this.index.find(name, replaced.revision);
-        break;
-      }
+      if (steps === walkMax) return this.#replacedLongAgo(name, replaced);
       row = rows.previous.of(row);
     }
-    return rows.entry.of(row) === replaced.index ? this.object(name, row, true) : undefined;
+    if (rows.entry.of(row) !== replaced.index) return undefined;
+    return this.cachedObject(row) ?? this.object(name, row, true);
+  }
+
+  async #replacedLongAgo(
+    name: string,
+    { index, revision }: Version,
+  ): Promise<KeyValue | undefined> {
+    const record = await this.#log.get(versionKey(index, fromMapKey(name), false));
+    if (record !== undefined) return decodeVersion(record, index);
+    const row = this.index.find(name, revision);
+    return this.index.rows.entry.of(row) === index ? this.object(name, row, true) : undefined;
   }
 }
 

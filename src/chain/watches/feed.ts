@@ -3,8 +3,9 @@ import { noBytes } from '../../base/bytes.js';
 import type { Clock } from '../../base/clock.js';
 import type { KeychainError } from '../../base/errors.js';
 import { namesOf } from '../../data/key-range.js';
+import type { KeyValue } from '../../data/key-value.js';
 import type { KeyChange, TxnObject } from '../../gen/keychaindb/v1/kv.js';
-import type { DeletedRange, EntryId, Envelope, Version } from '../../gen/keychaindb/v1/log.js';
+import type { DeletedRange, EntryId, Envelope } from '../../gen/keychaindb/v1/log.js';
 import { type EventLog, type LogBlock, refuseDropped } from '../../log/event-log.js';
 import type { WatchPart } from '../../wire/watch-parts.js';
 import { revisionOf } from '../ledger/fold.js';
@@ -214,29 +215,35 @@ export class Feed {
     const shown: KeyChange[] = [];
     for (let at = 0; at < changes.length; at += previousAtOnce) {
       if (at > 0) await this.#pause();
-      const some = changes.slice(at, at + previousAtOnce).map(async (change) => {
-        const { key, replaced } = change.write;
-        const previous = replaced && (await this.#object(key, replaced));
-        return { ...shownChange(change, this.#traces), previous };
-      });
-      shown.push(...(await Promise.all(some)));
+      const some = changes.slice(at, at + previousAtOnce);
+      const found = some.map(
+        ({ name, write }) =>
+          write.replaced && this.#options.history.replacedObject(name, write.replaced),
+      );
+      const previous = found.every(isLoaded) ? found : await Promise.all(found);
+      shown.push(...some.map((change, i) => shownChange(change, this.#traces, previous[i])));
     }
     return shown;
   }
-
-  async #object(key: Uint8Array, replaced: Version): Promise<TxnObject | undefined> {
-    const object = await this.#options.history.replacedObject(key, replaced);
-    if (object === undefined) return undefined;
-    const { value, modRevision: revision, createRevision, version, lease } = object;
-    return { value, revision, createRevision, version, lease };
-  }
 }
 
-function shownChange({ revision, write, entry }: Change, traces?: WatchTraces): KeyChange {
-  const { key, value, createRevision = 0, version = 0, lease } = write;
-  const deleted = value === undefined;
-  const object = { value: value ?? noBytes, createRevision, version, lease };
-  const change = { key, revision, deleted, ...object, previous: undefined };
+function isLoaded<Value>(found: Value): found is Exclude<Value, Promise<unknown>> {
+  return !(found instanceof Promise);
+}
+
+function shownObject({ value, modRevision, createRevision, version, lease }: KeyValue): TxnObject {
+  return { value, revision: modRevision, createRevision, version, lease };
+}
+
+function shownChange(
+  { revision, write, entry }: Change,
+  traces?: WatchTraces,
+  replaced?: KeyValue,
+): KeyChange {
+  const { key, value = noBytes, createRevision = 0, version = 0, lease } = write;
+  const deleted = write.value === undefined;
+  const previous = replaced && shownObject(replaced);
+  const change = { key, revision, deleted, value, createRevision, version, lease, previous };
   const trace = traces?.contextOf(entry);
   return trace === undefined ? change : { ...change, trace };
 }

@@ -122,14 +122,9 @@ export class Shares<Reader extends object> {
     const lacksAll = next <= (this.#changes[places[0] ?? 0]?.revision ?? 0);
     const found = lacksAll ? known.get(kind) : undefined;
     if (found !== undefined) return found;
-    const own = places.flatMap((place) => {
-      const change = this.#changes[place];
-      return change !== undefined && wants(watch, change) ? [{ place, change }] : [];
-    });
-    const wanted = {
-      places: own.map(({ place }) => place).join(),
-      changes: own.map(({ change }) => change),
-    };
+    const changeAt = (place: number): Change => this.#changes[place] as Change;
+    const own = places.filter((place) => wants(watch, changeAt(place)));
+    const wanted = { places: own.join(), changes: own.map(changeAt) };
     if (lacksAll) known.set(kind, wanted);
     return wanted;
   }
