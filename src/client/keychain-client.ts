@@ -126,7 +126,7 @@ export interface WatchOptions extends KeysInOrder {
   readonly key?: Key;
   /** Changes from this revision on; by default from now on. */
   readonly revision?: number;
-  /** Each change shows the object that it replaced, too. */
+  /** Each change shows the key-value that it replaced, too. */
   readonly previous?: boolean;
   /** False: leave puts out. */
   readonly puts?: boolean;
@@ -279,7 +279,7 @@ export interface KeychainClient {
    */
   compact(revision: number, options?: OperationOptions): Promise<CompactResponse>;
   /**
-   * Before an import: new revisions begin above this one, and above all that clients know of the other store. They leap by 2^30 each
+   * Before an import: new revisions begin above this one, and above all that clients know of the other store. They are bumped by 2^30 each
    * time, and history begins behind the leap. Resolves to the newest revision. Nothing changes if it is as high already.
    */
   raiseRevision(revision: number, options?: OperationOptions): Promise<number>;

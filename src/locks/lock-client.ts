@@ -14,7 +14,7 @@ export interface AcquireOptions extends EnterLockOptions {
 /** A lock that this client holds, until its signal says otherwise. */
 export interface Lock {
   readonly key: Uint8Array;
-  /** The fencing number: the create revision of the key. Each holder of a lock has a higher one than the holders before. */
+  /** The fencing token: the create revision of the key. Each holder of a lock has a higher one than the holders before. */
   readonly fence: number;
   /**
    * For the `compare` of a transaction, which is then applied only while the lock is held. Nothing else is safe: this process may be
@@ -50,7 +50,7 @@ export interface LockClient {
   acquire(name: Key, options?: AcquireOptions): Promise<Lock>;
   /** Waits until this client is the leader. `value` tells the others the name or the address of the leader. */
   elect(name: Key, value: Key, options?: EnterLockOptions): Promise<Leadership>;
-  /** The leader, or the holder of a lock. Its `createRevision` is the fencing number. Undefined: there is none. */
+  /** The leader, or the holder of a lock. Its `createRevision` is the fencing token. Undefined: there is none. */
   leader(name: Key): Promise<RangeEntry | undefined>;
   /** The leader, each change of its value, and each leader after it, in order, until the signal is aborted. */
   leaders(name: Key, options?: { readonly signal?: AbortSignal }): AsyncIterable<RangeEntry>;

@@ -139,7 +139,7 @@ export function addCommand(parent: Command, spec: CommandSpec): Command {
     if (parse !== undefined) argument.argParser(parse);
     added.addArgument(choices === undefined ? argument : argument.choices(choices));
   }
-  const config = { '--config <file>': { help: 'JSON that gives flags their values' } };
+  const config = { '--config <file>': { help: 'JSON or YAML that gives flags their values' } };
   for (const option of optionsOf(flags ? { ...flags, ...config } : {})) added.addOption(option);
   spec.adapt?.(added);
   extendFlags(added);

@@ -50,7 +50,7 @@ export function timingFlags(defaults: Timing = timingDefault) {
       parse: ms,
       default: defaults.readLeaseMs,
     },
-    '--lease-ms <ms>': { help: 'former name of --read-lease-ms', parse: ms, hidden: true },
+    '--lease-ms <ms>': { help: 'alias of --read-lease-ms', parse: ms, hidden: true },
     '--drift <part>': {
       help: 'bound on the drift between two clocks',
       parse: part(0, 0.2),
