@@ -2,13 +2,14 @@ import { createHash } from 'node:crypto';
 import { noBytes } from '../base/bytes.js';
 import type { Cancel, Clock } from '../base/clock.js';
 import type { OperationLimits } from '../data/limits.js';
-import { askedOf, responseTo } from '../data/lookup.js';
+import { askedOf, isRead, responseTo } from '../data/lookup.js';
 import type { RequestOf, ResponseOf, Verb } from '../data/operation.js';
 import type { ResponseHeader } from '../gen/etcdserverpb/header.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import { type Call as RpcCall, timeoutOf } from '../rpc/call.js';
 import type { Definition } from '../rpc/method.js';
 import { type Executor, failureOf } from '../rpc/operations.js';
+import { LacksMemory, type Reservation } from '../rpc/response-budget.js';
 import type { Piece } from './encoded.js';
 
 /** The version of etcd that this API follows. Clients decide by it what a server can do. */
@@ -21,6 +22,8 @@ export interface Translation {
   readonly definition: Definition;
   /** Throws, or rejects with, EtcdError and KeychainError. */
   run(call: Call, request: unknown): Promise<object>;
+  /** True: the request may run again, if its response finds no memory. */
+  onlyReads?(request: unknown): boolean;
 }
 
 /** @param run may answer with the pieces of an encoded response */
@@ -53,8 +56,8 @@ export class Calls {
   }
 
   /** A call with the token, the trace and the deadline that a transport has brought. */
-  of(origin: RpcCall): Call {
-    return new Call(this, origin.token, origin.leftMs, origin);
+  of(origin: RpcCall, memory?: Reservation): Call {
+    return new Call(this, origin.token, origin.leftMs, origin, memory);
   }
 
   /** A call for one request of a stream. It has a deadline of its own. */
@@ -73,6 +76,8 @@ export class Calls {
 export class Call {
   /** Of the user; undefined: none has logged in. */
   readonly token: string | undefined;
+  /** Set if the call only reads, and so may run again. */
+  readonly memory: Reservation | undefined;
   readonly #calls: Calls;
   readonly #origin: RpcCall | undefined;
   /** Monotonic milliseconds: the client's own deadline, and the end of the time for operations. */
@@ -80,9 +85,16 @@ export class Call {
   readonly #until: number;
 
   /** @param leftMs milliseconds that the client waits; undefined: it names no deadline */
-  constructor(calls: Calls, token: string | undefined, leftMs?: number, origin?: RpcCall) {
+  constructor(
+    calls: Calls,
+    token: string | undefined,
+    leftMs?: number,
+    origin?: RpcCall,
+    memory?: Reservation,
+  ) {
     const now = calls.options.clock.monotonic();
     this.token = token;
+    this.memory = memory;
     this.#calls = calls;
     this.#origin = origin;
     this.#deadline = leftMs === undefined ? undefined : now + leftMs;
@@ -105,7 +117,7 @@ export class Call {
   }
 
   /**
-   * Runs one of our operations. Rejects with KeychainError.
+   * Runs one of our operations. Rejects with KeychainError and LacksMemory.
    * @param withinMs at most this much of the time that the call has left
    */
   async run<V extends Verb>(
@@ -118,13 +130,16 @@ export class Call {
     // Each page of a list has its own time, so only the client's deadline ends a read that makes progress.
     const isPage = verb === 'range';
     const ownMs = isPage ? timeoutOf(this.#deadline && this.#deadline - now) : this.#until - now;
-    const { result } = await handler.execute({
+    const operation = askedOf(verb, request);
+    const { result, withheldBytes } = await handler.execute({
       id: 0,
       timeoutMs: Math.max(1, Math.round(Math.min(ownMs, withinMs))),
       trace: this.#origin?.trace ?? noBytes,
       token: this.token,
-      operation: askedOf(verb, request),
+      operation,
+      valueBytesMax: isRead(operation) ? this.memory?.valueBytesMax : undefined,
     });
+    if (withheldBytes !== undefined) throw new LacksMemory(withheldBytes);
     const response = responseTo(verb, result);
     if (response === undefined) throw failureOf(result);
     return response;

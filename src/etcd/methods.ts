@@ -24,7 +24,7 @@ import { range } from './range.js';
 import { acceptRange } from './range-stream.js';
 import { lacksLeader } from './revision.js';
 import { LeaderCheck } from './streams.js';
-import { txn } from './txn.js';
+import { txn, txnOnlyReads } from './txn.js';
 import { acceptWatches } from './watch-stream.js';
 import { compact, deleteRange, put } from './writes.js';
 
@@ -47,10 +47,10 @@ export function etcdMethods(calls: Calls, options: EtcdOptions): readonly Method
     (call: Call, channel: Channel<Response>) =>
       (requiresLeader(call) ? leader.required(accept) : accept)(channel);
   const translations = [
-    translation(KVService.range, range),
+    { ...translation(KVService.range, range), onlyReads: () => true },
     translation(KVService.put, put),
     translation(KVService.deleteRange, deleteRange),
-    translation(KVService.txn, txn),
+    { ...translation(KVService.txn, txn), onlyReads: txnOnlyReads },
     translation(KVService.compact, compact),
     ...leaseTranslations,
     ...authTranslations,
@@ -86,7 +86,7 @@ function requiresLeader(call: Call): boolean {
 }
 
 /** A request that is too large is not decoded. A response is encoded here, so that the budget of the connection can count it. */
-function unaryMethod(calls: Calls, { definition, run }: Translation): Counted {
+function unaryMethod(calls: Calls, { definition, run, onlyReads }: Translation): Counted {
   const { clock, limits, handler } = calls.options;
   const counts = new MethodCounts(definition);
   const requestDeserialize = (bytes: Buffer): unknown => {
@@ -95,8 +95,6 @@ function unaryMethod(calls: Calls, { definition, run }: Translation): Counted {
     return definition.requestDeserialize(bytes);
   };
   const encode = (response: object): EncodedMessage => messageOf(definition, response);
-  // Only a range may run again, if its response finds no memory.
-  const isRange = definition.path === KVService.range.path;
   const method = unary({ ...definition, requestDeserialize }, async (call, request) => {
     const { budget } = call.connection;
     const startedAt = clock.monotonic();
@@ -105,8 +103,8 @@ function unaryMethod(calls: Calls, { definition, run }: Translation): Counted {
       if (requiresLeader(call) && handler.isStalled && (await lacksLeader(calls.of(call)))) {
         throw etcdError('noLeader');
       }
-      const response = isRange
-        ? await budget.load(call, () => run(calls.of(call), request), encode)
+      const response = onlyReads?.(request)
+        ? await budget.load(call, (memory) => run(calls.of(call, memory), request), encode)
         : budget.charge(call, encode(await run(calls.of(call), request)));
       counts.sentBytes += response.bytes;
       counts.ended(status.OK);

@@ -41,6 +41,12 @@ import { findKey, newestRevision, serializable, type Way } from './revision.js';
 /** Bytes of values that a selection keeps from its first pass; and at most, if it needs all of them at once. */
 const keptBytes = 16 << 20;
 const keptBytesMax = 64 << 20;
+/** Bytes that a selected key takes besides its value, about. */
+const entryBytes = 256;
+/** Bytes that a selection reserves at most. The rest of its connection's budget stays free for other reads. */
+const reservedBytesMax = 12 << 20;
+/** Keys in the first page of a selection, which is read before its memory is reserved. */
+const firstKeysMax = 1_024;
 /** Keys in one part of a selection, and the values that it reads at a time. */
 const partKeysMax = 4_096;
 const getsAtOnce = 128;
@@ -149,11 +155,18 @@ async function selection(
   const kept: RangeEntry[] = [];
   do {
     const skipsValues = plan.keysOnly || !(keepsAll || (withValues && bytes < keptBytes));
-    const page = await pages.next({ ...plan, keysOnly: skipsValues });
+    const page = await pages.next(
+      { ...plan, keysOnly: skipsValues },
+      first ? undefined : firstKeysMax,
+    );
     const passing = page.entries.filter((entry) => passes(request, entry));
     const lacksSizes = skipsValues && passing.some(({ valueBytes }) => valueBytes === undefined);
     if (lacksSizes && !plan.keysOnly) return selection(call, request, way, true);
     first ??= page;
+    // If all pages are like this one, the selection keeps so many times the entries that pass here.
+    const times = Math.min(first.count / page.entries.length, (limit + 1) / passing.length);
+    const pageBytes = passing.reduce((sum, { value }) => sum + entryBytes + value.length, 0);
+    if (pageBytes > 0) call.memory?.grow(Math.min(Math.ceil(times * pageBytes), reservedBytesMax));
     for (const entry of passing) kept.push(entry);
     // The entries before this page are in order already, so the sort only merges.
     sort(request, kept);

@@ -52,6 +52,15 @@ export function txn(call: Call, request: TxnRequest): Promise<TxnResponse | read
   return serializable(call, (way) => answer(call, request, way));
 }
 
+export function txnOnlyReads({ success, failure }: TxnRequest): boolean {
+  return success.every(onlyReads) && failure.every(onlyReads);
+}
+
+function onlyReads({ request }: RequestOp): boolean {
+  if (request?.$case === 'requestTxn') return txnOnlyReads(request.value);
+  return request?.$case === 'requestRange';
+}
+
 function isSerializable({ request }: RequestOp): boolean {
   return request?.$case === 'requestRange' && request.value.serializable;
 }

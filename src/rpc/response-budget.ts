@@ -1,6 +1,7 @@
 import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { deadlineMsMax } from '../base/limits.js';
+import { pageBytesMax } from '../data/limits.js';
 import { valueBytesOf } from '../data/lookup.js';
 import type { OperationResult } from '../gen/keychaindb/v1/kv.js';
 import { errorResult } from '../wire/operation-error.js';
@@ -132,6 +133,24 @@ interface Sized {
   readonly heldBytes: number;
 }
 
+/** The memory of one attempt of a read that may take several operations. */
+export interface Reservation {
+  /** A node answers with only the size of larger values; then the read throws LacksMemory. Undefined: any size. */
+  readonly valueBytesMax: number | undefined;
+  /** Call this before the read holds about so many bytes in all. Throws LacksMemory. */
+  grow(bytes: number): void;
+}
+
+/** Ends an attempt of a read. The budget runs the read again when it has reserved these bytes. */
+export class LacksMemory extends Error {
+  readonly bytes: number;
+
+  constructor(bytes: number) {
+    super(`the read waits for ${bytes} bytes of memory`);
+    this.bytes = bytes;
+  }
+}
+
 /** An operation that may return large values. */
 export interface LargeRead {
   /** Of the operation. */
@@ -227,36 +246,53 @@ export class ResponseBudget {
   }
 
   /**
-   * Runs a read. Its size is known only afterwards. A response that does not fit is dropped, and read again in its turn. It counts
-   * until the call is gone. Rejects with DEADLINE if the turn does not come.
+   * Runs a read of unknown size. A read that finds no memory gives up all that it holds, and runs again in its turn: so no two reads
+   * wait for each other. The response counts until the call is gone. Rejects with DEADLINE if the turn does not come.
+   * @param reserved bytes that the budget holds for this read already
    */
-  load<Found, Response extends Sized>(
+  async load<Found, Response extends Sized>(
     call: Waiter,
-    read: () => Promise<Found>,
+    read: (reservation: Reservation) => Promise<Found>,
     encode: (found: Found) => Response,
+    reserved = 0,
   ): Promise<Response> {
-    return read().then((found) => {
-      const first = encode(found);
-      const bytes = first.heldBytes;
-      if (bytes <= smallMessageBytes) return first;
-      if (this.isIdle && this.#fits(bytes)) return this.charge(call, first);
-      return this.#loadAgain(call, read, bytes).then(encode);
-    });
-  }
-
-  async #loadAgain<Response>(
-    call: Waiter,
-    read: () => Promise<Response>,
-    bytes: number,
-  ): Promise<Response> {
-    if (!(await this.#wait(bytes, call.leftMs ?? deadlineMsMax, call))) throw unfetched();
+    const memory = this.#memory;
+    const valueBytesMax = reserved > 0 ? undefined : memory.valueBytesMax;
+    let held = reserved;
+    let isOver = false;
+    const reservation = {
+      valueBytesMax: valueBytesMax && Math.max(valueBytesMax, smallMessageBytes),
+      grow: (bytes: number): void => {
+        // Each further attempt reserves at least twice as much, so a read of growing data ends, too.
+        if (isOver || bytes <= 2 * held + smallMessageBytes) return;
+        if (!this.isIdle || !this.#fits(bytes - held)) throw new LacksMemory(bytes);
+        this.#hold(bytes - held);
+        held = bytes;
+        if (held >= pageBytesMax) reservation.valueBytesMax = undefined;
+      },
+    };
+    let lacking: number;
+    memory.reads += 1;
     try {
-      return await read();
+      const response = encode(await read(reservation));
+      reservation.grow(response.heldBytes);
+      if (held > 0) call.whenGone(() => this.#release(held));
+      return response;
+    } catch (thrown) {
+      this.#release(held);
+      if (!(thrown instanceof LacksMemory)) throw thrown;
+      lacking = thrown.bytes;
     } finally {
-      this.#memory.askedBytes -= bytes;
-      call.whenGone(() => this.#release(bytes));
-      this.#memory.next();
+      memory.reads -= 1;
+      // The later pages of a list are read within `heldBytes`.
+      isOver = true;
+      reservation.valueBytesMax = undefined;
     }
+    if (!(await this.#wait(lacking, call.leftMs ?? deadlineMsMax, call))) throw unfetched();
+    // A sort may read for seconds. Its bytes stay held, but other reads need not wait for its end.
+    memory.askedBytes -= lacking;
+    memory.next();
+    return this.load(call, read, encode, lacking);
   }
 
   /** Counts a response until the call is gone. One that can't be made again may use the overdraft. Throws if that is used up, too. */

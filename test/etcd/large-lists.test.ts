@@ -91,6 +91,21 @@ t.test('a list of more than 64 MiB comes as JSON', async (t) => {
   ]);
 });
 
+t.test('transactions that only read wait for memory, too, and are all answered', async (t) => {
+  const value = { ...RangeRequest.decode(noBytes), key: Buffer.from('big/07') };
+  const read = async (): Promise<string> => {
+    const { responses } = await txn({ $case: 'requestRange', value });
+    return String(shown(responses[0]?.response?.value as RangeResponse));
+  };
+  t.same([...new Set(await Promise.all(Array.from({ length: 150 }, read)))], ['big/07,false,1']);
+});
+
+t.test('sorted lists beyond the memory budget are all answered', async (t) => {
+  const asked = { limit: 6, sortTarget: Target.MOD, sortOrder: Order.DESCEND };
+  const answers = await Promise.all(Array.from({ length: 24 }, () => range(asked).then(shown)));
+  t.same([...new Set(answers.map(String))], [String([...keys.slice(-6).reverse(), true, 70])]);
+});
+
 function txn(...requests: RequestOp['request'][]): Promise<TxnResponse> {
   const success = requests.map((request) => ({ request }));
   return new Promise((resolve, reject) => {

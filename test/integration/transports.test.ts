@@ -18,7 +18,8 @@ import { SocketNetwork } from '../../src/net/dial/network.js';
 import type { Endpoint } from '../../src/net/http/endpoint.js';
 import type { Route } from '../../src/net/http/route.js';
 import { noPages } from '../../src/net/http/web-pages.js';
-import type { Call } from '../../src/rpc/call.js';
+import type { Call, Connection } from '../../src/rpc/call.js';
+import { LocalNetwork } from '../../src/rpc/network.js';
 import { unfetchedBytesMax } from '../../src/rpc/response-budget.js';
 import { startServer } from '../../src/server/server.js';
 import { traceIdOf } from '../../src/wire/trace-context.js';
@@ -41,13 +42,18 @@ const endpoints: (Endpoint & { readonly at: string })[] = [];
 
 /** Throws if the call is a probe. */
 function probe(call: Call): void {
-  if (call.header('x-probe') === undefined && call.transport !== 'frames') return;
+  if (
+    call.header('x-probe') === undefined &&
+    call.transport !== 'frames' &&
+    call.transport !== 'local'
+  )
+    return;
   const { transport, token, leftMs = 0 } = call;
   probed.push({
     transport,
     token,
     trace: traceIdOf(call.trace),
-    hasDeadline: leftMs > 0 && leftMs <= 50_000,
+    hasDeadline: leftMs > 40_000 && leftMs <= 50_000,
   });
   throw new KeychainError('BAD_REQUEST', 'probed');
 }
@@ -112,8 +118,9 @@ const server = await startServer(
   {
     ...host,
     listen: async (endpoint) => {
-      const listener = await host.listen(withProbes(endpoint));
-      endpoints.push({ ...endpoint, at: listener.address });
+      const probing = withProbes(endpoint);
+      const listener = await host.listen(probing);
+      endpoints.push({ ...probing, at: listener.address });
       return listener;
     },
   },
@@ -197,6 +204,8 @@ t.test(
   async (t) => {
     const counts = { grpc: 0, http: 0, frames: 0 };
     for (const { at, methods, operators } of endpoints) {
+      const local = new LocalNetwork(network, host.clock, {} as Connection);
+      local.offer(at, methods);
       for (const { definition, kind, rule } of methods) {
         const { path } = definition;
         const isGuarded = operators !== undefined && rule?.isForOperators === true;
@@ -207,16 +216,20 @@ t.test(
         }
         counts.grpc += 1;
         for (const rest of httpPaths.filter((each) => methodPath(each) === path)) {
-          await overHttp('POST', `/v3/${rest}`, 'root');
-          t.same(probed.splice(0), expected('http', 'root', isGuarded), `/v3/${rest}`);
+          for (const token of ['root', 'stranger']) {
+            await overHttp('POST', `/v3/${rest}`, token);
+            t.same(probed.splice(0), expected('http', token, isGuarded), `/v3/${rest} by ${token}`);
+          }
           counts.http += 1;
         }
         if (kind === 'unary') continue;
-        // Frames carry no headers: each message has its own token, trace and deadline.
-        await new Promise((closed) =>
-          network.dialer(definition).dial(at, { message: () => undefined, closed }),
-        );
-        t.match(probed.splice(0), [{ transport: 'frames' }], `${path} as frames`);
+        // These streams carry no headers: each message has its own token, trace and deadline.
+        for (const [transport, via] of Object.entries({ frames: network, local })) {
+          await new Promise((closed) =>
+            via.dialer(definition).dial(at, { message: () => undefined, closed }),
+          );
+          t.match(probed.splice(0), [{ transport }], `${path} over ${transport}`);
+        }
         counts.frames += 1;
       }
     }
@@ -253,8 +266,16 @@ t.test(
   async (t) => {
     const put = { key, value: Buffer.alloc(1 << 20), request: undefined };
     await network.call(address, KVService.put, put, { timeoutMs: 60_000 });
-    const request = KVService.get.requestSerialize({ key, node: '' });
-    for (const { path } of [KVService.get, EtcdKV.range]) {
+    const get = KVService.get.requestSerialize({ key, node: '' });
+    const range = { ...EtcdKV.range.requestDeserialize(get), rangeEnd: Buffer.from('l') };
+    const success = [{ request: { $case: 'requestRange', value: range } } as const];
+    for (const [{ path }, request] of [
+      [KVService.get, get],
+      [KVService.range, noBytes],
+      [EtcdKV.range, get],
+      [EtcdKV.range, EtcdKV.range.requestSerialize(range)],
+      [EtcdKV.txn, EtcdKV.txn.requestSerialize({ compare: [], success, failure: [] })],
+    ] as const) {
       const reads = Array.from({ length: 40 }, () => overGrpc(address, path, request));
       await until(() => responses.bytes > 14 << 20);
       t.ok(responses.bytes <= unfetchedBytesMax, `${path} holds ${responses.bytes} bytes`);

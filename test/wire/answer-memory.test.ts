@@ -1,7 +1,11 @@
 import t from 'tap';
 import type { KeychainError } from '../../src/base/errors.js';
 import type { OperationResult } from '../../src/gen/keychaindb/v1/kv.js';
+import { PlainCall } from '../../src/rpc/call.js';
+import type { Peer } from '../../src/rpc/identity.js';
 import {
+  LacksMemory,
+  type Reservation,
   ResponseBudget,
   ResponseMemory,
   unfetchedBytesMax,
@@ -171,4 +175,58 @@ t.test('smaller values do not pass a large one for ever', async (t) => {
     await settled();
   }
   t.equal(large.answers(), 1);
+});
+
+/** Starts reads on one connection. Each of `ends` fetches one response. */
+function loads(count: number, read: (memory: Reservation) => Promise<number>) {
+  const { room } = readers(0).connect();
+  const ends: (() => void)[] = [];
+  const all = Array.from({ length: count }, async () => {
+    const call = new PlainCall('local', { peer: {} as Peer, budget: room });
+    await room.load(call, read, (heldBytes) => ({ heldBytes }));
+    ends.push(() => call.gone());
+  });
+  return { room, ends, all: Promise.all(all) };
+}
+
+t.test('of many ranges at once only those with memory get their values', async (t) => {
+  let sentBytes = 0;
+  const { room, ends, all } = loads(300, async ({ valueBytesMax = Infinity }) => {
+    if (megabyte > valueBytesMax) throw new LacksMemory(megabyte);
+    sentBytes += megabyte;
+    return megabyte;
+  });
+  await settled();
+  t.equal(room.bytes, unfetchedBytesMax);
+  t.ok(sentBytes <= 2 * unfetchedBytesMax, 'the others were asked for their size only');
+  for (; ends.length > 0; await settled()) ends.shift()?.();
+  await all;
+  t.equal(room.bytes, 0);
+});
+
+t.test('a sort begins only when its memory is reserved', async (t) => {
+  let sorts = 0;
+  const { room, ends } = loads(3, async (memory) => {
+    memory.grow(12 * megabyte);
+    sorts += 1;
+    return megabyte;
+  });
+  for (const begun of [1, 2, 3]) {
+    await settled();
+    t.same([sorts, room.bytes], [begun, 12 * megabyte]);
+    ends.shift()?.();
+  }
+  t.equal(room.bytes, 0);
+});
+
+t.test('a read that fails holds nothing, even if one of its operations ends later', async (t) => {
+  let late: Reservation | undefined;
+  const { room, all } = loads(1, async (memory) => {
+    memory.grow(megabyte);
+    late = memory;
+    throw new Error('compacted');
+  });
+  await t.rejects(all, /compacted/);
+  late?.grow(8 * megabyte);
+  t.equal(room.bytes, 0);
 });
