@@ -196,6 +196,7 @@ export class FrameConnection {
       return;
     }
     this.#over();
+    this.#flush();
     endGently(this.socket);
     this.#handler.closed(closing);
   }
