@@ -1,11 +1,17 @@
+import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
 import { fromMapKey, noBytes, toMapKey } from '../../src/base/bytes.js';
 import { commitThrough, emptyLedger, stageBlock } from '../../src/chain/ledger/fold.js';
+import { KeyIndex } from '../../src/chain/store/key-index.js';
 import { CommitChanges } from '../../src/chain/store/node-log.js';
 import { savedIndexKey } from '../../src/chain/store/saved-index.js';
 import { DecisionState, StoredState } from '../../src/chain/store/stored-state.js';
-import { versionRecordsOf } from '../../src/chain/store/version-record.js';
-import { VersionStore } from '../../src/chain/store/version-store.js';
+import {
+  objectIn,
+  objectRecordOf,
+  versionRecordsOf,
+} from '../../src/chain/store/version-record.js';
+import { holdMs, VersionStore } from '../../src/chain/store/version-store.js';
 import type { LogRecord } from '../../src/data/records.js';
 import { RangeResponse } from '../../src/gen/etcdserverpb/kv.js';
 import { ChainRecord } from '../../src/gen/keychaindb/v1/log.js';
@@ -366,3 +372,42 @@ t.test('R22: a decision does not use a loaded value that a commit has replaced',
     t.equal(toMapKey(keys.find('a', true)?.value ?? noBytes), text);
   }
 });
+
+t.test('R27: the index keeps numbers above 32 bits, in every chunk of its rows', async (t) => {
+  const index = new KeyIndex();
+  const written = Array.from({ length: 10_000 }, (_, i) => {
+    const large = 2 ** 40 + 4 * i;
+    const lease = String(2n ** 63n + BigInt(i));
+    return {
+      revision: large,
+      index: large + 1,
+      createRevision: large + 2,
+      version: large + 3,
+      lease,
+    };
+  });
+  for (const [i, version] of written.entries()) index.add(`k${i}`, version, 20 + i, i);
+  const wrong = written.findIndex(({ revision: modRevision, ...rest }, i) => {
+    const found = index.rows.describe(index.find(`k${i}`, modRevision));
+    return !isDeepStrictEqual(found, { ...rest, modRevision, value: noBytes, valueBytes: i });
+  });
+  t.equal(wrong, -1);
+});
+
+t.test('a key of 0.1.0 names no entry, and gets that of its revision', async (t) => {
+  const old = { value: noBytes, createRevision: 3, modRevision: 7, version: 2 };
+  t.equal(objectIn(objectRecordOf(Buffer.from('a'), old))?.[1].index, 7);
+});
+
+t.test(
+  'a list holds its state for a while after its last page, and only at its node',
+  async (t) => {
+    const [one, other] = [await openStore(0), await openStore(0)];
+    one.versions.holds.add(5, 1_000);
+    const heldAt = ({ versions }: Store, now: number): number =>
+      versions.holds.oldest(now - holdMs);
+    t.equal(heldAt(one, holdMs), 5);
+    t.equal(heldAt(other, holdMs), Infinity);
+    t.equal(heldAt(one, holdMs + 2_000), Infinity);
+  },
+);

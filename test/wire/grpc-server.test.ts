@@ -3,6 +3,7 @@ import {
   type ClientHttp2Session,
   type ClientHttp2Stream,
   connect,
+  constants,
   type IncomingHttpHeaders,
 } from 'node:http2';
 import { gzipSync } from 'node:zlib';
@@ -32,7 +33,7 @@ import {
   PutRequest,
 } from '../../src/gen/keychaindb/v1/kv.js';
 import { fromServiceError } from '../../src/net/grpc/errors.js';
-import { stream } from '../../src/rpc/method.js';
+import { EncodedMessage, stream, unary } from '../../src/rpc/method.js';
 import { type Executor, operationMethods } from '../../src/rpc/operations.js';
 import { RequestMemory } from '../../src/rpc/request-memory.js';
 import { ResponseMemory } from '../../src/rpc/response-budget.js';
@@ -169,7 +170,7 @@ interface Asked {
   readonly body?: readonly Buffer[];
 }
 
-function dial(t: Tap, { listener }: Served): ClientHttp2Session {
+function dial(t: Tap, { listener }: Pick<Served, 'listener'>): ClientHttp2Session {
   const session = connect(`http://${listener.address}`);
   session.on('error', () => undefined);
   t.teardown(() => session.destroy());
@@ -578,4 +579,26 @@ t.test('a call that gives up while it waits for room lets the others in', async 
   for (const stream of [...first, last]) stream.resume();
   await Promise.all([...first, last].map(closing));
   t.pass('all are answered');
+});
+
+t.test('a long answer is reset when its client takes no byte for a minute', async (t) => {
+  const minutes: (() => void)[] = [];
+  const real = setTimeout;
+  const noting = (then: () => void, milliseconds: number, ...rest: []): NodeJS.Timeout => {
+    if (milliseconds === 60_000) minutes.push(then);
+    return real(then, milliseconds, ...rest);
+  };
+  t.intercept(globalThis, 'setTimeout', { value: noting });
+  async function* parts(): AsyncIterable<Uint8Array> {
+    for (let i = 0; i < 8; i += 1) yield Buffer.alloc(1 << 20);
+  }
+  const listener = await listenWith([
+    unary(KVService.get, async () => new EncodedMessage(8 << 20, parts())),
+  ]);
+  t.teardown(() => listener.close());
+  const call = open(dial(t, { listener })).on('error', () => undefined);
+  await once(call.end(get), 'response');
+  for (const passed of minutes) passed();
+  await new Promise((closed) => call.resume().on('close', closed));
+  t.equal(call.rstCode, constants.NGHTTP2_INTERNAL_ERROR);
 });

@@ -89,6 +89,7 @@ const roomTests: Readonly<Record<string, readonly string[]>> = {
   proxy: ['proxy/runtime.test.js'],
   server: ['cmd/lost-folder.test.js', 'integration/transports.test.js'],
   rpc: ['wire/answer-memory.test.js', 'integration/transports.test.js'],
+  net: ['wire/sockets.test.js', 'wire/grpc-server.test.js'],
   wire: ['wire/watch-parts.test.js'],
 };
 

@@ -128,24 +128,20 @@ async function bySituations(): Promise<Catch> {
 }
 
 let found: Catch = {};
-// A defect may hang this process until it is killed: so each finding is printed at once.
-const say = (more: Catch): void => {
-  found = { ...found, ...more };
-  process.stdout.write(`${JSON.stringify(found)}\n`);
+// The search runs the cores of the chain and of the coordinator only.
+const waysOf: Readonly<Record<string, readonly (() => Catch | Promise<Catch>)[]>> = {
+  streams: [byStreams],
+  etcd: [bySituations],
+  server: [bySituations],
+  raft: [byScripts, byWalks],
+  chain: [bySearch],
+  coordinator: [byPlaces, bySearch],
 };
-say({});
-if (room === 'streams') say(await byStreams());
-if (room === 'etcd' || room === 'server') say(await bySituations());
-if (room === 'raft') {
-  say(byScripts());
-  say(byWalks());
-} else if (room === 'chain' || room === 'coordinator') {
-  // The search runs the cores of these rooms only.
-  say(bySearch());
-}
-if (room === 'coordinator') say(await byPlaces());
-// With HUNT_ONCE one way that finds the defect is enough.
-if (process.env['HUNT_ONCE'] === undefined || Object.keys(found).length === 0) {
-  say(await bySeeds());
+for (const way of [...(waysOf[room] ?? []), bySeeds]) {
+  found = { ...found, ...(await way()) };
+  // A defect may hang this process until it is killed: so each finding is printed at once.
+  process.stdout.write(`${JSON.stringify(found)}\n`);
+  // With HUNT_ONCE one way that finds the defect is enough.
+  if (process.env['HUNT_ONCE'] !== undefined && Object.keys(found).length > 0) break;
 }
 process.exit(0);
