@@ -280,7 +280,7 @@ export interface KeychainClient {
   compact(revision: number, options?: OperationOptions): Promise<CompactResponse>;
   /**
    * Before an import: new revisions begin above this one, and above all that clients know of the other store. They are bumped by 2^30 each
-   * time, and history begins behind the leap. Resolves to the newest revision. Nothing changes if it is as high already.
+   * time, and history begins after the bump. Resolves to the newest revision. Nothing changes if it is as high already.
    */
   raiseRevision(revision: number, options?: OperationOptions): Promise<number>;
   readonly auth: AuthClient;

@@ -17,7 +17,7 @@ export function etcdBackup(watches: Watching, clock: Clock): SaveBackup {
       client: clusterOf(call, watches),
       clock,
       share: readShareDefault,
-      // As in etcd, the server that was asked reads its own data: no value crosses the network twice.
+      // As in etcd, a server that is asked reads its own data: no value crosses the network twice.
       nodeIn: () => '',
       progress: () => undefined,
       write: (part) => {
