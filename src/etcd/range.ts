@@ -43,8 +43,6 @@ const keptBytes = 16 << 20;
 const keptBytesMax = 64 << 20;
 /** Bytes that a selected key takes besides its value, about. */
 const entryBytes = 256;
-/** Bytes that a selection reserves at most. The rest of its connection's budget stays free for other reads. */
-const reservedBytesMax = 12 << 20;
 /** Keys in the first page of a selection, which is read before its memory is reserved. */
 const firstKeysMax = 1_024;
 /** Keys in one part of a selection, and the values that it reads at a time. */
@@ -154,6 +152,7 @@ async function selection(
   let first: Page | undefined;
   const kept: RangeEntry[] = [];
   do {
+    if (call.isGone) throw etcdError('timedOut');
     const skipsValues = plan.keysOnly || !(keepsAll || (withValues && bytes < keptBytes));
     const page = await pages.next(
       { ...plan, keysOnly: skipsValues },
@@ -166,7 +165,7 @@ async function selection(
     // If all pages are like this one, the selection keeps so many times the entries that pass here.
     const times = Math.min(first.count / page.entries.length, (limit + 1) / passing.length);
     const pageBytes = passing.reduce((sum, { value }) => sum + entryBytes + value.length, 0);
-    if (pageBytes > 0) call.memory?.grow(Math.min(Math.ceil(times * pageBytes), reservedBytesMax));
+    call.memory?.grow(pageBytes > 0 ? Math.ceil(times * pageBytes) : 0);
     for (const entry of passing) kept.push(entry);
     // The entries before this page are in order already, so the sort only merges.
     sort(request, kept);

@@ -15,6 +15,10 @@ const heldBytesMax = 128 << 20;
 export const unfetchedBytesMax = 16 << 20;
 /** Encoded responses of at most this many bytes are not counted. */
 const smallMessageBytes = 16 << 10;
+/** Bytes that one read reserves at most, so that it neither fills its connection nor waits for an idle process. */
+const reservedBytesMax = 12 << 20;
+/** A read of at most this many bytes passes the waiting ones if it fits: a get must not wait for a long sort. */
+const passingBytesMax = 256 << 10;
 /** Bytes by which responses that can't be made again may exceed the limits: of a connection, and of the process. */
 const overdraftBytes = 64 << 20;
 const overdraftBytesOfAll = 128 << 20;
@@ -111,7 +115,7 @@ export class ResponseMemory {
       this.#timer = undefined;
       return;
     }
-    const isFull = this.#heldBytes + (1 << 20) > heldBytesMax;
+    const isFull = this.#heldBytes + reservedBytesMax > heldBytesMax;
     for (const room of [...this.#rooms]) if (room.isStuck() && isFull) room.cut();
   }
 }
@@ -262,10 +266,15 @@ export class ResponseBudget {
     let isOver = false;
     const reservation = {
       valueBytesMax: valueBytesMax && Math.max(valueBytesMax, smallMessageBytes),
-      grow: (bytes: number): void => {
+      grow: (wanted: number): void => {
+        if (isOver) return;
+        // A client has nothing to fetch while its read goes on.
+        if (held > 0) this.fetched();
+        const bytes = Math.min(wanted, reservedBytesMax);
         // Each further attempt reserves at least twice as much, so a read of growing data ends, too.
-        if (isOver || bytes <= 2 * held + smallMessageBytes) return;
-        if (!this.isIdle || !this.#fits(bytes - held)) throw new LacksMemory(bytes);
+        if (bytes <= 2 * held + smallMessageBytes) return;
+        const hasTurn = this.isIdle || reserved > 0 || bytes <= passingBytesMax;
+        if (!hasTurn || !this.#fits(bytes - held)) throw new LacksMemory(bytes);
         this.#hold(bytes - held);
         held = bytes;
         if (held >= pageBytesMax) reservation.valueBytesMax = undefined;
@@ -276,7 +285,9 @@ export class ResponseBudget {
     try {
       const response = encode(await read(reservation));
       reservation.grow(response.heldBytes);
-      if (held > 0) call.whenGone(() => this.#release(held));
+      if (held === 0) return response;
+      this.charge(call, { heldBytes: response.heldBytes - held });
+      call.whenGone(() => this.#release(held));
       return response;
     } catch (thrown) {
       this.#release(held);

@@ -83,7 +83,7 @@ t.test('a range that finds no room is read again when an earlier call is gone', 
   }
   await settled();
   t.same([answered, room.bytes], [1, unfetchedBytesMax]);
-  ends[0]?.();
+  for (const end of ends.splice(0)) end();
   await settled();
   t.same([answered, room.bytes], [2, unfetchedBytesMax]);
 });
@@ -229,4 +229,14 @@ t.test('a read that fails holds nothing, even if one of its operations ends late
   await t.rejects(all, /compacted/);
   late?.grow(8 * megabyte);
   t.equal(room.bytes, 0);
+});
+
+t.test('a small read passes the sorts that wait, and a huge one counts in full', async (t) => {
+  const sizes = [12 * megabyte, 40 * megabyte, 20_000];
+  const { room, ends } = loads(3, async () => sizes.shift() ?? 40 * megabyte);
+  await settled();
+  t.equal(room.bytes, 12 * megabyte + 20_000);
+  ends.shift()?.();
+  await settled();
+  t.equal(room.bytes, 40 * megabyte + 20_000, 'it does not wait for an idle connection');
 });

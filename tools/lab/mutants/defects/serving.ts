@@ -291,7 +291,7 @@ export const serving: readonly Mutant[] = [
     'a range keeps its part of the budget for nobody',
     'bounded memory',
     'rpc/response-budget.ts',
-    'if (!this.isIdle || !this.#fits(bytes - held)) throw new LacksMemory(bytes);',
+    'if (!hasTurn || !this.#fits(bytes - held)) throw new LacksMemory(bytes);',
     '',
   ),
   one(
