@@ -112,8 +112,11 @@ export class Ghost {
       asReplica: new ReplicaWatch(this, this.#coverage),
     };
     this.nodes.set(id, watched);
-    handle.events$.subscribe((event) => {
-      if (!process.isDead) this.#noting(() => this.#follow(id, watched, event));
+    handle.events$.subscribe({
+      next: (event) => {
+        if (!process.isDead) this.#noting(() => this.#follow(id, watched, event));
+      },
+      complete: () => watched.asReplica.closed(),
     });
   }
 

@@ -33,6 +33,7 @@ export class ReplicaWatch {
   #turnAt = 0;
   #overdueMs = 0;
   #hasWatches = false;
+  #isClosed = false;
 
   constructor(ghost: Commits, coverage: Coverage) {
     this.#ghost = ghost;
@@ -66,8 +67,14 @@ export class ReplicaWatch {
     if (event.type === 'SnapshotInstalled') this.#coverage.count('snapshot to a spare');
   }
 
+  /** The node refuses every request and has no ticks, while the rest of its server may still be stopping. */
+  closed(): void {
+    this.#isClosed = true;
+  }
+
   /** Called after each turn of the process. */
   check({ handle, process }: Watched): void {
+    if (this.#isClosed) return;
     const { replica, timing, self } = handle.state;
     const now = process.clock.monotonic();
     const isOverdue = replica.isCurrent && now - replica.confirmedAt > 2 * timing.detectionMs;
