@@ -67,7 +67,7 @@ async function run(t: Test, document: string, lab: Lab): Promise<Map<string, str
     if (language === 'js') writeFileSync(example, here(text, lab));
     if (language !== 'sh') continue;
     for (const line of text.trim().split('\n')) {
-      // CI itself runs the commands of a fresh machine.
+      // long/install starts the demo on a fresh machine, and CI itself installs and tests.
       if (line.startsWith('npm ')) continue;
       if (line.startsWith('etcdctl ') && needs('etcdctl').skip) {
         t.pass(line, needs('etcdctl'));

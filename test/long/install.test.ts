@@ -36,30 +36,44 @@ function machine(t: Test) {
   return { cwd, env, run };
 }
 
+/** Starts the demo, and uses it with the command. */
+async function mustServe(
+  t: Test,
+  { cwd, env, run }: ReturnType<typeof machine>,
+  demo: string,
+  command: string,
+) {
+  const line = `${demo} --json --grpc-port 0 --base-port 0`;
+  const child = spawn('sh', ['-c', line], { cwd, env, detached: true, stdio: 'pipe' });
+  const closed = once(child, 'close');
+  try {
+    const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+    const [{ grpc }] = JSON.parse((await lines.next()).value).processes;
+    run(`${command} put greeting hello --endpoints ${grpc}`);
+    t.match(run(`${command} get greeting --endpoints ${grpc}`), /^hello/);
+    t.match(await (await fetch(`http://${grpc}/`)).text(), /<script/, 'the console');
+  } finally {
+    if (child.exitCode === null) process.kill(-(child.pid ?? Number.NaN), 'SIGINT');
+    await closed;
+  }
+}
+
 t.test('the ways to install', needsHistory, async (t) => {
   t.equal(ways.length, 4);
   const checkout = machine(t);
   checkout.run(`git clone -q '${root}' .\n${packing}`);
+  await t.test('the main job of the README', (t) => {
+    // The packing has run `npm ci`.
+    const [, start] = /^npm ci && (.*)$/m.exec(readFileSync(join(root, 'README.md'), 'utf8')) ?? [];
+    return mustServe(t, checkout, `${start} --silent --`, './keychaindb');
+  });
   for (const way of ways) {
     const [install = '', demo = ''] = way.split('\n');
     await t.test(install, async (t) => {
       const { cwd, env, run } = machine(t);
       copyFileSync(join(checkout.cwd, tarball), join(cwd, tarball));
       run(`echo '{}' > package.json\n${install.replace('REPOSITORY_URL', `file://${root}`)}`);
-      const line = `${demo} --json --grpc-port 0 --base-port 0`;
-      const child = spawn('sh', ['-c', line], { cwd, env, detached: true, stdio: 'pipe' });
-      const closed = once(child, 'close');
-      try {
-        const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
-        const [{ grpc }] = JSON.parse((await lines.next()).value).processes;
-        const command = demo.replace(/ demo$/, '');
-        run(`${command} put greeting hello --endpoints ${grpc}`);
-        t.match(run(`${command} get greeting --endpoints ${grpc}`), /^hello/);
-        t.match(await (await fetch(`http://${grpc}/`)).text(), /<script/, 'the console');
-      } finally {
-        if (child.exitCode === null) process.kill(-(child.pid ?? Number.NaN), 'SIGINT');
-        await closed;
-      }
+      await mustServe(t, { cwd, env, run }, demo, demo.replace(/ demo$/, ''));
     });
   }
 });
