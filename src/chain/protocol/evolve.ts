@@ -201,7 +201,7 @@ function activate(state: NodeState, { view, now }: OfKind<ChainEvent, 'Activated
 
 function renewNeeded(state: NodeState, now: number): void {
   state.needed = neededBy(state);
-  const keys = new Set(state.needed.map(nameKey));
+  const keys = new Set(state.needed.map(({ key }) => key));
   for (const key of state.lastGrant.keys()) if (!keys.has(key)) state.lastGrant.delete(key);
   for (const key of keys) if (!state.lastGrant.has(key)) state.lastGrant.set(key, now);
   state.readLeaseUntil = readLeaseEnd(state);

@@ -1,5 +1,5 @@
 import type { NodeState } from './state.js';
-import { countsIn, type Name, nameKey, sameName, servesIn } from './views.js';
+import { countsIn, nameKey, sameName, servesIn } from './views.js';
 
 /*
  * Peer promises (R2–R5). X reads locally only while every other member that counts has promised, within
@@ -8,19 +8,19 @@ import { countsIn, type Name, nameKey, sameName, servesIn } from './views.js';
  */
 
 /** The members that must have promised before this node answers a strong read (R4). */
-export function neededBy(state: NodeState): readonly Name[] {
+export function neededBy(state: NodeState): NodeState['needed'] {
   const { active, seen, self } = state;
   if (active === undefined || seen === undefined) return [];
   return active.members
     .filter((m) => !sameName(m, self) && countsIn(active, m) && countsIn(seen, m))
-    .map((m) => ({ id: m.id, incarnation: m.incarnation }));
+    .map((m) => ({ id: m.id, key: nameKey(m) }));
 }
 
 /** End of the shortest lease among those needed. */
 export function readLeaseEnd(state: NodeState): number {
   let end = Number.POSITIVE_INFINITY;
-  for (const name of state.needed) {
-    end = Math.min(end, state.held.get(nameKey(name)) ?? Number.NEGATIVE_INFINITY);
+  for (const { key } of state.needed) {
+    end = Math.min(end, state.held.get(key) ?? Number.NEGATIVE_INFINITY);
   }
   return end;
 }

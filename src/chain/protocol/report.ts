@@ -8,7 +8,7 @@ import {
 import { joinLagEntriesMax } from './limits.js';
 import { isReplica } from './replica-reads.js';
 import type { NodeState } from './state.js';
-import { fedOf, isTail, nameKey, predecessorOf, sameName, servesIn } from './views.js';
+import { fedOf, isTail, predecessorOf, sameName, servesIn } from './views.js';
 
 /** The heartbeat of this node for the coordinators (R9, R13). `join`: the node asks to be a member. */
 export function heartbeatOf(
@@ -96,9 +96,9 @@ function silentPeers(state: NodeState, now: number, lateMs: number): string[] {
   if (active === undefined || state.removed) return [];
   const silent = new Set<string>();
   // A member that doesn't serve asks for no promise.
-  for (const name of servesIn(active, self) ? state.needed : []) {
-    const since = state.lastGrant.get(nameKey(name)) ?? now;
-    if (now - since > silentMs) silent.add(name.id);
+  for (const { id, key } of servesIn(active, self) ? state.needed : []) {
+    const since = state.lastGrant.get(key) ?? now;
+    if (now - since > silentMs) silent.add(id);
   }
   const predecessor = predecessorOf(active, self);
   if (predecessor !== undefined && (up?.heard !== true || up.beats)) {
