@@ -78,6 +78,8 @@ export class Call {
   readonly token: string | undefined;
   /** Set if the call only reads, and so may run again. */
   readonly memory: Reservation | undefined;
+  /** What the lists of the answer keep in memory so far. A transaction may have many. */
+  readonly kept = { keys: 0, valueBytes: 0 };
   readonly #calls: Calls;
   readonly #origin: RpcCall | undefined;
   /** Monotonic milliseconds: the client's own deadline, and the end of the time for operations. */

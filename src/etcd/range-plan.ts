@@ -157,15 +157,22 @@ export class Pages {
     return page;
   }
 
-  /** The value of a key that a page has listed. */
-  async valueOf(key: Uint8Array): Promise<Uint8Array> {
+  /** Reads the values that pages have left out of these entries. */
+  withValues(entries: readonly RangeEntry[]): Promise<readonly RangeEntry[]> {
+    // The budget must not take a long sort for a client that fetches nothing.
+    this.#call.memory?.grow(0);
+    return Promise.all(entries.map((each) => (each.valueBytes ? this.#entry(each.key) : each)));
+  }
+
+  async #entry(key: Uint8Array): Promise<RangeEntry> {
     const keys = rangeOf({ key, rangeEnd: noBytes });
     const [entry] = (await this.#read({ ...plainPage, ...keys, limit: 1 })).entries;
     assert(entry !== undefined, 'the state of a revision never changes');
-    return entry.value;
+    return entry;
   }
 
   async #read(part: Omit<PageRequest, 'revision' | 'node' | 'local'>): Promise<Page> {
+    if (this.#call.isGone) throw etcdError('timedOut');
     const first = this.#first;
     const { withinMs, local = false, isHeld = false } = this.#way;
     const revision = first?.revision ?? Math.max(0, this.#request.revision);

@@ -4,6 +4,7 @@ import { uint32Max } from '../base/limits.js';
 import { encoded } from '../base/message-writer.js';
 import { pageBytesMax } from '../data/limits.js';
 import {
+  RangeRequest_SortOrder as Order,
   RangeRequest,
   RangeResponse,
   RangeRequest_SortTarget as Target,
@@ -16,7 +17,6 @@ import type {
 } from '../gen/keychaindb/v1/kv.js';
 import type { Call } from './call.js';
 import { fieldBytes, numberBytes, type Piece } from './encoded.js';
-import { etcdError } from './errors.js';
 import { type AskedKeys, isOneKey, keyValueOf, rangeOf } from './keys.js';
 import {
   checkRange,
@@ -31,6 +31,7 @@ import {
   withoutValue,
 } from './range-plan.js';
 import { findKey, newestRevision, serializable, type Way } from './revision.js';
+import { sortedByValue } from './value-sort.js';
 
 /*
  * A node's records are the bytes of etcd's answer, and its index knows their total length. So a list in the order of its keys is never
@@ -38,9 +39,8 @@ import { findKey, newestRevision, serializable, type Way } from './revision.js';
  * afterwards, as the client takes the answer.
  */
 
-/** Bytes of values that a selection keeps from its first pass; and at most, if it needs all of them at once. */
-const keptBytes = 16 << 20;
-const keptBytesMax = 64 << 20;
+/** Bytes of values that all lists of one call keep from their first pass, about. */
+const keptBytesMax = 16 << 20;
 /** Bytes that a selected key takes besides its value, about. */
 const entryBytes = 256;
 /** Keys in the first page of a selection, which is read before its memory is reserved. */
@@ -117,14 +117,18 @@ async function withNewest<Found extends { readonly revision: number }>(
 async function listOf(call: Call, request: RangeRequest, way: Way): Promise<List> {
   const { countOnly, keysOnly, sortTarget, limit } = request;
   const isPlain = !(countOnly || keysOnly || hasFilters(request)) && sortTarget === Target.KEY;
-  if (!isPlain) return selection(call, request, way, sortTarget === Target.VALUE);
+  if (!isPlain) return selection(call, request, way);
   const pages = new Pages(call, request, way);
   const plan = { ...planOf(request), isEncoded: true };
-  const first = await pages.next(plan);
+  const isFull = call.kept.valueBytes >= keptBytesMax;
+  const first = await pages.next(plan, isFull ? 1 : undefined);
   // A node of 0.2.0 does not know the length of a list.
   if (first.encoded === undefined) return selection(call, request, way, true);
+  if (isFull && pages.isDone) return selection(call, request, way);
   const { revision, count } = first;
   const { kvs, totalBytes: length } = first.encoded;
+  call.kept.valueBytes += kvs.length;
+  reserve(call, 0);
   async function* parts(): AsyncIterable<Uint8Array> {
     yield kvs;
     while (!pages.isDone) {
@@ -136,82 +140,108 @@ async function listOf(call: Call, request: RangeRequest, way: Way): Promise<List
   return { revision, count, more, kvs: pages.isDone ? kvs : { length, parts } };
 }
 
-/** @param keepsAll the first pass reads and keeps all values */
+/** Reserves the memory that the lists of a call keep, and these further bytes. */
+function reserve({ memory, kept }: Call, bytes: number): void {
+  memory?.grow(kept.valueBytes + kept.keys * entryBytes + bytes);
+}
+
+/** @param lacksSizes a node of 0.2.0 tells the size of a value only by sending it */
 async function selection(
   call: Call,
   request: RangeRequest,
   way: Way,
-  keepsAll: boolean,
+  lacksSizes = false,
 ): Promise<List> {
-  const { keysOnly, countOnly, sortTarget } = request;
+  const { keysOnly, countOnly, sortTarget, sortOrder } = request;
   const limit = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
   const plan = planOf(request);
   const pages = new Pages(call, request, way);
+  const isByValue = sortTarget === Target.VALUE && !countOnly;
   const showsMost = sortTarget === Target.KEY || plan.limit > 0 || request.limit <= 0;
-  let [withValues, bytes] = [showsMost && !hasFilters(request), 0];
+  let [withValues, isSorted] = [showsMost && !hasFilters(request), true];
+  let bytes = call.kept.valueBytes;
   let first: Page | undefined;
   const kept: RangeEntry[] = [];
   do {
-    if (call.isGone) throw etcdError('timedOut');
-    const skipsValues = plan.keysOnly || !(keepsAll || (withValues && bytes < keptBytes));
-    const page = await pages.next(
-      { ...plan, keysOnly: skipsValues },
-      first ? undefined : firstKeysMax,
-    );
-    const passing = page.entries.filter((entry) => passes(request, entry));
-    const lacksSizes = skipsValues && passing.some(({ valueBytes }) => valueBytes === undefined);
-    if (lacksSizes && !plan.keysOnly) return selection(call, request, way, true);
+    const keepsValues = (isByValue || withValues) && bytes < keptBytesMax;
+    const skipsValues = plan.keysOnly || !(keepsValues || lacksSizes);
+    const keysMax = first ? undefined : firstKeysMax;
+    const page = await pages.next({ ...plan, keysOnly: skipsValues }, keysMax);
+    let passing = page.entries.filter((entry) => passes(request, entry));
+    if (skipsValues && !plan.keysOnly && passing.some((each) => each.valueBytes === undefined)) {
+      return selection(call, request, way, true);
+    }
+    if (!skipsValues && (isByValue || lacksSizes)) {
+      passing = passing.map((entry) => copyOf(entry, keepsValues));
+    }
     first ??= page;
     // If all pages are like this one, the selection keeps so many times the entries that pass here.
     const times = Math.min(first.count / page.entries.length, (limit + 1) / passing.length);
-    const pageBytes = passing.reduce((sum, { value }) => sum + entryBytes + value.length, 0);
-    call.memory?.grow(pageBytes > 0 ? Math.ceil(times * pageBytes) : 0);
+    const pageBytes = passing.length * entryBytes + valueBytesOf(passing);
+    reserve(call, pageBytes > 0 ? Math.ceil(times * pageBytes) : 0);
     for (const entry of passing) kept.push(entry);
+    withValues = showsMost && passing.length > page.entries.length / 4;
+    isSorted &&= keepsValues || !isByValue;
+    if (!isSorted) continue;
     // The entries before this page are in order already, so the sort only merges.
     sort(request, kept);
-    const dropped = kept.splice(Math.min(kept.length, limit + 1));
-    bytes += valueBytesOf(passing) - valueBytesOf(dropped);
-    if (bytes > keptBytesMax) throw etcdError('answerTooLarge');
-    withValues = showsMost && passing.length > page.entries.length / 4;
+    bytes += valueBytesOf(passing) - valueBytesOf(kept.splice(limit + 1));
   } while (!pages.isDone && !(sortTarget === Target.KEY && kept.length > limit));
   const { revision, count } = first;
   if (countOnly) return { revision, count, more: false, kvs: noBytes };
-  const more = hasMore(request, kept.length, count);
-  const entries = kept.slice(0, limit);
-  const kvs = keysOnly ? entries.map(withoutValue) : entries;
-  return { revision, count, more, kvs: await pieceOf(kvs, (key) => pages.valueOf(key)) };
+  const descending = sortOrder === Order.DESCEND;
+  const entries = isSorted
+    ? kept.slice(0, limit)
+    : await sortedByValue(kept, limit, { descending, values: (some) => valuesOf(some, pages) });
+  const kvs = await pieceOf(call, keysOnly ? entries.map(withoutValue) : entries, pages);
+  return { revision, count, more: hasMore(request, kept.length, count), kvs };
+}
+
+/** A decoded entry points into its page, and would keep all of that in memory. */
+function copyOf(entry: RangeEntry, withValue: boolean): RangeEntry {
+  const key = Buffer.from(entry.key);
+  if (withValue) return { ...entry, key, value: Buffer.from(entry.value) };
+  return { ...entry, key, value: noBytes, valueBytes: entry.value.length };
 }
 
 function valueBytesOf(entries: readonly RangeEntry[]): number {
   return entries.reduce((sum, { value }) => sum + value.length, 0);
 }
 
-/** @param load reads a value that was left out of its entry */
-async function pieceOf(
-  entries: readonly RangeEntry[],
-  load: (key: Uint8Array) => Promise<Uint8Array>,
-): Promise<Piece> {
-  const groups: RangeEntry[][] = [[]];
-  let [length, bytes, gets] = [0, 0, 0];
+async function pieceOf(call: Call, entries: readonly RangeEntry[], pages: Pages): Promise<Piece> {
+  const { kept } = call;
+  const groups = [...groupsOf(entries)];
+  const length = entries.reduce((sum, entry) => sum + encodedBytes(entry), 0);
+  const isAtOnce = groups.length === 1 && kept.valueBytes < keptBytesMax;
+  kept.valueBytes += isAtOnce ? length : valueBytesOf(entries);
+  kept.keys += isAtOnce ? 0 : entries.length;
+  reserve(call, 0);
+  async function* parts(): AsyncIterable<Uint8Array> {
+    for (const group of groups) yield kvsOf(await pages.withValues(group));
+  }
+  return isAtOnce ? kvsOf(await pages.withValues(entries)) : { length, parts };
+}
+
+async function* valuesOf(entries: readonly RangeEntry[], pages: Pages): AsyncIterable<Uint8Array> {
+  for (const group of groupsOf(entries)) {
+    for (const { value } of await pages.withValues(group)) yield value;
+  }
+}
+
+/** Splits entries into groups of about one page. */
+function* groupsOf(entries: readonly RangeEntry[]): Iterable<readonly RangeEntry[]> {
+  let group: RangeEntry[] = [];
+  let [bytes, gets] = [0, 0];
   for (const entry of entries) {
-    if (bytes >= pageBytesMax || gets >= getsAtOnce || groups.at(-1)?.length === partKeysMax) {
-      groups.push([]);
-      [bytes, gets] = [0, 0];
+    if (bytes >= pageBytesMax || gets >= getsAtOnce || group.length === partKeysMax) {
+      yield group;
+      [group, bytes, gets] = [[], 0, 0];
     }
-    groups.at(-1)?.push(entry);
-    const size = encodedBytes(entry);
-    length += size;
-    bytes += size;
+    group.push(entry);
+    bytes += encodedBytes(entry);
     if (entry.valueBytes) gets += 1;
   }
-  const whole = async (entry: RangeEntry): Promise<RangeEntry> =>
-    entry.valueBytes ? { ...entry, value: await load(entry.key) } : entry;
-  const partOf = async (group: readonly RangeEntry[] = []): Promise<Uint8Array> =>
-    kvsOf(await Promise.all(group.map(whole)));
-  async function* parts(): AsyncIterable<Uint8Array> {
-    for (const group of groups) yield await partOf(group);
-  }
-  return groups.length === 1 ? partOf(groups[0]) : { length, parts };
+  yield group;
 }
 
 function encodedBytes(entry: RangeEntry): number {

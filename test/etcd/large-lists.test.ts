@@ -106,6 +106,38 @@ t.test('sorted lists beyond the memory budget are all answered', async (t) => {
   t.same([...new Set(answers.map(String))], [String([...keys.slice(-6).reverse(), true, 70])]);
 });
 
+t.test('more than 64 MiB are sorted by value', async (t) => {
+  const asked = { sortTarget: Target.VALUE, sortOrder: Order.DESCEND };
+  const sorted = keys.toReversed();
+  t.same(shown(await range(asked)), [...sorted, false, 70]);
+  for (const limit of [2, 30]) {
+    t.same(shown(await range({ ...asked, limit })), [...sorted.slice(0, limit), true, 70]);
+  }
+  const { kvs } = await range({ ...asked, keysOnly: true });
+  t.same(
+    kvs.map(({ key, value }) => Buffer.concat([key, value]).toString()),
+    sorted,
+  );
+});
+
+t.test('the reads of one transaction may together exceed the memory budget', async (t) => {
+  const names = [...keys, ...keys.slice(0, 30)];
+  for (const sortTarget of [Target.KEY, Target.VALUE]) {
+    const reads = names.map((name) => {
+      const asked = { key: Buffer.from(name), rangeEnd: Buffer.from(`${name}z`), sortTarget };
+      return {
+        $case: 'requestRange',
+        value: { ...RangeRequest.decode(noBytes), ...asked },
+      } as const;
+    });
+    const { responses } = await txn(...reads);
+    t.same(
+      responses.map(({ response }) => shown(response?.value as RangeResponse)[0]),
+      names,
+    );
+  }
+});
+
 function txn(...requests: RequestOp['request'][]): Promise<TxnResponse> {
   const success = requests.map((request) => ({ request }));
   return new Promise((resolve, reject) => {
