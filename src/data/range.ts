@@ -49,8 +49,9 @@ export const range: ReadOperation<'range'> = {
         return wrong('page', 'the page is of another cluster: begin again without it');
       }
       const value = await pageAt(request, state, token);
-      // A selection reads the values of its keys later.
-      if (request.hold === true && (value.page.length > 0 || request.keysOnly)) state.hold();
+      // A selection reads the values of its keys later, and that may take longer than one hold lasts.
+      const goesOn = value.page.length > 0 || request.keysOnly || request.held === true;
+      if (request.hold === true && goesOn) state.hold();
       return { $case: 'range', value: { ...value, served } };
     },
   }),

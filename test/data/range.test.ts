@@ -80,3 +80,13 @@ t.test('a page token does not lead out of the range, whose rights were checked',
   t.equal(faultIn({ from: Buffer.from('k10') }), undefined);
   t.equal(faultIn({ prefix: Buffer.from('k1'), descending: true }), undefined);
 });
+
+t.test('each value that a list reads later renews the hold on its state', async (t) => {
+  let holds = 0;
+  const state = Object.assign(new State(), { hold: () => (holds += 1) });
+  const one = { prefix: Buffer.from('k07'), hold: true };
+  await asked(state, one);
+  t.equal(holds, 0);
+  await asked(state, { ...one, held: true });
+  t.equal(holds, 1);
+});
