@@ -74,13 +74,24 @@ async function answer(
       const { bytes, parts } = response;
       const list = listFields[definition.path];
       if (list !== undefined && bytes > pageBytesMax && !(parts instanceof Uint8Array)) {
-        return { ...reply(200, '{'), rest: listResponse(definition.path, list, parts) };
+        return {
+          ...reply(200, '{'),
+          rest: listResponse(definition.path, list, fetchedBy(call, parts)),
+        };
       }
       if (bytes > answerBytesMax) throw etcdError('answerTooLarge');
     }
     return reply(200, decodeResponse(definition.path, await bytesOf(definition, response)));
   } catch (thrown) {
     return refused(toEtcdError(thrown));
+  }
+}
+
+/** Tells the budget of each part that the client takes, so that a long answer is not cut off as idle. */
+async function* fetchedBy<Part>(call: HttpCall, parts: AsyncIterable<Part>): AsyncIterable<Part> {
+  for await (const part of parts) {
+    yield part;
+    call.connection.budget.fetched();
   }
 }
 
