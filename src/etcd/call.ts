@@ -57,7 +57,7 @@ export class Calls {
 
   /** A call with the token, the trace and the deadline that a transport has brought. */
   of(origin: RpcCall, memory?: Reservation): Call {
-    return new Call(this, origin.token, origin.leftMs, origin, memory);
+    return new Call(this, origin.token, (memory ?? origin).leftMs, origin, memory);
   }
 
   /** A call for one request of a stream. It has a deadline of its own. */
@@ -78,7 +78,7 @@ export class Call {
   readonly token: string | undefined;
   /** Set if the call only reads, and so may run again. */
   readonly memory: Reservation | undefined;
-  /** What the lists of the answer keep in memory so far. A transaction may have many. */
+  /** Memory that the lists of the answer keep so far. A transaction may have many. */
   readonly kept = { keys: 0, valueBytes: 0 };
   readonly #calls: Calls;
   readonly #origin: RpcCall | undefined;
@@ -108,6 +108,11 @@ export class Call {
     return this.#calls.options.handler.isStalled === true;
   }
 
+  /** Milliseconds until the client's deadline; undefined: it names none. */
+  get leftMs(): number | undefined {
+    return this.#deadline && this.#deadline - this.#calls.options.clock.monotonic();
+  }
+
   get limits(): OperationLimits {
     return this.#calls.options.limits;
   }
@@ -128,10 +133,9 @@ export class Call {
     withinMs = Number.POSITIVE_INFINITY,
   ): Promise<ResponseOf<V>> {
     const { handler, clock } = this.#calls.options;
-    const now = clock.monotonic();
     // Each page of a list has its own time, so only the client's deadline ends a read that makes progress.
     const isPage = verb === 'range';
-    const ownMs = isPage ? timeoutOf(this.#deadline && this.#deadline - now) : this.#until - now;
+    const ownMs = isPage ? timeoutOf(this.leftMs) : this.#until - clock.monotonic();
     const operation = askedOf(verb, request);
     const { result, withheldBytes } = await handler.execute({
       id: 0,

@@ -1,4 +1,4 @@
-import type { Clock } from '../base/clock.js';
+import type { Cancel, Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { deadlineMsMax } from '../base/limits.js';
 import { pageBytesMax } from '../data/limits.js';
@@ -129,7 +129,7 @@ interface Waiting {
 /** The part of a call that the budget needs. */
 interface Waiter {
   readonly leftMs: number | undefined;
-  whenGone(listener: () => void): unknown;
+  whenGone(listener: () => void): Cancel;
 }
 
 interface Sized {
@@ -139,6 +139,8 @@ interface Sized {
 
 /** The memory of one attempt of a read that may take several operations. */
 export interface Reservation {
+  /** Milliseconds that the caller has left when the attempt begins; undefined: it names no deadline. */
+  readonly leftMs: number | undefined;
   /** A node answers with only the size of larger values; then the read throws LacksMemory. Undefined: any size. */
   readonly valueBytesMax: number | undefined;
   /** Call this before the read holds about so many bytes in all. Throws LacksMemory. */
@@ -200,43 +202,34 @@ export class ResponseBudget {
   }
 
   /** Runs a read. Its result counts with `heldBytes` until the caller gives it back. */
-  read(read: LargeRead): Promise<OperationResult> {
+  async read(read: LargeRead): Promise<OperationResult> {
     const memory = this.#memory;
     const { isWrite = false } = read;
     // A write has run when its size is known. So it waits beforehand if there is no room for an answer like the last one.
-    if (isWrite && !(this.isIdle && this.#fits(this.#lastBytes))) {
-      return this.#whenThereIsRoom(read, this.#lastBytes);
-    }
-    // A client that reads one large value after the other waits for room first: so each read costs one request to a node, not two.
-    if (this.#lastBytes > 0 && this.#reads === 0 && memory.isBusy) {
-      return this.#whenThereIsRoom(read, this.#lastBytes);
-    }
+    // So does a client that reads one large value after the other: each read then costs one request to a node, not two.
+    const waitsFirst =
+      (isWrite && !(this.isIdle && this.#fits(this.#lastBytes))) ||
+      (this.#lastBytes > 0 && this.#reads === 0 && memory.isBusy);
+    if (waitsFirst) return this.#whenThereIsRoom(read, this.#lastBytes);
     // Asked before this read is counted: a read alone must not make the memory look busy.
     const asked = read.ask(isWrite ? undefined : memory.valueBytesMax);
-    this.#count(1);
-    return asked.then(
-      (result) => {
-        this.#count(-1);
-        const bytes = result.withheldBytes ?? heldBytes(result);
-        this.#lastBytes = bytes;
-        if (bytes === 0) return result;
-        if (isWrite || (result.withheldBytes === undefined && this.isIdle && this.#fits(bytes))) {
-          this.#hold(bytes);
-          return result;
-        }
-        // There is no room for this value now: drop it, and ask for it again later.
-        return this.#whenThereIsRoom(read, bytes);
-      },
-      (error: unknown) => {
-        this.#count(-1);
-        throw error;
-      },
-    );
-  }
-
-  #count(reads: 1 | -1): void {
-    this.#reads += reads;
-    this.#memory.reads += reads;
+    let result: OperationResult;
+    this.#reads += 1;
+    memory.reads += 1;
+    try {
+      result = await asked;
+    } finally {
+      this.#reads -= 1;
+      memory.reads -= 1;
+    }
+    const bytes = result.withheldBytes ?? heldBytes(result);
+    this.#lastBytes = bytes;
+    if (bytes === 0) return result;
+    const fits = result.withheldBytes === undefined && this.isIdle && this.#fits(bytes);
+    // A value without room is dropped, and asked for again later.
+    if (!(fits || isWrite)) return this.#whenThereIsRoom(read, bytes);
+    this.#hold(bytes);
+    return result;
   }
 
   /** An answer was fetched, or nobody will fetch it. */
@@ -253,18 +246,22 @@ export class ResponseBudget {
    * Runs a read of unknown size. A read that finds no memory gives up all that it holds, and runs again in its turn: so no two reads
    * wait for each other. The response counts until the call is gone. Rejects with DEADLINE if the turn does not come.
    * @param reserved bytes that the budget holds for this read already
+   * @param leftMs of all further attempts and waits: the `leftMs` of an HTTP call does not count down
    */
   async load<Found, Response extends Sized>(
     call: Waiter,
     read: (reservation: Reservation) => Promise<Found>,
     encode: (found: Found) => Response,
     reserved = 0,
+    leftMs = call.leftMs,
   ): Promise<Response> {
+    const until = leftMs === undefined ? undefined : this.now() + leftMs;
     const memory = this.#memory;
     const valueBytesMax = reserved > 0 ? undefined : memory.valueBytesMax;
     let held = reserved;
     let isOver = false;
     const reservation = {
+      leftMs,
       valueBytesMax: valueBytesMax && Math.max(valueBytesMax, smallMessageBytes),
       grow: (wanted: number): void => {
         if (isOver) return;
@@ -299,11 +296,17 @@ export class ResponseBudget {
       isOver = true;
       reservation.valueBytesMax = undefined;
     }
-    if (!(await this.#wait(lacking, call.leftMs ?? deadlineMsMax, call))) throw unfetched();
+    await this.reserve(call, lacking, until && until - this.now());
+    return this.load(call, read, encode, lacking, until && until - this.now());
+  }
+
+  /** Waits for these bytes, and returns the function that frees them. Rejects with DEADLINE. */
+  async reserve(call: Waiter, bytes: number, leftMs = call.leftMs): Promise<Cancel> {
+    if (!(await this.#wait(bytes, leftMs ?? deadlineMsMax, call))) throw unfetched();
     // A sort may read for seconds. Its bytes stay held, but other reads need not wait for its end.
-    memory.askedBytes -= lacking;
-    memory.next();
-    return this.load(call, read, encode, lacking);
+    this.#memory.askedBytes -= bytes;
+    this.#memory.next();
+    return () => this.#release(bytes);
   }
 
   /** Counts a response until the call is gone. One that can't be made again may use the overdraft. Throws if that is used up, too. */
@@ -353,17 +356,19 @@ export class ResponseBudget {
   #wait(bytes: number, leftMs: number, call?: Waiter): Promise<boolean> {
     const { clock } = this.#memory;
     return new Promise((resolve) => {
+      let forget: Cancel | undefined;
       const waiting: Waiting = {
         bytes,
         go: (hasRoom) => {
           cancel();
+          forget?.();
           this.#waiting.delete(waiting);
           resolve(hasRoom);
         },
       };
       const cancel = clock.after(Math.max(0, leftMs), () => waiting.go(false));
       this.#waiting.add(waiting);
-      call?.whenGone(() => this.#waiting.has(waiting) && waiting.go(false));
+      forget = call?.whenGone(() => waiting.go(false));
       this.#memory.wait(this);
     });
   }

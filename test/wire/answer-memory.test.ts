@@ -240,3 +240,19 @@ t.test('a small read passes the sorts that wait, and a huge one counts in full',
   await settled();
   t.equal(room.bytes, 40 * megabyte + 20_000, 'it does not wait for an idle connection');
 });
+
+t.test('all attempts of a read and its waits share one timeout', async (t) => {
+  const { clock, connect } = readers(0);
+  const { room } = connect();
+  const call = new PlainCall('http', { peer: {} as Peer, budget: room }, {}, 1_000);
+  const release = await room.reserve(call, 8 * megabyte);
+  await room.reserve(call, 8 * megabyte);
+  const seen: unknown[] = [];
+  const read = async ({ leftMs }: Reservation): Promise<number> =>
+    seen.push(leftMs) === 1 ? megabyte : 12 * megabyte;
+  room.load(call, read, (heldBytes) => ({ heldBytes })).catch(({ reason }) => seen.push(reason));
+  await clock.pass(600);
+  release();
+  await clock.pass(400);
+  t.same(seen, [1_000, 400, 'DEADLINE']);
+});
