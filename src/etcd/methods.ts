@@ -59,7 +59,9 @@ export function etcdMethods(calls: Calls, options: EtcdOptions): readonly Method
   ];
   const counted = [
     ...translations.map((each) => unaryMethod(calls, each)),
-    streamMethod(KVService.rangeStream, (call, channel) => acceptRange(calls.of(call), channel)),
+    streamMethod(KVService.rangeStream, (call, channel) =>
+      acceptRange(calls.of(call), channel, call.connection.budget, clock),
+    ),
     streamMethod(
       WatchService.watch,
       led(acceptWatches({ watches, clock, begin, progressNotifyMs })),

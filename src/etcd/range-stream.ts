@@ -1,13 +1,16 @@
 import { status } from '@grpc/grpc-js';
+import type { Clock } from '../base/clock.js';
+import { pageBytesMax } from '../data/limits.js';
 import {
   RangeRequest_SortOrder as Order,
   type RangeRequest,
   type RangeStreamResponse,
   RangeRequest_SortTarget as Target,
 } from '../gen/etcdserverpb/kv.js';
+import type { ResponseBudget } from '../rpc/response-budget.js';
 import type { Channel, ChannelHandler } from '../wire/channel.js';
 import type { Call } from './call.js';
-import { EtcdError, failStream } from './errors.js';
+import { EtcdError, etcdError, failStream } from './errors.js';
 import { isOneKey } from './keys.js';
 import { smallRange } from './range.js';
 import { checkRange, hasFilters, Pages, planOf, shown } from './range-plan.js';
@@ -15,6 +18,8 @@ import { newestRevision, serializable, type Way } from './revision.js';
 
 /** Keys in the first part: the client can begin early. */
 const firstMax = 10;
+/** Milliseconds in which a client must take a part: other reads may wait for its memory. */
+const stallMsMax = 60_000;
 
 /**
  * A range in parts, which show one state. The last part has the header and the count, beside its keys: the API server of Kubernetes stops
@@ -57,15 +62,29 @@ function notOffered(message: string): EtcdError {
   return new EtcdError(status.UNIMPLEMENTED, message);
 }
 
-/** Reads the next part of a range when the client has taken the one before. */
+/** Reads the next part of a range when the client has taken the one before, and the budget has room for a page. */
 export function acceptRange(
   call: Call,
   channel: Channel<RangeStreamResponse>,
+  budget: ResponseBudget,
+  clock: Clock,
 ): ChannelHandler<RangeRequest> {
   const send = async (request: RangeRequest): Promise<void> => {
-    for await (const part of rangeStream(call, request)) {
-      if (!channel.send(part)) return;
-      await channel.drained();
+    let parts: ReturnType<typeof rangeStream> | undefined;
+    for (let isLast = false; !isLast; ) {
+      const release = await budget.reserve(call, pageBytesMax);
+      try {
+        // The default timeout of an operation begins after the wait.
+        parts ??= rangeStream(call.renewed(call.leftMs), request);
+        const { value: part } = await parts.next();
+        if (!part || !channel.send(part)) return;
+        isLast = part.rangeResponse?.header !== undefined;
+        const cancel = clock.after(stallMsMax, () => failStream(channel, etcdError('timedOut')));
+        await channel.drained();
+        cancel();
+      } finally {
+        release();
+      }
     }
     channel.close('the range is complete');
   };

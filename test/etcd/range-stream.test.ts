@@ -1,9 +1,12 @@
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import type { Call } from '../../src/etcd/call.js';
-import { rangeStream } from '../../src/etcd/range-stream.js';
+import { acceptRange, rangeStream } from '../../src/etcd/range-stream.js';
 import type { RangeRequest, RangeStreamResponse } from '../../src/gen/etcdserverpb/kv.js';
 import type { RangeRequest as PageRequest, RangeResponse } from '../../src/gen/keychaindb/v1/kv.js';
+import { ResponseBudget, ResponseMemory } from '../../src/rpc/response-budget.js';
+import { StreamChannel } from '../../src/wire/stream-channel.js';
+import { ManualClock } from '../support/manual-clock.js';
 
 const keyCount = 25;
 
@@ -21,6 +24,9 @@ const call = {
     return Promise.resolve({ entries, revision: 7, count: all, page: next, served: undefined });
   },
   header: (revision: number) => ({ clusterId: '1', memberId: '1', revision, raftTerm: 1 }),
+  renewed: (): Call => call,
+  leftMs: 600_000,
+  whenGone: () => () => undefined,
 } as unknown as Call;
 
 const request: RangeRequest = {
@@ -59,4 +65,29 @@ t.test('a stream has the order of the keys', async (t) => {
   const message = 'RangeStream does not support custom sort orders';
   await t.rejects(partsOf({ sortOrder: 2 }), { message });
   t.same(await partsOf({ sortOrder: 1 }), await partsOf({}), 'by key, ascending');
+});
+
+t.test('streams wait for memory, and a stalled one loses it', async (t) => {
+  const clock = new ManualClock();
+  const budget = new ResponseBudget(new ResponseMemory(clock), () => undefined);
+  const untaken: (() => void)[] = [];
+  const ends: boolean[] = [];
+  for (let i = 0; i < 20; i += 1) {
+    const channel = new StreamChannel<RangeStreamResponse, RangeRequest>();
+    channel.attach(
+      {
+        hasRoom: () => true,
+        write: (_part, taken) => void untaken.push(taken),
+        end: (_reason, error) => void ends.push(error === undefined),
+      },
+      acceptRange(call, channel, budget, clock),
+    );
+    channel.arrived(request);
+  }
+  await clock.pass(59_999);
+  t.equal(untaken.splice(0).length, 16);
+  await clock.pass(1);
+  t.same(ends.splice(0), Array(16).fill(false));
+  for (; untaken.length > 0; await clock.pass(1)) untaken.shift()?.();
+  t.same([ends, budget.bytes, clock.timers], [Array(4).fill(true), 0, 0]);
 });
