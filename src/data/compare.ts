@@ -4,8 +4,10 @@ import { keyRangeOf, namesOf } from './key-range.js';
 import type { KeyState } from './key-state.js';
 import type { KeyValue } from './key-value.js';
 
-/** Keys that a comparison reads at a time. It reads all values of a page, so that the missing ones are loaded together. */
+/** Keys that a comparison reads at a time. */
 const pageKeys = 4_096;
+/** Bytes of values that a comparison misses before it ends, so that they are loaded together. */
+const missedBytesMax = 8 << 20;
 
 /**
  * Does a comparison hold? One over several keys must hold for each; if there are none, it is as for an absent key.
@@ -16,19 +18,29 @@ export function holds(
   state: KeyState,
   mayVisit: (valueBytes: number) => boolean,
 ): boolean {
-  const { key, keys, target } = compare;
+  const { key, keys, relation, target } = compare;
   const withValue = target?.$case === 'value';
   if (keys === undefined) return isSoOf(compare, state.find(toMapKey(key), withValue));
   const range = namesOf(keyRangeOf(keys));
   let page = state.entries(range, pageKeys, false);
   if (page.length === 0) return isSoOf(compare, undefined);
+  const isEquality = relation === Relation.EQUAL || relation === Relation.NOT_EQUAL;
+  let missedBytes = 0;
   for (;;) {
-    let isSoOfAll = true;
     for (const [name, object] of page) {
-      if (!mayVisit(withValue ? state.valueBytes(name) : 0)) return false;
-      if (!isSoOf(compare, withValue ? state.find(name, true) : object)) isSoOfAll = false;
+      const bytes = withValue ? state.valueBytes(name) : 0;
+      // The index has the length of each value, and values of different lengths are not equal.
+      const differs = withValue && isEquality && bytes !== target.value.length;
+      if (!mayVisit(differs ? 0 : bytes)) return false;
+      if (differs && relation === Relation.EQUAL) return false;
+      if (differs) continue;
+      const found = withValue ? state.find(name, true) : object;
+      // After a miss the result does not count: the caller loads the values, and decides again (R22).
+      if (withValue && found?.value.length !== bytes) missedBytes += bytes;
+      else if (!isSoOf(compare, found)) return false;
+      if (missedBytes >= missedBytesMax) return false;
     }
-    if (!isSoOfAll || page.length < pageKeys) return isSoOfAll;
+    if (missedBytes > 0 || page.length < pageKeys) return missedBytes === 0;
     page = state.entries({ from: `${page.at(-1)?.[0]}\0`, to: range.to }, pageKeys, false);
   }
 }
