@@ -15,7 +15,9 @@ import { filesOf, type TlsFiles } from '../lab/programs/secure-servers.js';
 import { atCleanup, etcdProgram, flagsOf, run, tempDir, tied } from './programs.js';
 
 /** Milliseconds that a server may take to start, or to join with all data. */
-const readyMs = 600_000;
+const readyMs = 120_000;
+/** Milliseconds for one probe: a server that is starting may accept a connection and not answer. */
+const probeMs = 10_000;
 
 export type Product = 'keychaindb' | 'etcd';
 
@@ -124,10 +126,11 @@ export class Cluster {
 
   async #isReady(server: Server): Promise<boolean> {
     const url = this.urlOf(server.address) + (this.product === 'etcd' ? '/health' : '/readyz?node');
-    if (this.tls === undefined) return (await fetch(url)).ok;
+    const signal = AbortSignal.timeout(probeMs);
+    if (this.tls === undefined) return (await fetch(url, { signal })).ok;
     const { ca, cert, key } = this.tls;
     const pems = { ca: readFileSync(ca), cert: readFileSync(cert), key: readFileSync(key) };
-    const [response] = await once(get(url, { ...pems, agent: false }), 'response');
+    const [response] = await once(get(url, { ...pems, agent: false, signal }), 'response');
     return response.resume().statusCode === 200;
   }
 
@@ -229,9 +232,9 @@ export class Cluster {
     };
     // etcd refuses changes until its members have been connected for 5 s.
     for (const [change, body] of Object.entries(changes)) {
-      const send = (): Promise<unknown> =>
-        call(others[0] as Server, `cluster/member/${change}`, body);
-      await until(`etcd accepts member ${change}`, () => send().then(Boolean, () => false));
+      await until(`etcd accepts member ${change}`, () =>
+        isApplied(call(others[0] as Server, `cluster/member/${change}`, body)),
+      );
     }
     // A new member exits if it asks a peer that has not applied its addition yet.
     for (const other of others) await call(other, 'kv/range', { key: btoa('key') });
@@ -252,6 +255,14 @@ export class Cluster {
 interface EtcdStatus {
   readonly leader: string;
   readonly header: { readonly member_id: string };
+}
+
+/** etcd may apply a change of its members after the call has timed out. It then refuses each retry with one of these texts. */
+export function isApplied(change: Promise<unknown>): Promise<boolean> {
+  return change.then(
+    () => true,
+    (error: unknown) => /member not found|Peer URLs already exists/.test(String(error)),
+  );
 }
 
 function dialed({ relay, peerAddress }: Server): string {

@@ -23,7 +23,7 @@ const columns = [
   'slowest put meanwhile, ms',
 ] as const;
 
-/** A figure is absent if its step has failed, or the product lacks it. */
+/** A figure is undefined if its step has failed, and absent if the product lacks it. */
 type Costs = Partial<Record<(typeof columns)[number], number | undefined>>;
 
 export const growthRows: readonly Product[] = ['keychaindb', 'etcd'];
@@ -56,7 +56,7 @@ export async function growth(settings: Settings): Promise<void> {
       });
       await cleanUp();
       all.set(`${product} ${keys}`, costs);
-      printRow([name, ...columns.map((column) => cellOf(costs?.[column]))]);
+      printRow([name, ...columns.map((column) => cellOf(costs, column))]);
     }
     printRatios(
       `${product}, growth`,
@@ -74,8 +74,10 @@ export async function growth(settings: Settings): Promise<void> {
   for (const note of notes) printNote(note);
 }
 
-function cellOf(figure: number | undefined): string {
-  return figure === undefined ? '' : shown(figure);
+export function cellOf(costs: Costs | undefined, column: keyof Costs): string {
+  const figure = costs?.[column];
+  if (figure !== undefined) return shown(figure);
+  return costs === undefined || column in costs ? 'failed' : '';
 }
 
 function printRatios(name: string, costs: Costs | undefined, to: Costs | undefined): void {
@@ -116,8 +118,10 @@ async function timesOf(cluster: Cluster): Promise<Costs> {
   costs['start, s'] = await secondsOf('start', () => cluster.launch(last));
   // A mapped file counts only after it was read, and a start reads all of it.
   costs['resident MB after it'] = procField(last, 'status', 'VmRSS') / 1_024;
-  await cluster.wipe(last);
-  costs['join, s'] = await secondsOf('join', () => cluster.launch(last));
+  costs['join, s'] = await attempt('join', async () => {
+    await cluster.wipe(last);
+    return secondsOf('join', () => cluster.launch(last));
+  });
   return costs;
 }
 
