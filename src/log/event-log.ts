@@ -28,6 +28,7 @@ import {
   versionPrefix,
   versionsBetween,
 } from './keys.js';
+import { readVersions } from './read-versions.js';
 import { RecentBlocks } from './recent-blocks.js';
 import { getChecked, putSealed, unseal } from './record.js';
 import { encodeStoredBlock, readStoredBlocks, type VersionRecord } from './stored-block.js';
@@ -311,6 +312,11 @@ export class EventLog {
   /** A checked record; undefined if there is none. Throws CORRUPT. Doesn't see the collecting batch. */
   get(key: Uint8Array): Promise<Uint8Array | undefined> {
     return getChecked(this.#engine, key);
+  }
+
+  /** As `get`, for many version records. */
+  getVersions(keys: readonly Uint8Array[], mayScan: boolean): Promise<(Uint8Array | undefined)[]> {
+    return readVersions(this.#engine, keys, mayScan);
   }
 
   /** Checked records under a prefix, or from one prefix through another, as they were when the scan began. */

@@ -332,7 +332,7 @@ t.test('a value that comes from the disk late is not cached for another version'
   const { index } = versions;
   const row = index.find('a', 2);
   index.rows.cached.set(row, 0);
-  const loading = versions.load('a', row);
+  const loading = versions.object('a', row);
   for (const _ of index.prune(2));
   const version = { createRevision: 2, version: 3, replaced: undefined, revision: 4, index: 3 };
   versions.commit(Buffer.from('b'), { ...version, value: Buffer.from('bbb') });

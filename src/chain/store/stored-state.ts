@@ -12,10 +12,8 @@ import type {
   StateKeys,
 } from '../../data/state-read.js';
 import { noRow, type Row } from './key-index.js';
-import { damaged, type VersionStore } from './version-store.js';
+import { damaged, keyOf, type Located, type VersionStore } from './version-store.js';
 
-/** A key and its version. */
-type Located = readonly [name: string, row: Row];
 type Objects = readonly (readonly [key: Uint8Array, object: KeyValue])[];
 
 /** Field 2 of a message, with a length: the `kvs` of etcd's RangeResponse. */
@@ -52,13 +50,10 @@ export class StoredState implements StateKeys {
       bytes += name.length + (keysOnly ? 0 : rows.valueBytes.of(row));
       return next === undefined;
     });
-    const objects = located.map(([name, row]) => {
-      if (isFromDisk) return store.objectFromDisk(name, rows.entry.of(row));
-      if (!keysOnly) return store.cachedObject(row) ?? store.object(name, row, true);
-      store.refuseDamaged(name, row);
-      return rows.describe(row);
-    });
-    const loaded = await Promise.all(objects);
+    if (keysOnly) for (const [name, row] of located) store.refuseDamaged(name, row);
+    const loaded = keysOnly
+      ? located.map(([, row]) => rows.describe(row))
+      : await store.objects(located, isFromDisk ? 'comparison' : 'list');
     const found = located.map(([name], at) => [keyOf(name), loaded[at] as KeyValue] as const);
     return { found, keys: located.length, next: next === undefined ? undefined : keyOf(next) };
   }
@@ -83,20 +78,8 @@ export class StoredState implements StateKeys {
       keys += 1;
       return next === undefined || keys < totalKeys;
     });
-    const found = Buffer.allocUnsafe(pageBytes);
-    const loads: Promise<void>[] = [];
-    let end = 0;
-    for (const [name, row] of located) {
-      const bytes = rows.bytes.of(row);
-      const at = writeFieldHead(found, end, bytes);
-      end = at + bytes;
-      const cached = store.cachedRecord(row);
-      if (cached !== undefined) found.set(cached, at);
-      else loads.push(this.#loadInto(found.subarray(at, end), name, row));
-    }
-    await Promise.all(loads);
     return {
-      found,
+      found: await this.#encode(located, pageBytes),
       keys: located.length,
       next: next === undefined ? undefined : keyOf(next),
       totalBytes,
@@ -120,7 +103,7 @@ export class StoredState implements StateKeys {
       more = versions.length >= limit || bytes >= bytesMax;
       if (more) break;
       const revision = rows.revision.of(row);
-      const loading = rows.exists(row) ? this.#store.object(name, row, true) : undefined;
+      const loading = rows.exists(row) ? this.#store.object(name, row, 'list') : undefined;
       versions.push(Promise.resolve(loading).then((object) => ({ revision, object })));
       bytes += rows.valueBytes.of(row);
       row = revision > historyFrom ? rows.previous.of(row) : noRow;
@@ -128,11 +111,28 @@ export class StoredState implements StateKeys {
     return { versions: await Promise.all(versions), more };
   }
 
-  async #loadInto(target: Uint8Array, name: string, row: Row): Promise<void> {
-    const entry = this.#store.index.rows.entry.of(row);
-    const record = await this.#store.load(name, row, true);
-    if (record.length !== target.length) throw damaged(name, entry, 'has another size than it had');
-    target.set(record);
+  async #encode(located: readonly Located[], pageBytes: number): Promise<Buffer> {
+    const store = this.#store;
+    const page = Buffer.allocUnsafe(pageBytes);
+    const missing: Located[] = [];
+    const gaps: Uint8Array[] = [];
+    let end = 0;
+    for (const [name, row] of located) {
+      const bytes = store.index.rows.bytes.of(row);
+      const at = writeFieldHead(page, end, bytes);
+      end = at + bytes;
+      const cached = store.cachedRecord(row);
+      if (cached !== undefined) page.set(cached, at);
+      else {
+        missing.push([name, row]);
+        gaps.push(page.subarray(at, end));
+      }
+    }
+    await store.load(missing, 'list', (record, entry, at) => {
+      if (record.length === gaps[at]?.length) gaps[at].set(record);
+      else throw damaged(missing[at]?.[0] ?? '', entry, 'has another size than it had');
+    });
+    return page;
   }
 }
 
@@ -218,10 +218,6 @@ export class DecisionState implements StoredKeys {
     this.#missing.set(name, row);
     return rows.describe(row);
   }
-}
-
-function keyOf(name: string): Uint8Array {
-  return Buffer.from(name, 'latin1');
 }
 
 function fieldBytes(length: number): number {

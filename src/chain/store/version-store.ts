@@ -32,6 +32,15 @@ const tallyKey = metaKey('version-tally');
 /** Versions of a busy key that are passed on the way to an old one. Beyond them the disk is faster. */
 const walkMax = 1_024;
 
+/** A key and its version. */
+export type Located = readonly [name: string, row: Row];
+
+/**
+ * Why values are read. Those of a list are cached only if all values fit: they would push more useful ones out. A comparison of
+ * replicas must see what a get finds on the disk (R18), so it uses neither the cache nor a scan.
+ */
+export type Purpose = 'key' | 'list' | 'comparison';
+
 interface VersionStoreOptions {
   /** Limit of the value cache; 0: no value is kept in memory. */
   readonly cacheBytes: number;
@@ -208,44 +217,48 @@ export class VersionStore {
     return value && rows.describe(row, copyOf(value));
   }
 
-  /** @param isOneOfMany a list would push more useful values out of a cache that can't hold everything */
-  async object(name: string, row: Row, isOneOfMany = false): Promise<KeyValue> {
-    const entry = this.index.rows.entry.of(row);
-    return this.cachedObject(row) ?? decodeVersion(await this.load(name, row, isOneOfMany), entry);
+  async object(name: string, row: Row, purpose: Purpose = 'key'): Promise<KeyValue> {
+    return (await this.objects([[name, row]], purpose))[0] as KeyValue;
   }
 
-  /** Reads the record of a version from the disk, and caches it. Throws CORRUPT. */
-  async load(name: string, row: Row, isOneOfMany = false): Promise<Uint8Array> {
+  async objects(located: readonly Located[], purpose: Purpose): Promise<readonly KeyValue[]> {
+    const cached = purpose === 'comparison' ? [] : located.map(([, row]) => this.cachedObject(row));
+    const missing = located.filter((_, at) => cached[at] === undefined);
+    const loaded = (await this.load(missing, purpose, decodeVersion)).reverse();
+    return located.map((_, at) => cached[at] ?? (loaded.pop() as KeyValue));
+  }
+
+  /** Reads the records of puts that the index has now from the disk, and maps them by `take`. A sweep waits for the read. Throws CORRUPT. */
+  async load<T>(
+    located: readonly Located[],
+    purpose: Purpose,
+    take: (record: Uint8Array, entry: number, at: number) => T,
+  ): Promise<T[]> {
+    if (located.length === 0) return [];
     const { rows } = this.index;
-    const cache = this.#cache;
-    const entry = rows.entry.of(row);
-    this.misses += 1;
-    const record = await this.#readRecord(name, entry);
-    const isSame = rows.entry.of(row) === entry && rows.bytes.of(row) === record.length;
-    if (isSame && (cache.mayHoldAll || !isOneOfMany)) cache.putMissed(row, record);
-    return record;
-  }
-
-  async objectFromDisk(name: string, entry: number): Promise<KeyValue> {
-    return decodeVersion(await this.#readRecord(name, entry), entry);
-  }
-
-  /** Reads the record of a put that the index has now. A sweep waits for the read. Throws CORRUPT. */
-  #readRecord(name: string, entry: number): Promise<Uint8Array> {
-    const load = this.#read(name, entry).finally(() => this.#loads.delete(load));
+    const entries = located.map(([, row]) => rows.entry.of(row));
+    const keys = located.map(([name, row]) => versionKey(rows.entry.of(row), keyOf(name), false));
+    if (purpose !== 'comparison') this.misses += located.length;
+    const load = this.#read(keys, purpose === 'list');
     this.#loads.add(load);
-    return load;
+    const records = await load.finally(() => this.#loads.delete(load));
+    if (rows !== this.index.rows) throw replaced();
+    const isCached = purpose === 'key' || (purpose === 'list' && this.#cache.mayHoldAll);
+    return located.map(([name, row], at) => {
+      const [record, entry = 0] = [records[at], entries[at]];
+      if (record === undefined) throw damaged(name, entry, 'is missing');
+      const isSame = rows.entry.of(row) === entry && rows.bytes.of(row) === record.length;
+      if (isSame && isCached) this.#cache.putMissed(row, record);
+      return take(record, entry, at);
+    });
   }
 
-  async #read(name: string, entry: number): Promise<Uint8Array> {
-    const { index } = this;
-    const key = versionKey(entry, Buffer.from(name, 'latin1'), false);
+  async #read(keys: readonly Uint8Array[], mayScan: boolean): Promise<(Uint8Array | undefined)[]> {
+    const records = await this.#log.getVersions(keys, mayScan);
+    if (!records.includes(undefined)) return records;
     // A follower may hear of a commit before its own disk has the entry.
-    const record =
-      (await this.#log.get(key)) ?? (await this.#log.settled().then(() => this.#log.get(key)));
-    if (index !== this.index) throw replaced();
-    if (record === undefined) throw damaged(name, entry, 'is missing');
-    return record;
+    await this.#log.settled();
+    return this.#log.getVersions(keys, mayScan);
   }
 
   /**
@@ -286,7 +299,7 @@ export class VersionStore {
       row = rows.previous.of(row);
     }
     if (rows.entry.of(row) !== replaced.index) return undefined;
-    return this.cachedObject(row) ?? this.object(name, row, true);
+    return this.cachedObject(row) ?? this.object(name, row, 'list');
   }
 
   async #replacedLongAgo(
@@ -296,8 +309,13 @@ export class VersionStore {
     const record = await this.#log.get(versionKey(index, fromMapKey(name), false));
     if (record !== undefined) return decodeVersion(record, index);
     const row = this.index.find(name, revision);
-    return this.index.rows.entry.of(row) === index ? this.object(name, row, true) : undefined;
+    return this.index.rows.entry.of(row) === index ? this.object(name, row, 'list') : undefined;
   }
+}
+
+/** As `fromMapKey`, but cheaper: the bytes lie in Node's pool. */
+export function keyOf(name: string): Uint8Array {
+  return Buffer.from(name, 'latin1');
 }
 
 function tallyOf({ live }: KeyIndex, watermark: number): string {
