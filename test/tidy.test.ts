@@ -68,7 +68,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   net: ['data', 'wire', 'rpc'],
   api: ['auth', 'data', 'wire', 'rpc', 'retry', 'telemetry', 'proxy', 'net/http'],
   etcd: ['data', 'wire', 'rpc', 'retry', 'telemetry', 'locks', 'net/http'],
-  console: ['proxy', 'api', 'net/http'],
+  console: ['api', 'net/http'],
   client: ['auth', 'data', 'wire', 'rpc', 'retry', 'locks', 'net'],
   import: ['auth', 'data', 'etcd', 'client'],
   backup: ['auth', 'data', 'log', 'raft', 'coordinator', 'chain', 'client', 'import'],

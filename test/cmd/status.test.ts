@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process';
 import { createServer } from 'node:net';
 import t from 'tap';
+import { statusReport } from '../../src/api/status/report.js';
 import { noBytes } from '../../src/base/bytes.js';
 import { isSo } from '../../src/cmd/verbs/status.js';
 import {
@@ -8,7 +9,6 @@ import {
   MemberState,
   NodeStatus,
 } from '../../src/gen/keychaindb/v1/coordinator.js';
-import { statusReport } from '../../src/proxy/status.js';
 import { main } from '../../tools/lab/processes/cluster.js';
 import { memberOf, viewOf } from '../support/views.js';
 

@@ -1,4 +1,5 @@
 import t from 'tap';
+import type { NodeRow, StatusReport } from '../../src/api/status/report.js';
 import { replicasBySource } from '../../src/console/model/replicas.js';
 import {
   happeningsOf,
@@ -6,7 +7,6 @@ import {
   type Sample,
   writeGapsOf,
 } from '../../src/console/model/time-line.js';
-import type { NodeRow, StatusReport } from '../../src/proxy/status.js';
 
 type Node = Partial<NodeRow> & Pick<NodeRow, 'id'>;
 

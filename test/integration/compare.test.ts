@@ -1,5 +1,6 @@
 import { spawn } from 'node:child_process';
 import t from 'tap';
+import { type StatusReport, statusReport } from '../../src/api/status/report.js';
 import { systemClock } from '../../src/base/clock.js';
 import type { KeychainError } from '../../src/base/errors.js';
 import { clusterVerbs } from '../../src/client/cluster-verbs.js';
@@ -7,7 +8,6 @@ import type { View } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { KeyValue } from '../../src/gen/mvccpb/kv.js';
 import { seal, unseal } from '../../src/log/record.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
-import { type StatusReport, statusReport } from '../../src/proxy/status.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { differencesFromReplay } from '../../tools/lab/processes/inspect.js';
 import { Load } from '../../tools/lab/processes/load.js';

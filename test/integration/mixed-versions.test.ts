@@ -3,12 +3,12 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import type { StatusReport } from '../../src/api/status/report.js';
 import { pause, systemClock } from '../../src/base/clock.js';
 import { keyBytesMaxDefault, valueBytesMaxDefault } from '../../src/base/limits.js';
 import { timingDefault } from '../../src/base/timing.js';
 import type { NodeFlags } from '../../src/cmd/flags/role-flags.js';
 import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
-import type { StatusReport } from '../../src/proxy/status.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
 
 /* A node of another version beside a cluster of this one. */

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import type { StatusReport } from '../../src/proxy/status.js';
+import type { StatusReport } from '../../src/api/status/report.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 
 /* A cluster reaches its quota, and recovers as etcd's manual describes it. */

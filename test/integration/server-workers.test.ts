@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import type { StatusReport } from '../../src/proxy/status.js';
+import type { StatusReport } from '../../src/api/status/report.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { startLogged } from '../../tools/lab/processes/faults.js';
 import { Load } from '../../tools/lab/processes/load.js';

@@ -1,5 +1,7 @@
 import { readFileSync } from 'node:fs';
 import t from 'tap';
+import { problemKinds } from '../../src/api/status/problems.js';
+import { type StatusReport, statusReport } from '../../src/api/status/report.js';
 import { statusScreen } from '../../src/cmd/verbs/status-screen.js';
 import {
   type CoordinatorStatus,
@@ -9,8 +11,6 @@ import {
   NodeVitals,
   type RefusedProcess,
 } from '../../src/gen/keychaindb/v1/coordinator.js';
-import { problemKinds } from '../../src/proxy/problems.js';
-import { type StatusReport, statusReport } from '../../src/proxy/status.js';
 import { memberOf, viewOf } from '../support/views.js';
 
 const node = (id: string, more: Partial<NodeStatus> = {}): NodeStatus => ({

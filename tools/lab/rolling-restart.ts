@@ -8,9 +8,9 @@
  */
 
 import { request } from 'node:http';
+import { statusReport } from '../../src/api/status/report.js';
 import { systemClock } from '../../src/base/clock.js';
 import { clusterVerbs } from '../../src/client/cluster-verbs.js';
-import { statusReport } from '../../src/proxy/status.js';
 import { Lab, type LabProcess } from './processes/cluster.js';
 
 const perSecond = Number(process.argv[2] ?? 100);

@@ -23,7 +23,7 @@ import type {
   Served,
   TxnObject,
 } from '../../gen/keychaindb/v1/kv.js';
-import { coordinatorRow } from '../../proxy/status.js';
+import { coordinatorRow } from '../status/report.js';
 
 /**
  * Proto3 JSON of the HTTP gateway (docs/http.md): camelCase, uint64 as strings, bytes as base64, unset fields present. The

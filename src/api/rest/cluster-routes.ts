@@ -7,11 +7,11 @@ import { CoordinatorService as verbs } from '../../gen/keychaindb/v1/coordinator
 import { type GetTraceResponse, TelemetryService } from '../../gen/keychaindb/v1/telemetry.js';
 import { readJsonBody } from '../../net/http/body.js';
 import { type HttpReply, json } from '../../net/http/route.js';
-import { statusReport } from '../../proxy/status.js';
 import { parseTraceId } from '../../wire/trace-context.js';
 import { badRequest, percentDecoded, textOf, wholeOf } from '../json/fields.js';
 import { membersJson, statusJson } from '../json/json.js';
 import * as schema from '../json/schemas.js';
+import { statusReport } from '../status/report.js';
 import { type ApiRoute, route } from './route.js';
 
 const { answer, anyObject, closed, flag, listOf, long, optional, orNull, partial, text } = schema;

@@ -3,6 +3,7 @@ import { closeSync, createReadStream, fstatSync, openSync, writeFileSync } from 
 import { mkdir, rename, stat, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { text as textOfStream } from 'node:stream/consumers';
+import { isReplica } from '../../api/status/participants.js';
 import { type Cancel, pause, systemClock } from '../../base/clock.js';
 import { isReason, KeychainError } from '../../base/errors.js';
 import { recordLevelKnown } from '../../base/record-level.js';
@@ -17,7 +18,6 @@ import {
 } from '../../gen/keychaindb/v1/coordinator.js';
 import { Connections, dialGrpc } from '../../net/dial/connections.js';
 import { clientConnector } from '../../net/tls/secure-connector.js';
-import { isReplica } from '../../proxy/participants.js';
 import type { ClusterVerbs } from '../../retry/cluster-verbs.js';
 import type { DemoFlags } from '../flags/role-flags.js';
 import { ownName } from '../terminal/local-processes.js';

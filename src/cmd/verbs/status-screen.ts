@@ -1,6 +1,6 @@
+import type { Problem } from '../../api/status/problems.js';
+import type { NodeRow, StatusReport } from '../../api/status/report.js';
 import { columnsIn, cut, plain } from '../../base/terminal-text.js';
-import type { Problem } from '../../proxy/problems.js';
-import type { NodeRow, StatusReport } from '../../proxy/status.js';
 import { table } from '../terminal/output.js';
 
 /* `keychaindb status` for a person at a terminal. Pipes get the tables of status.ts, which scripts may parse. */

@@ -1,10 +1,10 @@
+import type { NodeRow, StatusReport } from '../../api/status/report.js';
+import { statusReport } from '../../api/status/report.js';
 import { pause, systemClock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { say, textFor } from '../../base/terminal-text.js';
 import { clusterVerbs } from '../../client/cluster-verbs.js';
-import type { NodeRow, StatusReport } from '../../proxy/status.js';
-import { statusReport } from '../../proxy/status.js';
 import type { FlagsOf } from '../flags/command.js';
 import { command, group } from '../flags/command.js';
 import { durationTo } from '../flags/parsers.js';

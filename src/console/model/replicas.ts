@@ -1,4 +1,4 @@
-import type { NodeRow } from '../../proxy/status.js';
+import type { NodeRow } from '../../api/status/report.js';
 
 /** A read replica, or a spare that is down or drained. */
 export function isOutsideSpare({ spare, role }: NodeRow): boolean {

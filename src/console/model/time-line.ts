@@ -1,4 +1,4 @@
-import type { NodeRow, StatusReport } from '../../proxy/status.js';
+import type { NodeRow, StatusReport } from '../../api/status/report.js';
 import { isOutsideSpare } from './replicas.js';
 
 /* The last minutes of the chain, from a row of answers to GET /v1/status. */

@@ -1,4 +1,4 @@
-import type { CoordinatorRow, NodeRow, StatusReport } from '../../proxy/status.js';
+import type { CoordinatorRow, NodeRow, StatusReport } from '../../api/status/report.js';
 import { isOutsideSpare, replicasBySource } from '../model/replicas.js';
 import { phaseOf, secondsOf } from '../model/time-line.js';
 import { clockText, numberText } from './numbers.js';

@@ -1,5 +1,5 @@
 import { computed, signal } from '@preact/signals';
-import type { StatusReport } from '../../proxy/status.js';
+import type { StatusReport } from '../../api/status/report.js';
 import { type Counts, countsIn, type Rates, ratesBetween } from '../model/request-rates.js';
 import { type Sample, turningPoints } from '../model/time-line.js';
 import { ask, askText } from './request.js';

@@ -1,4 +1,4 @@
-import type { Problem } from '../../proxy/problems.js';
+import type { Problem } from '../../api/status/problems.js';
 import { CopyButton, Message } from './parts.js';
 
 export function Problems({

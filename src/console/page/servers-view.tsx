@@ -1,4 +1,4 @@
-import type { NodeRow, StatusReport } from '../../proxy/status.js';
+import type { NodeRow, StatusReport } from '../../api/status/report.js';
 import { report } from './live.js';
 import { bytesText, durationText, numberText, roughText } from './numbers.js';
 import { Facts } from './parts.js';

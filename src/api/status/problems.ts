@@ -1,4 +1,4 @@
-import { commandLine, option } from '../base/shell-command.js';
+import { commandLine, option } from '../../base/shell-command.js';
 import {
   type ChainStatusResponse,
   type ClusterStatusResponse,
@@ -7,7 +7,7 @@ import {
   MemberState,
   type NodeStatus,
   type Slowness,
-} from '../gen/keychaindb/v1/coordinator.js';
+} from '../../gen/keychaindb/v1/coordinator.js';
 import { isReplica, isServing, noSpaceOf, type Participant } from './participants.js';
 
 /*

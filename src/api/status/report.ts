@@ -7,8 +7,8 @@ import {
   type NodeVitals,
   type ReplicaStatus,
   type Slowness,
-} from '../gen/keychaindb/v1/coordinator.js';
-import { stateName } from '../telemetry/view-spans.js';
+} from '../../gen/keychaindb/v1/coordinator.js';
+import { stateName } from '../../telemetry/view-spans.js';
 import {
   isReplica,
   isServing,

@@ -1,4 +1,4 @@
-import { equalBytes } from '../base/bytes.js';
+import { equalBytes } from '../../base/bytes.js';
 import {
   type ChainStatusResponse,
   type ClusterStatusResponse,
@@ -6,7 +6,7 @@ import {
   type Member,
   MemberState,
   type NodeStatus,
-} from '../gen/keychaindb/v1/coordinator.js';
+} from '../../gen/keychaindb/v1/coordinator.js';
 
 /*
  * The cluster registers nodes and coordinators, and operators run servers. A node and a coordinator are one server if they have the
