@@ -8,9 +8,9 @@ import type {
   SessionRequest,
   SessionResponse,
 } from '../gen/keychaindb/v1/kv.js';
-import { callerWaits } from '../proxy/caller-waits.js';
 import { messageLimits, streamOperationsMax } from '../proxy/routing/limits.js';
 import type { ProxyHandle } from '../proxy/runtime.js';
+import { callerWaits } from '../rpc/call.js';
 import type { ResponseBudget } from '../rpc/response-budget.js';
 import { BatchSender } from '../wire/batch-sender.js';
 import type { Channel, ChannelHandler } from '../wire/channel.js';

@@ -4,7 +4,7 @@ import { KeychainError } from '../base/errors.js';
 import { askedOf, responseTo } from '../data/lookup.js';
 import type { GetAuthResponse } from '../gen/keychaindb/v1/kv.js';
 import { TelemetryService } from '../gen/keychaindb/v1/telemetry.js';
-import { claimedUser } from '../proxy/audit.js';
+import { claimedUser } from '../login/audit.js';
 import type { ProxyHandle } from '../proxy/runtime.js';
 import { notOperator } from '../rpc/access.js';
 import { certifiedUser } from '../rpc/certified-user.js';
@@ -18,12 +18,12 @@ const timeoutMs = 1_000;
 
 /** Keeps the verbs of operators for operators. Coordinators know no users, so the proxy asks a node. */
 export class Operators implements OperatorCheck {
-  readonly #proxy: Pick<ProxyHandle, 'execute' | 'state' | 'needsUsers'>;
+  readonly #proxy: Pick<ProxyHandle, 'execute' | 'state' | 'logins'>;
   readonly #report: AuditLog;
 
   /** @param report writes the audit log */
   constructor(
-    proxy: Pick<ProxyHandle, 'execute' | 'state' | 'needsUsers'>,
+    proxy: Pick<ProxyHandle, 'execute' | 'state' | 'logins'>,
     report: AuditLog = () => undefined,
   ) {
     this.#proxy = proxy;
@@ -59,7 +59,7 @@ export class Operators implements OperatorCheck {
   /** False: the call is permitted, though no node has checked the token. */
   async #permitCertified(token: string | undefined): Promise<boolean> {
     const status = await this.#ask(token);
-    if (status === undefined && !this.#proxy.needsUsers) return false;
+    if (status === undefined && !this.#proxy.logins.needsUsers) return false;
     if (status === undefined) throw nobodyKnows();
     this.#decide(status);
     return status.enabled;

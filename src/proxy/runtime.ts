@@ -15,7 +15,6 @@ import type { Random } from '../base/random.js';
 import type { Timing } from '../base/timing.js';
 import { copyEvery, youngMap } from '../base/young-copy.js';
 import type { OperationLimits } from '../data/limits.js';
-import { whyNotCertified } from '../data/login.js';
 import { isLocalRead, memberOf, validateOperation } from '../data/lookup.js';
 import { Loop } from '../flow/loop.js';
 import type { OfKind, Subscribers } from '../flow/subscribers.js';
@@ -26,15 +25,14 @@ import type {
   SessionRequest,
   SessionResponse,
 } from '../gen/keychaindb/v1/kv.js';
-import { certifiedUser } from '../rpc/certified-user.js';
+import { Logins, type Resend } from '../login/logins.js';
+import { callerWaits } from '../rpc/call.js';
+import type { Edge } from '../rpc/operations.js';
 import type { Dialer } from '../wire/channel.js';
 import { emptyMessages } from '../wire/empty-messages.js';
 import { LinkWatch } from '../wire/link-watch.js';
 import { errorResult } from '../wire/operation-error.js';
 import { contextBytes } from '../wire/trace-context.js';
-import { isRefusal } from './audit.js';
-import { callerWaits } from './caller-waits.js';
-import { CertifiedUsers, isOfNobody } from './certified-users.js';
 import { allViews$, type ViewSources } from './coordinator-views.js';
 import { NodeLink } from './node-link.js';
 import { RecentAnswers } from './recent-answers.js';
@@ -48,8 +46,7 @@ import {
   type ProxyInput,
   type ProxyState,
 } from './routing/state.js';
-import { hasSecret, Secrets } from './secrets.js';
-import { type Caller, type Edge, type ProxyTelemetry, ProxyTracing } from './tracing.js';
+import { type Caller, type ProxyTelemetry, ProxyTracing } from './tracing.js';
 
 export interface ProxyOptions {
   readonly id: string;
@@ -82,10 +79,7 @@ export interface ProxyHandle {
   readonly state: ProxyState;
   /** The newest view, or undefined before the first. */
   readonly view: View | undefined;
-  /** The users that certificates name. */
-  readonly users: Pick<CertifiedUsers, 'tokenOf' | 'newToken'>;
-  /** Does the cluster need users? The proxy learns this from the answers of nodes. */
-  readonly needsUsers: boolean;
+  readonly logins: Pick<Logins, 'needsUsers' | 'watch'>;
   /** Why clients should go to another proxy, judged by the last answers; '' if there is no reason. */
   readonly trouble: string;
   /** No member serves, or one has been out of reach for longer than a failover takes. The chain is then unlikely to answer. */
@@ -120,10 +114,8 @@ class RunningProxy implements ProxyHandle {
   /** By token; bounded by the core's `operationsMax`. */
   #callers = new Map<number, Caller>();
   readonly #recent = new RecentAnswers();
-  readonly #secrets: Secrets;
-  readonly users: CertifiedUsers;
+  readonly logins: Logins;
   readonly #loop: Loop<ProxyInput, ProxyEvent, ProxyEffect>;
-  needsUsers = false;
   #nextToken = 1;
   #cancelTick: Cancel | undefined;
   /** The next token at the last tick. */
@@ -137,15 +129,12 @@ class RunningProxy implements ProxyHandle {
     this.#startedAt = options.clock.monotonic();
     const { clock, timing, nodes } = options;
     const { heartbeatMs: everyMs, detectionMs: silenceMs } = timing;
-    const ask = (operation: Operation): Promise<OperationResult> =>
-      this.#runAsCaller(operation, 'grpc');
-    this.#secrets = new Secrets({
+    this.logins = new Logins({
       clock,
       random: options.random,
-      ask,
       audit: options.telemetry?.audit,
+      route: (operation, edge, resend) => this.#route(operation, edge, resend),
     });
-    this.users = new CertifiedUsers({ clock, ask: (operation) => this.#run(operation, 'grpc') });
     this.#linkWatch = new LinkWatch({ clock, everyMs, silenceMs });
     this.#dialer = this.#linkWatch.dialer(nodes, emptyMessages.session);
     this.state = initialState(options.random.bytes(16), options.near);
@@ -203,24 +192,10 @@ class RunningProxy implements ProxyHandle {
   }
 
   execute(given: Operation, edge: Edge = 'grpc'): Promise<OperationResult> {
-    const asked = withoutBadTrace(given);
-    if (hasSecret(asked.operation)) return this.#secrets.run(asked, callerWaits(asked));
-    const claimed = whyNotCertified(asked);
-    if (claimed !== undefined) {
-      this.#options.telemetry?.audit?.answered(asked, claimed.reason);
-      return Promise.resolve(errorResult(asked.id, claimed));
-    }
-    return this.#runAsCaller(asked, edge);
+    return this.logins.execute(withoutBadTrace(given), edge);
   }
 
-  #runAsCaller(asked: Operation, edge: Edge): Promise<OperationResult> {
-    const user = certifiedUser(asked.token);
-    if (user === undefined) return this.#run(asked, edge);
-    return this.#run({ ...asked, token: this.users.tokenOf(user) }, edge, user);
-  }
-
-  /** @param user that the certificate of the caller names; undefined: the answer is final also if it asks for a login */
-  #run(asked: Operation, edge: Edge, user?: string): Promise<OperationResult> {
+  #route(asked: Operation, edge: Edge, resend?: Resend): Promise<OperationResult> {
     if (this.#closing !== undefined) {
       const error = new KeychainError('SHUTTING_DOWN', 'this proxy is shutting down');
       return Promise.resolve(errorResult(asked.id, error));
@@ -245,7 +220,7 @@ class RunningProxy implements ProxyHandle {
         parent,
         request,
         attempts: 0,
-        user,
+        resend,
       });
       this.#loop.give({ type: 'OperationReceived', token, operation, timeoutMs, now });
       this.#tickSoon();
@@ -315,10 +290,11 @@ class RunningProxy implements ProxyHandle {
     this.#callers.delete(token);
     caller.request = pending?.request;
     caller.attempts = pending?.history.begun ?? 0;
-    this.needsUsers = needsUsersBy(result) ?? this.needsUsers;
-    if (caller.user !== undefined && isOfNobody(result)) {
-      void this.users.named(caller.user, caller, result).then((again) => {
-        if ('operation' in again) void this.#run(again, caller.edge).then(caller.answer);
+    this.logins.observe(result);
+    const replacement = caller.resend?.(result);
+    if (replacement !== undefined) {
+      void replacement.then((again) => {
+        if ('operation' in again) void this.#route(again, caller.edge).then(caller.answer);
         else this.#finish(caller, again);
       });
     } else this.#finish(caller, result);
@@ -393,21 +369,6 @@ class RunningProxy implements ProxyHandle {
       this.#loop.give({ type: 'Ticked', now: this.#clock.monotonic() });
       this.#tickSoon();
     });
-  }
-}
-
-/** Does the cluster need users? Undefined: this answer does not tell. */
-function needsUsersBy({ result }: OperationResult): boolean | undefined {
-  switch (result?.$case) {
-    case 'getAuth':
-      return result.value.enabled;
-    case 'getSalt':
-    case 'login':
-      return true;
-    case 'error':
-      return isRefusal(result.value.reason) || undefined;
-    default:
-      return undefined;
   }
 }
 

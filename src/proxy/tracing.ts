@@ -5,17 +5,16 @@ import { isRead, keysOf, revisionIn, verbOf } from '../data/lookup.js';
 import type { Events } from '../flow/loop.js';
 import type { Operation, OperationResult } from '../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../gen/keychaindb/v1/log.js';
+import type { Audit } from '../login/audit.js';
+import type { Resend } from '../login/logins.js';
+import type { Edge } from '../rpc/operations.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
 import { type Instance, type Span, SpanKind, type SpanSink, spanOf } from '../telemetry/span.js';
 import { FreshIds } from '../telemetry/span-ids.js';
 import { keysText, requestAttributes } from '../telemetry/write-spans.js';
 import { contextOf, isSampled, parentIdOf, traceIdOf } from '../wire/trace-context.js';
-import type { Audit } from './audit.js';
 import { attemptTrace } from './routing/core.js';
 import type { Attempt, Pending, ProxyEvent, ProxyInput } from './routing/state.js';
-
-/** The interface that an operation came in by. */
-export type Edge = 'grpc' | 'http' | 'session';
 
 /** The receivers of a proxy's reports. */
 export interface ProxyTelemetry {
@@ -65,8 +64,7 @@ export interface Caller {
   readonly parent: Uint8Array;
   request: RequestId | undefined;
   attempts: number;
-  /** The user that the certificate of the caller names, if the operation came without a token. */
-  readonly user?: string | undefined;
+  readonly resend?: Resend | undefined;
 }
 
 /**

@@ -5,6 +5,7 @@ import type { Random } from '../base/random.js';
 import { clientSilenceMs, type Timing } from '../base/timing.js';
 import type { Member, View } from '../gen/keychaindb/v1/coordinator.js';
 import type { WatchRequest, WatchResponse, WatchStart } from '../gen/keychaindb/v1/kv.js';
+import type { Logins } from '../login/logins.js';
 import {
   LastingWatches,
   type LastingWatchesOptions,
@@ -13,12 +14,9 @@ import {
   type Watching,
   type WatchReader,
 } from '../retry/watches.js';
-import { certifiedUser } from '../rpc/certified-user.js';
 import type { Acceptor, ChannelHandler, Dialer } from '../wire/channel.js';
 import { emptyMessages } from '../wire/empty-messages.js';
 import { LinkWatch } from '../wire/link-watch.js';
-import type { Audit } from './audit.js';
-import { CertifiedWatch, type CertifiedWatchOptions } from './certified-watch.js';
 import { replicasFor, servingOf } from './routing/route.js';
 import { acceptWatches } from './watch-stream.js';
 import { type WatchTelemetry, WatchTraces } from './watch-traces.js';
@@ -30,14 +28,13 @@ export interface WatchesOptions {
   readonly near?: string;
   /** Does that node take watches? */
   readonly nearReady$?: Observable<boolean> | undefined;
-  /** Logs in the users that certificates name. */
-  readonly users: CertifiedWatchOptions['users'];
+  readonly logins: Pick<Logins, 'watch'>;
   readonly useToken?: LastingWatchesOptions['useToken'];
   readonly clock: Clock;
   readonly random: Random;
   readonly timing: Pick<Timing, 'heartbeatMs' | 'detectionMs'>;
   /** Absent: no spans are recorded. */
-  readonly telemetry?: WatchTelemetry & { readonly audit?: Audit };
+  readonly telemetry?: WatchTelemetry;
 }
 
 /** Watches of one proxy. */
@@ -101,18 +98,7 @@ export class ProxyWatches implements Watching {
       const nothing = (): void => undefined;
       return { resume: nothing, askProgress: nothing, close: nothing };
     }
-    const { users, clock, telemetry } = this.#options;
-    const audited: WatchReader = {
-      isFull: (changes) => reader.isFull(changes),
-      tell: (changes, revision) => reader.tell(changes, revision),
-      refuse: (error) => {
-        telemetry?.audit?.watchEnded(start.token, error.reason);
-        reader.refuse(error);
-      },
-    };
-    const user = certifiedUser(start.token);
-    if (user === undefined) return this.#watches.open(start, audited);
-    return new CertifiedWatch(start, audited, { watches: this.#watches, users, clock, user });
+    return this.#options.logins.watch(this.#watches, start, reader);
   }
 
   /** Ends all watches. */

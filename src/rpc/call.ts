@@ -117,3 +117,8 @@ export function timeoutOf(leftMs: number | undefined): number {
   if (leftMs === undefined) return deadlineMsDefault;
   return Math.min(Math.ceil(answerWithinMs(leftMs)), deadlineMsMax);
 }
+
+/** The same default and limit for an operation, in which 0 stands for no deadline. */
+export function callerWaits({ timeoutMs }: { readonly timeoutMs: number }): number {
+  return Math.min(timeoutMs || deadlineMsDefault, deadlineMsMax);
+}

@@ -14,6 +14,9 @@ import type { Call } from './call.js';
 import { type Definition, type Method, unary } from './method.js';
 import { heldBytes } from './response-budget.js';
 
+/** The interface that an operation came in by. */
+export type Edge = 'grpc' | 'http' | 'session';
+
 /** Runs our operations: a proxy, or a node. */
 export interface Executor {
   /** May reject, and throw, with KeychainError. */

@@ -26,9 +26,9 @@ import { type Describe, membersOf, ServerDirectory } from '../etcd/servers.js';
 import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
 import { type DescribeResponse, ServerService } from '../gen/keychaindb/v1/server.js';
+import { Audit } from '../login/audit.js';
 import type { Listener } from '../net/http/endpoint.js';
 import type { Route } from '../net/http/route.js';
-import { Audit } from '../proxy/audit.js';
 import { proxyMetrics } from '../proxy/metrics.js';
 import type { NodePlace } from '../proxy/routing/state.js';
 import { type ProxyHandle, startProxy } from '../proxy/runtime.js';
@@ -134,13 +134,13 @@ export class ProxyRole {
       fatal,
       notice: (text) => host.telemetry.log.warn(text),
     });
-    const { view$, users } = this.proxy;
+    const { view$, logins } = this.proxy;
     const nodes = network.dialer(KVService.watch);
     const operation = askedOf('getAuth', { local: true, summary: true });
     this.#watching = {
       view$,
       nodes,
-      users,
+      logins,
       useToken: (token) =>
         void this.proxy.execute({ id: 0, timeoutMs: 0, trace: noBytes, token, operation }),
       clock,

@@ -180,13 +180,12 @@ function proxyOf(fake: Backend): ProxyHandle {
       return fake.view;
     },
     view$: NEVER,
-    needsUsers: false,
     isStalled: false,
     get trouble() {
       return fake.trouble;
     },
     state: initialState(new Uint8Array(16)),
-    users: { tokenOf: () => undefined, newToken: () => Promise.resolve('') },
+    logins: { needsUsers: false, watch: (watches, start, reader) => watches.open(start, reader) },
     close: () => Promise.resolve(),
   };
 }

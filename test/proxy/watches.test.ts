@@ -12,7 +12,7 @@ import {
   WatchStart,
 } from '../../src/gen/keychaindb/v1/kv.js';
 import { gatheredBytesMax, gatheringMax, gatherMs } from '../../src/proxy/gathered-changes.js';
-import { ProxyWatches } from '../../src/proxy/watches.js';
+import { ProxyWatches, type WatchesOptions } from '../../src/proxy/watches.js';
 import { beatsPerSilence } from '../../src/wire/link-watch.js';
 import { toOperationError } from '../../src/wire/operation-error.js';
 import { FakeChannel, FakeDialer } from '../support/fake-channel.js';
@@ -24,14 +24,14 @@ import { view } from '../support/views.js';
 
 const random = { float: () => 0, bytes: (count: number) => new Uint8Array(count) };
 
-const users = { tokenOf: () => undefined, newToken: () => Promise.resolve('') };
+const logins: WatchesOptions['logins'] = { watch: (all, start, reader) => all.open(start, reader) };
 
 /** A proxy, and a client with a stream of watches. */
 function startProxy(t: { teardown(work: () => void): void }, near = '') {
   const clock = new ManualClock();
   const view$ = new Subject<View>();
   const nodes = new FakeDialer<WatchRequest, WatchResponse>();
-  const watches = new ProxyWatches({ view$, nodes, users, clock, random, timing, near });
+  const watches = new ProxyWatches({ view$, nodes, logins, clock, random, timing, near });
   t.teardown(() => watches.close());
   const channel = new FakeChannel<WatchResponse, WatchRequest>('client', {
     message: () => undefined,
@@ -350,7 +350,7 @@ t.test('R29: the token of a paused watch is used until the watch goes on', async
   const watches = new ProxyWatches({
     view$,
     nodes,
-    users,
+    logins,
     clock,
     random,
     timing: patient,

@@ -86,6 +86,7 @@ const roomTests: Readonly<Record<string, readonly string[]>> = {
   retry: ['retry/retry.test.js', 'retry/request-ids.test.js', 'proxy/watches.test.js'],
   etcd: ['etcd/watch-stream.test.js'],
   locks: ['locks/locks.test.js', 'locks/elections.test.js'],
+  login: ['proxy/runtime.test.js'],
   proxy: ['proxy/runtime.test.js'],
   server: ['cmd/lost-folder.test.js', 'integration/transports.test.js'],
   rpc: ['wire/answer-memory.test.js', 'integration/transports.test.js'],

@@ -248,7 +248,7 @@ export const serving: readonly Mutant[] = [
   one(
     'a proxy forgets that the cluster needs users',
     'R28',
-    'proxy/runtime.ts',
+    'login/logins.ts',
     'this.needsUsers = needsUsersBy(result) ?? this.needsUsers;',
     'void needsUsersBy;',
   ),

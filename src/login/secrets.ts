@@ -16,7 +16,7 @@ import type {
 import { failureOf } from '../rpc/operations.js';
 import { errorResult } from '../wire/operation-error.js';
 import type { Audit } from './audit.js';
-import { newPasswords, PasswordTurns } from './password-turns.js';
+import { LoginThrottle, newPasswords } from './throttle.js';
 
 const tokenKeyBytes = 32;
 
@@ -59,11 +59,11 @@ function errorIn({ result }: OperationResult): KeychainError | undefined {
 /** Passwords never leave the proxy: nodes get the key that scrypt makes of them, and the log a hash of the key. */
 export class Secrets {
   readonly #options: SecretsOptions;
-  readonly #turns: PasswordTurns;
+  readonly #throttle: LoginThrottle;
 
   constructor(options: SecretsOptions) {
     this.#options = options;
-    this.#turns = new PasswordTurns(options.clock);
+    this.#throttle = new LoginThrottle(options.clock);
   }
 
   /** Runs an operation that has a secret, with `timeoutMs` for all of it. */
@@ -104,15 +104,15 @@ export class Secrets {
     { user, password, key: sent }: LoginRequest,
     local: boolean,
   ): Promise<OperationResult> {
-    return this.#turns.run(user, async () => {
+    return this.#throttle.run(user, async () => {
       const { salt } = await this.#ask(given, 'getSalt', { user, local });
       if (salt === undefined) throw new KeychainError('INTERNAL', 'the node names no salt');
       const key = password === '' ? sent : await keyOf(password, salt);
       const result = await this.#send(given, askedOf('login', { user, password: '', key, local }));
       const { result: answer } = result;
-      if (answer?.$case === 'login') this.#turns.tried(user, true);
+      if (answer?.$case === 'login') this.#throttle.tried(user, true);
       else if (answer?.$case === 'error' && answer.value.reason === 'LOGIN_FAILED') {
-        this.#turns.tried(user, false);
+        this.#throttle.tried(user, false);
       }
       return result;
     });
@@ -138,7 +138,9 @@ export class Secrets {
     }
     if (change.$case !== 'addUser' && change.$case !== 'setPassword') return change;
     const { name, password: { text } = { text: '' } } = change.value;
-    const hash = await this.#turns.run(newPasswords, () => hashOf(text, random.bytes(saltBytes)));
+    const hash = await this.#throttle.run(newPasswords, () =>
+      hashOf(text, random.bytes(saltBytes)),
+    );
     return { $case: change.$case, value: { name, password: { text: '', hash } } };
   }
 

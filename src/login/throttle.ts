@@ -19,7 +19,7 @@ export const newPasswords = '';
  * Makes the guessing of passwords slow, without harm to other users: each user has one try at a time, with a pause after a wrong
  * one.
  */
-export class PasswordTurns {
+export class LoginThrottle {
   readonly #clock: Pick<Clock, 'after'>;
   #running = 0;
   #wasKnownLast = false;

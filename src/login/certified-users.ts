@@ -4,10 +4,9 @@ import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { askedOf, responseTo } from '../data/lookup.js';
 import type { Operation, OperationResult } from '../gen/keychaindb/v1/kv.js';
+import { callerWaits } from '../rpc/call.js';
 import { failureOf } from '../rpc/operations.js';
 import { errorResult } from '../wire/operation-error.js';
-import { callerWaits } from './caller-waits.js';
-import type { Caller } from './tracing.js';
 
 /** Tokens that are kept. */
 const tokensMax = 10_000;
@@ -57,7 +56,8 @@ export class CertifiedUsers {
   /** The operation of a caller with its name, to be sent again. If there is no such user, the answer. */
   async named(
     user: string,
-    { operation, parent, beganAt }: Pick<Caller, 'operation' | 'parent' | 'beganAt'>,
+    operation: Operation,
+    beganAt: number,
     refused: OperationResult,
   ): Promise<Operation | OperationResult> {
     const { clock } = this.#options;
@@ -65,7 +65,7 @@ export class CertifiedUsers {
     try {
       const token = await this.newToken(user, operation.token, leftMs());
       const timeoutMs = Math.max(1, Math.floor(leftMs()));
-      return { ...operation, trace: parent, token, timeoutMs };
+      return { ...operation, token, timeoutMs };
     } catch (thrown) {
       if (refused.result?.$case !== 'error') return refused;
       const why = `this cluster needs a user, and the certificate names ${user}: ${KeychainError.from(thrown).message}`;

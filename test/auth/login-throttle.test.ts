@@ -1,11 +1,11 @@
 import t from 'tap';
-import { PasswordTurns } from '../../src/proxy/password-turns.js';
+import { LoginThrottle } from '../../src/login/throttle.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
 import { refusal } from '../support/refusal.js';
 
 t.test('the pause after a wrong password doubles, and other users do not wait', async (t) => {
   const clock = new ManualClock();
-  const turns = new PasswordTurns(clock);
+  const turns = new LoginThrottle(clock);
   const guess = (user: string): Promise<number> =>
     turns.run(user, async () => {
       turns.tried(user, false);
@@ -17,7 +17,7 @@ t.test('the pause after a wrong password doubles, and other users do not wait', 
 });
 
 t.test('guesses at many names do not hold up a user who has logged in before', async (t) => {
-  const turns = new PasswordTurns(new ManualClock());
+  const turns = new LoginThrottle(new ManualClock());
   await turns.run('ann', async () => turns.tried('ann', true));
   const running: (() => void)[] = [];
   const guess = (user: string): Promise<void> =>
@@ -31,7 +31,7 @@ t.test('guesses at many names do not hold up a user who has logged in before', a
 });
 
 t.test('many known users do not hold up the first login of another user', async (t) => {
-  const turns = new PasswordTurns(new ManualClock());
+  const turns = new LoginThrottle(new ManualClock());
   const known = [...'abcdefgh'];
   for (const user of known) turns.tried(user, true);
   const order: string[] = [];

@@ -1,0 +1,102 @@
+import type { Clock } from '../base/clock.js';
+import type { Random } from '../base/random.js';
+import { whyNotCertified } from '../data/login.js';
+import type { Operation, OperationResult, WatchStart } from '../gen/keychaindb/v1/kv.js';
+import type { OpenWatch, Watching, WatchReader } from '../retry/watches.js';
+import { callerWaits } from '../rpc/call.js';
+import { certifiedUser } from '../rpc/certified-user.js';
+import type { Edge } from '../rpc/operations.js';
+import { errorResult } from '../wire/operation-error.js';
+import { type Audit, isRefusal } from './audit.js';
+import { CertifiedUsers, isOfNobody } from './certified-users.js';
+import { CertifiedWatch } from './certified-watch.js';
+import { hasSecret, Secrets } from './secrets.js';
+
+/**
+ * Sees a result before it is counted, traced and audited. Undefined: the result is final. Otherwise it is replaced by another
+ * result, or by that of another operation.
+ */
+export type Resend = (result: OperationResult) => Promise<Operation | OperationResult> | undefined;
+
+export interface LoginsOptions {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly audit: Audit | undefined;
+  /** Takes an operation to a node as it is. */
+  route(operation: Operation, edge: Edge, resend?: Resend): Promise<OperationResult>;
+}
+
+/** Turns the passwords and certificates of clients into the keys and tokens that nodes accept. */
+export class Logins {
+  /** Does the cluster need users, as far as the answers of nodes have shown? */
+  needsUsers = false;
+  readonly #options: LoginsOptions;
+  readonly #secrets: Secrets;
+  readonly #users: CertifiedUsers;
+
+  constructor(options: LoginsOptions) {
+    const { clock, random, audit, route } = options;
+    this.#options = options;
+    this.#secrets = new Secrets({
+      clock,
+      random,
+      audit,
+      ask: (asked) => this.#asCaller(asked, 'grpc'),
+    });
+    this.#users = new CertifiedUsers({ clock, ask: (asked) => route(asked, 'grpc') });
+  }
+
+  execute(asked: Operation, edge: Edge): Promise<OperationResult> {
+    if (hasSecret(asked.operation)) return this.#secrets.run(asked, callerWaits(asked));
+    const claimed = whyNotCertified(asked);
+    if (claimed === undefined) return this.#asCaller(asked, edge);
+    this.#options.audit?.answered(asked, claimed.reason);
+    return Promise.resolve(errorResult(asked.id, claimed));
+  }
+
+  watch(watches: Watching, start: WatchStart, reader: WatchReader): OpenWatch {
+    const { clock, audit } = this.#options;
+    const audited: WatchReader = {
+      isFull: (changes) => reader.isFull(changes),
+      tell: (changes, revision) => reader.tell(changes, revision),
+      refuse: (error) => {
+        audit?.watchEnded(start.token, error.reason);
+        reader.refuse(error);
+      },
+    };
+    const user = certifiedUser(start.token);
+    if (user === undefined) return watches.open(start, audited);
+    return new CertifiedWatch(start, audited, { watches, users: this.#users, clock, user });
+  }
+
+  /** Call this with the result of every routed operation. */
+  observe(result: OperationResult): void {
+    this.needsUsers = needsUsersBy(result) ?? this.needsUsers;
+  }
+
+  #asCaller(asked: Operation, edge: Edge): Promise<OperationResult> {
+    const { clock, route } = this.#options;
+    const user = certifiedUser(asked.token);
+    if (user === undefined) return route(asked, edge);
+    const sent = { ...asked, token: this.#users.tokenOf(user) };
+    const beganAt = clock.monotonic();
+    return route(sent, edge, (result) =>
+      isOfNobody(result) ? this.#users.named(user, sent, beganAt, result) : undefined,
+    );
+  }
+}
+
+/** Does the cluster need users? Undefined: this answer does not tell. */
+function needsUsersBy({ result }: OperationResult): boolean | undefined {
+  switch (result?.$case) {
+    case 'getAuth':
+      return result.value.enabled;
+    case 'getSalt':
+    case 'login':
+      return true;
+    case 'error':
+      return isRefusal(result.value.reason) || undefined;
+    default:
+      return undefined;
+  }
+}
