@@ -13,7 +13,9 @@ const logEntriesMax = 2 * 3 * historyMax;
 
 /** The cluster of ours that takes the steps. */
 export function besideEtcd(servers: number): LabOptions {
-  return { servers, args: ['--log-entries-max', `${logEntriesMax}`] };
+  // etcd's default. With ours, a run of more than 5 s gets periodic notifications that etcd does not send.
+  const env = { KEYCHAINDB_WATCH_PROGRESS_NOTIFY_INTERVAL: '10m' };
+  return { servers, args: ['--log-entries-max', `${logEntriesMax}`], env };
 }
 
 /** Starts etcd beside a new cluster of ours, and ends both after the work. */
