@@ -4,6 +4,7 @@
  *   node dist/test/run.js [--suite quick|default|long] [--allow-skips TEXT,…] [PART OF A NAME…]
  *
  * Names select from all suites. With --allow-skips a skipped test fails, unless its reason contains one of the texts.
+ * The variable ALLOW_SKIPS does the same for `npm cit`, which passes no arguments on.
  * Each file is a process of its own that speaks TAP; a file that ends without its plan, or too late, has failed.
  * Only the quick suite runs the files of a folder in one process.
  *
@@ -21,7 +22,9 @@ const { values, positionals: names } = parseArgs({
   options: { suite: { type: 'string' }, 'allow-skips': { type: 'string' } },
   allowPositionals: true,
 });
-const allowedSkips = values['allow-skips']?.split(',').filter((text) => text !== '');
+const allowedSkips = (values['allow-skips'] ?? process.env['ALLOW_SKIPS'])
+  ?.split(',')
+  .filter((text) => text !== '');
 /** On a busy machine the longest files take several times their usual time. */
 const fileMs = 900_000;
 /**
