@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import ts from 'typescript';
 import { Lab } from '../../tools/lab/processes/cluster.js';
+import { until } from '../support/asking.js';
 import { needs } from '../support/programs.js';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
@@ -59,6 +60,24 @@ function here(text: string, lab: Lab): string {
     .replaceAll('curl ', 'curl -sS --fail-with-body ');
 }
 
+/** Starts a watch, as in another terminal. The list that it returns grows with each line of output. */
+async function leftOpen(t: Test, command: string, lab: Lab): Promise<string[]> {
+  const env = { ...process.env, KEYCHAINDB_ENDPOINTS: endpointOf(lab) };
+  const watch = spawn('sh', ['-c', `exec ${command}`], { env, cwd: root });
+  t.teardown(() => void watch.kill('SIGKILL'));
+  const lines: string[] = [];
+  createInterface({ input: watch.stdout }).on('line', (line) => lines.push(line));
+  await until('a node has the watch', async () => {
+    const texts = lab
+      .of('proxy')
+      .map(async ({ http }) => (await fetch(`http://${http}/metrics`)).text());
+    return (await Promise.all(texts)).some((text) =>
+      /^keychaindb_watches\{.*role="node".* 1$/m.test(text),
+    );
+  });
+  return lines;
+}
+
 /** Runs the commands of a document one after the other. Returns their outputs. */
 async function run(t: Test, document: string, lab: Lab): Promise<Map<string, string[]>> {
   const env = { KEYCHAINDB_ENDPOINTS: endpointOf(lab) };
@@ -67,8 +86,11 @@ async function run(t: Test, document: string, lab: Lab): Promise<Map<string, str
     if (language === 'js') writeFileSync(example, here(text, lab));
     if (language !== 'sh') continue;
     for (const line of text.trim().split('\n')) {
-      // long/install starts the demo on a fresh machine, and CI itself installs and tests.
       if (line.startsWith('npm ')) continue;
+      if (line.startsWith('./keychaindb watch ')) {
+        outputs.set(line, await leftOpen(t, line, lab));
+        continue;
+      }
       if (line.startsWith('etcdctl ') && needs('etcdctl').skip) {
         t.pass(line, needs('etcdctl'));
         continue;
@@ -92,10 +114,26 @@ t.test('so do those of the tutorial and of the pages for clients', async (t) => 
   const tutorial = await run(t, documentAt('docs/tutorial.md'), lab);
   t.same(tutorial.get('./keychaindb get shop/sold'), ['2', '3']);
   t.same(tutorial.get('node example.mjs'), ['3 sold\ncounting\n']);
+  const watched = tutorial.get('./keychaindb watch --prefix shop/') ?? [];
+  await until('the watch prints both changes', () => watched.length >= 2);
+  t.match(watched, [/shop\/sold.*3/, /shop\/plums.*7/]);
   await run(t, documentAt('docs/http.md'), lab);
   await run(t, documentAt('docs/cli.md'), lab);
   const typescript = await run(t, documentAt('docs/typescript.md'), lab);
   t.same(typescript.get('node example.mjs'), ['shop/apples\nshop/pears\nshop/plums\nshop/sold\n']);
+});
+
+t.test('each command of npm is one that CI or long/install runs', async (t) => {
+  const covered = [
+    /^npm ci && .*$/m.exec(readme)?.[0],
+    ...(documentAt('.ci/run').match(/(?<=^run )npm .*/gm) ?? []),
+    ...samplesOf(documentAt('docs/install.md')).flatMap(({ text }) => text.split('\n')),
+  ];
+  for (const page of ['README.md', 'docs/tutorial.md', 'docs/upgrade.md', 'docs/backup.md']) {
+    for (const command of documentAt(page).match(/(?<=^|`)npm [^`\n]+/gm) ?? []) {
+      t.ok(covered.includes(command), `${page}: ${command}`);
+    }
+  }
 });
 
 t.test('the example programs run', async (t) => {
