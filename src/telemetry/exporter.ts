@@ -17,9 +17,9 @@ export interface ExporterOptions {
 
 /** Spans that may wait for the collector, including those under way; further ones are dropped and counted. */
 const exportQueueMax = 16_384;
-/** Spans in one request, and milliseconds until a smaller request goes out. */
-const batchMax = 256;
-const delayMs = 200;
+/** Spans in one request, and milliseconds until a smaller request goes out. Each request costs much more than a span. */
+const batchMax = 512;
+const delayMs = 1_000;
 /** Milliseconds that the collector may take for one request. */
 const requestMs = 5_000;
 /** Milliseconds that the last spans may take when the process ends. */
