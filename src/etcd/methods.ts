@@ -60,7 +60,7 @@ export function etcdMethods(calls: Calls, options: EtcdOptions): readonly Method
   const counted = [
     ...translations.map((each) => unaryMethod(calls, each)),
     streamMethod(KVService.rangeStream, (call, channel) =>
-      acceptRange(calls.of(call), channel, call.connection.budget, clock),
+      acceptRange(calls.of(call), channel, call, clock),
     ),
     streamMethod(
       WatchService.watch,

@@ -7,10 +7,10 @@ import {
   type RangeStreamResponse,
   RangeRequest_SortTarget as Target,
 } from '../gen/etcdserverpb/kv.js';
-import type { ResponseBudget } from '../rpc/response-budget.js';
+import type { Call as RpcCall } from '../rpc/call.js';
 import type { Channel, ChannelHandler } from '../wire/channel.js';
 import type { Call } from './call.js';
-import { EtcdError, etcdError, failStream } from './errors.js';
+import { EtcdError, failStream } from './errors.js';
 import { isOneKey } from './keys.js';
 import { smallRange } from './range.js';
 import { checkRange, hasFilters, Pages, planOf, shown } from './range-plan.js';
@@ -66,20 +66,20 @@ function notOffered(message: string): EtcdError {
 export function acceptRange(
   call: Call,
   channel: Channel<RangeStreamResponse>,
-  budget: ResponseBudget,
+  origin: RpcCall,
   clock: Clock,
 ): ChannelHandler<RangeRequest> {
   const send = async (request: RangeRequest): Promise<void> => {
     let parts: ReturnType<typeof rangeStream> | undefined;
     for (let isLast = false; !isLast; ) {
-      const release = await budget.reserve(call, pageBytesMax);
+      const release = await origin.connection.budget.streams.reserve(call, pageBytesMax);
       try {
         // The default timeout of an operation begins after the wait.
         parts ??= rangeStream(call.renewed(call.leftMs), request);
         const { value: part } = await parts.next();
         if (!part || !channel.send(part)) return;
         isLast = part.rangeResponse?.header !== undefined;
-        const cancel = clock.after(stallMsMax, () => failStream(channel, etcdError('timedOut')));
+        const cancel = clock.after(stallMsMax, () => origin.reset());
         await channel.drained();
         cancel();
       } finally {

@@ -65,6 +65,11 @@ export abstract class Call {
     return () => void this.#listeners?.delete(listener);
   }
 
+  /** Ends the call at once, and drops what the caller has not fetched. */
+  reset(): void {
+    this.gone();
+  }
+
   /** Called by the transport. */
   gone(): void {
     if (this.#isGone) return;

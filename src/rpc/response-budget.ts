@@ -13,6 +13,8 @@ const askedBytesMax = 16 << 20;
 /** Bytes of unfetched answers that a process may hold for all its clients, and for one connection. */
 const heldBytesMax = 128 << 20;
 export const unfetchedBytesMax = 16 << 20;
+/** The same for the pages of one connection's streams. */
+const streamedBytesMax = 64 << 20;
 /** Encoded responses of at most this many bytes are not counted. */
 const smallMessageBytes = 16 << 10;
 /** Bytes that one read reserves at most, so that it neither fills its connection nor waits for an idle process. */
@@ -174,6 +176,8 @@ export class ResponseBudget {
   readonly #memory: ResponseMemory;
   readonly #end: (error: KeychainError) => void;
   readonly #waiting = new Set<Waiting>();
+  #bytesMax = unfetchedBytesMax;
+  #streams: ResponseBudget | undefined;
   #bytes = 0;
   #idleSeconds = 0;
   #isOver = false;
@@ -190,6 +194,13 @@ export class ResponseBudget {
 
   get bytes(): number {
     return this.#bytes;
+  }
+
+  /** A budget of their own for streams of pages: a client may pause them while it waits for another answer. */
+  get streams(): Pick<ResponseBudget, 'reserve'> {
+    this.#streams ??= new ResponseBudget(this.#memory, this.#end);
+    this.#streams.#bytesMax = streamedBytesMax;
+    return this.#streams;
   }
 
   get isIdle(): boolean {
@@ -375,6 +386,7 @@ export class ResponseBudget {
 
   /** The connection is gone, and with it all that it held. */
   close(): void {
+    this.#streams?.close();
     this.#hold(-this.#bytes);
     this.#isOver = true;
     for (const waiting of [...this.#waiting]) waiting.go(false);
@@ -417,7 +429,7 @@ export class ResponseBudget {
 
   /** A connection that holds nothing may take one value above its limit. */
   #fits(bytes: number): boolean {
-    const isFree = this.#bytes === 0 || this.#bytes + bytes <= unfetchedBytesMax;
+    const isFree = this.#bytes === 0 || this.#bytes + bytes <= this.#bytesMax;
     return isFree && this.#memory.hasRoom(bytes);
   }
 

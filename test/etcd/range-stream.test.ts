@@ -4,6 +4,7 @@ import type { Call } from '../../src/etcd/call.js';
 import { acceptRange, rangeStream } from '../../src/etcd/range-stream.js';
 import type { RangeRequest, RangeStreamResponse } from '../../src/gen/etcdserverpb/kv.js';
 import type { RangeRequest as PageRequest, RangeResponse } from '../../src/gen/keychaindb/v1/kv.js';
+import { type Connection, PlainCall } from '../../src/rpc/call.js';
 import { ResponseBudget, ResponseMemory } from '../../src/rpc/response-budget.js';
 import { StreamChannel } from '../../src/wire/stream-channel.js';
 import { ManualClock } from '../support/manual-clock.js';
@@ -69,25 +70,32 @@ t.test('a stream has the order of the keys', async (t) => {
 
 t.test('streams wait for memory, and a stalled one loses it', async (t) => {
   const clock = new ManualClock();
-  const budget = new ResponseBudget(new ResponseMemory(clock), () => undefined);
+  const memory = new ResponseMemory(clock);
+  const budget = new ResponseBudget(memory, () => undefined);
   const untaken: (() => void)[] = [];
   const ends: boolean[] = [];
-  for (let i = 0; i < 20; i += 1) {
+  for (let i = 0; i < 68; i += 1) {
     const channel = new StreamChannel<RangeStreamResponse, RangeRequest>();
+    const origin = new PlainCall('grpc', { budget } as Connection);
+    origin.whenGone(() => {
+      ends.push(false);
+      channel.ended('reset');
+    });
     channel.attach(
       {
         hasRoom: () => true,
         write: (_part, taken) => void untaken.push(taken),
         end: (_reason, error) => void ends.push(error === undefined),
       },
-      acceptRange(call, channel, budget, clock),
+      acceptRange(call, channel, origin, clock),
     );
     channel.arrived(request);
   }
   await clock.pass(59_999);
-  t.equal(untaken.splice(0).length, 16);
+  t.equal(untaken.splice(0).length, 64);
+  t.same([memory.bytes, budget.bytes], [64 << 20, 0], 'other reads of the connection have room');
   await clock.pass(1);
-  t.same(ends.splice(0), Array(16).fill(false));
+  t.same(ends.splice(0), Array(64).fill(false));
   for (; untaken.length > 0; await clock.pass(1)) untaken.shift()?.();
-  t.same([ends, budget.bytes, clock.timers], [Array(4).fill(true), 0, 0]);
+  t.same([ends, memory.bytes, clock.timers], [Array(4).fill(true), 0, 0]);
 });

@@ -92,7 +92,7 @@ export class GrpcCall extends Call {
     else if (response.parts instanceof Uint8Array && response.bytes <= wholeBytesMax) {
       this.#send(response.parts);
     } else {
-      this.#sendInPieces(response).catch(() => this.#reset());
+      this.#sendInPieces(response).catch(() => this.reset());
       return;
     }
     this.succeed();
@@ -152,7 +152,7 @@ export class GrpcCall extends Call {
 
   async #sendInPieces({ bytes, parts }: EncodedMessage): Promise<void> {
     this.#send(noBytes, undefined, bytes);
-    const stall = setTimeout(() => this.#reset(), stallMsMax).unref();
+    const stall = setTimeout(() => this.reset(), stallMsMax).unref();
     let wake = (): void => undefined;
     this.whenGone(() => wake());
     let left = bytes;
@@ -173,11 +173,11 @@ export class GrpcCall extends Call {
       clearTimeout(stall);
     }
     if (left === 0) this.succeed();
-    else this.#reset();
+    else this.reset();
   }
 
-  /** The length of the message has left already, so no status can follow a part of it. */
-  #reset(): void {
+  /** Sends no status: none can follow a part of a message. */
+  override reset(): void {
     this.stream.reset(errorCode.internal);
   }
 

@@ -305,7 +305,7 @@ export const serving: readonly Mutant[] = [
     'a long answer waits for its client for ever',
     'bounded memory',
     'net/grpc/call.ts',
-    'setTimeout(() => this.#reset(), stallMsMax)',
+    'setTimeout(() => this.reset(), stallMsMax)',
     'setTimeout(() => undefined, stallMsMax)',
   ),
   one(
@@ -314,6 +314,34 @@ export const serving: readonly Mutant[] = [
     'net/socket/sockets.ts',
     ' || socket.writableLength > 0',
     '',
+  ),
+  one(
+    'paused streams of pages take the budget of all reads of their connection',
+    'bounded memory',
+    'etcd/range-stream.ts',
+    'budget.streams.reserve',
+    'budget.reserve',
+  ),
+  one(
+    'a large sort takes values of the same rank for equal',
+    'R20',
+    'etcd/value-sort.ts',
+    'tied.length > 1 &&',
+    'tied.length < 1 &&',
+  ),
+  one(
+    'values of different lengths pass for equal',
+    'R22',
+    'data/compare.ts',
+    'if (differs && relation === Relation.EQUAL) return false;',
+    '',
+  ),
+  one(
+    'a record that the scan has not found counts as missing',
+    'R20',
+    'log/read-versions.ts',
+    'scanned[at] ?? source.get(key)',
+    '(scanned.length > 0 ? scanned[at] : source.get(key))',
   ),
   one(
     'a range that fails keeps its memory',
