@@ -25,6 +25,8 @@ export interface Budget {
   readonly tick?: number;
   readonly crash?: number;
   readonly restart?: number;
+  /** `chain recover`, once all serving members are dead. */
+  readonly recover?: number;
   readonly startSync?: number;
   readonly report?: number;
   readonly hold?: number;
@@ -89,7 +91,8 @@ export function actionsOf(
     if (state !== MemberState.WAITING || !live.includes(id)) continue;
     const isFree = world.membership.view.members.every((m) => m.state === MemberState.SERVING);
     if (may('startSync') && isFree) actions.push(`startSync ${id}`);
-    if (mayReinstate(world, id)) actions.push(`reinstate ${id}`);
+    if (!mayReinstate(world, id)) continue;
+    actions.push(`${may('recover') ? 'recover' : 'reinstate'} ${id}`);
   }
   if (world.membership.pending !== undefined) actions.push('apply');
   else if (may('report') && world.report !== undefined) actions.push('report');
@@ -169,6 +172,7 @@ const verbs: Readonly<Record<string, (world: World, what: string) => void>> = {
   crash: (world, id) => world.crash(id),
   restart: (world, id) => world.restart(id),
   reinstate: (world, id) => world.membership.reinstate(world.process(id).state.self),
+  recover: (world, id) => world.recover(id),
   startSync: (world, id) => world.membership.startSync(world.process(id).state.self),
   report: ({ membership, report }) => report && membership.hear(report),
   apply: ({ membership }) => membership.decidePending(),

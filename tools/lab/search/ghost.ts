@@ -39,6 +39,8 @@ export class Ghost {
   readonly keepalives: Map<number, number>;
   #hasLease: boolean;
   #token: number;
+  /** The node that a recovery has named. All others belong to the lost lineage. */
+  #survivor: string | undefined;
   /** The number of the newest request. */
   seq: number;
 
@@ -50,6 +52,7 @@ export class Ghost {
     this.refused = new Set(from?.refused);
     this.#results = new Map(from === undefined ? [] : from.#results);
     this.#token = from === undefined ? 1 : from.#token;
+    this.#survivor = from === undefined ? undefined : from.#survivor;
     this.seq = from?.seq ?? 1;
     this.leaseUntil = from?.leaseUntil ?? 0;
     this.keepalives = new Map(from?.keepalives);
@@ -76,8 +79,21 @@ export class Ghost {
     return token;
   }
 
+  /** R27: what this node lacks is lost. A read that began earlier may still show it. */
+  recoveredFrom({ state: { self, ledger } }: PureNode): void {
+    this.#survivor = self.id;
+    this.committed = this.committed.slice(0, ledger.watermark.index);
+    this.revision = ledger.committedRevision;
+    this.reads.clear();
+  }
+
+  #isLost(id: string): boolean {
+    return this.#survivor !== undefined && id !== this.#survivor;
+  }
+
   commits(node: PureNode, through: EntryId, now: number): void {
     const { id } = node.state.self;
+    if (this.#isLost(id)) return;
     const { committed } = this;
     const entries = entriesOf(node);
     const known = Math.min(through.index, committed.length);
@@ -177,6 +193,7 @@ export class Ghost {
 
   /** @param index of the newest entry that the answer shows */
   #isFresh(id: string, index: number, { floor }: Waiting): void {
+    check(!this.#isLost(id), 'freshness', 'no later read shows a lost lineage', { id });
     check(index >= floor, 'freshness', 'a strong read is not stale', { id, index, floor });
     check(index <= this.committed.length, 'durability', 'only committed data is read', {
       id,

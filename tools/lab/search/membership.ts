@@ -9,6 +9,7 @@ import {
   MemberState,
   type View,
 } from '../../../src/gen/keychaindb/v1/coordinator.js';
+import { check } from '../base/check.js';
 import { memberOf, registryOf, viewOf } from '../samples/views.js';
 
 type Command = NonNullable<Parameters<typeof decide>[1]['command']>;
@@ -65,6 +66,13 @@ export class Membership {
 
   reinstate(process: Name): void {
     this.#change('reinstate', process);
+  }
+
+  recover(id: string): void {
+    const { epoch: expectedEpoch, lineage } = this.view;
+    const lostIds = servingOf(this.view).map((m) => m.id);
+    this.#command({ $case: 'recoverChain', value: { id, lostIds, expectedEpoch } });
+    check(this.view.lineage > lineage, 'R16', 'a waiting node can recover the chain', { id });
   }
 
   startSync(process: Name): void {

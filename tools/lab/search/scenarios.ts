@@ -257,4 +257,17 @@ export const scenarios: readonly Scenario[] = [
     budget: { hold: 1, release: 1, startSync: 1, report: 2, write: 1, read: 1, evict: 1, tick: 1 },
     depth: 8,
   },
+  {
+    name: 'the chain is recovered from one of two spares, which have different logs',
+    members: ['a'],
+    waiting: [],
+    spares: ['s', 't'],
+    first: [
+      ...['tick', 'write a', 'hold data a>s', 'write a'],
+      ...['hold replicaAnswer a>t', 'range t', 'crash a'],
+    ],
+    channels: ['view s', 'view t'],
+    budget: { hold: 1, release: 2, recover: 1, write: 1, range: 2, tick: 1 },
+    depth: 8,
+  },
 ];

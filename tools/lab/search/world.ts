@@ -135,6 +135,11 @@ export class World implements Surroundings {
     this.membership.register(self, self.address, self.storeId, keepsPlace);
   }
 
+  recover(id: string): void {
+    this.membership.recover(id);
+    this.ghost.recoveredFrom(this.process(id));
+  }
+
   /** The news of a tail that the fed member may go on to its next state; undefined: there is none. */
   get report(): JoinReport | undefined {
     const { epoch } = this.membership.view;
