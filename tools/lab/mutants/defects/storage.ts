@@ -145,7 +145,7 @@ export const store: readonly Mutant[] = [
     'R18',
     'chain/store/version-store.ts',
     "if (record === undefined) throw damaged(name, entry, 'is missing');",
-    'if (record === undefined) return Uint8Array.of();',
+    'if (record === undefined) return take(Uint8Array.of(), entry, at);',
   ),
   one(
     'store: a sweep goes on after the bound of the next leaf',
