@@ -8,6 +8,7 @@ import {
   RangeRequest_SortTarget as Target,
 } from '../gen/etcdserverpb/kv.js';
 import type { Call as RpcCall } from '../rpc/call.js';
+import { stallMsMax } from '../rpc/response-budget.js';
 import type { Channel, ChannelHandler } from '../wire/channel.js';
 import type { Call } from './call.js';
 import { EtcdError, failStream } from './errors.js';
@@ -18,8 +19,6 @@ import { newestRevision, serializable, type Way } from './revision.js';
 
 /** Keys in the first part: the client can begin early. */
 const firstMax = 10;
-/** Milliseconds in which a client must take a part: other reads may wait for its memory. */
-const stallMsMax = 60_000;
 
 /**
  * A range in parts, which show one state. The last part has the header and the count, beside its keys: the API server of Kubernetes stops

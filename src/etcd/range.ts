@@ -172,7 +172,7 @@ async function selection(
       return selection(call, request, way, true);
     }
     if (!skipsValues && (isByValue || lacksSizes)) {
-      passing = passing.map((entry) => copyOf(entry, keepsValues));
+      passing = passing.map((entry) => copyOfEntry(entry, keepsValues));
     }
     first ??= page;
     // If all pages are like this one, the selection keeps so many times the entries that pass here.
@@ -198,7 +198,7 @@ async function selection(
 }
 
 /** A decoded entry points into its page, and would keep all of that in memory. */
-function copyOf(entry: RangeEntry, withValue: boolean): RangeEntry {
+function copyOfEntry(entry: RangeEntry, withValue: boolean): RangeEntry {
   const key = Buffer.from(entry.key);
   if (withValue) return { ...entry, key, value: Buffer.from(entry.value) };
   return { ...entry, key, value: noBytes, valueBytes: entry.value.length };

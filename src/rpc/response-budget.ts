@@ -26,6 +26,8 @@ const overdraftBytes = 64 << 20;
 const overdraftBytesOfAll = 128 << 20;
 /** Seconds in which a connection may fetch nothing while others wait for the memory that it holds. */
 const idleSecondsMax = 10;
+/** Milliseconds in which a client must take the next part of a long answer. */
+export const stallMsMax = 60_000;
 
 /**
  * Memory of a process for large values on their way to clients. Each read says how large a value it can take now. For a
@@ -176,7 +178,7 @@ export class ResponseBudget {
   readonly #memory: ResponseMemory;
   readonly #end: (error: KeychainError) => void;
   readonly #waiting = new Set<Waiting>();
-  #bytesMax = unfetchedBytesMax;
+  readonly #bytesMax: number;
   #streams: ResponseBudget | undefined;
   #bytes = 0;
   #idleSeconds = 0;
@@ -187,7 +189,12 @@ export class ResponseBudget {
   #lastBytes = 0;
 
   /** @param end ends the connection */
-  constructor(memory: ResponseMemory, end: (error: KeychainError) => void) {
+  constructor(
+    memory: ResponseMemory,
+    end: (error: KeychainError) => void,
+    bytesMax = unfetchedBytesMax,
+  ) {
+    this.#bytesMax = bytesMax;
     this.#memory = memory;
     this.#end = end;
   }
@@ -198,8 +205,7 @@ export class ResponseBudget {
 
   /** A budget of their own for streams of pages: a client may pause them while it waits for another answer. */
   get streams(): Pick<ResponseBudget, 'reserve'> {
-    this.#streams ??= new ResponseBudget(this.#memory, this.#end);
-    this.#streams.#bytesMax = streamedBytesMax;
+    this.#streams ??= new ResponseBudget(this.#memory, this.#end, streamedBytesMax);
     return this.#streams;
   }
 

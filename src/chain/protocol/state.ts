@@ -268,7 +268,7 @@ export interface NodeState {
   readonly given: Map<string, { readonly name: Name; readonly until: number }>;
   /** Promises held: read lease end by own clock, counted from the request (R4). */
   readonly held: Map<string, number>;
-  /** Members that must have promised before a strong read; derived from active and seen. Each grant looks up every `nameKey`. */
+  /** Members that must have promised before a strong read, each with its `nameKey`; derived from active and seen. */
   needed: readonly { readonly id: string; readonly key: string }[];
   /** End of the shortest needed read lease; -Infinity if one is missing, Infinity if none is needed. */
   readLeaseUntil: number;

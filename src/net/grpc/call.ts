@@ -4,6 +4,7 @@ import { KeychainError } from '../../base/errors.js';
 import { messageBytesMax } from '../../base/limits.js';
 import { Call, type Connection } from '../../rpc/call.js';
 import { type Definition, EncodedMessage, StatusError } from '../../rpc/method.js';
+import { stallMsMax } from '../../rpc/response-budget.js';
 import { encodedHeaders, type Header } from '../hpack/header-encoder.js';
 import { errorCode } from '../http2/frames.js';
 import { headerOf, type RequestHead } from '../http2/request-head.js';
@@ -23,9 +24,8 @@ const messageHead = new Uint8Array(messageHeadBytes);
 const messageHeadView = new DataView(messageHead.buffer);
 /** A larger message is not copied behind its head. If it is the encoded response of a unary call, it leaves in pieces. */
 const wholeBytesMax = 16 << 10;
-/** Bytes of an encoded message that go to the socket at a time, and milliseconds in which the client must take them. */
+/** Bytes of an encoded message that go to the socket at a time. */
 const pieceBytes = 240 << 10;
-const stallMsMax = 60_000;
 
 /** A call on a stream of HTTP/2: its headers, its deadline, and the sending side. */
 export class GrpcCall extends Call {

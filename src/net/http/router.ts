@@ -5,6 +5,7 @@ import { afterArrivals, type Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import type { Connection } from '../../rpc/call.js';
 import type { Guard } from '../../rpc/guard.js';
+import { stallMsMax } from '../../rpc/response-budget.js';
 import { forAnybody, forClients, ruleFor } from '../../rpc/rules.js';
 import { OpenConnections } from '../socket/sockets.js';
 import { peerOf } from '../tls/peer.js';
@@ -155,9 +156,6 @@ function notFound(routes: readonly Route[], { method }: IncomingMessage, path: s
   if (allowed.length === 0) return reply;
   return { ...reply, status: 405, headers: { allow: allowed.join(', ') } };
 }
-
-/** Milliseconds in which a client must take the next part of a large body. */
-const stallMsMax = 60_000;
 
 /** @param isLast the connection closes with this answer */
 function send(response: ServerResponse, reply: HttpReply, isLast: boolean): void {
