@@ -194,7 +194,7 @@ t.test('of a process that is not heard nothing is claimed', async (t) => {
   );
 });
 
-t.test('every field and kind stands in docs/cli.md', async (t) => {
+t.test('every field and kind stands in the manual', async (t) => {
   const names = readFileSync(new URL('../../../docs/cli.md', import.meta.url), 'utf8');
   const [, section = ''] = names.split('\n## status\n');
   const report = reportOf([serving('a'), memberOf('c', MemberState.OFFLINE)], [node('a')]);
@@ -203,7 +203,8 @@ t.test('every field and kind stands in docs/cli.md', async (t) => {
     for (const field of Object.keys(each ?? {}))
       t.match(section, new RegExp(`\\b${field}\\b`), field);
   }
-  for (const kind of problemKinds) t.ok(section.includes(kind), kind);
+  const states = readFileSync(new URL('../../../docs/operations.md', import.meta.url), 'utf8');
+  for (const kind of problemKinds) t.ok(states.includes(kind), kind);
 });
 
 t.test('a damaged store is shown, with what becomes of it', async (t) => {
