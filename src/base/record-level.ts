@@ -6,6 +6,6 @@
  * - 0: the records of 0.1.0.
  * - 1: `raise_records` and `note_committed` in the coordinators' log; `txn`, `compacted`, `refused` and the records of
  *   leases and users in the chain's log.
- * - 2: `leases_checkpointed`, `tokens_prolonged` and `TxnRecord.deleted_ranges` in the chain's log.
+ * - 2: `leases_checkpointed`, `tokens_prolonged` and `TxnRecord.deleted_ranges` in the chain's log; version records in snapshots.
  */
 export const recordLevelKnown = 2;

@@ -1,9 +1,13 @@
-/** One change to the keyspace. */
-export type WriteOp =
-  | { readonly type: 'put'; readonly key: Uint8Array; readonly value: Uint8Array }
-  | { readonly type: 'del'; readonly key: Uint8Array };
+export interface Put {
+  readonly type: 'put';
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+}
 
-export function put(key: Uint8Array, value: Uint8Array): WriteOp {
+/** One change to the keyspace. */
+export type WriteOp = Put | { readonly type: 'del'; readonly key: Uint8Array };
+
+export function put(key: Uint8Array, value: Uint8Array): Put {
   return { type: 'put', key, value };
 }
 

@@ -309,9 +309,9 @@ t.test('a base holds the leases, and a replay begins with them', async (t) => {
     records.push({ key, value });
     t.ok(tally.take({ key, value }));
   }
-  const { objects, sessions } = tally;
+  const { sessions } = tally;
   const stateHash = tally.hashAt(at);
-  const base = { ...{ at, chunks: 1, objects, sessions, time: 0 }, revision: 0 };
+  const base = { ...{ at, chunks: 1, objects: 0, sessions, time: 0 }, revision: 0 };
   const replay = new Replay();
   await replay.beginWith({ ...base, stateHash, epochRanges }, records);
   t.ok(leases.attached.size > 0);

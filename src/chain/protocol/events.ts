@@ -30,7 +30,7 @@ export type NodeEvent = Kinds<{
   LogDropped: { through: LogMark };
   /** R17: everything in this store is deleted, and a record says so. The store counts for nothing until the snapshot is whole. */
   SnapshotBegun: { base: SnapshotBase; at: EntryId };
-  ChunkTaken: unknown;
+  ChunkTaken: { isLast: boolean };
   /** This many chunks of the snapshot are in the store. */
   ChunksStored: { chunks: number };
   /** The whole snapshot is on the disk. `ledger`: the one that a start would load from it. */

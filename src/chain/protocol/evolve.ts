@@ -52,9 +52,11 @@ const rules: Rules<NodeState, Exclude<ChainEvent, { readonly type: 'Committed' }
     state.kept = everythingKept;
     upOf(state).install = { at, chunks: base.chunks, taken: 0, stored: 0 };
   },
-  ChunkTaken: (state) => {
+  ChunkTaken: (state, { isLast }) => {
     const { install } = upOf(state);
-    if (install !== undefined) install.taken += 1;
+    if (install === undefined) return;
+    install.taken += 1;
+    install.chunks = isLast ? install.taken : Math.max(install.chunks, install.taken + 1);
   },
   ChunksStored: (state, { chunks }) => {
     const { install } = upOf(state);

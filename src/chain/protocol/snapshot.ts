@@ -54,11 +54,9 @@ export function takeChunks(turn: Turn, chunks: readonly SnapshotChunk[]): void {
       closeUp(turn, `chunk ${chunk.sequence} of a snapshot after ${install.taken} of them`);
       return;
     }
-    turn.emit({ type: 'ChunkTaken' });
+    turn.emit({ type: 'ChunkTaken', isLast: chunk.last });
     turn.effect({ type: 'storeChunk', dial: up.dial, chunk });
-    if (chunk.sequence + 1 === install.chunks) {
-      turn.effect({ type: 'completeInstall', dial: up.dial });
-    }
+    if (chunk.last) turn.effect({ type: 'completeInstall', dial: up.dial });
   }
 }
 

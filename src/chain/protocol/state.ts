@@ -108,7 +108,8 @@ export interface UpLink {
 /** A snapshot on its way into this store. */
 export interface Install {
   readonly at: EntryId;
-  readonly chunks: number;
+  /** An estimate, until the last one has come. */
+  chunks: number;
   /** Chunks that have come, and those that are in the store. */
   taken: number;
   stored: number;

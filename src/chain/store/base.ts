@@ -62,7 +62,7 @@ export function recordBase(
   const value = SnapshotBase.encode({ ...base, chunks: parts.length, stateHash: '' }).finish();
   const ops: WriteOp[] = [put(baseKey, value)];
   for (const [sequence, part] of parts.entries()) {
-    const chunk = chunkOf(entryOf(base), sequence, parts.length, part);
+    const chunk = chunkOf(entryOf(base), sequence, sequence + 1 === parts.length, part);
     ops.push(put(chunkKey(sequence), SnapshotChunk.encode(chunk).finish()));
   }
   for (let sequence = parts.length; sequence < (old?.chunks ?? 0); sequence += 1) {
@@ -89,10 +89,10 @@ export function* inChunks(
 export function chunkOf(
   at: EntryId,
   sequence: number,
-  chunks: number,
+  last: boolean,
   records: readonly SnapshotRecord[],
 ): SnapshotChunk {
-  return { at, sequence, last: sequence + 1 === chunks, records, checksum: checksumOf(records) };
+  return { at, sequence, last, records, checksum: checksumOf(records) };
 }
 
 /** The entry through which a base replaces the log; `origin` if there is no base. */

@@ -5,11 +5,12 @@ import {
   type SnapshotChunk,
   type SnapshotRecord,
 } from '../../gen/keychaindb/v1/log.js';
-import { del, put } from '../../log/engine.js';
+import { del, type Put, put } from '../../log/engine.js';
 import { type EventLog, origin } from '../../log/event-log.js';
 import {
   baseKey,
   indexPrefix,
+  parseVersionKey,
   rangeOfPrefix,
   sessionPrefix,
   usersKey,
@@ -95,20 +96,27 @@ export class Installer {
 
   store(dial: number, chunk: SnapshotChunk): void {
     const { log, give, now } = this.#parts;
-    this.#then(dial, ({ base, tally, records }) => {
-      const wrong = faultOf(chunk, entryOf(base), chunk.sequence);
+    this.#then(dial, (install) => {
+      const wrong = faultOf(chunk, entryOf(install.base), chunk.sequence);
       if (wrong !== undefined) throw new KeychainError('CORRUPT', wrong);
-      const ops = chunk.records.map((record) => {
-        if (!tally.take(record)) throw new KeychainError('CORRUPT', 'no record of a base');
-        const found = objectIn(record);
-        if (found !== undefined) return putObject(...found);
-        records.push(record);
-        return put(record.key, record.value);
-      });
+      const ops = chunk.records.map((record) => this.#take(install, record));
       log.record(ops, { sync: false });
     });
     const chunks = chunk.sequence + 1;
     this.#then(dial, () => give({ type: 'ChunksStored', dial, chunks, now: now() }));
+  }
+
+  #take({ tally, records }: Install, record: SnapshotRecord): Put {
+    if (!isVersion(record) && !tally.take(record)) {
+      throw new KeychainError('CORRUPT', 'no record of a base');
+    }
+    const found = objectIn(record);
+    const stored = found === undefined ? put(record.key, record.value) : putObject(...found);
+    if (isVersion(stored)) {
+      const { name, entry } = parseVersionKey(stored.key);
+      this.#parts.versions.add(name, entry, stored.value);
+    } else records.push(record);
+    return stored;
   }
 
   /** The last step: the store is whole, and its log goes on after the snapshot. */
@@ -116,19 +124,19 @@ export class Installer {
     const { log, versions, give, now } = this.#parts;
     this.#then(dial, ({ base, tally, records }) => {
       const [at, revision] = [entryOf(base), revisionOfBase(base)];
-      const hash = tally.hashAt(at);
-      if (hash !== base.stateHash) {
-        const what = `the snapshot at entry ${at.index} has hash ${hash}, not ${base.stateHash}`;
+      const [keys, hash] = [versions.index.live.keys, tally.hashAt(at)];
+      if (keys !== base.objects || hash !== base.stateHash) {
+        const what = `the snapshot at entry ${at.index} has ${keys} keys and hash ${hash}, not ${base.objects} and ${base.stateHash}`;
         throw new KeychainError('CORRUPT', what);
       }
       const ops = recordBase({ base, records }, undefined, chunkBytesMax);
       const marks = [recordWatermark(at, revision, revision), recordEpochRanges(base)];
-      log.record([...ops, ...marks, del(incompleteKey)], { sync: true });
+      log.record([...ops, ...marks, versions.recordTally(at.index), del(incompleteKey)], {
+        sync: true,
+      });
       log.reset(at);
     });
-    this.#then(dial, async ({ base }) => {
-      const damage = await versions.open(entryOf(base).index);
-      if (damage !== undefined) throw new KeychainError('CORRUPT', damage);
+    this.#then(dial, async () => {
       // The ledger that a start would load.
       const ledger = await rememberLedger(log);
       if (this.#isNow(dial)) give({ type: 'SnapshotInstalled', dial, ledger, now: now() });
@@ -159,4 +167,8 @@ export class Installer {
         this.#parts.failed(KeychainError.from(error).message);
       });
   }
+}
+
+function isVersion({ key }: SnapshotRecord): boolean {
+  return key[0] === versionPrefix[0];
 }

@@ -83,15 +83,13 @@ export class StateHash {
   }
 }
 
-/** Counts and hashes the records of a whole state, and keeps no object. */
+/** Hashes the records of a whole state, and keeps no object. */
 export class BaseTally {
   readonly #hash = new StateHash();
   readonly #ledger = emptyLedger();
-  objects = 0;
 
   takeObject(key: Uint8Array, object: KeyValue): void {
     this.#hash.add(objectDigest(key, object));
-    this.objects += 1;
   }
 
   /** False: a state can't have this record. */

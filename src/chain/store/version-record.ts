@@ -6,7 +6,7 @@ import { deletedRangesOf } from '../../data/records.js';
 import { type SnapshotRecord, StoredObject, type Version } from '../../gen/keychaindb/v1/log.js';
 import { KeyValue as WireKeyValue } from '../../gen/mvccpb/kv.js';
 import type { LogBlock } from '../../log/block.js';
-import { put, type WriteOp } from '../../log/engine.js';
+import { type Put, put, type WriteOp } from '../../log/engine.js';
 import { objectKey, objectPrefix, rangeDeletionKey, versionKey } from '../../log/keys.js';
 import { encodeSealed } from '../../log/record.js';
 import type { VersionRecord } from '../../log/stored-block.js';
@@ -85,12 +85,12 @@ export function putVersions(block: LogBlock): readonly WriteOp[] {
 }
 
 /** Stores an object that came without its entry: from a snapshot, a backup or an older store. */
-export function putObject(key: Uint8Array, object: KeyValue): WriteOp {
+export function putObject(key: Uint8Array, object: KeyValue): Put {
   const { modRevision, index = modRevision } = object;
   return put(versionKey(index, key, false), encodeVersion(key, modRevision, object));
 }
 
-/** An object as snapshots carry it, and as the old layout stores it. */
+/** An object as the old layout stores it, and as snapshots carry it to older programs. */
 export function objectRecordOf(key: Uint8Array, object: KeyValue): SnapshotRecord {
   const { value, createRevision, modRevision, version, index = 0, lease } = object;
   const fields = { value, createRevision, modRevision, version, index, lease, replaced: undefined };

@@ -132,16 +132,8 @@ export class VersionStore {
           index.add(name, { ...tombstone, revision, index: entry, version: isDeletion ? 0 : 1 }, 0);
           continue;
         }
-        if (isRange) {
-          this.deleteRange(decodeRangeDeletion(record, entry));
-          continue;
-        }
-        const { value, createRevision, modRevision, version, lease } = decodeVersion(record, entry);
-        revision = modRevision;
-        const written = { revision, index: entry, value, createRevision, version, lease };
-        const row = index.add(name, written, record.length);
-        // In a full cache each value would only push another one out.
-        if (version > 0 && this.#cache.holdsAll) this.#cache.put(row, record);
+        if (isRange) this.deleteRange(decodeRangeDeletion(record, entry));
+        else revision = index.rows.revision.of(this.add(name, entry, record));
       }
     }
     const stored = await this.#log.get(tallyKey);
@@ -151,6 +143,16 @@ export class VersionStore {
       throw new KeychainError('CORRUPT', what);
     }
     return damage;
+  }
+
+  /** Takes the record of the newest version of a key: at a start, or from a snapshot. */
+  add(name: string, entry: number, record: Uint8Array): Row {
+    const { value, createRevision, modRevision, version, lease } = decodeVersion(record, entry);
+    const written = { revision: modRevision, index: entry, value, createRevision, version, lease };
+    const row = this.index.add(name, written, record.length);
+    // In a full cache each value would only push another one out.
+    if (version > 0 && this.#cache.holdsAll) this.#cache.put(row, record);
+    return row;
   }
 
   /** The number of versions that a start would read from their records. */

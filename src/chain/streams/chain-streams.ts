@@ -245,7 +245,8 @@ export class Links {
     this.#feeds.set(link, { forwarder, pace });
     if (common === undefined) {
       const { epochRanges } = state.ledger;
-      const source = { log, clock, versions, epochRanges, chunkBytes: options.chunkBytes };
+      const [level, chunkBytes] = [active?.records ?? 0, options.chunkBytes];
+      const source = { log, clock, versions, epochRanges, level, chunkBytes };
       new SnapshotFeed(forwarder, source, pace).run(first).catch(failed);
     } else {
       // Commits wait for a follower that counts, and the second copy of the data is urgent: these are fed without rests.

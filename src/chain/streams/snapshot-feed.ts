@@ -2,22 +2,24 @@ import type { Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import type { Pace } from '../../base/pace.js';
 import type { FollowDown } from '../../gen/keychaindb/v1/chain.js';
-import type { EpochRange, SnapshotRecord } from '../../gen/keychaindb/v1/log.js';
+import type { EpochRange, SnapshotBase, SnapshotRecord } from '../../gen/keychaindb/v1/log.js';
 import { type EventLog, refuseDropped } from '../../log/event-log.js';
+import { afterKey, parseVersionKey, versionsBetween } from '../../log/keys.js';
+import { unseal } from '../../log/record.js';
 import { cutAfter } from '../ledger/epoch-ranges.js';
-import {
-  chunkOf,
-  entryOf,
-  inChunks,
-  readWholeBase,
-  revisionOfBase,
-  type WholeBase,
-} from '../store/base.js';
+import { chunkOf, entryOf, inChunks, readWholeBase, revisionOfBase } from '../store/base.js';
 import { BaseTally } from '../store/state-hash.js';
 import { pagesOfState, StoredState } from '../store/stored-state.js';
 import { objectRecordOf } from '../store/version-record.js';
-import type { VersionStore } from '../store/version-store.js';
+import { replaced, type VersionStore } from '../store/version-store.js';
 import type { Forwarder } from './forwarder.js';
+
+/** From this level of records on, every follower takes version records. */
+const versionsLevel = 2;
+/** Chunks that one scan reads. No iterator waits for the follower: it would keep deleted tables on the disk. */
+const scannedChunks = 16;
+
+type Chunks = AsyncIterable<readonly SnapshotRecord[]>;
 
 export interface SnapshotSource {
   readonly log: EventLog;
@@ -25,12 +27,13 @@ export interface SnapshotSource {
   readonly clock: Clock;
   readonly chunkBytes: number;
   readonly epochRanges: readonly EpochRange[];
+  /** Of the records in the active view. */
+  readonly level: number;
 }
 
 /**
  * Sends the state at the base of this store, chunk by chunk, through the same window as blocks; then, once the follower has put it
- * on its disk, the log after it (R17). The first message names the number of chunks and their hash, so the state is read twice.
- * While clients write, the feed rests between chunks, so that the writes go first.
+ * on its disk, the log after it (R17). While clients write, the feed rests between chunks, so that the writes go first.
  */
 export class SnapshotFeed {
   readonly #forwarder: Forwarder;
@@ -48,41 +51,48 @@ export class SnapshotFeed {
 
   /** Resolves when the forwarder follows the log. Throws as a reader of the log, and KeychainError CORRUPT. */
   async run(first: FollowDown): Promise<void> {
-    const { log, epochRanges } = this.#source;
+    const { log, versions, chunkBytes, epochRanges, level } = this.#source;
     const forwarder = this.#forwarder;
-    // After one message the follower takes empty messages as signs of life, however long the first pass takes.
+    // After one message the follower takes empty messages as signs of life, however long the next one takes.
     forwarder.say({ ...first, common: undefined });
     const whole = await readWholeBase(log);
     if (whole === undefined)
       throw new KeychainError('CORRUPT', 'no base stands for what the log has lost');
-    const at = entryOf(whole.base);
+    const { base } = whole;
+    const at = entryOf(base);
+    const objects = versions.index.count({ from: '', to: undefined }, revisionOfBase(base));
+    const others = [...inChunks(whole.records, chunkBytes)];
     const tally = new BaseTally();
-    let chunks = 0;
-    for await (const records of this.#chunks(whole)) {
+    const hasVersions = level >= versionsLevel;
+    let chunks = hasVersions ? Math.ceil(versions.index.live.bytes / chunkBytes) : 0;
+    // An older program needs the exact number of chunks and the hash of all objects first, so they are read twice.
+    const hashed = hasVersions ? [] : objectsAt(this.#source, base);
+    for await (const records of this.#paced(hashed, others)) {
       for (const record of records) tally.take(record);
       chunks += 1;
     }
     if (forwarder.isStopped) return;
-    const { objects, sessions } = tally;
-    const stateHash = tally.hashAt(at);
-    const ranges = cutAfter(epochRanges, at.index);
-    const snapshot = { ...whole.base, chunks, objects, sessions, stateHash, epochRanges: ranges };
+    const figures = { chunks, objects, sessions: tally.sessions, stateHash: tally.hashAt(at) };
+    const snapshot = { ...base, ...figures, epochRanges: cutAfter(epochRanges, at.index) };
     forwarder.say({ ...first, snapshot });
+    const keys = (hasVersions ? versionsAt : objectsAt)(this.#source, snapshot);
     let sequence = 0;
-    for await (const records of this.#chunks(whole)) {
-      await forwarder.chunk(chunkOf(at, sequence, chunks, records));
+    for await (const records of this.#paced(keys, others)) {
+      await forwarder.chunk(chunkOf(at, sequence, records === others.at(-1), records));
       sequence += 1;
     }
     await forwarder.ackedThrough(at.index);
     forwarder.follow(log, at, this.#pace);
   }
 
-  async *#chunks(whole: WholeBase): AsyncIterable<readonly SnapshotRecord[]> {
+  async *#paced(...parts: readonly (Chunks | Iterable<readonly SnapshotRecord[]>)[]): Chunks {
     this.#pace.begin();
-    for await (const records of recordsOf(this.#source, whole)) {
-      yield records;
-      await this.#rest();
-      if (this.#forwarder.isStopped) return;
+    for (const part of parts) {
+      for await (const records of part) {
+        yield records;
+        await this.#rest();
+        if (this.#forwarder.isStopped) return;
+      }
     }
   }
 
@@ -96,15 +106,49 @@ export class SnapshotFeed {
   }
 }
 
-/** The store has the state at an entry as long as it has the log after that entry. */
-async function* recordsOf(
+/** The version records of the state at a base, in the order in which they lie on the disk. */
+async function* versionsAt(
   { log, versions, chunkBytes }: SnapshotSource,
-  { base, records }: WholeBase,
-): AsyncIterable<readonly SnapshotRecord[]> {
+  base: SnapshotBase,
+): Chunks {
+  const { index } = versions;
+  const [at, revision] = [entryOf(base), revisionOfBase(base)];
+  let { gte, lt } = versionsBetween(0, at.index);
+  let found = 0;
+  for (let hasMore = true; hasMore; ) {
+    const records: SnapshotRecord[] = [];
+    let bytes = 0;
+    hasMore = false;
+    for await (const page of log.sealedPages({ gte, lt })) {
+      for (const [key, sealed] of page) {
+        const { name, entry, isDeletion, isRange } = parseVersionKey(key);
+        const isShown = index.rows.entry.of(index.find(name, revision)) === entry;
+        if (isShown && !isDeletion && !isRange) records.push({ key, value: unseal(key, sealed) });
+        bytes += sealed.length;
+      }
+      gte = afterKey(page.at(-1)?.[0] ?? gte);
+      hasMore = bytes >= scannedChunks * chunkBytes;
+      if (hasMore) break;
+    }
+    // The store has the state at an entry as long as it has the log after that entry.
+    refuseDropped(log, at);
+    if (index !== versions.index) throw replaced();
+    found += records.length;
+    yield* inChunks(records, chunkBytes);
+  }
+  if (found === base.objects) return;
+  // An iterator skips damaged parts of a table without an error.
+  throw new KeychainError('CORRUPT', `records of versions through entry ${at.index} are missing`);
+}
+
+/** The objects of that state in the order of their keys, which older programs search them by. */
+async function* objectsAt(
+  { log, versions, chunkBytes }: SnapshotSource,
+  base: SnapshotBase,
+): Chunks {
   const state = new StoredState(versions, revisionOfBase(base));
   const check = (): void => refuseDropped(log, entryOf(base));
   for await (const page of pagesOfState(state, { bytesMax: chunkBytes }, check)) {
     yield page.map(([key, object]) => objectRecordOf(key, object));
   }
-  yield* inChunks(records, chunkBytes);
 }

@@ -352,13 +352,13 @@ export interface SnapshotBase {
   readonly at:
     | EntryId
     | undefined;
-  /** How many there are, numbered from 0. */
+  /** How many there are, numbered from 0. A snapshot of version records names an estimate. */
   readonly chunks: number;
   readonly objects: number;
   readonly sessions: number;
   /** Wall clock of the newest entry, in milliseconds. */
   readonly time: number;
-  /** Hex, as nodes report it. */
+  /** Hex, as nodes report it. It leaves version records out. */
   readonly stateHash: string;
   /** Where the generations of the log through `at` begin. */
   readonly epochRanges: readonly EpochRange[];
@@ -376,7 +376,7 @@ export interface SnapshotChunk {
   readonly checksum: number;
 }
 
-/** As it stands in the store: an object, a lease, a key of a lease, a session or an outcome. */
+/** As it stands in the store: a version or an object, a lease, a key of a lease, a session or an outcome. */
 export interface SnapshotRecord {
   readonly key: Uint8Array;
   readonly value: Uint8Array;

@@ -231,8 +231,8 @@ export const chain: readonly Mutant[] = [
     'a snapshot is whole before its last chunk',
     'R17',
     'chain/protocol/snapshot.ts',
-    'if (chunk.sequence + 1 === install.chunks) {',
-    'if (chunk.sequence + 1 === Math.max(1, install.chunks - 1)) {',
+    'if (chunk.last) turn',
+    'if (chunk.sequence + 1 === Math.max(1, install.chunks - 1)) turn',
   ),
   one(
     'links and what they said outlive their view',
