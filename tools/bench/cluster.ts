@@ -233,7 +233,10 @@ export class Cluster {
     // etcd refuses changes until its members have been connected for 5 s.
     for (const [change, body] of Object.entries(changes)) {
       await until(`etcd accepts member ${change}`, () =>
-        isApplied(call(others[0] as Server, `cluster/member/${change}`, body)),
+        call(others[0] as Server, `cluster/member/${change}`, body).then(
+          () => true,
+          () => false,
+        ),
       );
     }
     // A new member exits if it asks a peer that has not applied its addition yet.
@@ -255,14 +258,6 @@ export class Cluster {
 interface EtcdStatus {
   readonly leader: string;
   readonly header: { readonly member_id: string };
-}
-
-/** etcd may apply a change of its members after the call has timed out. It then refuses each retry with one of these texts. */
-export function isApplied(change: Promise<unknown>): Promise<boolean> {
-  return change.then(
-    () => true,
-    (error: unknown) => /member not found|Peer URLs already exists/.test(String(error)),
-  );
 }
 
 function dialed({ relay, peerAddress }: Server): string {

@@ -3,7 +3,15 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { main } from '../lab/processes/cluster.js';
 import { withMemoryCap } from './cgroups.js';
-import { Cluster, kill, type Product, procField, residentMb, type Server } from './cluster.js';
+import {
+  Cluster,
+  call,
+  kill,
+  type Product,
+  procField,
+  residentMb,
+  type Server,
+} from './cluster.js';
 import { fill, goClient } from './go-client.js';
 import { cleanUp, etcdVersion, flagsOf, run } from './programs.js';
 import { attempt, printNote, printRow, printTable, say, shown } from './report.js';
@@ -17,6 +25,7 @@ const columns = [
   'start, s',
   'resident MB after it',
   'join, s',
+  'join after a compaction, s',
   'backup, s',
   'restore, s',
   'deletion of all, ms',
@@ -32,6 +41,10 @@ const cacheFlag = '--object-cache-bytes=64MiB';
 const memoryCapBytes = 2 ** 30;
 /** A cluster that writes less than this in a second has finished its flushes and compactions. */
 const quietMb = 2;
+/** Milliseconds between two puts during a backup or a join. */
+const trickleMs = 100;
+const trickled = { key: btoa('trickle') };
+const maintenanceMs = 300_000;
 
 export async function growth(settings: Settings): Promise<void> {
   const sizes = settings.keys ?? [100_000, 1_000_000];
@@ -105,10 +118,12 @@ async function fillCosts(cluster: Cluster, keys: number, settings: Settings): Pr
 
 /** The server that starts and joins is our tail, or a follower of etcd. */
 async function timesOf(cluster: Cluster): Promise<Costs> {
-  const [first, , last] = (await cluster.members()) as readonly [Server, Server, Server];
+  const [first, middle, last] = (await cluster.members()) as readonly [Server, Server, Server];
   const file = join(cluster.dir, 'backup');
   const save = ['etcdctl', `--endpoints=${first.address}`, 'snapshot', 'save', file];
-  const costs: Costs = { 'backup, s': await secondsOf('backup', () => run(save)) };
+  const costs: Costs = {
+    'backup, s': await secondsOf('backup', () => besidePuts(first, run(save))),
+  };
   if (cluster.product === 'keychaindb') {
     const flags = { 'data-dir': `${file}-restored`, id: 'r', 'peer-listen': last.peerAddress };
     const restore = [process.execPath, main, 'snapshot', 'restore', file, ...flagsOf(flags)];
@@ -118,11 +133,34 @@ async function timesOf(cluster: Cluster): Promise<Costs> {
   costs['start, s'] = await secondsOf('start', () => cluster.launch(last));
   // A mapped file counts only after it was read, and a start reads all of it.
   costs['resident MB after it'] = procField(last, 'status', 'VmRSS') / 1_024;
-  costs['join, s'] = await attempt('join', async () => {
+  const rejoin = async (): Promise<number | undefined> => {
     await cluster.wipe(last);
-    return secondsOf('join', () => cluster.launch(last));
+    return secondsOf('join', () => besidePuts(first, cluster.launch(last)));
+  };
+  costs['join, s'] = await attempt('join', rejoin);
+  costs['join after a compaction, s'] = await attempt('join after a compaction', async () => {
+    const { header } = await call<{ header: { revision: string } }>(first, 'kv/put', trickled);
+    await call(
+      first,
+      'kv/compaction',
+      { revision: header.revision, physical: true },
+      maintenanceMs,
+    );
+    // Our members drop their log at leisure, and this call waits for that.
+    for (const server of cluster.product === 'keychaindb' ? [first, middle] : []) {
+      await call(server, 'maintenance/defragment', {}, maintenanceMs);
+    }
+    return rejoin();
   });
   return costs;
+}
+
+/** No real cluster is idle. In an idle one, a new member of etcd can refuse its own first request for ever ("too many requests"). */
+async function besidePuts(server: Server, work: Promise<unknown>): Promise<void> {
+  const put = (): unknown =>
+    call(server, 'kv/put', trickled).catch((error) => say(`  put: ${error}`));
+  const timer = setInterval(put, trickleMs);
+  await work.finally(() => clearInterval(timer));
 }
 
 function secondsOf(name: string, work: () => Promise<unknown>): Promise<number | undefined> {
