@@ -1,0 +1,139 @@
+import t from 'tap';
+import { noBytes } from '../../src/base/bytes.js';
+import { Pace } from '../../src/base/pace.js';
+import { chunkOf, recordBase } from '../../src/chain/store/base.js';
+import { Installer } from '../../src/chain/store/install.js';
+import { pagesOfState, StoredState } from '../../src/chain/store/stored-state.js';
+import { encodeVersion, objectIn, putObject } from '../../src/chain/store/version-record.js';
+import { VersionStore } from '../../src/chain/store/version-store.js';
+import type { Forwarder } from '../../src/chain/streams/forwarder.js';
+import { SnapshotFeed } from '../../src/chain/streams/snapshot-feed.js';
+import { FollowDown } from '../../src/gen/keychaindb/v1/chain.js';
+import { SnapshotBase, type SnapshotChunk } from '../../src/gen/keychaindb/v1/log.js';
+import { del, put } from '../../src/log/engine.js';
+import { BlocksDropped } from '../../src/log/event-log.js';
+import { rangeDeletionKey, versionKey } from '../../src/log/keys.js';
+import { openLog } from '../../src/log/open-log.js';
+import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
+
+const clock = { monotonic: () => 0, wall: () => 0, after: () => () => {}, soon: queueMicrotask };
+const at = { generation: 1, index: 8 };
+const epochRanges = [{ generation: 1, first: 1, last: at.index }];
+
+async function emptyStore() {
+  const { log } = await openLog({ engine: new MemoryEngine(), fatal: (error) => t.error(error) });
+  return { log, versions: new VersionStore(log, { cacheBytes: 0 }) };
+}
+
+type Store = Awaited<ReturnType<typeof emptyStore>>;
+
+function written(name: string, index: number) {
+  const object = { createRevision: 1, modRevision: index, version: 1, index };
+  return putObject(Buffer.from(name), { ...object, value: Buffer.from(`${name}${index}`) });
+}
+
+/** It has not swept the versions before its base yet, and has one after it. */
+async function sender() {
+  const store = await emptyStore();
+  const [c, d] = [Buffer.from('c'), Buffer.from('d')];
+  const base = { ...SnapshotBase.decode(noBytes), at, revision: at.index };
+  const records = [
+    ...[...'zbcdba'].map((name, i) => written(name, i + 1)),
+    put(versionKey(7, c, true), encodeVersion(c, 7, {})),
+    put(rangeDeletionKey(8, d), encodeVersion(d, 8, { value: Buffer.from('e') })),
+    written('z', 9),
+    ...recordBase({ base, records: [] }, undefined, 100),
+  ];
+  store.log.record(records, { sync: true });
+  await store.log.settled();
+  await store.versions.open(9);
+  return store;
+}
+
+async function snapshotOf(store: Store, level: number, afterChunk = () => {}) {
+  const sent = { base: SnapshotBase.decode(noBytes), chunks: [] as SnapshotChunk[] };
+  const forwarder = {
+    say: ({ snapshot }: FollowDown) => Object.assign(sent.base, snapshot),
+    chunk: (chunk: SnapshotChunk) => sent.chunks.push(chunk) && afterChunk(),
+    ackedThrough: () => {},
+    follow: () => {},
+  } as unknown as Forwarder;
+  const source = { ...store, clock, chunkBytes: 1, epochRanges, level };
+  await new SnapshotFeed(forwarder, source, new Pace(clock, 1)).run(FollowDown.decode(noBytes));
+  return sent;
+}
+
+async function installed(base: SnapshotBase, chunks: readonly SnapshotChunk[]) {
+  const store = await emptyStore();
+  await new Promise<void>((resolve, reject) => {
+    const installer = new Installer({
+      ...store,
+      forget: () => {},
+      now: () => 0,
+      give: ({ type }) => type === 'SnapshotInstalled' && resolve(),
+      failed: (why) => reject(new Error(why)),
+    });
+    installer.begin(1, base);
+    for (const chunk of chunks) installer.store(1, chunk);
+    installer.complete(1);
+  });
+  return store;
+}
+
+async function valuesOf({ versions }: Store) {
+  const values = [];
+  for await (const page of pagesOfState(new StoredState(versions, Infinity), {})) {
+    values.push(...page.map(([, { value }]) => Buffer.from(value).toString()));
+  }
+  return values;
+}
+
+async function lose({ log }: Store) {
+  log.record([del(written('b', 5).key)], { sync: true });
+  await log.settled();
+}
+
+for (const level of [1, 2]) {
+  t.test(`at level ${level} a snapshot has the state at the base`, async (t) => {
+    const { base, chunks } = await snapshotOf(await sender(), level);
+    const store = await installed(base, chunks);
+    t.same(await valuesOf(store), ['a6', 'b5', 'z1']);
+    t.same(
+      chunks.filter(({ last }) => last),
+      chunks.slice(-1),
+    );
+    await store.versions.open(at.index);
+    t.same(await valuesOf(store), ['a6', 'b5', 'z1'], 'also after a restart');
+    await lose(store);
+    await t.rejects(store.versions.open(at.index), { reason: 'CORRUPT', message: /missing/ });
+  });
+
+  t.test(`at level ${level} both sides notice a missing key`, async (t) => {
+    const store = await sender();
+    const { base, chunks } = await snapshotOf(store, level);
+    await t.rejects(installed(base, chunks.with(0, chunkOf(at, 0, false, []))), /has 2 keys/);
+    await lose(store);
+    await t.rejects(snapshotOf(store, level), { reason: 'CORRUPT', message: /missing/ });
+  });
+
+  t.test(`at level ${level} a compaction that overtakes a snapshot is no damage`, async (t) => {
+    const store = await sender();
+    const overtake = () => store.log.reset({ generation: 1, index: 9 });
+    await t.rejects(snapshotOf(store, level, overtake), BlocksDropped);
+  });
+}
+
+t.test('an older program gets objects by key, and the exact number of chunks', async (t) => {
+  const { base, chunks } = await snapshotOf(await sender(), 1);
+  const keys = chunks.flatMap(({ records }) => records.map((it) => `${objectIn(it)?.[0]}`));
+  t.same(keys, ['a', 'b', 'z']);
+  t.equal(base.chunks, chunks.length);
+});
+
+t.test('the present program gets version records, and the sender gets none by key', async (t) => {
+  const store = await sender();
+  const { chunks } = await snapshotOf(store, 2);
+  const keys = chunks.flatMap(({ records }) => records.map(({ key }) => Buffer.from(key)));
+  t.same(keys, [written('z', 1).key, written('b', 5).key, written('a', 6).key]);
+  t.equal(store.versions.misses, 0);
+});
