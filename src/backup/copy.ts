@@ -1,6 +1,7 @@
 import { noBytes } from '../base/bytes.js';
 import { type Clock, pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
+import { restMsAfter } from '../base/pace.js';
 import { version } from '../base/version.js';
 import type { KeychainClient } from '../client/keychain-client.js';
 import type { SavedKeys, SavedOthers, SnapshotEnd } from '../gen/keychaindb/v1/backup.js';
@@ -21,7 +22,7 @@ export interface CopyOptions {
   readonly client: CopiedCluster;
   readonly clock: Clock;
   readonly write: (part: Part) => Promise<void>;
-  /** Part of the time in which the copy reads: 1 is as fast as it can. Slow pages take a larger part, because a rest has a limit. */
+  /** Part of the time in which the copy reads under many writes: 1 is as fast as it can. Slow pages take a larger part, because a rest has a limit. */
   readonly share: number;
   /** Chooses the node to read from; '': the proxy chooses. By default `quietNode`. */
   readonly nodeIn?: typeof quietNode;
@@ -117,10 +118,9 @@ async function copyPages(
     progress(keys);
     if (last === undefined) return flush().then(() => revision);
     from = afterKey(last);
-    // While no client writes, the copy slows nobody down.
-    const isBusy = before !== undefined && revision > before.revision;
+    const writes = revision - (before ?? read).revision;
     before = read;
-    let restMs = isBusy ? Math.min(restMsMax, tookMs * (1 / share - 1)) : 0;
+    let restMs = Math.min(restMsMax, restMsAfter(tookMs, share, writes));
     for (; ; restMs -= saveEveryMs) {
       // No page is being read now, so later pages will have all changes of keys that are not copied yet.
       const lacking = pages.lacking(changes.take());

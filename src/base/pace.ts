@@ -2,6 +2,16 @@ import type { Cancel, Clock } from './clock.js';
 
 /** Milliseconds of one rest at most. */
 const restMsMax = 1_000;
+/** Milliseconds of rest that each write of a client earns. From 200 writes a second on, the work keeps to its share. */
+const restMsPerWrite = 5;
+
+/**
+ * Milliseconds to rest after a piece of work. A cluster of Kubernetes always has a few writes, and they must not slow a backup or a join.
+ * @param writes of clients, since the last rest began
+ */
+export function restMsAfter(workedMs: number, share: number, writes: number): number {
+  return Math.min((workedMs * (1 - share)) / share, writes * restMsPerWrite);
+}
 
 /** Limits background work to a share of the time: rests after each piece of work. */
 export class Pace {
@@ -27,10 +37,10 @@ export class Pace {
     this.#began = this.#clock.monotonic();
   }
 
-  /** Call this after a piece of work: rests, then begins the next one. */
-  async rest(): Promise<void> {
+  /** Call this after a piece of work: rests, then begins the next one. Without `writes` the work always keeps to its share. */
+  async rest(writes = Infinity): Promise<void> {
     const worked = this.#clock.monotonic() - this.#began;
-    const milliseconds = Math.min(restMsMax, (worked * (1 - this.#share)) / this.#share);
+    const milliseconds = Math.min(restMsMax, restMsAfter(worked, this.#share, writes));
     if (milliseconds > 0 && !this.#stopped) {
       let cancel: Cancel = () => undefined;
       await new Promise<void>((resolve) => {

@@ -11,7 +11,7 @@ export interface ProtocolVersion {
 
 export const protocolVersion: ProtocolVersion = { major: 1, minor: 2 };
 
-/** The version of a process that names none: 0.1.0 did not. */
+/** The version of a process that names none. */
 const unsaid = '1.0';
 
 /** A process, and the version that it says it speaks. */

@@ -163,8 +163,8 @@ t.test('in an idle cluster the next page is read while one is written', async (t
   t.same(askedAtWrite, [2, 3, 4, 4]);
 });
 
-t.test('the rest after a slow page has a limit, and saves changes meanwhile', async (t) => {
-  const cluster = new BusyCluster([[{ key: 0, deletes: false }]], 4);
+async function slowCopy(writes: number) {
+  const cluster = new BusyCluster([Array(writes).fill({ key: 0, deletes: false })], 4);
   let [now, restedMs] = [0, 0];
   const slow: Clock = {
     ...clock,
@@ -185,6 +185,15 @@ t.test('the rest after a slow page has a limit, and saves changes meanwhile', as
     ...{ client: cluster.client, clock: slow, share: 0.05, progress: () => undefined },
     write: async (part) => void parts.push(part),
   });
+  return { cluster, parts, end, restedMs };
+}
+
+t.test('a few writes cause only a short rest', async (t) => {
+  t.equal((await slowCopy(3)).restedMs, 15);
+});
+
+t.test('the rest after a slow page has a limit, and saves changes meanwhile', async (t) => {
+  const { cluster, parts, end, restedMs } = await slowCopy(2_000);
   t.equal(restedMs, 5_000);
   t.ok(parts.length > 50, 'the changes are saved in many parts');
   t.same(restored(parts), cluster.at(end.revision));

@@ -214,7 +214,9 @@ class CatchUpRests {
   #from: number;
   #writtenFrom: number;
   #bytes = 0;
+  /** The log's end at the last look, and the entries that it had gained by then. */
   #written: number;
+  #writes = 0;
 
   constructor(log: Pick<EventLog, 'last'>, from: EntryId, pace: Pace) {
     this.#log = log;
@@ -225,7 +227,7 @@ class CatchUpRests {
     pace.begin();
   }
 
-  readonly rest = (): Promise<void> => this.#pace.rest();
+  readonly rest = (): Promise<void> => this.#pace.rest(this.#writes);
 
   isDueAfter({ bytes, end }: LogBlock): boolean {
     this.#bytes += bytes.byteLength;
@@ -233,10 +235,10 @@ class CatchUpRests {
     this.#bytes = 0;
     const { index } = this.#log.last;
     // Do not rest while no client writes, nor while the follower gains too little: it would never catch up.
-    const isWritten = index > this.#written;
+    this.#writes = index - this.#written;
     const gains = end.index - this.#from >= catchUpFactor * (index - this.#writtenFrom);
     this.#written = index;
-    if (!isWritten || !gains || index - end.index <= joinLagEntriesMax) {
+    if (this.#writes <= 0 || !gains || index - end.index <= joinLagEntriesMax) {
       this.#pace.begin();
       return false;
     }

@@ -100,8 +100,7 @@ export class SnapshotFeed {
     const { log, clock } = this.#source;
     await new Promise<void>((resolve) => clock.soon(resolve));
     const { index } = log.last;
-    if (index > this.#written) await this.#pace.rest();
-    else this.#pace.begin();
+    await this.#pace.rest(index - this.#written);
     this.#written = index;
   }
 }

@@ -46,7 +46,7 @@ const save = clientCommand('save', {
   args: { '<file>': { help: 'an older one is replaced when the new one is whole; -: stdout' } },
   flags: {
     '--read-share <part>': {
-      help: 'share of the time spent on reading while clients write',
+      help: 'share of the time spent on reading under many writes',
       parse: part(0.01, 1),
       default: readShareDefault,
     },
