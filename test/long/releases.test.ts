@@ -115,7 +115,7 @@ class OldCluster {
     }
   }
 
-  async join(id: string): Promise<void> {
+  async join(id: string, program = main): Promise<void> {
     const [grpc = '', peer = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
     const dataDir = join(this.lab.dir, id);
     const known = this.lab
@@ -125,11 +125,11 @@ class OldCluster {
     const role = this.release === '0.1.0' ? 'node' : 'server';
     const joins =
       role === 'node'
-        ? ['--join', '--coordinators', known]
+        ? ['--join', '--coordinators', known, '--http', peer]
         : ['--peer-listen', peer, '--join', known];
     const argv = [
       process.execPath,
-      main,
+      program,
       role,
       '--id',
       id,
@@ -142,13 +142,13 @@ class OldCluster {
       role,
       id,
       grpc,
-      http: grpc,
+      http: role === 'node' ? peer : grpc,
       peer,
       dataDir,
       pid: 0,
       argv: [...argv, ...joins, ...flags],
     });
-    this.start(id, main);
+    this.start(id, program);
     this.nodes.push(id);
     await this.lab.serving(this.nodes, timeoutMs);
   }
@@ -228,6 +228,18 @@ async function restores(t: Test, file: string, expected: Map<string, string>): P
 }
 
 for (const release of Object.keys(releases) as Release[]) {
+  t.test(`${release} and this program take each other's snapshots`, needsHistory, async (t) => {
+    const cluster = await OldCluster.start(t, release);
+    const { lab, expected, client } = cluster;
+    await age(cluster);
+    // The tail feeds a newcomer, and the newcomer becomes the tail.
+    for (const [id, program] of Object.entries({ newer: main, older: mainOf(release) })) {
+      await cluster.join(id, program);
+      t.equal((await lab.serving(cluster.nodes, timeoutMs)).members.at(-1)?.id, id);
+      t.same(await valuesOf(client, expected.keys(), id), expected, `keys at ${id}`);
+    }
+  });
+
   for (const way of ways) {
     t.test(`a cluster of ${release} is ${way}`, needsHistory, async (t) => {
       const cluster = await OldCluster.start(t, release);
