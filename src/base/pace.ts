@@ -2,8 +2,8 @@ import type { Cancel, Clock } from './clock.js';
 
 /** Milliseconds of one rest at most. */
 const restMsMax = 1_000;
-/** Milliseconds of rest that each write of a client earns. From 200 writes a second on, the work keeps to its share. */
-const restMsPerWrite = 5;
+/** Milliseconds of rest that each write of a client earns. */
+const restMsPerWrite = 10;
 
 /**
  * Milliseconds to rest after a piece of work. A cluster of Kubernetes always has a few writes, and they must not slow a backup or a join.

@@ -189,7 +189,7 @@ async function slowCopy(writes: number) {
 }
 
 t.test('a few writes cause only a short rest', async (t) => {
-  t.equal((await slowCopy(3)).restedMs, 15);
+  t.equal((await slowCopy(3)).restedMs, 30);
 });
 
 t.test('the rest after a slow page has a limit, and saves changes meanwhile', async (t) => {

@@ -98,7 +98,7 @@ t.test('a member that catches up is fed for a fifth of the time while writes com
 });
 
 t.test('a few writes cause only short rests', async (t) => {
-  t.equal(await feeding({ written: 1, isPaced: true }).during(1_500), 100);
+  t.equal(await feeding({ written: 1, isPaced: true }).during(2_000), 100);
 });
 
 t.test('where nobody writes it is fed without a rest', async (t) => {
