@@ -137,3 +137,14 @@ t.test('the present program gets version records, and the sender gets none by ke
   t.same(keys, [written('z', 1).key, written('b', 5).key, written('a', 6).key]);
   t.equal(store.versions.misses, 0);
 });
+
+t.test('keys are counted in slices, and each key is looked up once', async (t) => {
+  const store = await sender();
+  const { index } = store.versions;
+  const { find, scan } = index;
+  const calls = { finds: 0, scans: 0 };
+  index.find = (...args) => ++calls.finds && find.apply(index, args);
+  index.scan = (...args) => ++calls.scans && scan.apply(index, args);
+  t.equal((await snapshotOf(store, 2)).base.objects, 3);
+  t.same(calls, { finds: 5, scans: 4 });
+});

@@ -67,6 +67,7 @@ const roomTests: Readonly<Record<string, readonly string[]>> = {
     'chain/silent-links.test.js',
     'chain/snapshot.test.js',
     'chain/open-store.test.js',
+    'chain/snapshot-feed.test.js',
     'sim/snapshot.test.js',
     'chain/compare.test.js',
     'chain/state-chunk.test.js',

@@ -18,6 +18,10 @@ import type { Forwarder } from './forwarder.js';
 const versionsLevel = 2;
 /** Chunks that one scan reads. No iterator waits for the follower: it would keep deleted tables on the disk. */
 const scannedChunks = 16;
+/** Counting a key takes about as long as sending so many bytes. */
+const countBytes = 16;
+/** Every follower takes version records from this level of records on. */
+const rememberedKeys = 65_536;
 
 type Chunks = AsyncIterable<readonly SnapshotRecord[]>;
 
@@ -60,7 +64,8 @@ export class SnapshotFeed {
       throw new KeychainError('CORRUPT', 'no base stands for what the log has lost');
     const { base } = whole;
     const at = entryOf(base);
-    const objects = versions.index.count({ from: '', to: undefined }, revisionOfBase(base));
+    const objects = await this.#count(revisionOfBase(base));
+    // There is at least one of these chunks, so one of them ends the snapshot.
     const others = [...inChunks(whole.records, chunkBytes)];
     const tally = new BaseTally();
     const hasVersions = level >= versionsLevel;
@@ -83,6 +88,22 @@ export class SnapshotFeed {
     }
     await forwarder.ackedThrough(at.index);
     forwarder.follow(log, at, this.#pace);
+  }
+
+  async #count(revision: number): Promise<number> {
+    const { index } = this.#source.versions;
+    const sliceKeys = Math.ceil(this.#source.chunkBytes / countBytes);
+    let keys = 0;
+    for (let from: string | undefined = ''; from !== undefined; await this.#rest()) {
+      const range = { from, to: undefined };
+      from = undefined;
+      index.scan(range, revision, false, (name) => {
+        keys += 1;
+        if (keys % sliceKeys === 0) from = `${name}\0`;
+        return from === undefined;
+      });
+    }
+    return keys;
   }
 
   async *#paced(...parts: readonly (Chunks | Iterable<readonly SnapshotRecord[]>)[]): Chunks {
@@ -114,6 +135,7 @@ async function* versionsAt(
   const [at, revision] = [entryOf(base), revisionOfBase(base)];
   let { gte, lt } = versionsBetween(0, at.index);
   let found = 0;
+  const shownEntries = new Map<string, number>();
   for (let hasMore = true; hasMore; ) {
     const records: SnapshotRecord[] = [];
     let bytes = 0;
@@ -121,9 +143,11 @@ async function* versionsAt(
     for await (const page of log.sealedPages({ gte, lt })) {
       for (const [key, sealed] of page) {
         const { name, entry, isDeletion, isRange } = parseVersionKey(key);
-        const isShown = index.rows.entry.of(index.find(name, revision)) === entry;
-        if (isShown && !isDeletion && !isRange) records.push({ key, value: unseal(key, sealed) });
         bytes += sealed.length;
+        if (isDeletion || isRange) continue;
+        const shown = shownEntries.get(name) ?? index.rows.entry.of(index.find(name, revision));
+        if (shown === entry) records.push({ key, value: unseal(key, sealed) });
+        else shownEntries.set(name, shown);
       }
       gte = afterKey(page.at(-1)?.[0] ?? gte);
       hasMore = bytes >= scannedChunks * chunkBytes;
@@ -132,6 +156,7 @@ async function* versionsAt(
     // The store has the state at an entry as long as it has the log after that entry.
     refuseDropped(log, at);
     if (index !== versions.index) throw replaced();
+    if (shownEntries.size > rememberedKeys) shownEntries.clear();
     found += records.length;
     yield* inChunks(records, chunkBytes);
   }

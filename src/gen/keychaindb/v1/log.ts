@@ -358,7 +358,7 @@ export interface SnapshotBase {
   readonly sessions: number;
   /** Wall clock of the newest entry, in milliseconds. */
   readonly time: number;
-  /** Hex, as nodes report it. It leaves version records out. */
+  /** Hex, of all records but the version records. */
   readonly stateHash: string;
   /** Where the generations of the log through `at` begin. */
   readonly epochRanges: readonly EpochRange[];
