@@ -20,7 +20,7 @@ const versionsLevel = 2;
 const scannedChunks = 16;
 /** Counting a key takes about as long as sending so many bytes. */
 const countBytes = 16;
-/** Every follower takes version records from this level of records on. */
+/** A scan remembers its look-ups for this many keys with several records. Each look-up walks all later versions of its key. */
 const rememberedKeys = 65_536;
 
 type Chunks = AsyncIterable<readonly SnapshotRecord[]>;
