@@ -24,7 +24,7 @@ t.test('bash completes verbs, flags and what they take', needs('bash'), async (t
     const script = `${completion(program(), 'bash')}
 COMP_WORDS=(${line.replace(/ $/, " ''")}); COMP_CWORD=$((\${#COMP_WORDS[@]} - 1))
 _keychaindb; printf '%s\\n' "\${COMPREPLY[@]}"`;
-    const { stdout, stderr } = spawnSync('bash', ['-c', script], { encoding: 'utf8' });
+    const { stdout, stderr } = spawnSync('bash', ['--norc', '-c', script], { encoding: 'utf8' });
     t.equal(stderr, '', line);
     t.ok(stdout.split('\n').includes(offered), `${line}: ${stdout}`);
   }

@@ -127,7 +127,7 @@ t.test('shells learn the verbs and flags', async (t) => {
   const asked = (words: readonly string[]): string => {
     const list = words.map((word) => `'${word}'`).join(' ');
     const script = `${scriptOf('bash')}\nCOMP_WORDS=(${list}); COMP_CWORD=$((\${#COMP_WORDS[@]} - 1)); _keychaindb; echo "\${COMPREPLY[*]}"`;
-    return spawnSync('bash', ['-c', script], { encoding: 'utf8' }).stdout.trim();
+    return spawnSync('bash', ['--norc', '-c', script], { encoding: 'utf8' }).stdout.trim();
   };
   t.equal(asked(['keychaindb', 'sta']), 'status');
   t.equal(asked(['keychaindb', 'chain', 'ad']), 'add');

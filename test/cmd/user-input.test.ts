@@ -102,7 +102,10 @@ t.test('what a shell would hand over wrongly is refused by name', async (t) => {
   const [cwd, env] = [t.testdir(), { ...process.env, KEYCHAINDB_ENDPOINTS: url }];
   const typed = (line: string) => {
     const program = `keychaindb() { '${process.execPath}' '${main}' "$@"; }`;
-    const { stdout, stderr } = spawnSync('bash', ['-c', `${program}; ${line}`], { env, cwd });
+    const { stdout, stderr } = spawnSync('bash', ['--norc', '-c', `${program}; ${line}`], {
+      env,
+      cwd,
+    });
     return `${stdout}${stderr}`;
   };
   const restore = 'keychaindb snapshot restore - --data-dir new --id s --peer-listen 127.0.0.1:1';
