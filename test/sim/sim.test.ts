@@ -34,6 +34,10 @@ tap.test('a server joins while the cluster is being founded', async (t) => {
   await allHold(t, [100505472]);
 });
 
+tap.test('no coordinator is lost while another one waits for its admission', async (t) => {
+  await allHold(t, [27150272]);
+});
+
 tap.test('the same seed gives the same run', async (t) => {
   const [a, b] = [await runSeed(1), await runSeed(1)];
   t.equal(a.hash, b.hash);

@@ -491,9 +491,11 @@ export class SimCluster {
     );
   }
 
-  /** Coordinators with disks that still have everything they synced. */
+  /** Coordinators that count for a majority: they have taken part, and their disks still have everything they synced. */
   get wholeCoordinators(): readonly Place[] {
-    return this.of('coordinator').filter(({ lost, older }) => lost !== true && older !== true);
+    return this.of('coordinator').filter(
+      ({ hasTakenPart, lost, older }) => hasTakenPart === true && lost !== true && older !== true,
+    );
   }
 
   /** The incarnation under which a place is a member of the newest view; -1: it is no member. */
@@ -517,6 +519,7 @@ export class SimCluster {
     let snapshot = raft.status.snapshot;
     raft.status$.subscribe(({ role, term, first, ...status }) => {
       if (process.isDead) return;
+      place.hasTakenPart ||= raft.state.synced > 0;
       if (status.snapshot > snapshot) {
         snapshot = status.snapshot;
         const isOthers = first === snapshot + 1 && raft.state.limits.keptEntries > 0;

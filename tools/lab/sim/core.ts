@@ -190,7 +190,8 @@ function partOf(
   const whole = cluster.wholeCoordinators;
   const some = (places: readonly Place[], least: number): readonly Place[] =>
     shuffled(places, random).slice(0, least + random.int(places.length - least + 1));
-  return [...some(whole, majority), ...some(nodes, 1), ...some(cluster.of('proxy'), 1)];
+  const voters = whole.length < majority ? coordinators : some(whole, majority);
+  return [...voters, ...some(nodes, 1), ...some(cluster.of('proxy'), 1)];
 }
 
 function shuffled<T>(items: readonly T[], random: SeededRandom): readonly T[] {
