@@ -38,6 +38,10 @@ tap.test('no coordinator is lost while another one waits for its admission', asy
   await allHold(t, [27150272]);
 });
 
+tap.test('no object is altered while a failing disk has yet to end a member', async (t) => {
+  await allHold(t, [27190248]);
+});
+
 tap.test('the same seed gives the same run', async (t) => {
   const [a, b] = [await runSeed(1), await runSeed(1)];
   t.equal(a.hash, b.hash);

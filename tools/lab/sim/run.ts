@@ -240,6 +240,8 @@ class Run {
     });
     const isOften = this.#plan.compareMs < comparePaceDefault.intervalMs;
     if (!isOften || serving.length < 2 || serving.some(({ rotten }) => rotten === true)) return;
+    // A failing disk ends its process at the next sync, and the members that are left may have no majority (R18).
+    if (cluster.places.some(({ disk }) => disk?.isFailing === true)) return;
     // Of two members, the later one is synced anew.
     const place = random.pick(serving.length > 2 ? serving : serving.slice(1));
     alterObject(cluster, place, random);
