@@ -34,11 +34,11 @@ tap.test('a server joins while the cluster is being founded', async (t) => {
   await allHold(t, [100505472]);
 });
 
-tap.test('no coordinator is lost while another one waits for its admission', async (t) => {
+tap.test('the simulator damages no coordinator before enough others are admitted', async (t) => {
   await allHold(t, [27150272]);
 });
 
-tap.test('no object is altered while a failing disk has yet to end a member', async (t) => {
+tap.test('the simulator alters no object while a disk is failing', async (t) => {
   await allHold(t, [27190248]);
 });
 

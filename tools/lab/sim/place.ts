@@ -36,7 +36,7 @@ export interface Place {
   rotten?: boolean;
   /** An object that was changed, with a right checksum: the key of its record, and the changed record. */
   altered?: { readonly key: Uint8Array; readonly value: Uint8Array } | undefined;
-  /** A coordinator that has synced an entry. One that has not may need all others to admit it (decision 16). */
+  /** A coordinator that has synced an entry. Until then its admission may need all the others (decision 16). */
   hasTakenPart?: boolean;
   /** A coordinator with a damaged disk: it takes part in nothing any more. */
   lost?: boolean;
