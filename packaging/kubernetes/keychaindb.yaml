@@ -77,7 +77,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: keychaindb }
       containers:
         - name: server
-          image: keychaindb:0.3.0
+          image: keychaindb:0.4.0
           args:
             - server
             - --id=$(NAME)
