@@ -1,9 +1,10 @@
 /*
- * Runs test files and ends on the line "N passed, N failed":
+ * Runs test files and ends on the line "N passed, N failed", which counts test cases:
  *
- *   node dist/test/run.js [--suite quick|default|long] [--allow-skips TEXT,…] [PART OF A NAME…]
+ *   node dist/test/run.js [--suite quick|default|long] [--turn COMMITS] [--allow-skips TEXT,…] [PART OF A NAME…]
  *
- * Names select from all suites. With --allow-skips a skipped test fails, unless its reason contains one of the texts.
+ * Names select from all suites, and --turn selects the long files of one run of CI.
+ * With --allow-skips a skipped test fails, unless its reason contains one of the texts.
  * The variable ALLOW_SKIPS does the same for `npm cit`, which passes no arguments on.
  * Each file is a process of its own that speaks TAP; a file that ends without its plan, or too late, has failed.
  * Only the quick suite runs the files of a folder in one process.
@@ -15,11 +16,25 @@ import { spawn } from 'node:child_process';
 import { availableParallelism, setPriority } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { Parser, type Result } from 'tap-parser';
-import { allFiles, batchesOf, filesOf, isSlow, type Suite, startsCluster } from './suites.js';
+import { Parser } from 'tap-parser';
+import { type Cases, countCases, summaryOf } from './cases.js';
+import {
+  allFiles,
+  batchesOf,
+  filesOf,
+  filesOfTurn,
+  isSimulated,
+  isUnitTest,
+  type Suite,
+  startsCluster,
+} from './suites.js';
 
 const { values, positionals: names } = parseArgs({
-  options: { suite: { type: 'string' }, 'allow-skips': { type: 'string' } },
+  options: {
+    suite: { type: 'string' },
+    turn: { type: 'string' },
+    'allow-skips': { type: 'string' },
+  },
   allowPositionals: true,
 });
 const allowedSkips = (values['allow-skips'] ?? process.env['ALLOW_SKIPS'])
@@ -31,32 +46,13 @@ const fileMs = 900_000;
  * Simulations have no real clock, and run at the lowest priority, like `log dump --follow`. Other files have real deadlines:
  * at that priority a busy cluster would stop them for half a second at a time.
  */
-const nicenessOf = (file: string): number => (/^(sim|search)\//.test(file) ? 19 : 10);
+const nicenessOf = (file: string): number => (isSimulated(file) ? 19 : 10);
 /** Source maps cost a sixth of the time of a small file, so only files that are run by name have them. */
 const nodeFlags = names.length === 0 ? [] : ['--enable-source-maps'];
 
-interface Outcome {
-  passed: number;
-  failed: number;
-  /** The reason of each skipped test. */
-  readonly skipped: string[];
-}
-
 const print = (line: string): boolean => process.stdout.write(`${line}\n`);
 
-/** Counts the assertions of a file, at every depth. The line that closes a subtest is no assertion. */
-function count(parser: Parser, outcome: Outcome): void {
-  parser.on('child', (child: Parser) => count(child, outcome));
-  parser.on('assert', ({ ok, skip, todo, name, closingTestPoint }: Result) => {
-    const reason = skip || todo;
-    if (reason) outcome.skipped.push(reason === true ? `no reason given: ${name}` : reason);
-    else if (closingTestPoint) return;
-    else if (ok) outcome.passed += 1;
-    else outcome.failed += 1;
-  });
-}
-
-async function runFile(file: string): Promise<Outcome> {
+async function runFile(file: string): Promise<Cases> {
   const started = performance.now();
   const batch = batches.get(file);
   const built = fileURLToPath(new URL(batch ? 'batch.js' : `${file}.test.js`, import.meta.url));
@@ -66,9 +62,8 @@ async function runFile(file: string): Promise<Outcome> {
   });
   if (!clusters.includes(file) && child.pid !== undefined) setPriority(child.pid, nicenessOf(file));
   const timer = setTimeout(() => child.kill('SIGKILL'), fileMs);
-  const outcome: Outcome = { passed: 0, failed: 0, skipped: [] };
   const parser = new Parser();
-  count(parser, outcome);
+  const outcome = countCases(parser);
   let output = '';
   child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
     output += chunk;
@@ -82,18 +77,16 @@ async function runFile(file: string): Promise<Outcome> {
   parser.end();
   const didNothing = outcome.passed + outcome.skipped.length === 0;
   if (code !== 0 || !parser.ok || didNothing) outcome.failed ||= 1;
-  const { passed, failed, skipped } = outcome;
   const seconds = ((performance.now() - started) / 1_000).toFixed(1);
-  const skips = skipped.length === 0 ? '' : `, ${skipped.length} skipped`;
-  print(`${file}: ${passed} passed, ${failed} failed${skips} (${seconds} s)`);
-  if (failed > 0) print(output);
+  print(`${file}: ${summaryOf(outcome)} (${seconds} s)`);
+  if (outcome.failed > 0) print(output);
   return outcome;
 }
 
-async function runAll(files: readonly string[], jobs: number): Promise<readonly Outcome[]> {
-  // The longest files begin first, so that no core is idle at the end.
-  const waiting = files.toSorted((a, b) => Number(isSlow(b)) - Number(isSlow(a)));
-  const outcomes: Outcome[] = [];
+async function runAll(files: readonly string[], jobs: number): Promise<readonly Cases[]> {
+  // Unit tests are short. They come last, so that no core is idle at the end.
+  const waiting = files.toSorted((a, b) => Number(isUnitTest(a)) - Number(isUnitTest(b)));
+  const outcomes: Cases[] = [];
   const work = async (): Promise<void> => {
     for (let file = waiting.shift(); file !== undefined; file = waiting.shift()) {
       outcomes.push(await runFile(file));
@@ -104,6 +97,10 @@ async function runAll(files: readonly string[], jobs: number): Promise<readonly 
 }
 
 function selected(): readonly string[] {
+  if (values.turn !== undefined) {
+    if (!/^\d+$/.test(values.turn)) throw new Error(`--turn needs a number, not "${values.turn}"`);
+    return filesOfTurn(Number(values.turn));
+  }
   const ofSuite = filesOf((values.suite ?? 'default') as Suite);
   const named = names.flatMap((name) => {
     const found = allFiles().filter((file) => `${file}.test.js`.includes(name));
@@ -128,7 +125,7 @@ const skipped = outcomes.flatMap((outcome) => outcome.skipped);
 const forbidden = skipped.filter((why) => allowedSkips?.every((text) => !why.includes(text)));
 const passed = outcomes.reduce((sum, outcome) => sum + outcome.passed, 0);
 const failed = outcomes.reduce((sum, outcome) => sum + outcome.failed, forbidden.length);
-if (skipped.length > 0) print(`${skipped.length} skipped: ${[...new Set(skipped)].join('; ')}`);
+if (skipped.length > 0) print(`skipped: ${[...new Set(skipped)].join('; ')}`);
 for (const why of new Set(forbidden)) print(`not ok: this skip is not allowed: ${why}`);
-print(`${passed} passed, ${failed} failed`);
+print(summaryOf({ passed, failed, skipped }));
 process.exitCode = failed === 0 && passed > 0 ? 0 : 1;

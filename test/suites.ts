@@ -1,4 +1,7 @@
-/* Which test files each of the three test commands runs (CONTRIBUTING.md). Names are relative to test/, without `.test.ts`. */
+/*
+ * Which test files each command runs (CONTRIBUTING.md). The folder of a file says its suite. Names are relative to test/,
+ * without `.test.ts`.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
@@ -6,26 +9,13 @@ export type Suite = 'quick' | 'default' | 'long';
 
 const sources = fileURLToPath(new URL('../../test/', import.meta.url));
 
-/** Files that need outside programs, former releases or minutes. New ones go into test/long. */
-const long = [
-  /^long\//,
-  /^etcd\/clients\/(etcdctl|loads)$/,
-  /^integration\/(beside-etcd|beside-etcd-api|import|jaeger|packaging)$/,
-  /^integration\/(upgrade|upgrade-to-servers|mixed-versions)$/,
-  /^integration\/(compare|coordinator-group|coordinators|failover|log-tools|operator|ranges)$/,
-  /^integration\/(replicas|server-workers|tracing|workers)$/,
-  /^(search\/search|sim\/(sim|new-seeds|failover|users|etcd-streams|recovery))$/,
-  /^(integration\/(data|folders|refusals)|cmd\/program|release\/client-package)$/,
-];
+/** The folders of `src`, without the command line: its tests start processes. */
+const unitFolders = readdirSync(new URL('../../src/', import.meta.url)).filter(
+  (folder) => folder !== 'cmd',
+);
 
-/** Files without a cluster that take more than a few seconds. */
-const slow = [
-  /^(sim|search|log-tools|bench|release|cmd|docs|history)\//,
-  /^(package|tidy|monitoring|log\/(damage|dropped-blocks)|locks\/locks|raft\/random)$/,
-  /^chain\/(expiry|many-watches|conversion|lease-walk|history|state-chunk)$/,
-  /^wire\/(access|stream-adapters|link-watch|tls|grpc-server|handshake)$/,
-  /^(retry\/cluster-verbs|proxy\/gateway-connections|telemetry\/waterfall)$/,
-];
+/** CI runs the files of test/long in so many turns. */
+export const turns = 5;
 
 /** The sources decide, since dist/ keeps the files of tests that were deleted. */
 export function allFiles(): readonly string[] {
@@ -37,28 +27,49 @@ export function allFiles(): readonly string[] {
 
 export function filesOf(suite: Suite): readonly string[] {
   return allFiles().filter((file) => {
-    if (long.some((pattern) => pattern.test(file))) return suite === 'long';
-    return suite === 'default' || (suite === 'quick' && !isSlow(file) && !startsCluster(file));
+    if (suite === 'quick') return isUnitTest(file);
+    return ['ci', 'long'].includes(folderOf(file)) === (suite === 'long');
   });
 }
 
-export function isSlow(file: string): boolean {
-  return slow.some((pattern) => pattern.test(file));
+/** The files that CI runs after `npm test` in a history of so many commits: all of test/ci, and a fifth of test/long. */
+export function filesOfTurn(commits: number): readonly string[] {
+  const inFolder = (folder: string) => allFiles().filter((file) => folderOf(file) === folder);
+  return [
+    ...inFolder('ci'),
+    ...inFolder('long').filter((_, index) => index % turns === commits % turns),
+  ];
+}
+
+export function isUnitTest(file: string): boolean {
+  return unitFolders.includes(folderOf(file));
+}
+
+/** The simulator and the search have no real clock. */
+export function isSimulated(file: string): boolean {
+  return /(^|\/)(sim|search)\//.test(file);
+}
+
+/** Clusters of real processes run on the real clock. */
+export function startsCluster(file: string): boolean {
+  return ['integration', 'ci', 'long'].includes(folderOf(file)) && !isSimulated(file);
 }
 
 /** Groups files by folder. Files with a test directory or a teardown need a process of their own. */
 export function batchesOf(files: readonly string[]): ReadonlyMap<string, readonly string[]> {
   const batches = new Map<string, string[]>();
   for (const file of files) {
-    if (/testdir\(|^t\.teardown/m.test(readFileSync(`${sources}${file}.test.ts`, 'utf8'))) continue;
-    const folder = `${file.split('/')[0]}/*`;
+    if (/testdir\(|^t\.teardown/m.test(sourceOf(file))) continue;
+    const folder = `${folderOf(file)}/*`;
     batches.set(folder, [...(batches.get(folder) ?? []), file]);
   }
   return batches;
 }
 
-/** Clusters of real processes run on the real clock. */
-export function startsCluster(file: string): boolean {
-  const text = readFileSync(`${sources}${file}.test.ts`, 'utf8');
-  return /^(long|integration)\//.test(file) || /\b(Lab|Containers)\.start\(/.test(text);
+export function sourceOf(file: string): string {
+  return readFileSync(`${sources}${file}.test.ts`, 'utf8');
+}
+
+function folderOf(file: string): string {
+  return file.split('/')[0] ?? '';
 }

@@ -142,7 +142,7 @@ t.test('published files import no file of the lab', async (t) => {
 t.test('time and chance come through the ports alone', async (t) => {
   // Code that talks to the world by itself: the ports, the edges of gRPC and HTTP, the binary, and the pages in a browser.
   const edges =
-    /^(base\/(clock|random)|net\/|rpc\/(request-memory|response-budget)|cmd\/|log\/(rocks-engine|data-folder)|console\/page\/)/;
+    /^(base\/(clock|random)|net\/|cmd\/|log\/(rocks-engine|data-folder)|console\/page\/)/;
   for (const { file, text } of sources) {
     if (edges.test(file)) continue;
     t.notMatch(

@@ -1,3 +1,4 @@
+import { type Cancel, type Clock, every } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { copyEvery, youngSet } from '../base/young-copy.js';
 
@@ -26,14 +27,16 @@ export interface Arrival {
  */
 export class RequestMemory {
   readonly limit: number;
+  readonly #clock: Clock;
   /** Oldest first. */
   #arrivals = new Set<Arrival>();
   #bytes = 0;
   #ticks = 0;
   #begun = 0;
-  #timer: NodeJS.Timeout | undefined;
+  #stopTicks: Cancel | undefined;
 
-  constructor(limit = arrivingBytesMax) {
+  constructor(clock: Clock, limit = arrivingBytesMax) {
+    this.#clock = clock;
     this.limit = limit;
   }
 
@@ -47,7 +50,7 @@ export class RequestMemory {
     this.#arrivals.add(arrival);
     this.#begun += 1;
     if (this.#begun % copyEvery === 0) this.#arrivals = youngSet(this.#arrivals);
-    this.#timer ??= setInterval(() => this.tick(), 1_000).unref();
+    this.#stopTicks ??= every(this.#clock, 1_000, () => this.tick());
   }
 
   /** Sets the memory that an arrival holds. May refuse this arrival, or others. */
@@ -88,8 +91,8 @@ export class RequestMemory {
       this.#refuse(arrival, late());
     }
     if (this.#arrivals.size > 0) return;
-    clearInterval(this.#timer);
-    this.#timer = undefined;
+    this.#stopTicks?.();
+    this.#stopTicks = undefined;
   }
 
   #makeRoom(): void {

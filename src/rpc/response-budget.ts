@@ -1,4 +1,4 @@
-import type { Cancel, Clock } from '../base/clock.js';
+import { type Cancel, type Clock, every } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { deadlineMsMax } from '../base/limits.js';
 import { pageBytesMax } from '../data/limits.js';
@@ -35,7 +35,7 @@ export const stallMsMax = 60_000;
  * their answers cost others nothing.
  */
 export class ResponseMemory {
-  readonly clock: Pick<Clock, 'after' | 'monotonic'>;
+  readonly clock: Clock;
   /** Reads that are under way, and the bytes of those with a known size. Budgets change both. */
   reads = 0;
   askedBytes = 0;
@@ -43,9 +43,9 @@ export class ResponseMemory {
   readonly #waiting = new Set<ResponseBudget>();
   readonly #rooms = new Set<ResponseBudget>();
   #heldBytes = 0;
-  #timer: NodeJS.Timeout | undefined;
+  #stopTicks: Cancel | undefined;
 
-  constructor(clock: Pick<Clock, 'after' | 'monotonic'>) {
+  constructor(clock: Clock) {
     this.clock = clock;
   }
 
@@ -88,7 +88,7 @@ export class ResponseMemory {
 
   wait(room: ResponseBudget): void {
     this.#waiting.add(room);
-    this.#timer ??= setInterval(() => this.tick(), 1_000).unref();
+    this.#stopTicks ??= every(this.clock, 1_000, () => this.tick());
     this.next();
   }
 
@@ -115,8 +115,8 @@ export class ResponseMemory {
   /** Ends connections that fetch nothing while others wait. Called every second: seconds in which the process stood still don't count. */
   tick(): void {
     if (this.#waiting.size === 0) {
-      clearInterval(this.#timer);
-      this.#timer = undefined;
+      this.#stopTicks?.();
+      this.#stopTicks = undefined;
       return;
     }
     const isFull = this.#heldBytes + reservedBytesMax > heldBytesMax;

@@ -78,7 +78,7 @@ const betweenNodes = {
   answererIn: senderOf,
 } as const;
 
-/** One rule for each call of our own services. A call without a rule is refused (test/wire/access.test.ts). */
+/** One rule for each call of our own services. A call without a rule is refused (test/rpc/access.test.ts). */
 const rules: ReadonlyMap<string, Rule> = new Map([
   rule(ChainService.follow, betweenNodes),
   rule(ChainService.peer, betweenNodes),

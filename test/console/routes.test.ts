@@ -1,7 +1,7 @@
 import { gunzipSync } from 'node:zlib';
 import t from 'tap';
 import { consoleRoutes } from '../../src/console/routes.js';
-import { ask, startFake } from '../proxy/fake-gateway.js';
+import { ask, startFake } from '../api/fake-gateway.js';
 
 t.test('a page loads its own files only, and its files may be kept for ever', async (t) => {
   const fake = await startFake(t, undefined, undefined, consoleRoutes);

@@ -15,7 +15,7 @@ t.test('the budget learns of each part of a list that an HTTP client takes', asy
     message: Object.assign(Readable.from([Buffer.from('{}')]), { headers: {}, complete: true }),
     connection: { budget: { fetched: () => (fetched += 1) } },
     guard: {
-      options: { memory: { requests: new RequestMemory() } },
+      options: { memory: { requests: new RequestMemory(new ManualClock()) } },
       find: () => ({ kind: 'unary', definition: KVService.range, rule: { isForClients: true } }),
       run: () => new EncodedMessage(2 << 20, Readable.from([Buffer.of(), Buffer.of()])),
     },

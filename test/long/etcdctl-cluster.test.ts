@@ -10,7 +10,7 @@ import { Program } from '../../tools/lab/programs/program.js';
 import { filesOf, startSecureServers, urlsOf } from '../../tools/lab/programs/secure-servers.js';
 import { until } from '../support/asking.js';
 import { needs, programPath } from '../support/programs.js';
-import { mainOf, needsHistory } from './release-builds.js';
+import { mainOf, needsHistory } from '../support/release-builds.js';
 
 /* etcdctl's commands for operators, over TLS. It knows the address of one server. */
 

@@ -7,7 +7,7 @@ import { delimiter, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import t, { type Test } from 'tap';
 import { version } from '../../src/base/version.js';
-import { needsHistory, root } from './release-builds.js';
+import { needsHistory, root } from '../support/release-builds.js';
 
 const page = readFileSync(join(root, 'docs/install.md'), 'utf8');
 const blocks = [...page.matchAll(/^```sh\n([\s\S]*?)\n```/gm)].map(([, text = '']) => text);

@@ -7,7 +7,15 @@
  * Exit code 1 if a defect is not caught, or has a type error.
  */
 import { execFileSync, spawn } from 'node:child_process';
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -31,75 +39,6 @@ const { values } = parseArgs({
 });
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const print = (line: string): boolean => process.stdout.write(`${line}\n`);
-
-/** The example-based tests of each room. */
-const roomTests: Readonly<Record<string, readonly string[]>> = {
-  raft: ['raft/core.test.js', 'raft/lost-folder.test.js'],
-  coordinator: [
-    'coordinator/registry.test.js',
-    'coordinator/detector.test.js',
-    'coordinator/standby.test.js',
-    'coordinator/patience.test.js',
-    'coordinator/name-holder.test.js',
-    'coordinator/older-copy.test.js',
-    'coordinator/flapping.test.js',
-    'coordinator/slowness.test.js',
-    'coordinator/record-levels.test.js',
-    'coordinator/runtime.test.js',
-  ],
-  chain: [
-    'chain/core.test.js',
-    'chain/replicas.test.js',
-    'chain/space.test.js',
-    'chain/states.test.js',
-    'chain/local-reads.test.js',
-    'chain/newest-revision.test.js',
-    'chain/compact.test.js',
-    'chain/history.test.js',
-    'chain/revisions.test.js',
-    'chain/transactions.test.js',
-    'chain/watches.test.js',
-    'chain/users.test.js',
-    'chain/tokens.test.js',
-    'chain/leases.test.js',
-    'chain/recovery.test.js',
-    'chain/requests.test.js',
-    'chain/silent-links.test.js',
-    'chain/snapshot.test.js',
-    'chain/open-store.test.js',
-    'chain/snapshot-feed.test.js',
-    'sim/snapshot.test.js',
-    'chain/compare.test.js',
-    'chain/state-chunk.test.js',
-    'chain/commit-changes.test.js',
-    'chain/runtime.test.js',
-    'chain/expiry.test.js',
-  ],
-  auth: ['auth/rights.test.js', 'auth/change.test.js', 'auth/login.test.js', 'chain/users.test.js'],
-  data: [
-    'chain/revisions.test.js',
-    'chain/transactions.test.js',
-    'auth/rights.test.js',
-    'data/compare.test.js',
-  ],
-  log: [
-    'log/durable-log.test.js',
-    'log/damage.test.js',
-    'log/data-folder.test.js',
-    'log/engine.test.js',
-    'log/stored-block.test.js',
-    'log/read-versions.test.js',
-  ],
-  retry: ['retry/retry.test.js', 'retry/request-ids.test.js', 'proxy/watches.test.js'],
-  etcd: ['etcd/watch-stream.test.js', 'etcd/range-stream.test.js', 'etcd/value-sort.test.js'],
-  locks: ['locks/locks.test.js', 'locks/elections.test.js'],
-  login: ['proxy/runtime.test.js'],
-  proxy: ['proxy/runtime.test.js'],
-  server: ['cmd/lost-folder.test.js', 'integration/transports.test.js'],
-  rpc: ['wire/answer-memory.test.js', 'integration/transports.test.js'],
-  net: ['wire/sockets.test.js', 'wire/grpc-server.test.js'],
-  wire: ['wire/watch-parts.test.js'],
-};
 
 /** Type-checks the sources as a mutant changes them; names that the mutant leaves unused are no fault. */
 class Types {
@@ -245,11 +184,13 @@ async function refuseBroken(file: string): Promise<void> {
   if ((await clean).code !== 0) throw new Error(`${file} fails without a defect`);
 }
 
-/** The example-based tests of its rooms, the likeliest first. */
+/** The example-based tests of a defect, the likeliest first: those in the folders of its code. */
 function testsOf(mutant: Mutant): readonly string[] {
   const source = mutant.edits[0]?.file ?? '';
-  const rooms = new Set(mutant.edits.map(({ file }) => file.split('/')[0] ?? ''));
-  const files = [...rooms].flatMap((room) => roomTests[room] ?? []);
+  const folders = mutant.edits.map(({ file }) => `${file.split('/')[0]}/`);
+  const files = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
+    .filter((file) => file.endsWith('.test.ts') && folders.some((own) => file.startsWith(own)))
+    .map((file) => file.replace(/\.ts$/, '.js'));
   return files.sort((a, b) => chanceOf(b, source) - chanceOf(a, source));
 }
 

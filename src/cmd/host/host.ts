@@ -53,7 +53,7 @@ export function realHost(options: HostOptions): Host & { readonly network: Socke
     'Processes that speak another major version of the protocol: nothing is exchanged with them.',
     () => handshake.refused.length,
   );
-  const memory = { requests: new RequestMemory(), responses: new ResponseMemory(clock) };
+  const memory = { requests: new RequestMemory(clock), responses: new ResponseMemory(clock) };
   metrics.queues(() => [
     { name: 'arriving_bytes', length: memory.requests.bytes, limit: memory.requests.limit },
     { name: 'unfetched_bytes', length: memory.responses.bytes, limit: memory.responses.limit },

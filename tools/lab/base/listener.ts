@@ -13,7 +13,10 @@ export function guardParts(
   process = 'test',
 ): Pick<GuardOptions, 'memory' | 'random' | 'handshake'> {
   return {
-    memory: { requests: new RequestMemory(), responses: new ResponseMemory(systemClock) },
+    memory: {
+      requests: new RequestMemory(systemClock),
+      responses: new ResponseMemory(systemClock),
+    },
     random: systemRandom,
     handshake: new Handshake({ process, clock: systemClock, refused: () => undefined }),
   };

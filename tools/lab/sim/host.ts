@@ -55,7 +55,7 @@ export function simHost(options: SimHostOptions): Host {
   const { process, network, directories, observer, fatal } = options;
   const { clock, random, name } = process;
   const handshake = new Handshake({ process: name, clock, refused: () => undefined });
-  const memory = { requests: new RequestMemory(), responses: new ResponseMemory(clock) };
+  const memory = { requests: new RequestMemory(clock), responses: new ResponseMemory(clock) };
   return {
     clock,
     random,

@@ -2,7 +2,7 @@ import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_proces
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import t from 'tap';
-import { Lab } from '../../../tools/lab/processes/cluster.js';
+import { Lab } from '../../tools/lab/processes/cluster.js';
 
 /* etcdctl, the program in the variable ETCDCTL or in the PATH, works with three servers. */
 

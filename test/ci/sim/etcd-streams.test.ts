@@ -1,5 +1,5 @@
 import t from 'tap';
-import { watchScenarios } from '../../tools/lab/sim/etcd-streams.js';
+import { watchScenarios } from '../../../tools/lab/sim/etcd-streams.js';
 
 /* Clients like etcd's get every event once and in order. KEYCHAINDB_SEEDS runs more seeds. */
 const seeds = Number(process.env['KEYCHAINDB_SEEDS'] ?? 2);

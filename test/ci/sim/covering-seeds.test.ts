@@ -1,10 +1,10 @@
 import tap from 'tap';
-import { fewest } from '../../tools/lab/sim/coverage.js';
-import { mixedPlanOf } from '../../tools/lab/sim/plan.js';
-import { promisingSeeds } from '../../tools/lab/sim/rare-situations.js';
-import { runSeed, type SimOptions } from '../../tools/lab/sim/run.js';
-import { shrink } from '../../tools/lab/sim/shrink.js';
-import { allHold } from './all-hold.js';
+import { fewest } from '../../../tools/lab/sim/coverage.js';
+import { mixedPlanOf } from '../../../tools/lab/sim/plan.js';
+import { promisingSeeds } from '../../../tools/lab/sim/rare-situations.js';
+import { runSeed, type SimOptions } from '../../../tools/lab/sim/run.js';
+import { shrink } from '../../../tools/lab/sim/shrink.js';
+import { allHold } from '../../sim/all-hold.js';
 
 /*
  * These seeds meet every situation of coverage.ts. When a change gives them another meaning, the test looks for seeds that meet what is

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { recoverOlder, recoverWithSpare } from '../../tools/lab/sim/recovery.js';
+import { recoverOlder, recoverWithSpare } from '../../../tools/lab/sim/recovery.js';
 
 /* KEYCHAINDB_SEEDS runs more seeds. */
 const seeds = Number(process.env['KEYCHAINDB_SEEDS'] ?? 6);

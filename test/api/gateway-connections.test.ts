@@ -2,6 +2,7 @@ import { connect } from 'node:net';
 import t from 'tap';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import { RequestMemory } from '../../src/rpc/request-memory.js';
+import { ManualClock } from '../support/manual-clock.js';
 import { keyOf } from '../support/operations.js';
 import { ask, startFake } from './fake-gateway.js';
 
@@ -56,7 +57,7 @@ t.test('a write is answered before the rest of its body, which is no request', a
 });
 
 t.test('bodies that never end hold no more than the bound of the process', async (t) => {
-  const arriving = new RequestMemory(500_000);
+  const arriving = new RequestMemory(new ManualClock(), 500_000);
   const fake = await startFake(t, systemClock, arriving);
   const port = Number(fake.gateway.address.replace(/.*:/, ''));
   const head = 'PUT /v1/keys/k HTTP/1.1\r\nhost: h\r\ncontent-type: application/octet-stream\r\n';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { Etcd3, type Watcher } from 'etcd3';
 import t from 'tap';
-import { Lab } from '../../../tools/lab/processes/cluster.js';
+import { Lab } from '../../tools/lab/processes/cluster.js';
 
 /* The npm package etcd3 works with three servers. */
 

@@ -18,6 +18,7 @@ import { RequestMemory } from '../../src/rpc/request-memory.js';
 import { ResponseMemory } from '../../src/rpc/response-budget.js';
 import type { Channel } from '../../src/wire/channel.js';
 import { guardParts, listenWith } from '../../tools/lab/base/listener.js';
+import { ManualClock } from '../support/manual-clock.js';
 
 const framed = (kind: number, body: Uint8Array, length = body.byteLength): Buffer => {
   const head = Buffer.alloc(frameHeadBytes);
@@ -46,7 +47,7 @@ interface Served {
 }
 
 async function serving(t: Test): Promise<Served> {
-  const arriving = new RequestMemory();
+  const arriving = new RequestMemory(new ManualClock());
   const served = { arriving, heard: [], closings: [], channels: [] } as Omit<Served, 'address'>;
   const accept = stream(RaftService.messages, (_call, channel) => {
     served.channels.push(channel);

@@ -1,12 +1,12 @@
 import t from 'tap';
-import { timingDefault } from '../../src/base/timing.js';
+import { timingDefault } from '../../../src/base/timing.js';
 import {
   type Failover,
   keepsPlaces,
   killAt,
   stallAt,
   starveSome,
-} from '../../tools/lab/sim/failover.js';
+} from '../../../tools/lab/sim/failover.js';
 
 /* Times are simulated, so they are the same on every machine. KEYCHAINDB_SEEDS runs more seeds. */
 const seeds = Number(process.env['KEYCHAINDB_SEEDS'] ?? 2);

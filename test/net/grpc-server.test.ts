@@ -42,6 +42,7 @@ import { formatTraceparent } from '../../src/wire/trace-context.js';
 import { listenWith } from '../../tools/lab/base/listener.js';
 import { serveBidi } from '../support/grpc-js.js';
 import { kvCalls } from '../support/kv-calls.js';
+import { ManualClock } from '../support/manual-clock.js';
 import { keyOf } from '../support/operations.js';
 
 type Tap = Pick<typeof t, 'teardown'>;
@@ -112,7 +113,7 @@ interface Served {
 
 /** @param arrivingBytesMax bytes of requests that may be incomplete */
 async function start(t: Tap, how: 'ours' | 'grpc-js', arrivingBytesMax?: number): Promise<Served> {
-  const arriving = new RequestMemory(arrivingBytesMax);
+  const arriving = new RequestMemory(new ManualClock(), arrivingBytesMax);
   const kv = new FakeKv();
   const implementation: KVServer = {
     ...kvCalls(kv),

@@ -1,6 +1,7 @@
 import t from 'tap';
 import type { KeychainError } from '../../src/base/errors.js';
 import { type Arrival, arriveWithinSeconds, RequestMemory } from '../../src/rpc/request-memory.js';
+import { ManualClock } from '../support/manual-clock.js';
 
 /** A request on a connection; remembers why it was refused. */
 class FakeArrival implements Arrival {
@@ -19,7 +20,7 @@ class FakeArrival implements Arrival {
 }
 
 t.test('the connection that holds most makes room, with its oldest requests', async (t) => {
-  const arriving = new RequestMemory(1_000);
+  const arriving = new RequestMemory(new ManualClock(), 1_000);
   const greedy = {};
   const large = [1, 2, 3, 4].map(() => new FakeArrival(greedy));
   const small = new FakeArrival({});
@@ -43,7 +44,7 @@ t.test('the connection that holds most makes room, with its oldest requests', as
 t.test(
   'a request that takes too long to arrive is refused, and one that is there is not',
   async (t) => {
-    const arriving = new RequestMemory();
+    const arriving = new RequestMemory(new ManualClock());
     const [early, whole, late] = [new FakeArrival({}), new FakeArrival({}), new FakeArrival({})];
     arriving.begin(early);
     arriving.begin(whole);

@@ -1,8 +1,8 @@
 import t from 'tap';
-import { commands } from '../../../tools/lab/clients/commands.js';
-import { contradictionsOf } from '../../../tools/lab/clients/contradictions.js';
-import { Load } from '../../../tools/lab/clients/load.js';
-import { Lab } from '../../../tools/lab/processes/cluster.js';
+import { commands } from '../../tools/lab/clients/commands.js';
+import { contradictionsOf } from '../../tools/lab/clients/contradictions.js';
+import { Load } from '../../tools/lab/clients/load.js';
+import { Lab } from '../../tools/lab/processes/cluster.js';
 
 /* Clients in several languages work side by side. The command tools/lab/clients.ts kills the servers meanwhile. */
 

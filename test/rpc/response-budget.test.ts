@@ -143,6 +143,7 @@ t.test('a read that finds no room is answered in the time of its caller', async 
   await clock.pass(1);
   t.match(answers[16]?.result, { $case: 'error', value: { reason: 'DEADLINE' } });
   room.close();
+  await clock.pass(1_000);
   t.equal(clock.timers, 0);
 });
 

@@ -13,7 +13,7 @@ import { version } from '../../src/base/version.js';
 import type { connect, KeychainClient } from '../../src/client/client.js';
 import { freePorts } from '../../src/cmd/demo/plan.js';
 import { Lab, type LabProcess, main } from '../../tools/lab/processes/cluster.js';
-import { built, mainOf, needsHistory, type Release, releases } from './release-builds.js';
+import { built, mainOf, needsHistory, type Release, releases } from '../support/release-builds.js';
 
 const ways = ['stopped and opened', 'upgraded at rest', 'upgraded under writes'] as const;
 const flags = ['--log-entries-max', '40', '--detection-ms', '3000', '--election-ms', '1000'];

@@ -2,13 +2,13 @@ import { readFileSync } from 'node:fs';
 import t from 'tap';
 import { EtcdClient } from '../../tools/lab/etcd-api/client.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
-import { Conversation } from './conversations/converse.js';
-import { ranges, revisions, writes } from './conversations/keys.js';
-import { leases } from './conversations/leases.js';
-import { locks } from './conversations/locks.js';
-import { others } from './conversations/others.js';
-import { transactions } from './conversations/transactions.js';
-import { watches } from './conversations/watches.js';
+import { Conversation } from '../etcd/conversations/converse.js';
+import { ranges, revisions, writes } from '../etcd/conversations/keys.js';
+import { leases } from '../etcd/conversations/leases.js';
+import { locks } from '../etcd/conversations/locks.js';
+import { others } from '../etcd/conversations/others.js';
+import { transactions } from '../etcd/conversations/transactions.js';
+import { watches } from '../etcd/conversations/watches.js';
 
 /* Clients of etcd get the answers of etcd 3.6.17, which recorded them in the same conversations. */
 

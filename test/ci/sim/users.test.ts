@@ -1,5 +1,5 @@
 import t from 'tap';
-import { revokeUnderFaults } from '../../tools/lab/sim/revocations.js';
+import { revokeUnderFaults } from '../../../tools/lab/sim/revocations.js';
 
 /* KEYCHAINDB_SEEDS runs more seeds. */
 const seeds = Number(process.env['KEYCHAINDB_SEEDS'] ?? 4);

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
-import { built, needsHistory, root } from './release-builds.js';
+import { built, needsHistory, root } from '../support/release-builds.js';
 
 /** What `buf breaking` finds. Its rules for files include the JSON names. */
 function breaks(now: string, against: string): readonly string[] {

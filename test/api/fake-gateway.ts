@@ -23,6 +23,7 @@ import { ResponseMemory } from '../../src/rpc/response-budget.js';
 import { SpanKind, spanOf } from '../../src/telemetry/span.js';
 import { errorResult } from '../../src/wire/operation-error.js';
 import { guardParts } from '../../tools/lab/base/listener.js';
+import { ManualClock } from '../support/manual-clock.js';
 import { memberOf, viewOf } from '../support/views.js';
 
 const noOperation = (): void => undefined;
@@ -54,7 +55,7 @@ interface Backend {
 export async function startFake(
   t: { teardown(work: () => unknown): void },
   clock: Clock = systemClock,
-  arriving = new RequestMemory(),
+  arriving = new RequestMemory(new ManualClock()),
   others: readonly Route[] = [],
   pages: PageRules = noPages,
 ): Promise<Fake> {
