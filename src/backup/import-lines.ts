@@ -1,7 +1,8 @@
 import { Type } from '@sinclair/typebox';
 import { equalBytes, toMapKey } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
-import { checked, parseJson } from '../base/json-input.js';
+import { checked, isRemark, parseJson } from '../base/json-input.js';
+import { nearestName } from '../base/nearest-name.js';
 import type { KeychainClient } from '../client/keychain-client.js';
 import { atOnce } from '../import/at-once.js';
 
@@ -171,6 +172,18 @@ const Line = Type.Object(
   { additionalProperties: false },
 );
 
+/** Fields by which other stores say that a key expires or is gone, or how its bytes are encoded. */
+const meaningful = /ttl|expir|lease|delet|tombstone|encod|base64|b64|hex|^(create|mod)_revision$/i;
+
+/** Files have further fields, such as `comment` or `owner`. A misspelt field stays, and so does one that would change the key. */
+function dropAnnotations(line: unknown): void {
+  if (typeof line !== 'object' || line === null) return;
+  for (const name of Object.keys(line)) {
+    const isNear = nearestName(name, Object.keys(Line.properties)) !== undefined;
+    if (isRemark(name) || !(isNear || meaningful.test(name))) Reflect.deleteProperty(line, name);
+  }
+}
+
 /** `export` writes these three as numbers; `get -o json` and the HTTP API write them as text. */
 function isOutputOfGet(value: unknown): boolean {
   const { revision, createRevision, version } = Object(value);
@@ -185,7 +198,7 @@ export function parseLine(json: string): KeyLine {
       'this is the output of `get -o json`, whose keys and values are base64: import the output of `export`',
     );
   }
-  const line = checked(Line, parsed);
+  const line = checked(Line, parsed, {}, dropAnnotations);
   const key = bytesOf('key', line.key, line.keyBase64);
   if (key.byteLength === 0) throw wrong('the key is empty: a key has at least one byte');
   const lease = line.lease && line.lease !== '0' ? String(line.lease) : undefined;

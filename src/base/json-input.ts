@@ -109,11 +109,15 @@ function throwFirstFault(text: string, wording: Wording): void {
 
 const compiled = new WeakMap<TSchema, TypeCheck<TSchema>>();
 
-/** Returns the value if it fits the schema. An error names the path and, for an unknown member, the nearest known name. */
+/**
+ * Returns the value if it fits the schema. An error names the path and, for an unknown member, the nearest known name.
+ * @param dropHarmless removes members that ask for nothing from a value that does not fit
+ */
 export function checked<S extends TSchema>(
   schema: S,
   value: unknown,
   wording: Wording = {},
+  dropHarmless?: (value: unknown) => void,
 ): Static<S> {
   let check = compiled.get(schema);
   if (check === undefined) {
@@ -121,7 +125,14 @@ export function checked<S extends TSchema>(
     compiled.set(schema, check);
   }
   if (check.Check(value)) return value;
+  dropHarmless?.(value);
+  if (check.Check(value)) return value;
   throw explained(bestOf(check.Errors(value)), wording);
+}
+
+/** JSON has no comments, so people write them as members with these names. */
+export function isRemark(name: string): boolean {
+  return /^([_$]*(comments?|notes?|description)|\/\/|#|\$schema)$/i.test(name);
 }
 
 /** An unknown member is often the misspelling of a missing one, so it goes before the other errors of its object. */

@@ -3,8 +3,8 @@ import parseDuration from 'parse-duration';
 /* The one parser each for the switches and durations that users type: in flags, variables, queries and headers. Undefined: it is none. */
 
 export function switchIn(text: string): boolean | undefined {
-  if (/^(true|1|yes)$/i.test(text.trim())) return true;
-  return /^(false|0|no)$/i.test(text.trim()) ? false : undefined;
+  if (/^(true|t|1|yes|y|on|enabled)$/i.test(text.trim())) return true;
+  return /^(false|f|0|no|n|off|disabled)$/i.test(text.trim()) ? false : undefined;
 }
 
 /** Milliseconds of a duration with units, such as "500ms" or "1m30s". */

@@ -30,7 +30,7 @@ const noOperation = (): void => undefined;
 const servedBy = (node: string) => ({ node, epoch: 3, watermark: 41, askedTail: true, chainId: 1 });
 export const limits = { keyBytesMax: 64, valueBytesMax: 300_000 };
 
-interface Fake extends Backend {
+export interface Fake extends Backend {
   readonly gateway: { readonly address: string; close(): Promise<void> };
 }
 

@@ -3,7 +3,7 @@ import t from 'tap';
 import { Txn } from '../../src/api/json/schemas.js';
 import { routes } from '../../src/api/rest/routes.js';
 import { encodeRequest } from '../../src/etcd/http/json-messages.js';
-import { ask, startFake } from './fake-gateway.js';
+import { ask, type Fake, startFake } from './fake-gateway.js';
 
 /** For each object that a schema allows, a value with the field `zz` there, and the path of that field. */
 function* withUnknownField(schema: TSchema, nesting = 0): Generator<[unknown, string]> {
@@ -73,7 +73,7 @@ t.test('input that would be misread is refused with its path', async (t) => {
     ['auth', '{"grantPermission":{"role":"a","access":"both","keys":{}}}', /\.keys: unknown/],
     ['auth', '{"grantPermission":{"role":"a","access":"both"}}', /names no keys/],
     ['keys', '{"key":"\\ud800","value":""}', /^key: it has a lone surrogate/],
-    ['keys?order=DESC', '', /asc or desc/],
+    ['keys?order=down', '', /asc or desc/],
     ['keys?keysOnly=maybe', '', /true or false/],
     ['keys?prefix=a&prefix=b', '', /given twice/],
   ];
@@ -85,6 +85,75 @@ t.test('input that would be misread is refused with its path', async (t) => {
   const body = '{"compare":null,"success":[{"deleteRange":{"prefix":""}}],"failure":null}';
   t.equal((await ask(fake, 'POST', '/v1/txn', { body })).status, 200);
 });
+
+t.test('fields that ask for nothing change nothing', async (t) => {
+  const fake = await startFake(t);
+  const read = (await ask(fake, 'GET', '/v1/keys/h')).body as object;
+  const [value, lease] = [{ value: 'MQ==' }, { ttlSeconds: '9', leftMs: '1', keyCount: '0' }];
+  const listed = { key: 'aA==', revision: '2', createRevision: '2', version: '1' };
+  const txn = (put: object) => ({ success: [{ put: { ...put, key: 'h', ...value } }] });
+  const cases: readonly (readonly [call: string, query: string, plain: object, more: object])[] = [
+    ['PUT keys/h', '', value, { key: 'h' }],
+    ['PUT keys/h', '', value, { keyBase64: 'aA==', comment: 'why' }],
+    ['PUT keys/%C3%A4', 'key=%C3%A4', value, { key: 'ä' }],
+    ['PUT keys/h', '', value, read],
+    ['PUT keys/h', '', value, { ...listed, deleted: false }],
+    ['PUT keys/h', 'lease=7', { ...value, lease: 7 }, {}],
+    ['POST keys', '', { key: 'h', ...value }, read],
+    ['POST keys', '', { key: 'name', ...value }, listed],
+    ['POST txn', '', txn({}), { ...txn(read), '//': 'why' }],
+    ['DELETE keys/h', '', {}, { key: 'h', ...read }],
+    ['GET keys/h', 't=1&pretty', {}, { key: 'h' }],
+    ['GET keys?limit=1', 'limit=1&order=ASC', {}, {}],
+    ['POST leases/7/keep-alive', 'id=7', {}, { id: 7 }],
+    ['POST leases/7/keep-alive', '', {}, { id: '7', ...lease }],
+    ['DELETE leases/7', '', {}, { id: '7', ...lease }],
+    ['POST chain/members/n1/drain', '', {}, { id: 'n1', state: 'SERVING', note: '' }],
+    ['DELETE cluster/members/c1', '', {}, { id: 'c1' }],
+  ];
+  for (const [call, query, plain, more] of cases) {
+    const [method = '', path = ''] = call.split(' ');
+    const effectOf = async (url: string, body: object) => {
+      const { status } = await send(fake, method, url, body);
+      return [status, fake.operations.splice(0), fake.changes.splice(0)].flat();
+    };
+    fake.operations.length = 0;
+    const wanted = await effectOf(path, plain);
+    const url = `${path}${path.includes('?') ? '&' : '?'}${query}`;
+    const body = 'success' in more ? more : { ...more, ...plain };
+    t.equal(wanted.length, 2, `${call} has one effect`);
+    t.same(await effectOf(url, body), wanted, `${call} with ${JSON.stringify(more)}`);
+  }
+});
+
+t.test('a field that contradicts the path, or would go to another key, is refused', async (t) => {
+  const fake = await startFake(t);
+  const listed = { key: 'aA==', value: '', revision: '2', createRevision: '2', version: '1' };
+  const cases: readonly (readonly [call: string, body: object, message: RegExp])[] = [
+    ['PUT keys/h', { key: 'i', value: '' }, /^key: it differs from the one in the path/],
+    ['PUT keys/h', { keyBase64: 'h', value: '' }, /^keyBase64: it differs/],
+    ['PUT keys/h?key=i', { value: '' }, /^key: it differs/],
+    ['PUT keys/h?lease=7', { value: '' }, /^lease: beside a JSON body/],
+    ['PUT keys/h', { value: '', deleted: true }, /^deleted: unknown field/],
+    ['PUT keys/h', { value: '', ttlSeconds: 5 }, /^ttlSeconds: unknown field/],
+    ['DELETE keys/h', { key: 'i' }, /^key: it differs/],
+    ['GET keys/h', { key: 'h', revision: 1 }, /^body: a GET has none/],
+    ['POST leases/7/keep-alive', { id: 8 }, /^id: it differs/],
+    ['POST keys', listed, /send it as keyBase64/],
+    ['POST txn', { success: [{ put: listed }] }, /send it as keyBase64/],
+  ];
+  for (const [call, body, message] of cases) {
+    const [method = '', path = ''] = call.split(' ');
+    t.match(await send(fake, method, path, body), { status: 400, body: { message } }, call);
+  }
+  t.same(fake.operations, []);
+});
+
+function send(fake: Fake, method: string, path: string, json: object) {
+  const body = JSON.stringify(json);
+  const headers = { 'content-length': String(Buffer.byteLength(body)) };
+  return ask(fake, method, `/v1/${path}`, { body, headers });
+}
 
 t.test('/v3 changes no digits inside a text', async (t) => {
   for (const password of ['a:1234567890123456,b', '\\":1234567890123456}']) {

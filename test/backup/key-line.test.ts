@@ -33,6 +33,14 @@ t.test('a key without a lease is imported, however the line says so', async (t) 
   }
 });
 
+t.test('further fields of a line are ignored', async (t) => {
+  const plain = { key: 'a', value: '1' };
+  for (const name of ['comment', '//', 'owner', 'exportedAt', 'tags', 'source', 'note']) {
+    const line = JSON.stringify({ ...plain, [name]: { any: 'thing' } });
+    t.same(parseLine(line), parseLine(JSON.stringify(plain)), name);
+  }
+});
+
 t.test('an error names the line, and the lines before it are imported', async (t) => {
   for (const [wrong, message] of [
     ['{"key":"b"', /not JSON: .* at column 11/],
@@ -45,6 +53,8 @@ t.test('an error names the line, and the lines before it are imported', async (t
     ['{"key":"\\ud800","value":""}', /lone surrogate/],
     ['{"key":"b","value":1}', /value: it is not a string/],
     ['{"key":"b","value":"","leese":"7"}', /leese: unknown field: did you mean "lease"/],
+    ['{"key":"b","value":"","ttl":60}', /ttl: unknown field/],
+    ['{"key":"Yg==","value":"","encoding":"base64"}', /encoding: unknown field/],
     ['{"key":"b","value":"","key":"c"}', /key: it is given twice at column 23/],
   ] as const) {
     const keys: unknown[] = [];

@@ -18,12 +18,13 @@ import { clientTls } from '../../src/cmd/verbs/client-command.js';
 /** The flags and operands that a command line gives its command. The command does not run. */
 function parsed(line: string, variables: Record<string, string> = {}): OptionValues {
   let found: OptionValues = {};
+  const stderr: string[] = [];
   const disarm = (command: Command): void => {
-    command.configureOutput({ writeErr: () => undefined });
+    command.configureOutput({ writeErr: (text) => stderr.push(text) });
     command.commands.forEach(disarm);
     if (command.commands.length > 0) return;
     command.action(() => {
-      found = { ...command.opts(), args: command.args };
+      found = { ...command.opts(), args: command.args, stderr };
     });
   };
   const root = program();
@@ -122,8 +123,17 @@ t.test('https:// means TLS', async (t) => {
   t.ok(tlsFilesOf(parsed(`${server} --listen https://h:3 --cert-file c --key-file k`)).clients);
 });
 
-t.test('a switch takes six words in any case, and nothing else', async (t) => {
-  const words = { true: true, yes: true, 1: true, false: false, no: false, 0: false };
+t.test('a switch takes its words in any case, and nothing else', async (t) => {
+  const words = {
+    true: true,
+    yes: true,
+    on: true,
+    1: true,
+    false: false,
+    no: false,
+    off: false,
+    0: false,
+  };
   const spelled = fc
     .constantFrom(...Object.entries(words))
     .chain(([word, isOn]) => fc.tuple(fc.mixedCase(fc.constant(word)), fc.constant(isOn)));
@@ -137,7 +147,9 @@ t.test('a switch takes six words in any case, and nothing else', async (t) => {
   );
   t.doesNotThrow(() => fc.assert(property, { numRuns: 20 }));
   t.throws(() => parsed('get a --local=maybe'), /--local=maybe is invalid. true, false/);
-  t.throws(() => parsed(server, { KEYCHAINDB_INSECURE: '' }), /KEYCHAINDB_INSECURE= is invalid/);
+  t.throws(() => parsed(server, { KEYCHAINDB_INSECURE: '2' }), /KEYCHAINDB_INSECURE=2 is invalid/);
+  t.same(parsed(server, { KEYCHAINDB_INSECURE: '' }), parsed(server), 'an empty variable is unset');
+  t.same(parsed('demo', { KEYCHAINDB_NO_USERS: ' ' }), parsed('demo'));
   t.equal(parsed('get a --local=no --local')['local'], true);
   t.match(parsed('get --user --local=no a'), { user: /^--local=no$/, args: ['a'] });
   t.same(parsed('get -- --local=no')['args'], ['--local=no']);
@@ -150,5 +162,25 @@ t.test('the variables of a server or a connection select no data', async (t) => 
   t.equal(parsed('export', variables)['prefix'], 'app/');
   for (const line of ['get a', 'watch a', 'role grant r read a']) {
     t.equal(parsed(line, variables)['prefix'], false, line);
+  }
+});
+
+t.test('a variable that a release has read gets one warning with the flag to use', async (t) => {
+  const variables = { KEYCHAINDB_ID: '7', KEYCHAINDB_KEY: 'k', KEYCHAINDB_PREFIX: 'true' };
+  const warned = {
+    'get a': 'PREFIX: use --prefix',
+    'watch a': 'PREFIX: use --prefix',
+    'role grant r read a': 'PREFIX: use --prefix',
+    'role revoke r a': 'PREFIX: use --prefix',
+    'lease grant 60': 'ID: use --id',
+    'log dump d': 'KEY: use --key',
+  };
+  for (const [line, advice] of Object.entries(warned)) {
+    const warning = `warning: this command ignores KEYCHAINDB_${advice}\n`;
+    t.same(parsed(line, variables)['stderr'], [warning], line);
+    t.same(parsed(line)['stderr'], []);
+  }
+  for (const line of ['get a --prefix', 'get a --prefix=no', 'lease grant 60 --id 8', 'export']) {
+    t.same(parsed(line, variables)['stderr'], [], line);
   }
 });

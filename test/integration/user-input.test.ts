@@ -79,6 +79,8 @@ t.test('commands against a server', async (t) => {
   t.match(run('role grant r read a --prefix --to ab').stderr.toString(), /only one of/);
   t.equal(run('role grant r read  --to m').status, 0);
   t.match(printed('role list'), /\nr +read from {2}to m\n$/);
+  t.equal(run('role grant r write --from-key').status, 0);
+  t.match(printed('role list'), /\nr +write all keys\n/);
 
   const script = 'echo "$ETCD_WATCH_EVENT_TYPE $(cat)"; kill $PPID';
   const words = ['watch', 'b/', '--prefix', '--revision', `${revision}`, '--', 'sh', '-c', script];
@@ -122,7 +124,7 @@ t.test('what a shell would hand over wrongly is refused by name', async (t) => {
     ['keychaindb user add u --no-password --new-password-file old', /only one of/],
     ['keychaindb get raw --local false', /write --local=false/],
     ["keychaindb get b ''", /^KEY_NOT_FOUND/],
-    [`echo '{"success":[{"get":{"key":"raw"}}]}' | keychaindb txn`, /1: 0xfffe/],
+    [`echo '{"comment":"","success":[{"get":{"key":"raw"}}]}' | keychaindb txn`, /1: 0xfffe/],
     ['keychaindb lease show $(keychaindb lease grant 1m30s)', /\b90\b/],
     ['keychaindb import .', /it is a directory/],
     ['keychaindb snapshot save .', /it is a directory/],

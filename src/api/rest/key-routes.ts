@@ -181,10 +181,10 @@ async function put(
   const isRaw =
     keyInPath !== undefined && headers['content-type']?.toLowerCase().startsWith(octets);
   const bytes = await (isRaw ? readValueBody : readJsonBody)(call, context.limits);
-  if (!isRaw && leaseInQuery !== undefined) {
+  const body: Static<typeof schema.Put> = isRaw ? {} : request.bodyIn(bytes);
+  if (!isRaw && leaseInQuery !== undefined && leaseInQuery !== body.lease?.toString()) {
     throw badRequest('lease', 'beside a JSON body it belongs in the body');
   }
-  const body: Static<typeof schema.Put> = isRaw ? {} : request.bodyIn(bytes);
   const key = keyInPath ?? keyField(body);
   const value = isRaw ? bytes : valueField(body);
   const lease = leaseOf(leaseInQuery ?? body.lease);

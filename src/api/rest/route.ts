@@ -20,6 +20,7 @@ import { type Executor, execute, failureOf } from '../../rpc/operations.js';
 import type { Span } from '../../telemetry/span.js';
 import { traceIdOf } from '../../wire/trace-context.js';
 import { badRequest, requestIdOf, textOf } from '../json/fields.js';
+import { dropRedundant, repeatsPath, type Target } from '../json/redundant-fields.js';
 import { closed, Put, Value } from '../json/schemas.js';
 
 /** The parts of a proxy that the routes of our API use. */
@@ -65,7 +66,7 @@ interface Definition<Query extends TObject, Body extends TSchema>
 const emptyBodyBytes = 4;
 const noFields = closed({});
 
-/** A route below `/v1`. One that takes no query, or no body, refuses one. */
+/** A route below `/v1`. One that takes no query, or no body, refuses one that is not redundant. */
 export function route<Query extends TObject, Body extends TSchema>(
   method: Route['method'],
   template: string,
@@ -77,24 +78,38 @@ export function route<Query extends TObject, Body extends TSchema>(
       throw new KeychainError('ROUTE_NOT_FOUND', `there is no ${method} ${path}${rest}`);
     }
     const parameter = rest.slice(0, rest.length - suffix.length);
-    const request = new ApiRequest(definition, context, call, parameter, query);
+    const request = new ApiRequest(definition, context, call, { template, parameter }, query);
     if (definition.body !== undefined) return definition.run(request);
     const { 'content-length': length = 0, 'transfer-encoding': chunked } = call.message.headers;
     if (Number(length) <= emptyBodyBytes && (chunked === undefined || method === 'GET')) {
       return definition.run(request);
     }
-    if (method === 'GET') throw badRequest('body', 'a GET has none: send its fields in the query');
+    if (method === 'GET' && parameter === '') throw bodyOfGet();
     return readJsonBody(call, context.limits).then((bytes) => {
       // Clients may still send `{}` or `null`.
       const text = textOf(bytes, 'body');
-      if (text.trim() !== '') checked(noFields, parseJson(text, ofBody) ?? {}, ofBody);
-      // Only a GET may answer with a stream.
+      const body = text.trim() === '' ? {} : (parseJson(text, ofBody) ?? {});
+      checked(noFields, body, ofBody, () => {
+        // A GET would ignore `revision` in its body, and read another state than was meant.
+        if (method !== 'GET') return dropRedundant(body, request, []);
+        for (const [name, value] of Object.entries(body)) {
+          if (!repeatsPath(request, name, value)) throw bodyOfGet();
+          Reflect.deleteProperty(body, name);
+        }
+      });
+      // No route with a parameter answers with a stream, and no route but a GET.
       return definition.run(request) as HttpReply;
     });
   };
   return { ...definition, method, path, template, run };
 }
 
+function bodyOfGet(): KeychainError {
+  return badRequest('body', 'a GET has none: send its fields in the query');
+}
+
+/** Browsers and libraries add these to get past caches, or ask for a layout that changes no data. */
+const idleParameters = ['_', 't', 'ts', 'cb', 'nocache', 'pretty'];
 const ofQuery = { member: 'parameter' };
 const ofBody = { name: 'body' };
 const ofValue = {
@@ -103,9 +118,12 @@ const ofValue = {
 };
 
 /** A request to a route. Input that does not fit the route's description throws BAD_REQUEST. */
-export class ApiRequest<Query extends TObject = TObject, Body extends TSchema = TSchema> {
+export class ApiRequest<Query extends TObject = TObject, Body extends TSchema = TSchema>
+  implements Target
+{
   readonly context: RouteContext;
   readonly call: HttpCall;
+  readonly template: string;
   /** The part of the path that stands for `{key}` or `{id}`, still encoded. */
   readonly parameter: string;
   readonly query: Static<Query>;
@@ -117,14 +135,15 @@ export class ApiRequest<Query extends TObject = TObject, Body extends TSchema = 
     { query, body }: Description<Query, Body>,
     context: RouteContext,
     call: HttpCall,
-    parameter: string,
+    target: Target,
     encodedQuery: string,
   ) {
     this.context = context;
     this.call = call;
-    this.parameter = parameter;
+    this.template = target.template;
+    this.parameter = target.parameter;
     // Every parameter is optional, so an empty query needs no check.
-    this.query = encodedQuery === '' ? {} : parametersOf(query ?? noFields, encodedQuery);
+    this.query = encodedQuery === '' ? {} : parametersOf(query ?? noFields, encodedQuery, target);
     this.encodedQuery = encodedQuery;
     this.#bodySchema = (body ?? noFields) as Body;
   }
@@ -151,7 +170,9 @@ export class ApiRequest<Query extends TObject = TObject, Body extends TSchema = 
     const schema = this.#bodySchema;
     const text = textOf(bytes, 'body', ': send a key of other bytes as keyBase64');
     const holdsValue = schema.$id === Value.$id || schema.$id === Put.$id;
-    return checked(schema, parseJson(text, holdsValue ? ofValue : ofBody), ofBody);
+    return checked(schema, parseJson(text, holdsValue ? ofValue : ofBody), ofBody, (body) =>
+      dropRedundant(body, this, Object.keys(schema['properties'] ?? {})),
+    );
   }
 
   /** Runs an operation. Rejects with the error in its answer. */
@@ -174,31 +195,42 @@ export class ApiRequest<Query extends TObject = TObject, Body extends TSchema = 
   }
 }
 
-function parametersOf<S extends TObject>(schema: S, query: string): Static<S> {
+function parametersOf<S extends TObject>(schema: S, query: string, target: Target): Static<S> {
   const values: Record<string, unknown> = {};
+  const sent: Record<string, string> = {};
   for (let from = 0, to = 0; from < query.length; from = to + 1) {
     to = query.indexOf('&', from);
     if (to < 0) to = query.length;
     const mark = query.indexOf('=', from);
     const hasValue = mark >= 0 && mark < to;
     const name = query.slice(from, hasValue ? mark : to);
-    // Browsers and libraries add `_` to get past caches.
-    if (from === to || name === '_') continue;
+    if (from === to) continue;
+    const encoded = hasValue ? query.slice(mark + 1, to) : '';
     const known = Object.hasOwn(schema.properties, name) ? schema.properties[name] : undefined;
-    // The check refuses the name, and suggests a known one.
-    if (known === undefined) return checked(schema, { [name]: '' }, ofQuery);
-    if (Object.hasOwn(values, name)) throw badRequest(name, 'it is given twice: send it once');
+    if (known === undefined) {
+      if (idleParameters.includes(name) || repeatsPath(target, name, decoded(encoded))) continue;
+      // The check refuses the name, and suggests a known one.
+      return checked(schema, { [name]: '' }, ofQuery);
+    }
     if (!hasValue) throw badRequest(name, `it has no value: write ${name}=VALUE`);
-    values[name] = typedValue(known, query.slice(mark + 1, to));
+    // Compared as they were sent: decoding turns different bytes that are no UTF-8 into one character.
+    if ((sent[name] ?? encoded) !== encoded)
+      throw badRequest(name, 'it is given twice: send it once');
+    sent[name] = encoded;
+    values[name] = typedValue(known, decoded(encoded));
   }
   return checked(schema, values, ofQuery);
 }
 
+function decoded(encoded: string): string {
+  return /[%+]/.test(encoded) ? percentDecode(encoded.replaceAll('+', ' ')) : encoded;
+}
+
 /** Text that is not of the parameter's type stays text, for the check to refuse. */
-function typedValue({ type, enum: words }: TSchema, encoded: string): unknown {
-  const text = /[%+]/.test(encoded) ? percentDecode(encoded.replaceAll('+', ' ')) : encoded;
+function typedValue({ type, enum: words }: TSchema, text: string): unknown {
   // An empty switch or choice stands for its default.
   if (text === '' && (type === 'boolean' || words !== undefined)) return undefined;
+  if (words !== undefined) return text.toLowerCase();
   if (type === 'boolean') return switchIn(text) ?? text;
   return type === 'integer' && /^\d+$/.test(text) ? Number(text) : text;
 }

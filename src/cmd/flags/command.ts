@@ -27,8 +27,9 @@ export interface FlagSpec extends ArgumentSpec {
   /**
    * False: the flag has no variable KEYCHAINDB_<FLAG>. All commands share one variable for each name, so a flag needs this if it
    * selects or changes the data of one command and its name means something else elsewhere: KEYCHAINDB_ID names a server, not a lease.
+   * 'withdrawn': the same, but a release has read the variable, so the command warns if it is set.
    */
-  readonly variable?: false;
+  readonly variable?: false | 'withdrawn';
 }
 
 export type ArgumentTable = Readonly<Record<string, ArgumentSpec>>;
@@ -143,6 +144,7 @@ export function addCommand(parent: Command, spec: CommandSpec): Command {
   for (const option of optionsOf(flags ? { ...flags, ...config } : {})) added.addOption(option);
   spec.adapt?.(added);
   extendFlags(added);
+  added.hook('preAction', () => warnOfWithdrawnVariables(added, flags ?? {}));
   for (const subcommand of subcommands) addCommand(added, subcommand);
   if (run === undefined) return added;
   return added.action(async (...values: readonly unknown[]) => {
@@ -154,8 +156,7 @@ export function addCommand(parent: Command, spec: CommandSpec): Command {
 export function optionsOf(flags: FlagTable): readonly Option[] {
   return Object.entries(flags).map(([usage, spec]) => {
     const option = new Option(usage, spec.help).default(spec.default, spec.defaultText);
-    const variable = `KEYCHAINDB_${option.name().toUpperCase().replaceAll('-', '_')}`;
-    if (spec.variable !== false) option.env(variable);
+    if (spec.variable === undefined) option.env(variableOf(option));
     if (spec.parse !== undefined) option.argParser(spec.parse);
     if (spec.choices !== undefined) option.choices(spec.choices);
     if (spec.conflicts !== undefined) option.conflicts(spec.conflicts);
@@ -163,6 +164,23 @@ export function optionsOf(flags: FlagTable): readonly Option[] {
     if (spec.hidden) option.hideHelp();
     return option;
   });
+}
+
+function variableOf(option: Option): string {
+  return `KEYCHAINDB_${option.name().toUpperCase().replaceAll('-', '_')}`;
+}
+
+function warnOfWithdrawnVariables(command: Command, flags: FlagTable): void {
+  for (const option of command.options) {
+    if (flags[option.flags]?.variable !== 'withdrawn') continue;
+    const variable = variableOf(option);
+    const isGiven = ['cli', 'config'].includes(
+      command.getOptionValueSource(option.attributeName()) ?? '',
+    );
+    if (isGiven || !process.env[variable]) continue;
+    const warning = `warning: this command ignores ${variable}: use ${option.long}\n`;
+    command.configureOutput().writeErr?.(warning);
+  }
 }
 
 /** The command that the first words name. Subcommands come before anything else. */

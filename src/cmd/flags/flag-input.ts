@@ -1,3 +1,4 @@
+import type { EventEmitter } from 'node:events';
 import { type Command, InvalidArgumentError, type Option } from 'commander';
 import { hostPort, hostPorts, initialCluster, switchValue } from './parsers.js';
 
@@ -28,12 +29,16 @@ function setSwitch(command: Command, option: Option, isOn: boolean, source: 'cli
   command.setOptionValueWithSource(option.attributeName(), option.negate ? !isOn : isOn, source);
 }
 
-/** Commander emits the event unless the flag was typed, and this listener runs after its own. */
+/** Commander emits the event unless the flag was typed. An empty variable is unset: templates leave such ones behind. */
 function readSwitchVariable(command: Command, option: Option): void {
   const { envVar } = option;
   if (envVar === undefined) return;
-  command.on(`optionEnv:${option.name()}`, () => {
-    setSwitch(command, option, parseSwitch(command, envVar, process.env[envVar] ?? ''), 'env');
+  const event = `optionEnv:${option.name()}`;
+  // Commander's own listener would turn the switch on. Its types do not say that a command is an emitter.
+  (command as unknown as EventEmitter).removeAllListeners(event);
+  command.on(event, () => {
+    const text = process.env[envVar] ?? '';
+    if (text.trim() !== '') setSwitch(command, option, parseSwitch(command, envVar, text), 'env');
   });
 }
 

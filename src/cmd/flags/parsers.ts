@@ -10,7 +10,7 @@ import { integerOf } from '../../data/branch.js';
 export function switchValue(text: string): boolean {
   const isOn = switchIn(text);
   if (isOn !== undefined) return isOn;
-  throw new InvalidArgumentError('true, false, 1, 0, yes or no is wanted.');
+  throw new InvalidArgumentError('true, false, 1, 0, yes, no, on or off is wanted.');
 }
 
 /** NaN if the text is no number. `Number` alone reads an empty text as 0. */

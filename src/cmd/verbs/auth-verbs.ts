@@ -19,7 +19,7 @@ const newPasswordFlags = {
 
 /** Without a key: all keys. */
 const rangeFlags = {
-  '--prefix': { help: 'all keys with this prefix', default: false, variable: false },
+  '--prefix': { help: 'all keys with this prefix', default: false, variable: 'withdrawn' },
   '--to <key>': { help: 'the keys before this one' },
   '--from-key': { help: 'all keys from this one on', default: false },
 } as const;
@@ -152,8 +152,8 @@ function keysOf(key: string | undefined, { prefix, to, fromKey }: RangeFlags): P
   if ([prefix, to !== undefined, fromKey].filter(Boolean).length > 1) {
     throw new KeychainError('BAD_REQUEST', 'give only one of --prefix, --to and --from-key');
   }
-  if (key === undefined && (prefix || fromKey || to !== undefined)) {
-    const message = "--prefix, --to and --from-key need a key; '' stands for the first of all keys";
+  if (key === undefined && (prefix || to !== undefined)) {
+    const message = "--prefix and --to need a key; '' stands for the first of all keys";
     throw new KeychainError('BAD_REQUEST', message);
   }
   if (key === undefined) return {};

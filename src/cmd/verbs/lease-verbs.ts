@@ -30,7 +30,7 @@ export const lease: CommandSpec = {
         '--id <id>': {
           help: 'a number of at most 64 bits; else the cluster chooses one',
           parse: leaseId,
-          variable: false,
+          variable: 'withdrawn',
         },
       },
       async run({ leases }, { ttl }, { id, output }) {

@@ -27,7 +27,7 @@ const skipFlags = { '--skip-damaged': { help: 'skip damaged records', default: f
 
 /** Keys are bytes; on a command line they are text, or base64 with `--base64`. */
 const keyFlags = {
-  '--key <key>': { help: "of this key; in a coordinator's log: member", variable: false },
+  '--key <key>': { help: "of this key; in a coordinator's log: member", variable: 'withdrawn' },
   '--prefix <prefix>': { help: 'of keys with this prefix' },
   '--base64': { help: 'keys are given in base64', default: false },
 } as const;

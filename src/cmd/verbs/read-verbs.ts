@@ -52,7 +52,7 @@ export const get = clientCommand('get', {
     '--prefix': {
       help: 'print all keys with this prefix, and their values',
       default: false,
-      variable: false,
+      variable: 'withdrawn',
     },
     ...revisionFlag,
     ...nodeFlag,
@@ -126,7 +126,7 @@ export const watch = clientCommand('watch', {
     },
   },
   flags: {
-    '--prefix': { help: 'of all keys with this prefix', default: false, variable: false },
+    '--prefix': { help: 'of all keys with this prefix', default: false, variable: 'withdrawn' },
     '--revision <revision>': {
       help: 'also older changes, from this revision on',
       parse: wholeNumber(1),

@@ -117,9 +117,10 @@ Example:
     const text = decodeText(await readStdin('the transaction'), 'stdin');
     const { checked, parseJson } = await import('../../base/json-input.js');
     const { Txn } = await import('../../api/json/schemas.js');
+    const { dropRemarks } = await import('../../api/json/redundant-fields.js');
     const wording = { name: 'stdin' };
     const response = await client.txn(
-      transactionOf(checked(Txn, parseJson(text, wording), wording)),
+      transactionOf(checked(Txn, parseJson(text, wording), wording, dropRemarks)),
     );
     print(output === 'json' ? txnJson(response) : textOf(response));
   },
