@@ -90,7 +90,7 @@ t.test('a node of another major version is refused, and status says so', async (
       {
         id: 'node next',
         message:
-          /^node next speaks protocol 2\.0, coordinator \S+ speaks 1\.2: they exchange nothing$/,
+          /^node next speaks protocol 2\.0, coordinator \S+ speaks 1\.\d+: they exchange nothing$/,
         command: /^upgrade coordinator \S+, or start node next with the program/,
       },
     ],

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
-import { built, needsHistory, root } from '../support/release-builds.js';
+import { built, needsHistory, type Release, releases, root } from '../support/release-builds.js';
 
 /** What `buf breaking` finds. Its rules for files include the JSON names. */
 function breaks(now: string, against: string): readonly string[] {
@@ -15,9 +15,11 @@ function breaks(now: string, against: string): readonly string[] {
     .map((line) => JSON.parse(line).message);
 }
 
-t.test('the protos break nothing that 0.2.0 has', needsHistory, async (t) => {
-  t.same(breaks(root, built('0.2.0')), []);
-});
+for (const release of (Object.keys(releases) as Release[]).slice(1)) {
+  t.test(`the protos break nothing that ${release} has`, needsHistory, async (t) => {
+    t.same(breaks(root, built(release)), []);
+  });
+}
 
 t.test('nor of 0.1.0, except where 0.2.0 contradicts it', needsHistory, async (t) => {
   const contradictions = breaks(built('0.2.0'), built('0.1.0'));

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 
 export const root = fileURLToPath(new URL('../../../', import.meta.url));
 
-export const releases = { '0.1.0': '0f00d29', '0.2.0': 'da37742' } as const;
+export const releases = { '0.1.0': '0f00d29', '0.2.0': 'da37742', '0.3.0': 'd3f3a722' } as const;
 export type Release = keyof typeof releases;
 
 export const needsHistory = {

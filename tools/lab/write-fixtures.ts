@@ -1,97 +1,57 @@
 /*
- * Writes test/fixtures/<version>: a data folder of each kind and one message of each type, every field set, as this
- * commit writes them. Run once for a version: a test reads these files for ever.
+ * Writes test/fixtures/<version>: a data directory of each kind, a backup, and one message of each type, every field set,
+ * as this commit writes them. Run once for a version: a test reads these files for ever.
  * node dist/tools/lab/write-fixtures.js
  */
-import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { execFileSync } from 'node:child_process';
+import { cpSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import protobuf from 'protobufjs';
 import { version } from '../../src/base/version.js';
-import { Lab } from './processes/cluster.js';
+import { Lab, type LabProcess, main } from './processes/cluster.js';
 import { codecs, toPlain } from './samples/codecs.js';
 
-interface Field {
-  readonly name: string;
-  readonly type: string;
-  readonly isRepeated: boolean;
-}
+const protos = new protobuf.Root();
+protos.resolvePath = (_, file) => join('proto', file);
+protos
+  .loadSync(readdirSync('proto/keychaindb/v1').map((file) => `keychaindb/v1/${file}`))
+  .resolveAll();
 
-interface Shape {
-  readonly fields: readonly Field[];
-  readonly oneofs: ReadonlyMap<string, readonly Field[]>;
-}
+/** Transactions contain transactions, and a sample of every level would have thousands of fields. */
+const depthMax = 2;
 
-/** The messages and enums of our .proto files, which are plain enough for a line by line reading. */
-function readShapes(): {
-  readonly shapes: ReadonlyMap<string, Shape>;
-  readonly enums: Set<string>;
-} {
-  const shapes = new Map<string, Shape>();
-  const enums = new Set<string>();
-  for (const file of readdirSync('proto/keychaindb/v1')) {
-    let message: { fields: Field[]; oneofs: Map<string, Field[]> } | undefined;
-    let into: Field[] | undefined;
-    for (const line of readFileSync(join('proto/keychaindb/v1', file), 'utf8').split('\n')) {
-      const opened = /^message (\w+) \{(\})?/.exec(line);
-      const oneof = /^ {2}oneof (\w+) \{/.exec(line);
-      const field = /^ +(repeated )?([\w<>, ]+?) (\w+) = \d+;/.exec(line);
-      const isEnum = /^enum (\w+)/.exec(line);
-      if (isEnum !== null) enums.add(isEnum[1] ?? '');
-      if (opened !== null) {
-        message = { fields: [], oneofs: new Map() };
-        into = message.fields;
-        shapes.set(opened[1] ?? '', message);
-        if (opened[2] !== undefined) message = undefined;
-      } else if (message !== undefined && oneof !== null) {
-        into = [];
-        message.oneofs.set(camel(oneof[1] ?? ''), into);
-      } else if (message !== undefined && line === '  }') into = message.fields;
-      else if (line === '}') message = undefined;
-      else if (message !== undefined && field !== null) {
-        const isRepeated = field[1] !== undefined;
-        into?.push({ name: camel(field[3] ?? ''), type: field[2] ?? '', isRepeated });
-      }
-    }
-  }
-  return { shapes, enums };
-}
-
-function camel(name: string): string {
-  return name.replace(/_(\w)/g, (_, letter: string) => letter.toUpperCase());
-}
-
-const { shapes, enums } = readShapes();
-
-function sampleValue(type: string, at: number): unknown {
-  if (enums.has(type)) return 1;
-  if (type === 'string') return `text-${at}`;
-  if (type === 'bytes') return Uint8Array.from([at, 255, 0, at]);
+function sampleValue({ resolvedType, type, id, options }: protobuf.Field, depth: number): unknown {
+  if (resolvedType instanceof protobuf.Type) return sampleOf(resolvedType, 0, depth + 1);
+  if (resolvedType instanceof protobuf.Enum) return 1;
+  if (type === 'string') return `text-${id}`;
+  if (type === 'bytes') return Uint8Array.from([id, 255, 0, id]);
   if (type === 'bool') return true;
-  if (type.startsWith('map<')) return { key: `value-${at}` };
-  if (/^(uint32|uint64|fixed32|int32)$/.test(type)) return at * 1_000_003;
-  return sampleOf(type, 0);
+  return options?.['jstype'] === 'JS_STRING' ? `${id}000000000000003` : id * 1_000_003;
+}
+
+/** The members of each oneof. The parser also makes one of each optional field. */
+function oneofsOf(message: protobuf.Type): readonly protobuf.OneOf[] {
+  return message.oneofsArray.filter(({ name }) => !name.startsWith('_'));
 }
 
 /** A value with every field set; each oneof has its case number `variant`. */
-function sampleOf(name: string, variant: number): Record<string, unknown> {
-  const shape = shapes.get(name);
-  if (shape === undefined) throw new Error(`no message ${name}`);
+function sampleOf(message: protobuf.Type, variant: number, depth: number): Record<string, unknown> {
   const value: Record<string, unknown> = {};
-  let at = 1;
-  for (const field of shape.fields) {
-    const one = sampleValue(field.type, at++);
-    value[field.name] = field.isRepeated ? [one, sampleValue(field.type, at++)] : one;
+  const oneofs = oneofsOf(message);
+  const isTooDeep = ({ resolvedType }: protobuf.Field): boolean =>
+    depth >= depthMax && resolvedType instanceof protobuf.Type;
+  for (const field of message.fieldsArray) {
+    if (oneofs.some(({ fieldsArray }) => fieldsArray.includes(field))) continue;
+    const samples = isTooDeep(field) ? [] : [sampleValue(field, depth)];
+    if (field.map) value[field.name] = Object.fromEntries(samples.map((each) => ['key', each]));
+    else value[field.name] = field.repeated ? samples : samples[0];
   }
-  for (const [oneof, cases] of shape.oneofs) {
-    const chosen = cases[variant % cases.length];
-    if (chosen !== undefined) {
-      value[oneof] = { $case: chosen.name, value: sampleValue(chosen.type, at++) };
-    }
+  for (const { name, fieldsArray } of oneofs) {
+    const chosen = fieldsArray[variant % fieldsArray.length];
+    if (chosen === undefined || isTooDeep(chosen)) continue;
+    value[name] = { $case: chosen.name, value: sampleValue(chosen, depth) };
   }
   return value;
-}
-
-function variantsOf(name: string): number {
-  return Math.max(1, ...[...(shapes.get(name)?.oneofs.values() ?? [])].map((c) => c.length));
 }
 
 const dir = join('test/fixtures', version());
@@ -99,33 +59,70 @@ rmSync(dir, { recursive: true, force: true });
 mkdirSync(dir, { recursive: true });
 const messages: unknown[] = [];
 for (const [name, codec] of codecs) {
-  if (!shapes.has(name)) continue;
-  for (let variant = 0; variant < variantsOf(name); variant += 1) {
-    const value = sampleOf(name, variant);
-    const hex = Buffer.from(codec.encode(value).finish()).toString('hex');
-    messages.push({ name, hex, value: toPlain(value) });
+  // The entries of a map are no message of their own.
+  if (name.includes('_')) continue;
+  const message = protos.lookupType(`keychaindb.v1.${name}`);
+  const variants = Math.max(1, ...oneofsOf(message).map(({ oneof }) => oneof.length));
+  for (let variant = 0; variant < variants; variant += 1) {
+    const bytes = Buffer.from(codec.encode(sampleOf(message, variant, 0)).finish());
+    messages.push({ name, hex: bytes.toString('hex'), value: toPlain(codec.decode(bytes)) });
   }
 }
 const lines = messages.map((message) => `  ${JSON.stringify(message)}`).join(',\n');
 writeFileSync(join(dir, 'messages.json'), `[\n${lines}\n]\n`);
 
-const lab = await Lab.start({ nodes: 1, coordinators: 1 });
-try {
+function keep({ id, dataDir }: LabProcess): void {
+  // RocksDB's own notes, its lock and the reserved space are no data.
+  const filter = (file: string): boolean => !/^LOG|^LOCK$|^OPTIONS|^reserve$/.test(basename(file));
+  cpSync(dataDir, join(dir, id), { recursive: true, filter });
+}
+
+/** A node and a coordinator that were killed: their data is in the write-ahead log. */
+async function writeRoles(lab: Lab): Promise<void> {
   const client = lab.client();
   await client.put('greeting', 'hello');
   await client.put('greeting', 'hello again');
   await client.put('gone', 'soon');
   await client.delete('gone');
   for (const id of ['node-1', 'coordinator-1']) await lab.kill(id);
-  for (const id of ['node-1', 'coordinator-1']) {
-    cpSync(lab.named(id).dataDir, join(dir, id), { recursive: true });
-    const store = join(dir, id, 'store');
-    // RocksDB's own notes and its lock are no data.
-    for (const file of readdirSync(store)) {
-      if (/^LOG|^LOCK$|^OPTIONS/.test(file)) rmSync(join(store, file));
-    }
-  }
-} finally {
-  await lab.stop();
+  for (const id of ['node-1', 'coordinator-1']) keep(lab.named(id));
 }
-process.stdout.write(`${messages.length} messages and two folders in ${dir}\n`);
+
+/** A server with tables, a compaction, a lease and users, after an orderly stop; and its backup. */
+async function writeServer(lab: Lab): Promise<void> {
+  const server = lab.named('server-1');
+  const client = lab.client({ timeoutMs: 60_000 });
+  for (let index = 0; index < 60; index += 1)
+    await client.put(`key/${index % 20}`, `value ${index}`);
+  await client.compact(50);
+  await client.put(Buffer.of(0xff, 0), 'long '.repeat(200));
+  await client.put('leased', 'x', { lease: (await client.leases.grant(3_600, { id: '7' })).id });
+  await lab.kill(server.id);
+  lab.start(server.id);
+  await client.delete('key/0');
+  await client.auth.addRole('reader');
+  await client.auth.grantPermission('reader', 'read', { prefix: 'key/' });
+  for (const [user, role] of Object.entries({ root: 'root', app: 'reader' })) {
+    await client.auth.addUser(user, 'secret');
+    await client.auth.grantRole(user, role);
+  }
+  await client.auth.enable();
+  const login = ['--endpoints', server.grpc, '--user', 'root', '--password-file', '-'];
+  execFileSync(process.execPath, [main, 'snapshot', 'save', join(dir, 'backup'), ...login], {
+    input: 'secret',
+  });
+  lab.signal(server.id, 'SIGTERM');
+  await lab.gone(server.id);
+  keep(server);
+}
+
+for (const [shape, write] of [
+  [{ nodes: 1, coordinators: 1 }, writeRoles],
+  [{ servers: 1, args: ['--log-entries-max', '40'] }, writeServer],
+] as const) {
+  const lab = await Lab.start(shape);
+  await write(lab).finally(() => lab.stop());
+}
+process.stdout.write(
+  `${messages.length} messages, three data directories and a backup in ${dir}\n`,
+);

@@ -1,0 +1,45 @@
+/* The data directory of a server, and its backup, as each release wrote them (`writeServer` in tools/lab/write-fixtures.ts). */
+import { cpSync, existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import t, { type Test } from 'tap';
+import type { KeychainClient } from '../../src/client/client.js';
+import { restoreServer, serverIn, startServer } from '../support/lone-server.js';
+
+const root = fileURLToPath(new URL('../../../test/fixtures', import.meta.url));
+const versions = readdirSync(root).filter((name) => existsSync(join(root, name, 'server-1')));
+const reasonOf = (call: Promise<unknown>) => call.catch((error) => error.reason);
+const textOf = (found?: { value: Uint8Array }) => found && Buffer.from(found.value).toString();
+
+async function hasAllData(t: Test, connectAs: (user: string) => KeychainClient): Promise<void> {
+  const [admin, app] = [connectAs('root'), connectAs('app')];
+  for (let index = 0; index < 20; index += 1) {
+    t.equal(textOf(await app.get(`key/${index}`)), index === 0 ? undefined : `value ${40 + index}`);
+  }
+  t.match(await app.get('key/1'), { version: 3, createRevision: 3, revision: 43 });
+  t.equal(await reasonOf(app.put('key/1', '')), 'NOT_PERMITTED');
+  t.equal(textOf(await admin.get(Buffer.of(0xff, 0))), 'long '.repeat(200));
+  t.match(await admin.get('leased'), { lease: '7' });
+  await admin.leases.revoke('7');
+  t.equal(await admin.get('leased'), undefined, 'the lease has kept its key');
+}
+
+t.test('0.3.0 is among the fixtures', async (t) => t.ok(versions.includes('0.3.0')));
+
+for (const version of versions) {
+  t.test(`a server of ${version} opens with its keys, history, lease and users`, async (t) => {
+    const dataDir = join(t.testdir(), 'data');
+    cpSync(join(root, version, 'server-1'), dataDir, { recursive: true });
+    const connectAs = startServer(t, await serverIn(dataDir));
+    await hasAllData(t, connectAs);
+    const app = connectAs('app');
+    t.equal(textOf(await app.get('key/19', { revision: 55 })), 'value 39');
+    t.equal(await reasonOf(app.get('key/19', { revision: 49 })), 'COMPACTED');
+    t.notOk(existsSync(join(dataDir, 'node/set-aside')), 'the node has kept its store');
+  });
+
+  t.test(`a backup of ${version} restores its keys, lease and users`, async (t) => {
+    const server = await restoreServer(join(root, version, 'backup'), join(t.testdir(), 'data'));
+    await hasAllData(t, startServer(t, server));
+  });
+}
