@@ -1,9 +1,9 @@
 /*
  * Runs test files and ends on the line "N passed, N failed", which counts test cases:
  *
- *   node dist/test/run.js [--suite quick|default|long] [--turn COMMITS] [--allow-skips TEXT,…] [PART OF A NAME…]
+ *   node dist/test/run.js [--suite quick|default|long] [--turn COMMITS] [--list] [--allow-skips TEXT,…] [PART OF A NAME…]
  *
- * Names select from all suites, and --turn selects the long files of one run of CI.
+ * Names select from all suites, and --turn selects the long files of one run of CI. --list only names the files.
  * With --allow-skips a skipped test fails, unless its reason contains one of the texts.
  * The variable ALLOW_SKIPS does the same for `npm cit`, which passes no arguments on.
  * Each file is a process of its own that speaks TAP; a file that ends without its plan, or too late, has failed.
@@ -33,6 +33,7 @@ const { values, positionals: names } = parseArgs({
   options: {
     suite: { type: 'string' },
     turn: { type: 'string' },
+    list: { type: 'boolean' },
     'allow-skips': { type: 'string' },
   },
   allowPositionals: true,
@@ -111,6 +112,10 @@ function selected(): readonly string[] {
 }
 
 const files = selected();
+if (values.list) {
+  print(files.join('\n'));
+  process.exit(0);
+}
 const clusters = files.filter(startsCluster);
 const batches = batchesOf(values.suite === 'quick' && names.length === 0 ? files : []);
 const batched = [...batches.values()].flat();

@@ -1,11 +1,12 @@
 import t from 'tap';
-import { commands } from '../../tools/lab/clients/commands.js';
+import { buildGoProgram, commands } from '../../tools/lab/clients/commands.js';
 import { contradictionsOf } from '../../tools/lab/clients/contradictions.js';
 import { Load } from '../../tools/lab/clients/load.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 
 /* Clients in several languages work side by side. The command tools/lab/clients.ts kills the servers meanwhile. */
 
+buildGoProgram();
 const lab = await Lab.start({ servers: 2 });
 const loads: Load[] = [];
 t.teardown(async () => {

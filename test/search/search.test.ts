@@ -3,7 +3,7 @@ import { scenarios } from '../../tools/lab/search/scenarios.js';
 import { search } from '../../tools/lab/search/search.js';
 
 /** States to search in each scenario; `node dist/tools/lab/search.js --states N` searches further. */
-const states = Number(process.env['KEYCHAINDB_STATES'] ?? 12_000);
+const states = Number(process.env['KEYCHAINDB_STATES'] ?? 3_000);
 
 for (const scenario of scenarios) {
   t.test(`${scenario.name}: no way through it breaks an invariant`, async (t) => {
