@@ -35,6 +35,7 @@ import { emptyMessages } from '../wire/empty-messages.js';
 import { LinkWatch } from '../wire/link-watch.js';
 import { inspect, type Queue, queuesOf } from './inspect.js';
 import { nodePipelines } from './pipelines.js';
+import { isDamaged } from './protocol/compare.js';
 import { type ComparePace, comparePaceDefault } from './protocol/comparison.js';
 import { haveParted, step } from './protocol/core.js';
 import type { ChainEvent } from './protocol/events.js';
@@ -352,6 +353,7 @@ export class NodeHandle {
     this.#vitals.ticked(now, this.#ticks.everyMs);
     if (needsProbes(this.state)) this.#vitals.probe();
     this.#changes.look(now);
+    if (log.damage !== undefined && !isDamaged(this.state)) this.damaged(log.damage);
     const { bytes: dataBytes, pastVersions } = this.versions.index;
     const space = { disk: log.space(), dataBytes, pastVersions };
     this.#loop.give({ type: 'Ticked', now, wall: clock.wall(), space });

@@ -1,8 +1,9 @@
 import { mkdir } from 'node:fs/promises';
-import { noBytes, toHex } from '../base/bytes.js';
+import { toHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
-import { del, type StorageEngine, type WriteOp } from './engine.js';
+import { everything, type Put, type StorageEngine } from './engine.js';
+import { leaveDamage } from './event-log.js';
 import { endOfPrefix, metaKey, metaPrefix } from './keys.js';
 import { getChecked, missingRecord, putSealed } from './record.js';
 
@@ -37,7 +38,6 @@ export interface Identity {
 }
 
 const identityKey = metaKey('identity');
-const everything = { gte: new Uint8Array([0]), lt: new Uint8Array([255]) };
 
 /** The data folder of one process: refuses a folder of another kind, id or cluster, or of a newer format. */
 export class DataFolder {
@@ -140,21 +140,27 @@ export class DataFolder {
   }
 
   /**
-   * Empties the store, and gives it a new store id, since it is no copy of anything any more. The records named in `keep` are
-   * there all the time. The new id is written first, so that a half-emptied store is not taken for the old copy.
+   * Empties the store in one atomic step, and gives it a new store id, since it is no copy of anything any more. The records named
+   * in `keep` stay, if they can be read.
    */
   async wipe(keep: readonly Uint8Array[] = []): Promise<void> {
-    const storeId = toHex(this.#random.bytes(16));
-    await this.#write({ storeId, clusterId: '' });
-    await emptyEngine(this.engine, [identityKey, ...keep]);
+    const kept: Put[] = [];
+    for (const key of keep) {
+      const value = await getChecked(this.engine, key).catch(leaveDamage);
+      if (value !== undefined) kept.push(putSealed(key, value));
+    }
+    const change = { storeId: toHex(this.#random.bytes(16)), clusterId: '' };
+    await this.#write(change, (identity) => this.engine.clear([identity, ...kept]));
   }
 
   /** One write after the other: a change counts once it is on the disk, and a failed one never does. */
-  #write(change: Partial<Identity>): Promise<void> {
+  #write(
+    change: Partial<Identity>,
+    store = (identity: Put): Promise<void> => this.engine.write([identity], { sync: true }),
+  ): Promise<void> {
     const written = this.#written.then(async () => {
       const identity = { ...this.#identity, ...change };
-      const value = Buffer.from(JSON.stringify(identity));
-      await this.engine.write([putSealed(identityKey, value)], { sync: true });
+      await store(recordIdentity(identity));
       this.#identity = identity;
     });
     this.#written = written.catch(() => undefined);
@@ -185,21 +191,12 @@ async function causeOf(error: NodeJS.ErrnoException): Promise<unknown> {
   );
 }
 
-async function emptyEngine(engine: StorageEngine, keep: readonly Uint8Array[]): Promise<void> {
-  const kept = new Set(keep.map(toHex));
-  let dels: WriteOp[] = [];
-  for await (const [key] of engine.scan(everything)) {
-    if (kept.has(toHex(key))) continue;
-    dels.push(del(key));
-    if (dels.length < 10_000) continue;
-    await engine.write(dels, { sync: false });
-    dels = [];
-  }
-  await engine.write(dels, { sync: true });
-  engine.writeHighWater(noBytes);
+/** The record as it is stored. */
+export function recordIdentity(identity: Identity): Put {
+  return putSealed(identityKey, Buffer.from(JSON.stringify(identity)));
 }
 
-function newIdentity(kind: FolderKind, id: string, random: Random): Identity {
+export function newIdentity(kind: FolderKind, id: string, random: Random): Identity {
   const storeId = toHex(random.bytes(16));
   return { format: formatAtFirst, kind, id, clusterId: '', storeId, incarnation: 0 };
 }
@@ -218,10 +215,14 @@ async function refuseDataWithoutIdentity(engine: StorageEngine, dir: string): Pr
   ]) {
     for await (const _ of engine.scan({ ...range, limit: 1 })) {
       const { message } = missingRecord(identityKey, 'other records');
+      // Only this program writes a high-water.
+      if ((await engine.readHighWater()) !== undefined) {
+        throw new KeychainError('CORRUPT', `the store in ${dir} is damaged: ${message}`, { dir });
+      }
       throw new KeychainError(
         'CORRUPT',
         `the data directory ${dir} is damaged, or belongs to another program: ${message}. Nothing was changed; move the directory away to start with an empty one`,
-        { dir },
+        { dir, mayBeForeign: 'true' },
       );
     }
   }

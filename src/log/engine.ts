@@ -35,6 +35,9 @@ export interface ScanRange {
   readonly limit?: number;
 }
 
+/** The range of all keys. */
+export const everything: ScanRange = { gte: Uint8Array.of(0), lt: Uint8Array.of(255) };
+
 /** Of the file system that holds a store. */
 export interface DiskSpace {
   readonly freeBytes: number;
@@ -57,6 +60,15 @@ export interface StorageEngine {
   pages(range: ScanRange): AsyncIterable<Page>;
   /** Gives the disk back what deleted records of a range need. Until then it stays in the engine's files. */
   reclaim?(range: ScanRange): Promise<void>;
+  /**
+   * Checks the parts of the engine's files that hold a range. Rejects with CORRUPT: then a scan of the range may skip records, or
+   * return older ones. `rest` is awaited after each mebibyte.
+   */
+  verify?(range: ScanRange, rest?: () => Promise<void>): Promise<void>;
+  /** Names a damaged file that the engine has found, at its opening, by `verify`, or in a compaction. */
+  readonly damage?: string | undefined;
+  /** Atomically replaces all content by these records, frees its space, and removes the high-water. No other call may be under way. */
+  clear(keep: readonly Put[]): Promise<void>;
   /** Undefined: not known. */
   space?(): DiskSpace | undefined;
   /** A number about the engine, by the engine's own name for it; NaN if the engine doesn't know the name. */

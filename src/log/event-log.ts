@@ -1,5 +1,6 @@
 import { Subject } from 'rxjs';
 import { assert } from '../base/assert.js';
+import { noBytes } from '../base/bytes.js';
 import { afterTurn } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { EntryId } from '../gen/keychaindb/v1/log.js';
@@ -25,6 +26,7 @@ import {
   metaKey,
   numberOf,
   rangeOfPrefix,
+  receiptKey,
   versionPrefix,
   versionsBetween,
 } from './keys.js';
@@ -86,6 +88,14 @@ export function refuseDropped({ start }: Pick<EventLog, 'start'>, after: EntryId
   );
 }
 
+/** Where a stored log begins and ends, and the numbers of its newest marker and receipt. */
+export interface LogEnds {
+  readonly start: EntryId;
+  readonly last: EntryId;
+  readonly marker: number;
+  readonly receipt: number;
+}
+
 /** One atomic write in the making. */
 class Batch {
   ops: WriteOp[] = [];
@@ -128,6 +138,8 @@ export class EventLog {
   #synced: EntryId;
   /** Number of the newest marker: of a batch without a block, or with a cut. */
   #marker: number;
+  /** Number of the newest batch. */
+  #receipt: number;
   #collecting: Batch | undefined;
   #inFlight: Batch | undefined;
   #isScheduled = false;
@@ -137,16 +149,13 @@ export class EventLog {
   readonly #cursors = new Set<Cursor>();
   #isClosed = false;
 
-  constructor(
-    engine: StorageEngine,
-    found: { readonly start: EntryId; readonly last: EntryId; readonly marker: number },
-    fatal: (error: unknown) => void,
-  ) {
+  constructor(engine: StorageEngine, found: LogEnds, fatal: (error: unknown) => void) {
     this.#engine = engine;
     this.#start = found.start;
     this.#last = found.last;
     this.#synced = found.last;
     this.#marker = found.marker;
+    this.#receipt = found.receipt;
     this.#fatal = fatal;
   }
 
@@ -336,6 +345,16 @@ export class EventLog {
     await this.#engine.reclaim?.(range);
   }
 
+  /** As `StorageEngine.verify`. */
+  async verify(range: ScanRange, rest?: () => Promise<void>): Promise<void> {
+    await this.#engine.verify?.(range, rest);
+  }
+
+  /** As `StorageEngine.damage`. */
+  get damage(): string | undefined {
+    return this.#engine.damage;
+  }
+
   /** Undefined: the engine does not know. */
   space(): DiskSpace | undefined {
     return this.#engine.space?.();
@@ -399,6 +418,9 @@ export class EventLog {
   /**
    * A lost batch without blocks would leave no gap in the log, but its marker leaves a gap. A marker also names a cut, so that a log
    * that was cut on purpose is not taken for one that has lost data.
+   *
+   * Each batch also replaces the receipt of the batch before it by its own. If the engine loses a batch in the middle, an old receipt
+   * stays for ever, even after the blocks around the hole are dropped.
    */
   #write({ blocks, cutAfter, sync }: Batch, ops: WriteOp[]): Promise<void> {
     if (blocks.length === 0 || cutAfter !== undefined) {
@@ -406,6 +428,9 @@ export class EventLog {
       ops.push(putSealed(markerKey(this.#marker), encodeMarker(cutAfter)));
       if (this.#marker > markersMax) ops.push(del(markerKey(this.#marker - markersMax)));
     }
+    ops.push(del(receiptKey(this.#receipt)));
+    this.#receipt += 1;
+    ops.push(putSealed(receiptKey(this.#receipt), noBytes));
     return this.#engine.write(ops, { sync });
   }
 

@@ -10,6 +10,7 @@ import type { ScanRange } from './engine.js';
  *   i entry, number                chunk of the index as it was at an entry; `m saved-index` says which chunks count
  *   k [number]                     the base, and its chunks
  *   m name                         meta records
+ *   m "receipt" number             receipt of the newest batch; the next batch deletes it
  *   l last index of the block      blocks, 8 bytes big-endian
  *   p                              users and roles
  *   q token id                     token that was prolonged
@@ -30,6 +31,7 @@ export const versionPrefix = prefix('a');
 export const indexPrefix = prefix('i');
 export const baseKey = prefix('k');
 export const metaPrefix = prefix('m');
+export const receiptPrefix = prefix('mreceipt');
 export const blockPrefix = prefix('l');
 export const objectPrefix = prefix('o');
 /** Between objects and sessions, so that one scan reads all of them; the same holds for tokens and leases. */
@@ -173,6 +175,10 @@ export const lastEntry = Number.MAX_SAFE_INTEGER - 1;
 /** The first key after this one. */
 export function afterKey(key: Uint8Array): Uint8Array {
   return Buffer.concat([key, Uint8Array.of(0)]);
+}
+
+export function receiptKey(number: number): Uint8Array {
+  return numbered(receiptPrefix, number);
 }
 
 export function markerKey(number: number): Uint8Array {

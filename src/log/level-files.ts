@@ -1,18 +1,22 @@
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 /* The files of a store of LevelDB. Errors begin with a status of the engine, which rocks-status.ts reads. */
 
 /** This empty file tells the store from one of RocksDB: the other files have similar names. */
-const engineFile = 'LEVELDB';
+export const engineFile = 'LEVELDB';
 /** Tables and write-ahead logs. */
 const dataFile = /^\d+\.(ldb|log)$/;
 /** Tries to open all files between two changes of the manifest. */
 const triesMax = 20;
 
+/** If that file is lost, the ending of the tables tells. */
 export function isLevelStore(location: string): boolean {
-  return existsSync(join(location, engineFile));
+  if (existsSync(join(location, engineFile))) return true;
+  if (!existsSync(join(location, 'CURRENT')) || existsSync(join(location, 'IDENTITY')))
+    return false;
+  return readdirSync(location).some((name) => name.endsWith('.ldb'));
 }
 
 /** Marks the folder as a store of LevelDB. Rejects in two cases in which LevelDB would open the store and delete data. */

@@ -2,7 +2,7 @@ import { KeychainError } from '../base/errors.js';
 import { EntryId } from '../gen/keychaindb/v1/log.js';
 import { type LogBlock, origin, sameEntry } from './block.js';
 import type { StorageEngine } from './engine.js';
-import { cleanCloseKey, EventLog, logStartKey, markersMax } from './event-log.js';
+import { cleanCloseKey, EventLog, leaveDamage, logStartKey, markersMax } from './event-log.js';
 import { decodeHighWater, type SyncedThrough } from './high-water.js';
 import {
   blockKey,
@@ -12,6 +12,7 @@ import {
   markerPrefix,
   numberOf,
   rangeOfPrefix,
+  receiptPrefix,
 } from './keys.js';
 import { getChecked, nameOf, unseal } from './record.js';
 import { endsOfStored } from './stored-block.js';
@@ -25,19 +26,25 @@ export interface Damage {
 
 /**
  * Opens a log: walks the blocks since the last clean close, checks every checksum and that nothing is
- * missing between them, and compares with the high-water beside the store.
+ * missing between them, looks for lost batches of any age, and compares with the high-water beside the store.
  */
 export async function openLog(options: {
   readonly engine: StorageEngine;
   readonly fatal: (error: unknown) => void;
 }): Promise<{ readonly log: EventLog; readonly damage: Damage | undefined }> {
   const { engine, fatal } = options;
-  const found = { start: origin, last: origin, marker: 0 };
+  const found = { start: origin, last: origin, marker: 0, receipt: 0 };
   let damage: Damage | undefined;
   try {
     found.start = await readLogStart(engine);
-    found.last = await checkedThrough(engine, found.start);
-    for await (const [key, sealed] of engine.scan(blocksBetween(found.last.index, lastEntry))) {
+    const receipts = await readReceipts(engine);
+    found.receipt = receipts.at(-1) ?? 0;
+    // Releases before 0.4.0 write no receipts, so only the blocks can show a hole in their stores.
+    found.last = receipts.length === 0 ? found.start : await checkedThrough(engine, found.start);
+    const unchecked = blocksBetween(found.last.index, lastEntry);
+    // A scan of a damaged table may abort the process. After this call the next opening knows of the damage.
+    await engine.verify?.(unchecked).catch(leaveDamage);
+    for await (const [key, sealed] of engine.scan(unchecked)) {
       const block = endsOfStored(unseal(key, sealed));
       const gap = gapBefore(block, key, found.last);
       if (gap !== undefined) throw new Gap(gap);
@@ -45,6 +52,7 @@ export async function openLog(options: {
     }
     const markers = await checkMarkers(engine);
     found.marker = markers.newest;
+    refuseLostBatch(receipts);
     const highWater = decodeHighWater(await engine.readHighWater());
     const message = highWater && behindOf(found.last, markers, highWater);
     if (message !== undefined) damage = { kind: 'behind-high-water', message };
@@ -96,6 +104,23 @@ export function damageOf(error: unknown): Damage {
     return { kind: 'checksum', message: error.message };
   }
   throw error;
+}
+
+/** The numbers of the receipts in a store, in order. A whole store has only that of its newest batch. Throws CORRUPT. */
+export async function readReceipts(engine: StorageEngine): Promise<readonly number[]> {
+  const numbers: number[] = [];
+  for await (const [key, sealed] of engine.scan(rangeOfPrefix(receiptPrefix))) {
+    unseal(key, sealed);
+    numbers.push(numberOf(key, receiptPrefix.length));
+  }
+  return numbers;
+}
+
+/** Throws the damage of a store with more than one receipt. */
+export function refuseLostBatch(receipts: readonly number[]): void {
+  const [oldest = 0] = receipts;
+  if (receipts.length <= 1) return;
+  throw new Gap(`batch ${oldest + 1} of ${receipts.at(-1)} is lost, with all that it wrote`);
 }
 
 /** The end of the log at the last clean close, if that block is still there. */

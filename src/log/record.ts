@@ -3,7 +3,7 @@ import type { BinaryWriter } from '@bufbuild/protobuf/wire';
 import { asBuffer } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import { encoded } from '../base/message-writer.js';
-import { put, type StorageEngine, type WriteOp } from './engine.js';
+import { type Put, put, type StorageEngine } from './engine.js';
 
 /*
  * Every value in the store ends in a checksum over its key and itself: the engine hides damage
@@ -34,7 +34,7 @@ export function encodeSealed<Message>(
   return { bytes, sealed };
 }
 
-export function putSealed(key: Uint8Array, value: Uint8Array): WriteOp {
+export function putSealed(key: Uint8Array, value: Uint8Array): Put {
   return put(key, seal(key, value));
 }
 

@@ -1,41 +1,50 @@
-import { closeSync, constants, ftruncateSync, openSync, writeSync } from 'node:fs';
-import { readFile, rm, writeFile } from 'node:fs/promises';
+import { closeSync, constants, fsyncSync, ftruncateSync, openSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import type { RocksBatch, RocksDatabase, RocksIterator, RocksOp } from 'rocksdb';
-import { asBuffer, fromHex, noBytes, toHex } from '../base/bytes.js';
+import { asBuffer } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import { Reserve, spaceOf, storeBytes } from './disk-space.js';
 import {
   bytesOf,
   type DiskSpace,
+  everything,
   type Page,
-  put,
+  type Put,
   type ScanRange,
   type StorageEngine,
   type StoredRecord,
   type WriteOp,
 } from './engine.js';
-import { databaseAt } from './rocks-binding.js';
-import { isNotFound, openError, readError, writeError } from './rocks-status.js';
+import {
+  markDamaged,
+  markToEmpty,
+  openDatabase,
+  readIfThere,
+  writeBufferBytes,
+} from './open-database.js';
+import {
+  damageError,
+  failingError,
+  fullError,
+  isLoss,
+  isNotFound,
+  readError,
+  writeError,
+} from './rocks-status.js';
+import { checkTables } from './store-files.js';
 
-/** Bytes of RocksDB's block cache, which holds little that is read twice: a node caches its values itself. */
-const cacheBytes = 1 << 20;
-const writeBufferBytes = 16 << 20;
 /** Bytes of the largest write that goes through the kept batch, which never gives memory back. A joining node writes about 16 MiB at once. */
 const keptBytesMax = 24 << 20;
 /** Milliseconds between two looks at RocksDB's count of background errors. */
 const backgroundCheckMs = 1_000;
 /** A write that takes so many of these intervals fails, so that the process exits and its supervisor notices. */
 const hungChecks = 60;
+/** A compaction of RocksDB writes at most about so many bytes. */
+const compactionBytesMax = 2 * 2 ** 30;
 /** Bytes of records that are read at a time. */
 const pageBytesMax = 256 << 10;
 /** A short scan often ends early, and would not use the page that was read ahead. */
 const pagesBeforeReadAhead = 8;
-/**
- * A reader beside the process that writes a store opens all tables at once and keeps them open: the writer removes tables that it
- * has merged, and only an open table can still be read. The binding takes -1, all, as an unsigned number.
- */
-const allFiles = 0xff_ff_ff_ff;
 
 interface OpenOptions {
   readonly readOnly?: boolean;
@@ -44,7 +53,10 @@ interface OpenOptions {
 
 /** StorageEngine on RocksDB or LevelDB (rocks-binding.ts), in `dir`; the high-water file stands beside the database. */
 export class RocksEngine implements StorageEngine {
-  readonly #db: RocksDatabase;
+  #db: RocksDatabase;
+  #damage: string | undefined;
+  /** The search for the cause of a background error, once there was one. */
+  #diagnosis: Promise<void> | undefined;
   /**
    * One native batch is used again and again (decision 63). An array costs the binding more CPU, and the binding frees a new native
    * batch only at a full garbage collection. Undefined while the batch is being written, and for LevelDB.
@@ -53,6 +65,7 @@ export class RocksEngine implements StorageEngine {
   readonly #dir: string;
   readonly #highWaterFile: string;
   #open = 0;
+  /** Also while `clear` replaces the database. */
   #closed = false;
   #idle: (() => void) | undefined;
   #highWater: number | undefined;
@@ -84,41 +97,14 @@ export class RocksEngine implements StorageEngine {
     dir: string,
     { readOnly = false, reserveShare }: OpenOptions = {},
   ): Promise<RocksEngine> {
-    const location = join(dir, 'store');
     const reserve = reserveShare === undefined ? undefined : new Reserve(dir, reserveShare);
     // Opening turns the write-ahead logs into a table.
     reserve?.releaseFor(2 * writeBufferBytes);
-    const db = databaseAt(location);
-    const kept = readOnly ? undefined : await emptyIfMarked(dir);
-    const options = {
-      createIfMissing: !readOnly,
-      readOnly,
-      compression: true,
-      cacheSize: cacheBytes,
-      writeBufferSize: writeBufferBytes,
-      ...(readOnly ? { maxOpenFiles: allFiles } : {}),
-    };
-    await new Promise<void>((resolve, reject) => {
-      db.open(options, (error) => (error ? reject(openError(dir, error)) : resolve()));
-    });
+    const { db, damage } = await openDatabase(dir, readOnly);
     const engine = new RocksEngine(db, dir, reserve);
+    engine.#damage = damage;
     void reserve?.grow();
-    if (kept !== undefined) {
-      await engine.write(kept, { sync: true });
-      await rm(join(dir, marker));
-    }
     return engine;
-  }
-
-  /**
-   * Marks a store that is too damaged to be scanned or closed: the next opening removes it. The records in `keep`, as they are
-   * stored, are written to the new store.
-   */
-  static async emptyAtNextOpen(dir: string, keep: readonly WriteOp[]): Promise<void> {
-    const lines = keep.flatMap((op) =>
-      op.type === 'put' ? [`${toHex(op.key)} ${toHex(op.value)}\n`] : [],
-    );
-    await writeFile(join(dir, marker), lines.join(''), { flush: true });
   }
 
   /** Throws DISK_FULL if the disk has no room for a second copy of the store. */
@@ -135,6 +121,45 @@ export class RocksEngine implements StorageEngine {
     if (this.#closed) return Number.NaN;
     const text = this.#db.getProperty(name);
     return text === '' ? Number.NaN : Number(text);
+  }
+
+  get damage(): string | undefined {
+    return this.#damage;
+  }
+
+  async verify(range: ScanRange, rest?: () => Promise<void>): Promise<void> {
+    const db = this.#db;
+    try {
+      await checkTables(join(this.#dir, 'store'), range, rest);
+    } catch (thrown) {
+      // `clear` has removed the files meanwhile.
+      if (this.#closed || db !== this.#db) return;
+      const error = thrown as Error;
+      if (!isLoss(error.message))
+        throw error.message.startsWith('IO error') ? readError(error) : error;
+      throw this.#found(damageError(this.#dir, error));
+    }
+  }
+
+  #found(damage: KeychainError): KeychainError {
+    if (this.#damage === undefined && this.#reserve !== undefined) markDamaged(this.#dir);
+    this.#damage ??= damage.message;
+    return damage;
+  }
+
+  /** Rejects with CORRUPT if the binding can't close the store. The next opening then finishes the work. */
+  async clear(keep: readonly Put[]): Promise<void> {
+    this.#reserve?.releaseFor(2 * writeBufferBytes);
+    await markToEmpty(this.#dir, keep);
+    await this.#closeDatabase();
+    if (this.#stuck) {
+      const message = `the store in ${this.#dir} can't be emptied while it is open: start this process again, and it empties the store`;
+      throw new KeychainError('CORRUPT', message, { dir: this.#dir });
+    }
+    this.#db = (await openDatabase(this.#dir, false)).db;
+    this.#freeBatch = this.#db._chainedBatch?.();
+    [this.#damage, this.#diagnosis, this.#failure] = [undefined, undefined, undefined];
+    this.#closed = false;
   }
 
   space(): DiskSpace | undefined {
@@ -171,7 +196,7 @@ export class RocksEngine implements StorageEngine {
         this.#freeBatch ??= batch;
         this.#writes.delete(reject);
         this.#release();
-        if (error) reject(writeError(this.#dir, error));
+        if (error) reject(this.#writeError(error));
         else resolve();
       };
       if (batch === undefined) return this.#db.batch(ops.map(rocksOp), options, done);
@@ -183,6 +208,13 @@ export class RocksEngine implements StorageEngine {
       }
       batch._write(options, done);
     });
+  }
+
+  #writeError(error: Error): Error {
+    const named = writeError(this.#dir, error);
+    return named instanceof KeychainError && named.reason === 'CORRUPT'
+      ? this.#found(named)
+      : named;
   }
 
   async *scan(range: ScanRange): AsyncIterable<StoredRecord> {
@@ -265,43 +297,69 @@ export class RocksEngine implements StorageEngine {
    * iterator has failed the folder stays locked until the process ends, by `process.exit`.
    */
   async close(): Promise<void> {
+    clearInterval(this.#poll);
+    await this.#closeDatabase();
+  }
+
+  async #closeDatabase(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
-    clearInterval(this.#poll);
     await this.#reserve?.settled();
     if (this.#open > 0) {
       await new Promise<void>((resolve) => {
         this.#idle = resolve;
       });
     }
-    if (this.#highWater !== undefined) closeSync(this.#highWater);
+    if (this.#highWater !== undefined) {
+      // After an orderly stop the high-water proves the end of the log, also if the power goes.
+      fsyncSync(this.#highWater);
+      closeSync(this.#highWater);
+    }
+    [this.#highWater, this.#highWaterBytes] = [undefined, undefined];
     if (this.#stuck) return;
     await new Promise<void>((resolve, reject) => {
       this.#db.close((error) => (error ? reject(error) : resolve()));
     });
   }
 
-  /** The binding hides failed flushes and compactions: RocksDB tries them again for ever, and writes stall. So they fail the writes. */
+  /** The binding hides failed flushes and compactions: RocksDB only counts them, tries again for ever, and stalls writes in the end. */
   #checkBackground(): void {
+    if (this.#closed) return;
     void this.#reserve?.grow();
     const [write] = this.#writes;
     const isSame = write !== undefined && write === this.#oldest.write;
     this.#oldest = { write, checks: isSame ? this.#oldest.checks + 1 : 0 };
-    if (this.#oldest.checks >= hungChecks) {
-      this.#fail(`a write to the store in ${this.#dir} has not ended for a minute`, {
-        hung: 'true',
-      });
-    } else if (this.property('rocksdb.background-errors') > 0) {
-      this.#fail(`RocksDB could not write a table of the store in ${this.#dir} in the background`);
-    }
+    if (this.#oldest.checks >= hungChecks) this.#fail(this.#hungError());
+    else if (this.property('rocksdb.background-errors') > 0) this.#diagnosis ??= this.#diagnose();
   }
 
-  #fail(what: string, metadata: Readonly<Record<string, string>> = {}): void {
-    this.#failure ??= new KeychainError(
+  #hungError(): KeychainError {
+    const what = `a write to the store in ${this.#dir} has not ended for a minute`;
+    const metadata = { hung: 'true' };
+    if (this.#damage !== undefined) {
+      return new KeychainError('CORRUPT', `${what}, because ${this.#damage}`, metadata);
+    }
+    return new KeychainError(
       'INTERNAL',
-      `${what}: check the disk and its free space, then start this process again`,
+      failingError(this.#dir, new Error(what)).message,
       metadata,
     );
+  }
+
+  /** Tells damage from a full disk and a failing one. After damage writes go on, so that the node can leave the chain in order. */
+  async #diagnose(): Promise<void> {
+    const db = this.#db;
+    // The engine has already deleted the part of the table that it could write.
+    const neededBytes = Math.min(storeBytes(this.#dir), compactionBytesMax) + 2 * writeBufferBytes;
+    const isFull = (spaceOf(this.#dir)?.freeBytes ?? Infinity) < neededBytes;
+    if (this.#damage === undefined) await this.verify(everything).catch(() => undefined);
+    if (this.#damage !== undefined || db !== this.#db) return;
+    const error = new Error('RocksDB could not write a table in the background');
+    this.#fail(isFull ? fullError(this.#dir, error) : failingError(this.#dir, error));
+  }
+
+  #fail(error: KeychainError): void {
+    this.#failure ??= error;
     for (const reject of this.#writes) reject(this.#failure);
   }
 
@@ -315,31 +373,6 @@ function rocksOp(op: WriteOp): RocksOp {
   return op.type === 'put'
     ? { type: 'put', key: asBuffer(op.key), value: asBuffer(op.value) }
     : { type: 'del', key: asBuffer(op.key) };
-}
-
-function readIfThere(file: string): Promise<Buffer | undefined> {
-  return readFile(file).catch((error: NodeJS.ErrnoException) => {
-    if (error.code !== 'ENOENT') throw error;
-    return undefined;
-  });
-}
-
-/** The file that marks a store to be emptied, and holds the records that the new store keeps. */
-const marker = 'empty-at-open';
-
-/** Removes a store that was marked. Returns the records to keep; undefined if the store isn't marked. */
-async function emptyIfMarked(dir: string): Promise<readonly WriteOp[] | undefined> {
-  const text = (await readIfThere(join(dir, marker)))?.toString();
-  if (text === undefined) return undefined;
-  // After a crash in the middle, the remaining files must not pass for a store of the other engine.
-  await rm(join(dir, 'store', 'CURRENT'), { force: true });
-  await rm(join(dir, 'store'), { recursive: true, force: true });
-  await rm(join(dir, 'high-water'), { force: true });
-  const lines = text.split('\n').filter((line) => line !== '');
-  return lines.map((line) => {
-    const [key = '', value = ''] = line.split(' ');
-    return put(fromHex(key) ?? noBytes, fromHex(value) ?? noBytes);
-  });
 }
 
 /** The next records; none: there are no more. */

@@ -19,6 +19,13 @@ const inUse =
 /** A file system, or its user's quota, is full. */
 const noRoom = /no space left|quota exceeded/i;
 
+/** The disk, or its file system, refuses to write although it has room. */
+const failing = /Input\/output error|I\/O error|Read-only file system|Structure needs cleaning/i;
+
+/** Opening a store writes, too. */
+const ofWrite =
+  /While (appending|f(data)?sync|fallocate|open a file for appending)|Read-only|, (write|fsync)$/i;
+
 /** Advice for the operator, by the system's reason. */
 const ways: readonly (readonly [why: RegExp, what: string])[] = [
   [
@@ -55,20 +62,37 @@ export function readError(error: Error): KeychainError {
     : new KeychainError('INTERNAL', `the store can't be read now: ${withWay(message)}`, {}, error);
 }
 
-/** The error of a write: DISK_FULL if there is no room, otherwise unchanged. */
+/** The error of a write: DISK_FULL if there is no room, CORRUPT if LevelDB's compaction has met damage, or a failing disk. */
 export function writeError(dir: string, error: Error): Error {
-  return noRoom.test(error.message) ? fullError(dir, error) : error;
+  const { message } = error;
+  if (noRoom.test(message)) return fullError(dir, error);
+  if (failing.test(message)) return failingError(dir, error);
+  return message.startsWith('Corruption:') ? damageError(dir, error) : error;
 }
 
-function fullError(dir: string, error: Error): KeychainError {
+export function fullError(dir: string, error: Error): KeychainError {
   const message = `the disk of ${dir} is full: make room, then start this process again. ${error.message.trim()}`;
   return new KeychainError('DISK_FULL', message, { dir }, error);
+}
+
+export function failingError(dir: string, error: Error): KeychainError {
+  const message = `the disk of ${dir} fails: read the kernel's log, repair or replace the disk, then start this process again. ${withWay(error.message, '')}`;
+  return new KeychainError('INTERNAL', message, { dir }, error);
+}
+
+export function damageError(dir: string, error: Error): KeychainError {
+  const what = error.message.replace(/^Corruption: /, '').trim();
+  return new KeychainError('CORRUPT', `the store in ${dir} is damaged: ${what}`, { dir }, error);
+}
+
+export function isInUse({ message }: Error): boolean {
+  return inUse.test(message);
 }
 
 /** The error of an open: BAD_REQUEST if another process has the folder, DISK_FULL if there is no room, else as for a read. */
 export function openError(dir: string, error: Error): KeychainError {
   const { message } = error;
-  if (inUse.test(message)) {
+  if (isInUse(error)) {
     return new KeychainError(
       'BAD_REQUEST',
       `the data directory ${dir} is in use by another process: end it, or use another --data-dir`,
@@ -77,13 +101,13 @@ export function openError(dir: string, error: Error): KeychainError {
     );
   }
   if (!isLoss(message) && noRoom.test(message)) return fullError(dir, error);
-  const what = `the store in ${dir} can't be opened`;
-  return isLoss(message)
-    ? new KeychainError('CORRUPT', `${what}: ${message}`, { dir }, error)
-    : new KeychainError('INTERNAL', `${what} now: ${withWay(message)}`, { dir }, error);
+  if (failing.test(message) && ofWrite.test(message)) return failingError(dir, error);
+  if (isLoss(message)) return damageError(dir, error);
+  const what = `the store in ${dir} can't be opened now: ${withWay(message)}`;
+  return new KeychainError('INTERNAL', what, { dir }, error);
 }
 
-function withWay(message: string): string {
-  const way = ways.find(([why]) => why.test(message))?.[1] ?? 'Look at the disk';
-  return `${message.trim()}. ${way}`;
+function withWay(message: string, otherwise = 'Look at the disk'): string {
+  const way = ways.find(([why]) => why.test(message))?.[1] ?? otherwise;
+  return way === '' ? message.trim() : `${message.trim()}. ${way}`;
 }

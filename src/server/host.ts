@@ -5,7 +5,7 @@ import type { Random } from '../base/random.js';
 import type { NodeHandle } from '../chain/runtime.js';
 import type { CoordinatorHandle } from '../coordinator/runtime.js';
 import type { DataFolder, FolderKind, Identity } from '../log/data-folder.js';
-import type { WriteOp } from '../log/engine.js';
+import type { Put } from '../log/engine.js';
 import type { EventLog } from '../log/event-log.js';
 import type { Endpoint, Listener } from '../net/http/endpoint.js';
 import type { NodePlace } from '../proxy/routing/state.js';
@@ -67,7 +67,8 @@ export interface Directories {
   setAside(dir: string): Promise<string>;
   copiesIn(dir: string): Promise<readonly string[]>;
   storeBytes(dir: string): number;
-  emptyAtNextOpen(dir: string, keep: readonly WriteOp[]): Promise<void>;
+  /** For a closed store: `open` then finds only these records in it. */
+  emptyAtNextOpen(dir: string, keep: readonly Put[]): Promise<void>;
   /** Rejects if the disk has no space for a second copy of the store. */
   checkRoomForCopy(dir: string): Promise<void>;
 }

@@ -13,7 +13,7 @@ import type { NodeHandle, NodeOptions, Removal } from '../chain/runtime.js';
 import { startNode } from '../chain/runtime.js';
 import { nodeMethods } from '../chain/service.js';
 import {
-  emptyDamaged,
+  emptyStore,
   giveUpStore,
   type OpenStoreOptions,
   openStore,
@@ -79,7 +79,6 @@ export class NodeRole {
       id,
       fatal,
       notice: (text) => log.warn(text),
-      emptyAtNextOpen: (keep) => directories.emptyAtNextOpen(dir, keep),
       beforeGivingUp: (what) => this.#beforeGivingUp(what),
       beforeConversion: async () => {
         await directories.checkRoomForCopy(dir);
@@ -167,8 +166,9 @@ export class NodeRole {
       );
       above = removal.above;
       if (!removal.wipe) continue;
+      await log.release();
       await this.#setAside();
-      log = await emptyDamaged(log, removal.why, this.#store);
+      log = await emptyStore(this.#store);
     }
     stopWatching();
     await log.close();

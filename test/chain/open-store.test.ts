@@ -48,7 +48,6 @@ async function open(engine: MemoryEngine): Promise<Opened> {
     id: 'a',
     fatal,
     notice: (text) => notices.push(text),
-    emptyAtNextOpen: () => Promise.reject(new Error('not needed')),
   });
   const { last } = log;
   await log.release();
@@ -62,7 +61,7 @@ async function stored(members: string, generations = [1, 1]): Promise<MemoryEngi
   const openEngine = (): Promise<MemoryEngine> => Promise.resolve(engine);
   const folder = await DataFolder.open({ dir: 'a', kind: 'node', id: 'a', random, openEngine });
   const options = { folder, id: 'a', fatal, notice: () => undefined };
-  const log = await openStore({ ...options, emptyAtNextOpen: () => Promise.resolve() });
+  const log = await openStore(options);
   let previous = emptyLedger().last;
   for (const [at, generation] of generations.entries()) {
     const payload = ChainRecord.encode({ record: { $case: 'nothing', value: {} } }).finish();

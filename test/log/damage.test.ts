@@ -6,7 +6,7 @@ import t, { type Test } from 'tap';
 import type { StorageEngine } from '../../src/log/engine.js';
 import { type EventLog, type LogBlock, markersMax, origin } from '../../src/log/event-log.js';
 import { decodeHighWater } from '../../src/log/high-water.js';
-import { blockKey, markerKey, metaKey } from '../../src/log/keys.js';
+import { blockKey, markerKey, metaKey, receiptKey } from '../../src/log/keys.js';
 import { behindOf, type Damage, openLog } from '../../src/log/open-log.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
@@ -176,6 +176,38 @@ t.test('a block lost before the last clean close is found when it is read', asyn
     message: 'the log has a gap: block 6 follows 5, not 4',
   });
 });
+
+t.test(
+  'a batch that was lost before a clean close is damage, even if its block was dropped',
+  async (t) => {
+    const engine = new MemoryEngine();
+    const log = await open(await written(engine));
+    engine.loseNextWrite();
+    log.append([block(log.last)]);
+    await log.settled();
+    log.append(blocks(log.last, 2));
+    await log.settled();
+    log.drop(log.last);
+    await log.close();
+    t.equal(await damageOf(engine.crash({ power: false })), undefined, 'until it is lost');
+    t.match(await damageOf(engine.withoutLostWrite()), {
+      kind: 'gap',
+      message: 'batch 13 of 15 is lost',
+    });
+  },
+);
+
+t.test(
+  'a store of an older release has no receipts, so all of its blocks are checked',
+  async (t) => {
+    const engine = await written();
+    await (await open(engine)).close();
+    engine.lose(receiptKey(13));
+    t.equal(await damageOf(engine), undefined);
+    engine.lose(blockKey(5));
+    t.match(await damageOf(engine), { kind: 'gap', message: 'ends at 6 follows entry 5' });
+  },
+);
 
 t.test('a clean close that was damaged, or whose block is lost, is damage', async (t) => {
   const engine = new MemoryEngine();

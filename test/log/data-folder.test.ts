@@ -183,35 +183,11 @@ t.test('wipe takes a damaged store too', async (t) => {
   t.same(await keysOf(folder.engine), ['midentity']);
 });
 
-/** Lets some writes through; at the next write the process is gone. */
-function endsAfter(memory: MemoryEngine, writes: number): StorageEngine {
-  let left = writes;
-  return {
-    get: (k) => memory.get(k),
-    scan: (range) => memory.scan(range),
-    pages: (range) => memory.pages(range),
-    close: () => memory.close(),
-    readHighWater: () => memory.readHighWater(),
-    writeHighWater: (value) => memory.writeHighWater(value),
-    write: (ops, options) => {
-      left -= 1;
-      return left < 0 ? Promise.reject(new Error('it ends here')) : memory.write(ops, options);
-    },
-  };
-}
-
-t.test('a wipe that ends early loses no kept record, and is no copy any more', async (t) => {
-  for (const writes of [0, 1]) {
-    const whole = await filled();
-    const before = toHex(whole.storeId);
-    const memory = restarted(whole);
-    const folder = await open(endsAfter(memory, writes));
-    await t.rejects(folder.wipe([metaKey('lease-max')]), { message: 'it ends here' });
-    const again = await open(memory.crash({ power: false }));
-    t.equal(toHex(again.storeId) === before, writes === 0, 'only a whole one has the old id');
-    const { log } = await openLog({ engine: again.engine, fatal: () => undefined });
-    t.same(await log.get(metaKey('lease-max')), key('400'));
-  }
+t.test('a wipe leaves out a kept record that is damaged', async (t) => {
+  const folder = await filled();
+  (folder.engine as MemoryEngine).flipByte(metaKey('lease-max'), 1);
+  await folder.wipe([metaKey('lease-max')]);
+  t.same(await keysOf(folder.engine), ['midentity']);
 });
 
 t.test('a folder that is refused is closed again', async (t) => {

@@ -79,7 +79,7 @@ t.test('what comes in one turn is one batch, and is durable when it is synced', 
   await turns();
   t.equal(engine.held.length, 1);
   t.equal(engine.held[0]?.sync, true);
-  t.equal(engine.held[0]?.ops.length, 4, 'three blocks and a record');
+  t.equal(engine.held[0]?.ops.length, 6, 'three blocks, a record, and two receipts');
   t.same([nameOf(log.last), nameOf(log.synced)], ['1/6', '0/0']);
   t.same(durable, []);
   await engine.release();
@@ -101,7 +101,7 @@ t.test('one batch is in flight, the next one collects', async (t) => {
   await engine.release();
   t.same(durable, ['1/1 | 1/1']);
   t.equal(engine.held.length, 1);
-  t.equal(engine.held[0]?.ops.length, 10, 'all that came meanwhile');
+  t.equal(engine.held[0]?.ops.length, 12, 'all that came meanwhile');
   await engine.release();
   t.same(durable[1], `${ends(rest)} | 1/11`);
   t.equal(engine.seen.length, 2);
@@ -272,7 +272,7 @@ t.test('records are scanned by prefix, without their checksums', async (t) => {
   const { log } = await open(new MemoryEngine());
   log.record([...vote('x'), { type: 'put', key: key('n'), value: key('') }], { sync: false });
   await log.settled();
-  const found = await all(log.scan(key('m')));
+  const found = await all(log.scan(key('mv')));
   t.same(
     found.map(([k, v]) => `${text(k)}=${text(v)}`),
     ['mvote=x'],

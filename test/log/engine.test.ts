@@ -77,16 +77,14 @@ t.test('RocksDB: what can not be read now can be read later, and is no damage', 
   await free();
 
   const give = await block(table);
-  engine = await RocksEngine.open(dir);
-  await t.rejects(engine.get(key('a')), refusal('INTERNAL'));
+  await t.rejects(RocksEngine.open(dir), refusal('INTERNAL', { dir }));
   await give();
+  engine = await RocksEngine.open(dir);
   t.same(await engine.get(key('a')), key('1'));
   await engine.close();
 
   await rename(join(store, table), join(dir, table));
-  engine = await RocksEngine.open(dir);
-  await t.rejects(engine.get(key('a')), refusal('CORRUPT'), 'a table that is gone');
-  await engine.close();
+  await t.rejects(RocksEngine.open(dir), refusal('CORRUPT'), 'a table that is gone');
 });
 
 t.test('memory: a power cut takes what was not synced, a kill takes nothing', async (t) => {

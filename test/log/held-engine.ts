@@ -1,4 +1,4 @@
-import type { Page, ScanRange, StorageEngine, WriteOp } from '../../src/log/engine.js';
+import type { Page, Put, ScanRange, StorageEngine, WriteOp } from '../../src/log/engine.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 
 interface Held {
@@ -70,6 +70,10 @@ export class HeldEngine implements StorageEngine {
 
   writeHighWater(value: Uint8Array): void {
     this.memory.writeHighWater(value);
+  }
+
+  clear(keep: readonly Put[]): Promise<void> {
+    return this.memory.clear(keep);
   }
 
   close(): Promise<void> {

@@ -68,7 +68,18 @@ t.test('a full disk has a reason of its own, and is said to be full', async (t) 
       t.match(error.message, /^the disk of \/d is full: make room, then start /);
     }
   }
-  const other = new Error(`${io}While fdatasync: /d/store/000004.log: Input/output error`);
+});
+
+t.test('a failing disk and damage have messages of their own', async (t) => {
+  const failed = new Error(`${io}While fdatasync: /d/store/000004.log: Input/output error`);
+  for (const error of [writeError('/d', failed), openError('/d', failed)]) {
+    t.match(error, { reason: 'INTERNAL', message: /^the disk of \/d fails: .*replace the disk/ });
+  }
+  t.match(writeError('/d', new Error('Corruption: bad block contents')), {
+    reason: 'CORRUPT',
+    message: /^the store in \/d is damaged: bad block contents$/,
+  });
+  const other = new Error('Invalid argument: Batch is too large');
   t.equal(writeError('/d', other), other);
 });
 

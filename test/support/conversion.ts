@@ -22,7 +22,7 @@ async function open(engine: MemoryEngine): Promise<EventLog> {
     random: systemRandom,
     openEngine: async () => engine,
   });
-  return openStore({ folder, id: folder.id, fatal, notice: fatal, emptyAtNextOpen: fatal });
+  return openStore({ folder, id: folder.id, fatal, notice: fatal });
 }
 
 /** The disk after a crash before this write; undefined: the conversion needs fewer writes. */

@@ -34,6 +34,8 @@ import {
   damageOf,
   gapBefore,
   readLogStart,
+  readReceipts,
+  refuseLostBatch,
 } from '../../src/log/open-log.js';
 import { getChecked, nameOf, unseal } from '../../src/log/record.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
@@ -210,6 +212,7 @@ export class LogFolder {
   async loss(end?: EntryId): Promise<string | undefined> {
     const last = end ?? (await this.blockOf(await this.lastIndex()))?.end ?? this.#start;
     const markers = await checkMarkers(this.engine);
+    refuseLostBatch(await readReceipts(this.engine));
     return this.highWater && behindOf(last, markers, this.highWater);
   }
 

@@ -4,6 +4,7 @@ import { exitCodes } from '../../src/base/exit-codes.js';
 import { decodeRegistry, emptyRegistry } from '../../src/coordinator/registry/registry-state.js';
 import { registryHash, replayEntry } from '../../src/coordinator/registry-machine.js';
 import type { EntryId, Envelope, RaftSnapshot } from '../../src/gen/keychaindb/v1/log.js';
+import { everything } from '../../src/log/engine.js';
 import { type LogBlock, origin } from '../../src/log/event-log.js';
 import {
   blockKey,
@@ -49,6 +50,9 @@ export async function verifyFolder(
   io: LogIo,
 ): Promise<number> {
   const found = new Findings();
+  await folder.engine.verify?.(everything).catch((error: unknown) => {
+    found.add('records', undefined, damageOf(error).message);
+  });
   const replay =
     folder.identity.kind === 'node'
       ? new NodeCheck(folder)

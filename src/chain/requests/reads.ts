@@ -155,7 +155,7 @@ export class Reads {
   }
 
   show(shown: Effect<'showRead'>): void {
-    const { state, clock } = this.#parts;
+    const { state, clock, versions } = this.#parts;
     const { token, plan, claim, isLocal, withRevision } = shown.read as PlannedRead;
     const { revision, askedTail } = shown;
     const pending = askedTail ? this.#pending.get(token) : undefined;
@@ -163,7 +163,11 @@ export class Reads {
     const newest = plan.revision > 0 ? state.ledger.committedRevision : revision;
     const named = isLocal ? revision : withRevision ? newest : undefined;
     const served = this.#pending.served(named, askedTail);
-    if (plan.type === 'key') this.#showKey(shown, plan, served);
+    const unreadable = plan.revision > 0 ? versions.whyUnreadable(revision) : undefined;
+    if (unreadable !== undefined) {
+      this.forget(token);
+      this.#pending.settle(token, unreadable);
+    } else if (plan.type === 'key') this.#showKey(shown, plan, served);
     else void this.#showState(token, plan, this.#viewOf(revision, claim), served);
   }
 

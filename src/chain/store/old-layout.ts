@@ -54,10 +54,16 @@ export function oldBaseRecords(
 /**
  * Adds the records of the present layout. Throws CORRUPT if the old records are damaged. If they contradict each other, it throws
  * INTERNAL: every node of a chain may have that fault, so none may give up its store for it.
+ * @param before awaited before the first new record
  */
-export async function convert(log: EventLog, dir: string): Promise<void> {
-  // An earlier attempt may have left records, and the older program may have run since.
+export async function convert(
+  log: EventLog,
+  dir: string,
+  before?: () => Promise<void>,
+): Promise<void> {
+  // An earlier attempt may have left records, and the older program may have run since. Their space is needed again.
   await deleteConverted(log);
+  if (log.last.index > 0) await before?.();
   let bytes = 0;
   for await (const ops of convertedRecords(log)) {
     log.record(ops, { sync: false, waits: true });
@@ -97,13 +103,17 @@ async function* convertedRecords(log: EventLog): AsyncIterable<readonly WriteOp[
   for await (const block of log.read(entryOf(base))) yield putVersions(block);
 }
 
-async function deleteConverted(log: EventLog): Promise<void> {
-  for (const prefix of [versionPrefix, baseKey]) await deleteRecords(log, rangeOfPrefix(prefix));
+function deleteConverted(log: EventLog): Promise<void> {
+  return freeRecords(log, [versionPrefix, baseKey]);
 }
 
 /** Deletes what is left of the old layout in a converted store. */
-export async function deleteOldLayout(log: EventLog): Promise<void> {
-  for (const prefix of [objectPrefix, oldChunkPrefix, oldLandmarkPrefix, oldBaseKey]) {
+export function deleteOldLayout(log: EventLog): Promise<void> {
+  return freeRecords(log, [objectPrefix, oldChunkPrefix, oldLandmarkPrefix, oldBaseKey]);
+}
+
+async function freeRecords(log: EventLog, prefixes: readonly Uint8Array[]): Promise<void> {
+  for (const prefix of prefixes) {
     const range = rangeOfPrefix(prefix);
     if ((await deleteRecords(log, range)) >= batchBytes) await log.reclaim(range);
   }

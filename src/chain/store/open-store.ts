@@ -1,10 +1,9 @@
-import { noBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
+import { commandLine } from '../../base/shell-command.js';
 import type { DataFolder } from '../../log/data-folder.js';
-import { del, put, type WriteOp } from '../../log/engine.js';
-import { type EventLog, isDamage, leaveDamage } from '../../log/event-log.js';
+import { type EventLog, leaveDamage } from '../../log/event-log.js';
 import { type Damage, damageOf, openLog } from '../../log/open-log.js';
-import { missingRecord, putSealed, unseal } from '../../log/record.js';
+import { getChecked, missingRecord, putSealed, unseal } from '../../log/record.js';
 import { servingOf } from '../protocol/views.js';
 import { incompleteKey } from './base.js';
 import { readLeaseMaxKey, remember, rememberSeen, seenKey } from './node-store.js';
@@ -20,8 +19,8 @@ export interface OpenStoreOptions {
   readonly fatal: (error: unknown) => void;
   /** Called with messages for the operator. */
   readonly notice: (text: string) => void;
-  /** Marks a store that can't be emptied while it is open: the next opening empties it, and keeps these records. */
-  readonly emptyAtNextOpen: (keep: readonly WriteOp[]) => Promise<void>;
+  /** Asks the coordinators whether another member serves. Called if the store's own view names none, or can't be read. */
+  readonly doesAnotherServe?: () => Promise<boolean>;
   /** Called before a damaged store is emptied. Rejects if the store must stay. */
   readonly beforeGivingUp?: (what: string) => Promise<void>;
   /** Called before a store of an older program is converted. Rejects if the disk lacks the space. */
@@ -35,11 +34,15 @@ export interface OpenStoreOptions {
 export async function openStore(options: OpenStoreOptions): Promise<EventLog> {
   const { folder, fatal } = options;
   const { engine, dir } = folder;
+  // Before any scan, which a damaged table may abort.
+  if (engine.damage !== undefined && (await hasPeer(options)))
+    return giveUp(engine.damage, options);
   await repairReadLeaseLimit(options);
   const { log, damage: ofLog } = await openLog({ engine, fatal });
-  // A snapshot was interrupted, or the emptying of this store: nothing in it counts (R17).
+  // A snapshot was interrupted, or an older release was emptying this store: nothing in it counts (R17).
   if ((await engine.get(incompleteKey).catch(leaveDamage)) !== undefined) {
-    return emptyAndSay(log, `the store in ${dir} holds a part of a snapshot only`, options);
+    await log.release();
+    return emptyAndSay(`the store in ${dir} holds a part of a snapshot only`, options);
   }
   const damage = ofLog ?? (await damageOfState(log, options));
   if (damage !== undefined) return giveUpStore(log, damage, options);
@@ -55,53 +58,45 @@ export async function giveUpStore(
   options: OpenStoreOptions,
 ): Promise<EventLog> {
   const { folder, id } = options;
-  const what = `the store in ${folder.dir} is damaged (${kind}): ${message}`;
-  if (!(await mayBeLastCopy(log, id))) {
-    await options.beforeGivingUp?.(what);
-    return emptyAndSay(log, what, options);
-  }
-  await folder.engine.close();
-  throw new KeychainError(
+  const { engine, dir } = folder;
+  const what = engine.damage ?? `the store in ${dir} is damaged (${kind}): ${message}`;
+  await log.release();
+  // R1: a node stores a view before it takes an entry, so a store without either has nothing to lose.
+  const isBlank = log.last.index === 0 && kind !== 'behind-high-water' && (await lacksView(folder));
+  if (isBlank || (await hasPeer(options))) return giveUp(what, options);
+  await engine.close();
+  throw lastCopyError(what, id, dir);
+}
+
+/** Says what is damaged, what can still be read, and the way out. */
+export function lastCopyError(what: string, id: string, dir: string): KeychainError {
+  const dump = commandLine(['log', 'dump', '--skip-damaged'], [dir]);
+  return new KeychainError(
     'CORRUPT',
-    `${what}. ${id} is the last that served this chain, or its view can't be read: nothing was changed. Bring another member's store back; to give this one up, move the data directory away`,
+    `${what}. ${id} is the last that served this chain, so no other member can repair it: nothing was changed, and nothing is served. If its files still open, \`${dump}\` prints the writes that are left. To go on, start a member that has a whole store (\`keychaindb chain recover\` if it was not the last to serve), or move the data directory away and restore a backup (\`keychaindb snapshot restore\`)`,
+    { dir },
   );
 }
 
-async function emptyAndSay(
-  log: EventLog,
-  what: string,
-  options: OpenStoreOptions,
-): Promise<EventLog> {
-  const emptied = await emptyDamaged(log, what, options);
+async function giveUp(what: string, options: OpenStoreOptions): Promise<EventLog> {
+  await options.beforeGivingUp?.(what);
+  return emptyAndSay(what, options);
+}
+
+async function emptyAndSay(what: string, options: OpenStoreOptions): Promise<EventLog> {
+  const emptied = await emptyStore(options);
   options.notice(`${what}. It was emptied and resyncs from the chain`);
   return emptied;
 }
 
 /**
- * Empties the store of a node, but for the largest read lease that it has promised (R5). Throws CORRUPT if only the next start can
- * empty the store. `what`: the damage, for people.
+ * Empties the store of a node, but for the largest read lease that it has promised (R5). Its log must be released. Throws CORRUPT
+ * if only the next start can empty the store.
  */
-export async function emptyDamaged(
-  log: EventLog,
-  what: string,
-  { folder, id, fatal, emptyAtNextOpen }: Omit<OpenStoreOptions, 'notice'>,
-): Promise<EventLog> {
-  const { engine } = folder;
-  try {
-    await log.release();
-    // A crash in the middle leaves objects without their log: because of this record the next start doesn't use them.
-    await engine.write([putSealed(incompleteKey, noBytes)], { sync: true });
-    await folder.wipe([readLeaseMaxKey, incompleteKey]);
-    await folder.switchToVersions();
-    await engine.write([del(incompleteKey)], { sync: true });
-    return (await openLog({ engine, fatal })).log;
-  } catch (error) {
-    // The binding can't scan a damaged table, nor close a store that has one: the next start empties it.
-    const promised = await engine.get(readLeaseMaxKey).catch(() => undefined);
-    await emptyAtNextOpen([promised ? put(readLeaseMaxKey, promised) : longestReadLease]);
-    const message = `${what}. It can't be emptied while it is open: start ${id} again; it then empties the store and resyncs from the chain`;
-    throw new KeychainError('CORRUPT', message, {}, error);
-  }
+export async function emptyStore({ folder, fatal }: OpenStoreOptions): Promise<EventLog> {
+  await folder.wipe([readLeaseMaxKey]);
+  await folder.switchToVersions();
+  return (await openLog({ engine: folder.engine, fatal })).log;
 }
 
 /** A node that can't read the largest read lease that it has promised still has its data, and serves after the longest one. */
@@ -122,10 +117,7 @@ async function damageOfState(
   { folder, beforeConversion }: OpenStoreOptions,
 ): Promise<Damage | undefined> {
   try {
-    if (!folder.hasVersions) {
-      if (log.last.index > 0) await beforeConversion?.();
-      await convert(log, folder.dir);
-    }
+    if (!folder.hasVersions) await convert(log, folder.dir, beforeConversion);
     const { seen } = await remember(log);
     // R1: a node stores a view before it takes an entry in it.
     if (seen === undefined && log.last.index > log.start.index) {
@@ -137,14 +129,17 @@ async function damageOfState(
   }
 }
 
-async function mayBeLastCopy(log: EventLog, id: string): Promise<boolean> {
-  try {
-    const seen = await rememberSeen(log);
-    if (seen === undefined) return log.last.index > 0;
-    const serving = servingOf(seen);
-    return serving.length === 1 && serving[0]?.id === id;
-  } catch (error) {
-    if (!isDamage(error)) throw error;
-    return true;
-  }
+function lacksView({ engine }: DataFolder): Promise<boolean> {
+  return engine.get(seenKey).then(
+    (stored) => stored === undefined,
+    (error: unknown) => leaveDamage(error) ?? false,
+  );
+}
+
+/** Does another member serve, from which this node can be resynced? */
+async function hasPeer({ folder, id, doesAnotherServe }: OpenStoreOptions): Promise<boolean> {
+  const get = (key: Uint8Array): Promise<Uint8Array | undefined> => getChecked(folder.engine, key);
+  const seen = await rememberSeen({ get }).catch(leaveDamage);
+  if (seen !== undefined && servingOf(seen).some((member) => member.id !== id)) return true;
+  return (await doesAnotherServe?.()) ?? false;
 }

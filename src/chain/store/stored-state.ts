@@ -94,6 +94,8 @@ export class StoredState implements StateKeys {
   ): Promise<{ readonly versions: readonly KeyVersion[]; readonly more: boolean }> {
     const { rows } = this.#store.index;
     const { through, historyFrom } = range;
+    const unreadable = this.#store.whyUnreadable(historyFrom);
+    if (unreadable !== undefined) throw unreadable;
     const name = toMapKey(key);
     const versions: Promise<KeyVersion>[] = [];
     let row = through < historyFrom ? noRow : this.#store.index.newest(name);

@@ -22,6 +22,7 @@ import { tombstone } from '../ledger/fold.js';
 import type { StagedVersion } from '../ledger/ledger.js';
 import { deleteRecords } from './base.js';
 import { KeyIndex, type Row } from './key-index.js';
+import { readWatermark } from './node-store.js';
 import { loadIndex, type Saving, saveIndex } from './saved-index.js';
 import { ValueCache } from './value-cache.js';
 import { decodeRangeDeletion, decodeVersion, recordOf, valueEndOf } from './version-record.js';
@@ -81,6 +82,7 @@ export class VersionStore {
   /** The keys of the records that delete ranges, oldest first. */
   #rangeDeletions: Uint8Array[] = [];
   #saved: SavedIndex | undefined;
+  #pastDamage: { readonly damage: string; readonly before: number } | undefined;
   readonly #loads = new Set<Promise<unknown>>();
 
   constructor(log: EventLog, options: VersionStoreOptions) {
@@ -101,12 +103,13 @@ export class VersionStore {
     this.#cache = new ValueCache(this.index, this.#options.cacheBytes);
     this.#rangeDeletions = [];
     this.#saved = undefined;
+    this.#pastDamage = undefined;
   }
 
   /**
    * Builds index and cache from the saved index, and the records after it through the stored watermark. A damaged record becomes a
-   * version that can't be read, so that the last copy of the data still serves its other keys. Returns the first such damage.
-   * Throws CORRUPT if records are missing.
+   * version that can't be read, so that the last copy of the data still serves its other keys. Returns the first such damage, or that
+   * of a table. Throws CORRUPT if records are missing.
    */
   async open(watermark: number): Promise<string | undefined> {
     this.clear();
@@ -117,9 +120,11 @@ export class VersionStore {
     this.#saved = saved;
     this.#rangeDeletions = [...(saved?.rangeDeletions ?? [])];
     const { index } = this;
+    const unsaved = versionsBetween(saved?.entry ?? 0, watermark);
+    const ofTables = await this.#log.verify(unsaved).then(() => undefined, messageOfDamage);
     let damage: string | undefined;
     let revision = saved?.revision ?? 0;
-    for await (const page of this.#log.sealedPages(versionsBetween(saved?.entry ?? 0, watermark))) {
+    for await (const page of this.#log.sealedPages(unsaved)) {
       if (index !== this.index) throw replaced();
       for (const [key, sealed] of page) {
         const { entry, name, isDeletion, isRange } = parseVersionKey(key);
@@ -142,7 +147,20 @@ export class VersionStore {
       const what = `records of versions through entry ${watermark} are missing`;
       throw new KeychainError('CORRUPT', what);
     }
-    return damage;
+    if (ofTables === undefined) return damage;
+    // Only the tally shows that the scan has found the newest version of each key.
+    if (!expected.startsWith(`${watermark} `)) throw new KeychainError('CORRUPT', ofTables);
+    const before = Math.max(revision, (await readWatermark(this.#log)).revision);
+    this.#pastDamage = { damage: ofTables, before };
+    return damage ?? ofTables;
+  }
+
+  /** The error for a read at this revision, if the start has met damage that may hide a version of it. */
+  whyUnreadable(revision: number): KeychainError | undefined {
+    const { damage, before = 0 } = this.#pastDamage ?? {};
+    if (revision >= before) return undefined;
+    const message = `${damage}. Revisions before ${before} may lack versions, and are not served; later ones are`;
+    return new KeychainError('CORRUPT', message);
   }
 
   /** Takes the record of the newest version of a key: at a start, or from a snapshot. */
@@ -157,6 +175,8 @@ export class VersionStore {
 
   /** The number of versions that a start would read from their records. */
   get unsaved(): number {
+    // An index that may lack versions is not saved, so that every start meets the damage.
+    if (this.#pastDamage !== undefined) return 0;
     return this.index.rows.size - (this.#valid?.versions ?? 0);
   }
 
@@ -300,7 +320,10 @@ export class VersionStore {
       if (steps === walkMax) return this.#replacedLongAgo(name, replaced);
       row = rows.previous.of(row);
     }
-    if (rows.entry.of(row) !== replaced.index) return undefined;
+    if (rows.entry.of(row) !== replaced.index) {
+      const unreadable = this.whyUnreadable(replaced.revision);
+      return unreadable && Promise.reject(unreadable);
+    }
     return this.cachedObject(row) ?? this.object(name, row, 'list');
   }
 
@@ -318,6 +341,10 @@ export class VersionStore {
 /** As `fromMapKey`, but cheaper: the bytes lie in Node's pool. */
 export function keyOf(name: string): Uint8Array {
   return Buffer.from(name, 'latin1');
+}
+
+function messageOfDamage(error: unknown): string {
+  return leaveDamage(error) ?? KeychainError.from(error).message;
 }
 
 function tallyOf({ live }: KeyIndex, watermark: number): string {

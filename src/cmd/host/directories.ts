@@ -5,6 +5,7 @@ import { systemRandom } from '../../base/random.js';
 import { DataFolder, type Identity, makeFolder, readIdentity } from '../../log/data-folder.js';
 import { storeBytes } from '../../log/disk-space.js';
 import { watchFolder } from '../../log/folder-watch.js';
+import { markToEmpty } from '../../log/open-database.js';
 import { RocksEngine } from '../../log/rocks-engine.js';
 import { copiesIn, setAside } from '../../log/set-aside.js';
 import { isBlankStore } from '../../server/admission.js';
@@ -26,7 +27,7 @@ export const directories: Directories = {
   setAside,
   copiesIn,
   storeBytes,
-  emptyAtNextOpen: (dir, keep) => RocksEngine.emptyAtNextOpen(dir, keep),
+  emptyAtNextOpen: markToEmpty,
   checkRoomForCopy: (dir) => RocksEngine.checkRoomForCopy(dir),
 };
 

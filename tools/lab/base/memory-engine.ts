@@ -3,6 +3,7 @@ import { type Clock, pause } from '../../../src/base/clock.js';
 import type {
   DiskSpace,
   Page,
+  Put,
   ScanRange,
   StorageEngine,
   StoredRecord,
@@ -58,6 +59,8 @@ export class MemoryEngine implements StorageEngine {
   #lies: boolean;
   #extraSyncMs = 0;
   #space: FileSystem | undefined;
+  /** What the keys of the write that is to be lost held before it, unless a later write has changed them. */
+  #beforeLost: Map<string, Uint8Array | undefined> | 'next' | undefined;
   #last: Promise<void> = Promise.resolve();
 
   constructor(options: MemoryEngineOptions = {}, content?: ReadonlyMap<string, Uint8Array>) {
@@ -82,6 +85,7 @@ export class MemoryEngine implements StorageEngine {
       key: toMapKey(op.key),
       value: op.type === 'put' ? new Uint8Array(op.value) : undefined,
     }));
+    this.#noteForLoss(changes);
     for (const change of changes) this.#apply(change);
     this.#unsynced.push(changes);
     const upTo = this.#madeDurable + this.#unsynced.length;
@@ -119,6 +123,13 @@ export class MemoryEngine implements StorageEngine {
       await this.#unlessCrashed(() => undefined);
       yield found.slice(at, at + pageRecords);
     }
+  }
+
+  async clear(keep: readonly Put[]): Promise<void> {
+    const deletions = this.#keys.map((key): WriteOp => ({ type: 'del', key: fromMapKey(key) }));
+    this.#highWater = undefined;
+    this.#durableHighWater = undefined;
+    await this.write([...deletions, ...keep], { sync: true });
   }
 
   async close(): Promise<void> {
@@ -226,6 +237,27 @@ export class MemoryEngine implements StorageEngine {
   /** The present value, synced or not. */
   peek(key: Uint8Array): Uint8Array | undefined {
     return this.#values.get(toMapKey(key));
+  }
+
+  /** Chooses the write that `withoutLostWrite` leaves out. */
+  loseNextWrite(): void {
+    this.#beforeLost = 'next';
+  }
+
+  #noteForLoss(changes: readonly Change[]): void {
+    if (this.#beforeLost === 'next') {
+      this.#beforeLost = new Map(changes.map(({ key }) => [key, this.#values.get(key)]));
+    } else for (const { key } of changes) this.#beforeLost?.delete(key);
+  }
+
+  /** Damage: the disk as a start finds it if the write-ahead log has lost the chosen write, and has all later ones. */
+  withoutLostWrite(): MemoryEngine {
+    const next = this.crash({ power: false });
+    for (const [key, value] of this.#beforeLost instanceof Map ? this.#beforeLost : []) {
+      if (value === undefined) next.lose(fromMapKey(key));
+      else next.replace(fromMapKey(key), value);
+    }
+    return next;
   }
 
   /** Damage: a hole in synced data. */

@@ -210,7 +210,7 @@ export const chain: readonly Mutant[] = [
       {
         file: 'chain/store/open-store.ts',
         find: 'if ((await engine.get(incompleteKey).catch(leaveDamage)) !== undefined) {',
-        put: 'if ((await engine.get(incompleteKey).catch(leaveDamage)) === noBytes) {',
+        put: 'if ((await engine.get(incompleteKey).catch(leaveDamage)) === readLeaseMaxKey) {',
       },
       // `remember` looks for the part once more.
       {

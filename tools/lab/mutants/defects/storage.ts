@@ -16,6 +16,13 @@ export const log: readonly Mutant[] = [
     'if (end.index === numberOf(key)) return undefined;',
   ),
   one(
+    'a batch that is lost before an orderly stop is not noticed at open',
+    'log',
+    'log/open-log.ts',
+    'if (receipts.length <= 1) return;',
+    'if (receipts.length <= 1_000_000) return;',
+  ),
+  one(
     'a checksum is not looked at',
     'log',
     'log/record.ts',

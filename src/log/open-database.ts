@@ -1,0 +1,160 @@
+import { writeFileSync } from 'node:fs';
+import { open, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { RocksDatabase, RocksOptions } from 'rocksdb';
+import { asBuffer, fromHex, noBytes, toHex } from '../base/bytes.js';
+import { storeBytes } from './disk-space.js';
+import { everything, type Put, put } from './engine.js';
+import { metaPrefix } from './keys.js';
+import { engineFile } from './level-files.js';
+import { databaseAt } from './rocks-binding.js';
+import { damageError, isInUse, isLoss, openError, writeError } from './rocks-status.js';
+import { checkCatalogue, checkTables } from './store-files.js';
+
+/* Opens the database in a data directory: checks its files first, and finishes emptying it if that was begun. */
+
+/** Bytes of RocksDB's block cache, which holds little that is read twice: a node caches its values itself. */
+const cacheBytes = 1 << 20;
+export const writeBufferBytes = 16 << 20;
+/**
+ * A reader beside the process that writes a store opens all tables at once and keeps them open: the writer removes tables that it
+ * has merged, and only an open table can still be read. The binding takes -1, all, as an unsigned number.
+ */
+const allFiles = 0xff_ff_ff_ff;
+/** Every table of a store up to this size is checked before it is opened. That takes about 0.1 s. */
+const smallStoreBytes = 64 << 20;
+/** The records that are overwritten in place. Nothing but the engine's checksums shows that a newer value of one is lost. */
+const overwritten = { gte: metaPrefix, lt: everything.lt };
+
+/** The file that marks a store to be emptied, and holds the records that the new store keeps. */
+const emptyMark = 'empty-at-open';
+/** The file that makes the next opening check every table. */
+const damageMark = 'check-at-open';
+
+export interface Opened {
+  readonly db: RocksDatabase;
+  /** Names a damaged table. The damage lies in versions or in the log, where readers notice it. */
+  readonly damage: string | undefined;
+}
+
+/** Rejects as `openError` says. After CORRUPT from the check of the files, the engine has not touched them. */
+export async function openDatabase(dir: string, readOnly: boolean): Promise<Opened> {
+  const location = join(dir, 'store');
+  const db = databaseAt(location);
+  const tuning = { compression: true, cacheSize: cacheBytes, writeBufferSize: writeBufferBytes };
+  try {
+    if (readOnly) {
+      await openWith(db, { ...tuning, readOnly, createIfMissing: false, maxOpenFiles: allFiles });
+      return { db, damage: undefined };
+    }
+    const kept = await emptyIfMarked(dir);
+    const damage = await checkFiles(dir).catch(async (error: unknown) => {
+      await refuseIfInUse(location);
+      throw error;
+    });
+    await openWith(db, { ...tuning, readOnly, createIfMissing: true });
+    if (kept !== undefined) await finishEmptying(dir, db, kept);
+    return { db, damage };
+  } catch (error) {
+    throw openError(dir, error as Error);
+  }
+}
+
+function openWith(db: RocksDatabase, options: RocksOptions): Promise<void> {
+  return new Promise((resolve, reject) => {
+    db.open(options, (error) => (error ? reject(error) : resolve()));
+  });
+}
+
+/** The engine takes the lock, and then fails on these options whether the store exists or not. So it changes nothing. */
+async function refuseIfInUse(location: string): Promise<void> {
+  const options = { createIfMissing: false, errorIfExists: true };
+  await openWith(databaseAt(location), options).catch((error: Error) => {
+    if (isInUse(error)) throw error;
+  });
+}
+
+/** Rejects if the store must not be opened. Returns the damage with which it may. */
+async function checkFiles(dir: string): Promise<string | undefined> {
+  const location = join(dir, 'store');
+  if (!(await checkCatalogue(location))) return undefined;
+  await checkTables(location, overwritten);
+  const isMarked = (await readIfThere(join(dir, damageMark))) !== undefined;
+  if (!isMarked && storeBytes(dir) > smallStoreBytes) return undefined;
+  try {
+    await checkTables(location, { gte: everything.gte, lt: overwritten.gte });
+  } catch (error) {
+    if (!isLoss((error as Error).message)) throw error;
+    return damageError(dir, error as Error).message;
+  }
+  await rm(join(dir, damageMark), { force: true });
+  return undefined;
+}
+
+/** Makes the next opening check every table, also of a large store. */
+export function markDamaged(dir: string): void {
+  try {
+    writeFileSync(join(dir, damageMark), '');
+  } catch {
+    // Without the mark the damage is found later.
+  }
+}
+
+/** From now on the store counts as emptied: the next opening removes it, and writes the records in `keep` to the new store. */
+export async function markToEmpty(dir: string, keep: readonly Put[]): Promise<void> {
+  const lines = keep.map(({ key, value }) => `${toHex(key)} ${toHex(value)}\n`);
+  const draft = join(dir, `${emptyMark}.new`);
+  try {
+    await writeFile(draft, lines.join(''), { flush: true });
+    await rename(draft, join(dir, emptyMark));
+    await syncFolder(dir);
+  } catch (error) {
+    throw writeError(dir, error as Error);
+  }
+}
+
+/** Removes the files of a store that was marked. Returns the records to keep; undefined if the store isn't marked. */
+async function emptyIfMarked(dir: string): Promise<readonly Put[] | undefined> {
+  const text = (await readIfThere(join(dir, emptyMark)))?.toString();
+  if (text === undefined) return undefined;
+  const location = join(dir, 'store');
+  await refuseIfInUse(location);
+  // After a crash in the middle, the remaining files must not pass for a store of the other engine.
+  const names = ['CURRENT', ...(await readdir(location).catch(() => []))];
+  for (const name of names.filter((each) => each !== engineFile)) {
+    await rm(join(location, name), { recursive: true, force: true });
+  }
+  for (const name of ['high-water', damageMark]) await rm(join(dir, name), { force: true });
+  const lines = text.split('\n').filter((line) => line !== '');
+  return lines.map((line) => {
+    const [key = '', value = ''] = line.split(' ');
+    return put(fromHex(key) ?? noBytes, fromHex(value) ?? noBytes);
+  });
+}
+
+async function finishEmptying(dir: string, db: RocksDatabase, kept: readonly Put[]): Promise<void> {
+  const ops = kept.map(({ type, key, value }) => ({
+    type,
+    key: asBuffer(key),
+    value: asBuffer(value),
+  }));
+  await new Promise<void>((resolve, reject) => {
+    db.batch(ops, { sync: true }, (error) => (error ? reject(error) : resolve()));
+  });
+  await rm(join(dir, emptyMark));
+  // A mark that a power cut brought back would empty the store again.
+  await syncFolder(dir);
+}
+
+/** A new or removed name survives a power cut only when its directory is synced. */
+export async function syncFolder(dir: string): Promise<void> {
+  const folder = await open(dir);
+  await folder.sync().finally(() => folder.close());
+}
+
+export function readIfThere(file: string): Promise<Buffer | undefined> {
+  return readFile(file).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOENT') throw error;
+    return undefined;
+  });
+}
