@@ -1,4 +1,4 @@
-import { readdir, stat } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { toHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
@@ -9,11 +9,13 @@ import { decodeRegistry, encodeRegistry } from '../coordinator/registry/registry
 import { replayEntries } from '../coordinator/registry-machine.js';
 import type { SnapshotClusterResponse } from '../gen/keychaindb/v1/coordinator.js';
 import { readIdentity, refuseNewer } from '../log/data-folder.js';
+import { everything } from '../log/engine.js';
 import { origin } from '../log/event-log.js';
 import { openLog } from '../log/open-log.js';
 import { RocksEngine } from '../log/rocks-engine.js';
 import { readDurable } from '../raft/durable-record.js';
 import { currentGroup, snapshotId } from '../raft/state.js';
+import { restoreInto } from './restore-mark.js';
 
 export interface RestoreFlags {
   readonly from: string;
@@ -58,16 +60,16 @@ export async function restoreCluster(
       `${id} was a coordinator before: choose another --id`,
     );
   }
-  await refuseFull(dataDir);
   const { view } = registry;
   const epoch = view.epoch + epochsAhead;
   const { generation, index } = snapshotId(snapshot);
-  await foundLoneGroup({
-    ...{ dir: dataDir, id, address: listen, time: snapshot.time, at: { generation, index } },
+  const lone = {
+    ...{ id, address: listen, time: snapshot.time, at: { generation, index } },
     registry: { ...registry, clusterId, view: { ...view, epoch } },
     removed: [...group.removed, ...old],
     term: generation + termsAhead,
-  });
+  };
+  await restoreInto(dataDir, ['store', 'high-water'], (dir) => foundLoneGroup({ ...lone, dir }));
   const start = commandLine([
     'coordinator',
     ...option('--id', id),
@@ -94,6 +96,7 @@ async function ofFolder(dir: string): Promise<SnapshotClusterResponse> {
     if (identity.kind !== 'coordinator') {
       throw foreign(dir, `it was written by ${identity.kind} ${identity.id}`);
     }
+    await engine.verify(everything);
     const { log, damage } = await openLog({ engine, fatal: rethrow });
     if (damage !== undefined) {
       throw new KeychainError('CORRUPT', `the log in ${dir} is damaged: ${damage.message}`);
@@ -118,10 +121,4 @@ async function ofFolder(dir: string): Promise<SnapshotClusterResponse> {
 function foreign(dir: string, why: string): KeychainError {
   const message = `--from: ${dir} is not the data directory of a coordinator: ${why}`;
   return new KeychainError('BAD_REQUEST', message, { dir });
-}
-
-async function refuseFull(dir: string): Promise<void> {
-  const files = await readdir(dir).catch(() => []);
-  if (files.length === 0) return;
-  throw new KeychainError('BAD_REQUEST', `${dir} is not empty: nothing in it was changed`);
 }

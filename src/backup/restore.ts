@@ -1,8 +1,5 @@
-import { existsSync, rmSync } from 'node:fs';
-import { readdir, rename } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { join } from 'node:path';
 import type { Clock } from '../base/clock.js';
-import { KeychainError } from '../base/errors.js';
 import { recordLevelKnown } from '../base/record-level.js';
 import { foundLoneGroup } from '../coordinator/lone-group.js';
 import { checkMember } from '../coordinator/registry/member-name.js';
@@ -10,8 +7,9 @@ import { emptyRegistry } from '../coordinator/registry/registry-state.js';
 import type { SnapshotEnd } from '../gen/keychaindb/v1/backup.js';
 import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
 import { type Continuation, continued } from './continuation.js';
+import { restoreInto } from './restore-mark.js';
 import { type RestoredNodeOptions, restoreNode } from './restored-node.js';
-import { readSnapshot, syncFolder } from './snapshot-file.js';
+import { readSnapshot } from './snapshot-file.js';
 
 export interface RestoreOptions
   extends Pick<RestoredNodeOptions, 'id' | 'random' | 'fatal' | 'progress'> {
@@ -33,10 +31,6 @@ export interface Restored extends SnapshotEnd {
   readonly clusterId: Uint8Array;
 }
 
-/** The folders are made here, and moved to their places when they are whole. */
-const unfinished = 'restoring';
-/** A disk that was formatted and mounted is as good as empty. */
-const ofDisks = 'lost+found';
 /** Revisions that are left out in any case, as after a loss (R27). */
 const gap = 2 ** 30;
 /** More revisions than any cluster makes in a second. */
@@ -49,13 +43,7 @@ const inSecondMax = 1_000_000;
 export async function restoreSnapshot(options: RestoreOptions): Promise<Restored> {
   const { file, dataDir, id, address, continuation, bumpRevision, clock, random } = options;
   checkMember(id, address);
-  await refuseFull(dataDir);
-  const existing = nearestExisting(dataDir);
-  const place = join(dataDir, unfinished);
-  const remove = (): void => rmSync(place, { recursive: true, force: true });
-  remove();
-  process.once('exit', remove);
-  try {
+  return restoreInto(dataDir, ['node', 'coordinator'], async (place) => {
     const clusterId = random.bytes(16);
     const revisionAfter = (end: SnapshotEnd): number => {
       const used = continuation?.lastRevision ?? end.revision;
@@ -81,25 +69,8 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
       registry: { ...emptyRegistry, clusterId, view, incarnations: new Map([[id, 1]]) },
       ...{ at: { generation: 1, index: 1 }, removed: [], term: 1 },
     });
-    // A node alone knows its cluster, and joins no other one.
-    for (const role of ['node', 'coordinator'])
-      await rename(join(place, role), join(dataDir, role));
-    await syncDirectories(dataDir, existing);
     return { ...end, newRevision: revision, clusterId };
-  } finally {
-    remove();
-    process.off('exit', remove);
-  }
-}
-
-function nearestExisting(dir: string): string {
-  return existsSync(dir) ? resolve(dir) : nearestExisting(dirname(resolve(dir)));
-}
-
-/** A new name survives a power cut only when its parent is synced. Syncs `dir`, and its parents through `last`. */
-async function syncDirectories(dir: string, last: string): Promise<void> {
-  await syncFolder(dir);
-  if (resolve(dir) !== last) await syncDirectories(dirname(resolve(dir)), last);
+  });
 }
 
 /**
@@ -109,12 +80,4 @@ async function syncDirectories(dir: string, last: string): Promise<void> {
  */
 export function revisionAfterRestore(saved: number, age: number): number {
   return saved + gap + Math.ceil(Math.max(0, age) / 1_000) * inSecondMax;
-}
-
-async function refuseFull(dir: string): Promise<void> {
-  const files = await readdir(dir).catch(() => []);
-  const [found] = files.filter((name) => name !== unfinished && name !== ofDisks);
-  if (found === undefined) return;
-  const message = `${dir} is not empty: it has ${found}. Restore into an empty directory; nothing was changed`;
-  throw new KeychainError('BAD_REQUEST', message);
 }

@@ -6,6 +6,7 @@ import { assert } from '../base/assert.js';
 import { KeychainError } from '../base/errors.js';
 import { openToRead } from '../base/text-file.js';
 import type { SnapshotBegin, SnapshotEnd } from '../gen/keychaindb/v1/backup.js';
+import { syncFolder } from '../log/open-database.js';
 import { type Part, PartEncoder, partsOf } from './snapshot-format.js';
 
 /* Snapshots in files and pipes. A pipe has no size, and cannot be synced or renamed: only the end marker shows that it is whole. */
@@ -53,16 +54,6 @@ export async function writeSnapshot<Result>(
 function unwritable(file: string, error: unknown): KeychainError {
   const message = `${file} can't be written: ${String(error)}; choose another place`;
   return new KeychainError('BAD_REQUEST', message, {}, error);
-}
-
-/** Until then a power cut may take the new name away. */
-export async function syncFolder(dir: string): Promise<void> {
-  const folder = await open(dir, 'r');
-  try {
-    await folder.sync();
-  } finally {
-    await folder.close();
-  }
 }
 
 /** Is this a pipe or a device, such as /dev/stdout? */

@@ -1,4 +1,5 @@
 import type { BehaviorSubject } from 'rxjs';
+import { checkRestore } from '../backup/restore-mark.js';
 import { dialedHere, isWildcard } from '../base/address.js';
 import { KeychainError } from '../base/errors.js';
 import { exitCodes } from '../base/exit-codes.js';
@@ -39,6 +40,7 @@ export async function runServer(flags: ServerFlags): Promise<number> {
   });
   const host = realHost({ role: 'server', flags });
   const { log } = host.telemetry;
+  await checkRestore(dataDir);
   const isNew = !(await directories.hasStore((await roleDirectories(dataDir, directories)).node));
   const addresses = {
     clients: { '--listen': listen, '--http': http },
@@ -131,6 +133,7 @@ async function hostForPeers(
   const host = realHost(options);
   const processes = { '--listen': listen, '--http': http };
   checkOpenAddress({ clients: {}, processes }, options.flags, host.telemetry);
+  await checkRestore(dataDir);
   await warnIfReadable(dataDir, host.telemetry.log);
   return host;
 }
