@@ -19,7 +19,7 @@ async function openChanges() {
   const batches: (readonly WriteOp[])[] = [];
   const write = engine.write.bind(engine);
   engine.write = (ops, options) => {
-    batches.push(ops.filter(({ key: of }) => of[0] !== 'b'.charCodeAt(0)));
+    batches.push(ops.filter(({ key: of }) => !/^(b|mreceipt)/.test(toMapKey(of))));
     return write(ops, options);
   };
   const { log } = await openLog({ engine, fatal: (error) => t.fail(String(error)) });
