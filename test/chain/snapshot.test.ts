@@ -1,7 +1,10 @@
 import t from 'tap';
+import { noBytes } from '../../src/base/bytes.js';
 import { logBoundsDefault } from '../../src/chain/protocol/limits.js';
 import { heartbeatOf } from '../../src/chain/protocol/report.js';
 import { droppable, feedFrom, isBaseDue } from '../../src/chain/protocol/retention.js';
+import { headerTo } from '../../src/chain/protocol/turn.js';
+import { FollowDown } from '../../src/gen/keychaindb/v1/chain.js';
 import { PureCluster, timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 
@@ -67,7 +70,7 @@ t.test('the log stays for a follower that needs it, up to twice its bound', asyn
   const { state } = c.node('a');
   const { kept, ledger } = state;
   const down = {
-    ...{ link: 1, dial: 1, epoch: 1, from: { id: 'b', incarnation: 1 }, reconciled: true },
+    ...{ link: 1, dial: 1, from: { id: 'b', incarnation: 1 }, reconciled: true },
     ...{ fedAfter: { generation: 1, index: 5 }, beats: false, heardAt: 0 },
     acked: undefined,
   };
@@ -269,4 +272,49 @@ t.test('R17: the log stays for a member that joins, however short it may be', as
   t.match(report(), { next: 1 }, 'it may serve');
   writeSome();
   t.same(marks(c, 'a'), [12, 12], 'it has these entries');
+});
+
+for (const [ahead, behind] of [
+  ['a', 'b'],
+  ['b', 'a'],
+] as const) {
+  t.test(`R9: a state transfer outlasts an epoch that ${ahead} enters first`, async (t) => {
+    const c = shortened();
+    c.start('b');
+    holdChunk(c, 2);
+    c.show(view(2, 'a b~sync'), 'a', 'b');
+    const { dial } = c.node('b').state.up ?? {};
+    const unrelated = view(3, 'a b~sync', 's~spare');
+    c.show(unrelated, ahead);
+    const chunks = c.held.splice(0);
+    c.hold = (p) => p.text === 'view';
+    c.arrive(...chunks);
+    c.run();
+    t.equal(c.node('b').state.incomplete, false, 'the last chunk is taken');
+    t.equal(c.node('a').state.down?.acked?.index, 8, 'and the log after it');
+    c.show(unrelated, behind);
+    t.equal(c.node('b').state.up?.dial, dial, 'on the same link');
+    t.equal(c.node('a').state.down?.dial, dial);
+  });
+}
+
+t.test('R9: a tail that cuts its log closes the link of the SYNCING member', async (t) => {
+  const c = new PureCluster();
+  c.serve(view(1, 'a b c d~sync'));
+  c.put('a', 'k', 'v');
+  // The entry reaches c and d, and is not committed.
+  c.slowDisks.add('a');
+  c.put('a', 'k', 'cut');
+  t.equal(c.node('d').state.ledger.last.index, 2);
+  c.show(view(2, 'a b c d~sync', 's~spare'), 'a', 'b', 'c', 'd');
+  const { up, ledger } = c.node('c').state;
+  const header = headerTo(c.node('b').state, c.node('c').state.self);
+  c.give('c', { type: 'UpLinkClosed', dial: up?.dial ?? 0, now: c.now });
+  c.hold = (p) => p.from === 'c' && p.to === 'b';
+  c.pass(10);
+  const dial = c.node('c').state.up?.dial ?? 0;
+  const message = { ...FollowDown.decode(noBytes), header, dial, common: ledger.watermark };
+  c.give('c', { type: 'PredecessorSaid', message, blocks: [], chunks: [], now: c.now });
+  c.pass(20);
+  t.equal(c.node('d').state.ledger.last.index, 1, 'd dials again, and cuts the entry too');
 });

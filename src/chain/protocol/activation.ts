@@ -4,7 +4,7 @@ import type { PeerMessage } from '../../gen/keychaindb/v1/chain.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import { isDamaged } from './compare.js';
 import { closeHellos, reconcileFollowers } from './downstream.js';
-import { closeUp, dropSpares, startOver } from './give-up.js';
+import { closeDown, closeUp, dropSpares, startOver } from './give-up.js';
 import { markLoss } from './history.js';
 import { askForPromises, holdsNewlyJoining, owedUntil, owesAgainst } from './promise.js';
 import { advanceReads, afterReadLeaseChange, dropQueries } from './read.js';
@@ -22,6 +22,7 @@ import {
   type Name,
   sameName,
   servesIn,
+  syncsFrom,
 } from './views.js';
 import { commitWhatMay, failCutWrites, takeToken } from './write.js';
 
@@ -120,15 +121,12 @@ export function activationDue(state: NodeState): number | undefined {
 
 function activate(turn: Turn, view: View, now: number): void {
   const { state } = turn;
-  const { up, down } = state;
+  const { up, down, self } = state;
   const wasCurrent = state.replica.isCurrent;
-  if (up?.isSpare === false) {
-    turn.effect({ type: 'hangUpPredecessor', dial: up.dial, why: 'a newer epoch' });
-  } else if (!keepsSource(state, view)) closeUp(turn, 'a newer epoch');
+  const keepsUp = up?.isSpare === false && up.heard && syncsFrom(view, self, up.to);
+  if (!keepsUp && !keepsSource(state, view)) closeUp(turn, 'a newer epoch');
   dropSpares(turn, (name) => !isSpareIn(view, name), 'no spare in this view');
-  if (down !== undefined) {
-    turn.effect({ type: 'hangUpFollower', link: down.link, why: 'a newer epoch' });
-  }
+  if (down !== undefined && !syncsFrom(view, down.from, self)) closeDown(turn, 'a newer epoch');
   turn.emit({ type: 'Activated', view, now });
   if (wasCurrent && !state.replica.isCurrent) turn.effect({ type: 'releaseReads' });
   dropQueries(state);

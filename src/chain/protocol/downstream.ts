@@ -7,7 +7,7 @@ import { dropSpares } from './give-up.js';
 import { feedFrom } from './retention.js';
 import type { NodeState, ParkedHello } from './state.js';
 import { headerTo, isForMe, type Turn } from './turn.js';
-import { isHead, isTail, sameName, servesIn, successorOf } from './views.js';
+import { isHead, isTail, sameName, servesIn, successorOf, syncsFrom } from './views.js';
 import { commitThroughKnown, commitWhatMay, syncedThrough } from './write.js';
 
 /*
@@ -45,8 +45,10 @@ export function onSuccessorSaid(turn: Turn, link: number, message: FollowUp, now
     case 'ack': {
       const { down, active } = state;
       const isSpare = state.spares.get(link)?.dial === message.dial;
-      const isSuccessor =
-        down?.link === link && down.dial === message.dial && header.epoch === active?.epoch;
+      const isOfEpoch =
+        active !== undefined &&
+        (header.epoch === active.epoch || syncsFrom(active, header.from, state.self));
+      const isSuccessor = down?.link === link && down.dial === message.dial && isOfEpoch;
       if (!isSpare && !isSuccessor) return;
       const { synced, watermark, snapshotChunks } = message.message.value;
       if (snapshotChunks > 0) {

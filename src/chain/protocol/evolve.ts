@@ -118,8 +118,7 @@ const rules: Rules<NodeState, Exclude<ChainEvent, { readonly type: 'Committed' }
   },
   UpClosed: (state) => (state.up = undefined),
   DownReconciled: (state, { link, dial, from, after: fedAfter }) => {
-    const epoch = state.active?.epoch ?? 0;
-    state.down = { link, dial, epoch, from, acked: undefined, fedAfter, beats: false, heardAt: 0 };
+    state.down = { link, dial, from, acked: undefined, fedAfter, beats: false, heardAt: 0 };
   },
   DownAcked: (state, { synced, now }) => (heardDown(state, now).acked = synced),
   DownHeard: (state, { now }) => heardDown(state, now),
@@ -182,8 +181,6 @@ function activate(state: NodeState, { view, now }: OfKind<ChainEvent, 'Activated
     leaseTimes.hasTakenOver = false;
   }
   state.active = view;
-  if (state.up?.isSpare !== true) state.up = undefined;
-  state.down = undefined;
   state.sparing.dials = 0;
   state.replica.misses = 0;
   if (servesIn(view, self)) state.replica.isCurrent = false;

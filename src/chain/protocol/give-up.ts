@@ -14,6 +14,13 @@ export function closeUp(turn: Turn, why: string): void {
   turn.emit({ type: 'UpClosed' });
 }
 
+export function closeDown(turn: Turn, why: string): void {
+  const { down } = turn.state;
+  if (down === undefined) return;
+  turn.effect({ type: 'hangUpFollower', link: down.link, why });
+  turn.emit({ type: 'DownClosed' });
+}
+
 export function dropSpares(turn: Turn, isMeant: (spare: Name) => boolean, why: string): void {
   for (const [link, { from }] of turn.state.spares) {
     if (!isMeant(from)) continue;

@@ -73,7 +73,7 @@ export function joinReport(state: NodeState): JoinReport | undefined {
   if (!state.authority || state.authorityAt === undefined) return undefined;
   const fed = fedOf(active);
   if (fed === undefined || down === undefined || !sameName(down.from, fed)) return undefined;
-  if (down.epoch !== active.epoch || down.acked === undefined) return undefined;
+  if (down.acked === undefined) return undefined;
   const report = { epoch: active.epoch, id: fed.id, incarnation: fed.incarnation };
   if (fed.state === MemberState.SYNCING) {
     const isNear = ledger.last.index - down.acked.index <= joinLagEntriesMax;

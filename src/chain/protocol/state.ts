@@ -119,9 +119,8 @@ export interface Install {
 export interface DownLink {
   readonly link: number;
   readonly dial: number;
-  readonly epoch: number;
   readonly from: Name;
-  /** Everything up to here is synced at the follower, as said in this epoch; undefined before its first acknowledgment. */
+  /** Everything up to here is synced at the follower, as said on this link; undefined before its first acknowledgment. */
   acked: EntryId | undefined;
   /** The follower gets the log after this entry. */
   readonly fedAfter: EntryId;

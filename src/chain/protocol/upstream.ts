@@ -4,13 +4,21 @@ import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { type LogBlock, origin, sameEntry } from '../../log/event-log.js';
 import { holds, idAt } from '../ledger/epoch-ranges.js';
 import { reconcileFollowers } from './downstream.js';
-import { closeUp, startOver } from './give-up.js';
+import { closeDown, closeUp, startOver } from './give-up.js';
 import type { Input } from './inputs.js';
 import { beginInstall, takeChunks } from './snapshot.js';
 import { isDiskFull } from './space.js';
 import type { NodeState } from './state.js';
 import { headerTo, isForMe, type Turn } from './turn.js';
-import { isSpareIn, isTail, predecessorOf, sameName, servesIn, sourceOf } from './views.js';
+import {
+  isSpareIn,
+  isTail,
+  predecessorOf,
+  sameName,
+  servesIn,
+  sourceOf,
+  syncsFrom,
+} from './views.js';
 import {
   commitThroughKnown,
   commitWhatMay,
@@ -21,7 +29,7 @@ import {
 
 /*
  * The link to the predecessor: this node dials its predecessor and follows that node's log (R6, R7). A link belongs to
- * one epoch, unless it is that of a spare (R32); messages of another epoch or dial are ignored. The other end of a link is in
+ * one epoch, unless it is that of a spare (R32) or of a SYNCING member (R9); messages of another epoch or dial are ignored. The other end of a link is in
  * downstream.ts.
  */
 
@@ -72,7 +80,8 @@ export function onPredecessorSaid(turn: Turn, input: Input<'PredecessorSaid'>): 
   if (up.isSpare && message.watermark === undefined) return;
   turn.emit({ type: 'UpHeard', now });
   if (!sameName(message.header.from, up.to)) return;
-  if (!up.isSpare && message.header.epoch !== active.epoch) return;
+  const outlastsEpochs = up.isSpare || syncsFrom(active, state.self, up.to);
+  if (!outlastsEpochs && message.header.epoch !== active.epoch) return;
   // 0 on a new link, so that the follower hears the index again: it may know a lower one from before.
   const before = syncedThrough(state).index;
   if (!up.reconciled) {
@@ -132,6 +141,8 @@ function reconcile(turn: Turn, common: EntryId, through: EntryId): boolean {
     return false;
   }
   if (!sameEntry(common, ledger.last)) {
+    // A SYNCING follower has kept its link from an earlier epoch, and may have the entries that go now.
+    closeDown(turn, 'this log is cut');
     turn.emit({ type: 'SuffixCut', after: common });
     failCutWrites(turn, common.index);
   }

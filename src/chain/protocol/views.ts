@@ -75,6 +75,11 @@ export function successorOf(view: View, name: Name): Member | undefined {
   return serving[index + 1] ?? fedOf(view);
 }
 
+/** R9: does the tail of this view feed that member, and is the member SYNCING? Nothing rests on such a link, so it outlasts epochs. */
+export function syncsFrom(view: View, follower: Name, tail: Name): boolean {
+  return memberOf(view, follower)?.state === MemberState.SYNCING && isTail(view, tail);
+}
+
 /** Spares that one node feeds, as long as no source has failed. */
 const sparesPerSource = 3;
 

@@ -11,7 +11,7 @@ import { isConfirmed, nextTicket } from '../../../src/chain/protocol/replica-rea
 import { startState } from '../../../src/chain/protocol/start.js';
 import type { NodeIdentity, NodeState } from '../../../src/chain/protocol/state.js';
 import { upMessage } from '../../../src/chain/protocol/upstream.js';
-import { isSpareIn, type Name, sameName } from '../../../src/chain/protocol/views.js';
+import { isSpareIn, type Name, sameName, syncsFrom } from '../../../src/chain/protocol/views.js';
 import { revisionOfBase } from '../../../src/chain/store/base.js';
 import { stateEnd } from '../../../src/chain/store/state-scan.js';
 import type { KeyValue } from '../../../src/data/key-value.js';
@@ -225,7 +225,7 @@ export class PureNode {
         this.#release(around);
         break;
       case 'hangUpFollower':
-        this.#hangUpSpare(effect.link, around);
+        this.#hangUpFollower(effect.link, around);
         break;
       case 'stop':
         this.stopped = effect;
@@ -296,13 +296,13 @@ export class PureNode {
     );
   }
 
-  /** A member needs no such news: it dials again in each epoch. */
-  #hangUpSpare(link: number, around: Surroundings): void {
+  /** Notifies a follower whose link outlasts epochs. Other followers dial again in each epoch. */
+  #hangUpFollower(link: number, around: Surroundings): void {
     const { self, seen } = this.state;
-    const spare = this.#dialer(link);
-    if (spare === undefined || seen === undefined || !isSpareIn(seen, spare)) return;
-    if (this.linkFrom(spare) !== link) return;
-    this.#send(around, spare, 'closed', ({ state: { up } }, now) => {
+    const follower = this.#dialer(link);
+    if (follower === undefined || seen === undefined || this.linkFrom(follower) !== link) return;
+    if (!isSpareIn(seen, follower) && !syncsFrom(seen, follower, self)) return;
+    this.#send(around, follower, 'closed', ({ state: { up } }, now) => {
       const dial = up !== undefined && sameName(up.to, self) ? up.dial : 0;
       return { type: 'UpLinkClosed', dial, now };
     });

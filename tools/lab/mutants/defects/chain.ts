@@ -54,6 +54,20 @@ export const chain: readonly Mutant[] = [
     'if (predecessor !== undefined && (up?.heard !== true || up.beats)) {',
     'if (predecessor !== undefined && up?.heard !== true) {',
   ),
+  one(
+    'a state transfer begins again in every epoch',
+    'R9',
+    'chain/protocol/activation.ts',
+    'up?.isSpare === false && up.heard && syncsFrom(view, self, up.to);',
+    'up?.isSpare === false && up.heard && view.epoch === 0;',
+  ),
+  one(
+    'a SYNCING member keeps entries that the tail has cut',
+    'R9',
+    'chain/protocol/upstream.ts',
+    "closeDown(turn, 'this log is cut');",
+    "if (state.removed) closeDown(turn, 'this log is cut');",
+  ),
   ...comparison,
   one(
     'a restart keeps its place',
@@ -237,10 +251,9 @@ export const chain: readonly Mutant[] = [
   one(
     'links and what they said outlive their view',
     'R6, R7: a watermark taken from a dead view',
-    'chain/protocol/evolve.ts',
-    `  if (state.up?.isSpare !== true) state.up = undefined;
-  state.down = undefined;`,
-    '',
+    'chain/protocol/views.ts',
+    'memberOf(view, follower)?.state === MemberState.SYNCING && isTail(view, tail);',
+    'memberOf(view, follower) !== undefined && memberOf(view, tail) !== undefined;',
   ),
   one(
     'a node feeds its successor before it is reconciled itself',
