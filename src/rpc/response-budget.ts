@@ -42,11 +42,13 @@ export class ResponseMemory {
   /** Connections with reads that wait for room, in the order of their turns. */
   readonly #waiting = new Set<ResponseBudget>();
   readonly #rooms = new Set<ResponseBudget>();
+  readonly #limits: { readonly heldBytesMax: number; readonly askedBytesMax: number };
   #heldBytes = 0;
   #stopTicks: Cancel | undefined;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, limits = { heldBytesMax, askedBytesMax }) {
     this.clock = clock;
+    this.#limits = limits;
   }
 
   /** Bytes of answers that are not fetched yet, or that reads have asked for. */
@@ -55,28 +57,28 @@ export class ResponseMemory {
   }
 
   get limit(): number {
-    return heldBytesMax;
+    return this.#limits.heldBytesMax;
   }
 
   /** Are too many reads under way for each of them to bring a large value? */
   get isBusy(): boolean {
-    return this.reads * (1 << 20) + this.askedBytes > askedBytesMax;
+    return this.reads * (1 << 20) + this.askedBytes > this.#limits.askedBytesMax;
   }
 
   /** Bytes up to which a read gets the value at once, and not only its size; undefined: any size. */
   get valueBytesMax(): number | undefined {
     if (!this.isBusy) return undefined;
-    const free = Math.max(0, askedBytesMax - this.askedBytes);
+    const free = Math.max(0, this.#limits.askedBytesMax - this.askedBytes);
     return Math.max(smallBytes, Math.floor(free / (this.reads + 1)));
   }
 
   /** May one more value be asked for? */
   mayAsk(bytes: number): boolean {
-    return this.askedBytes === 0 || this.askedBytes + bytes <= askedBytesMax;
+    return this.askedBytes === 0 || this.askedBytes + bytes <= this.#limits.askedBytesMax;
   }
 
   hasRoom(bytes: number): boolean {
-    return this.#heldBytes === 0 || this.#heldBytes + bytes <= heldBytesMax;
+    return this.#heldBytes === 0 || this.#heldBytes + bytes <= this.limit;
   }
 
   /** @param bytes held from now on; negative: free again */
@@ -119,7 +121,7 @@ export class ResponseMemory {
       this.#stopTicks = undefined;
       return;
     }
-    const isFull = this.#heldBytes + reservedBytesMax > heldBytesMax;
+    const isFull = this.#heldBytes + reservedBytesMax > this.limit;
     for (const room of [...this.#rooms]) if (room.isStuck() && isFull) room.cut();
   }
 }
@@ -331,7 +333,7 @@ export class ResponseBudget {
     const bytes = response.heldBytes;
     if (bytes <= smallMessageBytes) return response;
     const isOver = this.#bytes > 0 && this.#bytes + bytes > unfetchedBytesMax + overdraftBytes;
-    if (isOver || this.#memory.bytes + bytes > heldBytesMax + overdraftBytesOfAll) {
+    if (isOver || this.#memory.bytes + bytes > this.#memory.limit + overdraftBytesOfAll) {
       throw new KeychainError(
         'OUTCOME_UNKNOWN',
         'the call has run, and its response finds no memory',

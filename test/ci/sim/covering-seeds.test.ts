@@ -11,7 +11,7 @@ import { allHold } from '../../sim/all-hold.js';
  * missing, and names them: put these here, so that it need not look again. new-seeds.test.ts tries others.
  */
 const covering = [
-  308, 336, 368, 3009, 9806, 35192, 59500, 80299, 94142, 118073, 282037, 309295, 502022,
+  26, 308, 336, 368, 3009, 9806, 35192, 59500, 80299, 94142, 118073, 282037, 309295, 502022,
 ];
 const triesMax = 40;
 

@@ -36,6 +36,7 @@ import { RaftWatch } from './raft-watch.js';
 import { Schedule } from './schedule.js';
 import { slowReaders } from './slow-reader.js';
 import { Spans } from './spans.js';
+import { TinyResponseMemory } from './tiny-budget.js';
 
 export interface SpareOptions {
   /** Further nodes or servers, which start with --spare. */
@@ -71,6 +72,8 @@ export interface ClusterOptions {
   readonly sessionSilenceMs?: number | undefined;
   /** Clients have their operations traced. */
   readonly isTraced?: boolean;
+  /** Values are large, and a process has memory for one response at a time. */
+  readonly hasTinyBudget?: boolean;
 }
 
 /** Number of disks, copied after crashes, that are checked at the end of the run. */
@@ -84,7 +87,7 @@ const timings: readonly Timing[] = [
   { ...timingDefault, readLeaseMs: 1_000 },
 ];
 
-const limits = { keyBytesMax: 64, valueBytesMax: 1_024, namedDeletionsMax: 1 };
+const limits = { keyBytesMax: 64, valueBytesMax: 8 << 10, namedDeletionsMax: 1 };
 
 /** A whole cluster, each process started by `startServer`; only network, disks, clocks and chance are simulated. */
 export class SimCluster {
@@ -275,6 +278,9 @@ export class SimCluster {
       network: this.network,
       directories: this.#directoriesOf(role, process),
       spans: this.spans,
+      responses: this.hasTinyBudget
+        ? new TinyResponseMemory(process.clock, this.coverage)
+        : undefined,
       observer: {
         coordinatorStarted: (raft, coordinator) =>
           this.#watchCoordinator(role('coordinator'), process, raft, coordinator),
@@ -489,6 +495,10 @@ export class SimCluster {
       place.lost !== true &&
       place.isStopping !== true
     );
+  }
+
+  get hasTinyBudget(): boolean {
+    return this.#options.hasTinyBudget === true;
   }
 
   /** Coordinators that count for a majority: they have taken part, and their disks still have everything they synced. */

@@ -61,6 +61,7 @@ export const mustMeet = [
   'read through etcd',
   'written through etcd',
   'lock held',
+  'response waited for memory',
   'server stopped in order',
   'server replaced',
   'strong read answered by a replica',

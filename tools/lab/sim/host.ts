@@ -41,6 +41,8 @@ export interface SimHostOptions {
   readonly network: SimNetwork;
   readonly directories: Directories;
   readonly spans: SpanSink;
+  /** By default as large as in a real process. */
+  readonly responses?: ResponseMemory | undefined;
   readonly observer: RoleObserver;
   /** May put a checker or a fault before the acceptor of a stream. */
   wrap(path: string, accept: Acceptor<never, never>): Acceptor<never, never>;
@@ -55,7 +57,10 @@ export function simHost(options: SimHostOptions): Host {
   const { process, network, directories, observer, fatal } = options;
   const { clock, random, name } = process;
   const handshake = new Handshake({ process: name, clock, refused: () => undefined });
-  const memory = { requests: new RequestMemory(clock), responses: new ResponseMemory(clock) };
+  const memory = {
+    requests: new RequestMemory(clock),
+    responses: options.responses ?? new ResponseMemory(clock),
+  };
   return {
     clock,
     random,

@@ -36,6 +36,7 @@ const ofSpares: Partial<Record<Met, readonly FaultKind[]>> = {
 /** Situations that need many clients at few keys. */
 const ofContention: ReadonlySet<Met> = new Set([
   'dirty read',
+  'response waited for memory',
   'tail query refused',
   'transaction refused for an old member',
 ]);

@@ -64,6 +64,7 @@ export async function runSeed(seed: number, options: SimOptions = {}): Promise<S
     ...(options.drift === undefined ? undefined : { drift: options.drift }),
     // One run in four: tracing writes to the disk as well.
     isTraced: seed % 4 === 3,
+    hasTinyBudget: seed % 7 === 5,
     // In one run in four nodes forget clients that may still try again: these must be refused, and nothing runs twice.
     sessionSilenceMs: seed % 4 === 1 ? shortSilenceMs : undefined,
     compareMs: plan.compareMs,

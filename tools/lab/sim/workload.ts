@@ -5,6 +5,7 @@ import { SimClient } from './client.js';
 import type { SimCluster } from './cluster.js';
 import { EtcdCaller } from './etcd-calls.js';
 import { type AskedRead, Recorder } from './recorder.js';
+import { countedValueBytes } from './tiny-budget.js';
 
 /** Of the keys that all clients share. */
 const prefix = 'key-';
@@ -120,7 +121,8 @@ export class Workload {
 
   #valueOf(key: string): string {
     this.#values += 1;
-    return `${key}=${this.#values}`.padEnd(this.#values % 2 === 0 ? longValueBytes : 0, '.');
+    const bytes = this.#cluster.hasTinyBudget ? countedValueBytes : longValueBytes;
+    return `${key}=${this.#values}`.padEnd(this.#values % 2 === 0 ? bytes : 0, '.');
   }
 
   #write(client: SimClient, key: string): Promise<boolean> {
