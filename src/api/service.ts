@@ -20,6 +20,8 @@ export interface ApiParts {
   readonly cluster: ClusterVerbs;
   readonly clock: Clock;
   readonly limits: OperationLimits;
+  /** As in `ChainStatusResponse`: a separate proxy sends no heartbeat that could report its flags. */
+  readonly clientAuthUnset?: string | undefined;
 }
 
 /** KV for clients. */
@@ -38,14 +40,20 @@ export function kvMethods({ proxy, watches, clock, limits }: ApiParts): readonly
 export function relayedMethods({
   proxy,
   cluster,
-}: Pick<ApiParts, 'proxy' | 'cluster'>): readonly Method[] {
-  const { getMembers, clusterStatus, watchViews, heartbeat, ...others } = CoordinatorService;
+  clientAuthUnset,
+}: Pick<ApiParts, 'proxy' | 'cluster' | 'clientAuthUnset'>): readonly Method[] {
+  const { getMembers, chainStatus, clusterStatus, watchViews, heartbeat, ...others } =
+    CoordinatorService;
   return [
     ...(Object.values(others) as Definition[]).map((method) =>
       unary(method, (call, request) => cluster.call(method, request, call.timeoutMs)),
     ),
     unary(getMembers, async (call, { stale }) => ({
       view: await cluster.members(call.timeoutMs, stale),
+    })),
+    unary(chainStatus, async (call, request) => ({
+      ...(await cluster.call(chainStatus, request, call.timeoutMs)),
+      clientAuthUnset,
     })),
     unary(clusterStatus, (call) => cluster.status(call.timeoutMs)),
     stream(watchViews, (_call, channel) => sendViews(proxy, channel)),

@@ -64,8 +64,8 @@ export async function copyState(options: CopyOptions): Promise<SnapshotEnd> {
   try {
     // A page that is read after this has everything that the watch does not tell of.
     await more(1);
-    const { clusterId } = await client.members({ timeoutMs: answerMs });
-    await write({ $case: 'begin', value: { clusterId, version: version() } });
+    const { clusterId, strictFlags } = await client.members({ timeoutMs: answerMs });
+    await write({ $case: 'begin', value: { clusterId, version: version(), strictFlags } });
     const pages = new CopiedPages();
     const revision = await copyPages(options, pages, changes);
     // The watch may be far behind: its changes are saved piece by piece.

@@ -50,13 +50,19 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
       if (bumpRevision !== undefined) return used + bumpRevision;
       return revisionAfterRestore(used, clock.wall() - end.at);
     };
-    const saved = readSnapshot(file);
+    let strictFlags: boolean | undefined;
+    const saved = (async function* () {
+      for await (const part of readSnapshot(file)) {
+        if (part.$case === 'begin') strictFlags = part.value.strictFlags;
+        yield part;
+      }
+    })();
     const parts = continuation === undefined ? saved : continued(saved, continuation);
     const node = { ...options, dir: join(place, 'node'), clusterId, revisionAfter };
     const { end, revision, storeId } = await restoreNode(parts, node);
     const view: View = {
       ...emptyRegistry.view,
-      ...{ epoch: 2, clusterId, records: recordLevelKnown },
+      ...{ epoch: 2, clusterId, records: recordLevelKnown, strictFlags },
       members: [
         {
           ...{ id, incarnation: 1, address, state: MemberState.SERVING, storeId },

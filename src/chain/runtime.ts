@@ -80,6 +80,8 @@ export interface NodeOptions {
   /** Ask to be added as a spare, even if the chain is not full. */
   readonly spare?: boolean | undefined;
   /** Version of the program, for people. */
+  /** As in `NodeVitals`. */
+  readonly clientAuthUnset?: true | undefined;
   readonly version?: string;
   /** The newest level of records that this node reads; by default that of this program. */
   readonly records?: number;
@@ -417,7 +419,10 @@ export class NodeHandle {
     const install = state.up?.install;
     const transferShare = install && install.stored / install.chunks;
     // A spread that adds fields would make new hidden classes for each heartbeat.
-    const vitals = Object.assign(this.#vitals.report(now), spaceReport(state), { transferShare });
+    const vitals = Object.assign(this.#vitals.report(now), spaceReport(state), {
+      transferShare,
+      clientAuthUnset: this.#options.clientAuthUnset,
+    });
     return Object.assign(beat, { spare, version, records, vitals });
   }
 

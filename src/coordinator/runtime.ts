@@ -187,7 +187,7 @@ export class CoordinatorHandle {
     return {
       propose: ({ command }) => this.#propose(command),
       createCluster: () => {
-        const value = { clusterId: random.bytes(16), chainId: 1 };
+        const value = { clusterId: random.bytes(16), chainId: 1, strictFlags: true };
         this.#propose({ command: { $case: 'createCluster', value } });
       },
       push: ({ stream, push }) => {

@@ -33,16 +33,19 @@ export const authTranslations: readonly Translation[] = [
     const { revision, users } = await readAll(call);
     return { header: call.header(revision), users: users.map(({ name }) => name) };
   }),
-  change(AuthService.userAdd, ({ name, password: text, options }) => {
+  change(AuthService.userAdd, ({ name, password: text, options, hashedPassword }) => {
     if (name === '') throw etcdError('userEmpty');
+    if (!options?.noPassword && text === '' && hashedPassword) throw hashRefused();
     const password = options?.noPassword ? undefined : { text, hash: undefined };
     return { $case: 'addUser', value: { name, password } };
   }),
   change(AuthService.userDelete, ({ name }) => ({ $case: 'removeUser', value: { name } })),
-  change(AuthService.userChangePassword, ({ name, password: text }) => ({
-    $case: 'setPassword',
-    value: { name, password: { text, hash: undefined } },
-  })),
+  change(AuthService.userChangePassword, ({ name, password: text, hashedPassword }) => {
+    if (text === '' && hashedPassword) throw hashRefused();
+    // As in etcd, an empty password ends logins by password.
+    const password = text === '' ? undefined : { text, hash: undefined };
+    return { $case: 'setPassword', value: { name, password } };
+  }),
   change(AuthService.userGrantRole, (value) => ({ $case: 'grantRole', value })),
   change(AuthService.userRevokeRole, ({ name: user, role }) => ({
     $case: 'revokeRole',
@@ -71,6 +74,13 @@ export const authTranslations: readonly Translation[] = [
     value: { role, ...keysOf(keys) },
   })),
 ];
+
+/** If the hash were ignored, the user would get the empty password. */
+function hashRefused(): EtcdError {
+  const text =
+    'etcdserver: hashedPassword is not served, because KeychainDB hashes with scrypt, not bcrypt: send the password';
+  return new EtcdError(status.INVALID_ARGUMENT, text);
+}
 
 /** The answers to all changes have a header, and nothing else. */
 function change<Request>(

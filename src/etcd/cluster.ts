@@ -212,6 +212,7 @@ async function hashOwnKeys(
   asked: number,
   options: ClusterOptions,
 ): Promise<HashKVResponse> {
+  await needRoot(call);
   await chainAnswers(call, waitMs);
   const own = await ownState(call, options);
   if (asked > own.revision) throw etcdError('future');

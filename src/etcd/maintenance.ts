@@ -14,6 +14,7 @@ import {
 } from '../gen/etcdserverpb/maintenance.js';
 import type { ClusterVerbs } from '../retry/cluster-verbs.js';
 import type { Acceptor, Channel } from '../wire/channel.js';
+import { needRoot, needUser } from './auth.js';
 import { type Call, memberIdOf, storageVersion } from './call.js';
 import { EtcdError, etcdError, failStream } from './errors.js';
 import { plainPage } from './keys.js';
@@ -52,6 +53,7 @@ export async function alarm(
   { action }: AlarmRequest,
   options: AlarmOptions,
 ): Promise<AlarmResponse> {
+  await (action === AlarmRequest_AlarmAction.GET ? needUser(call) : needRoot(call));
   if (action === AlarmRequest_AlarmAction.ACTIVATE) {
     const text =
       'etcdserver: an alarm cannot be activated; NOSPACE follows the free space and --quota-bytes';

@@ -17,6 +17,8 @@ export interface CertifiedUsersOptions {
   readonly clock: Pick<Clock, 'monotonic'>;
   /** Sends an operation of the proxy itself to the chain. */
   ask(operation: Operation): Promise<OperationResult>;
+  /** Do the flags let a certificate name a user? By default they do. */
+  readonly namesUsers?: (() => boolean) | undefined;
 }
 
 /**
@@ -41,6 +43,11 @@ export class CertifiedUsers {
    * @param former the token that a node has refused; undefined: the request had none
    */
   async newToken(user: string, former: string | undefined, withinMs: number): Promise<string> {
+    if (this.#options.namesUsers?.() === false) {
+      const message =
+        'a certificate stands for a login only with --client-cert-auth: log in with a password';
+      throw new KeychainError('LOGIN_NEEDED', message);
+    }
     const known = this.#tokens.get(user);
     if (known !== undefined && known !== former) return known;
     this.#tokens.delete(user);

@@ -8,7 +8,7 @@ import { certifiedUser } from '../rpc/certified-user.js';
 import type { Edge } from '../rpc/operations.js';
 import { errorResult } from '../wire/operation-error.js';
 import { type Audit, isRefusal } from './audit.js';
-import { CertifiedUsers, isOfNobody } from './certified-users.js';
+import { CertifiedUsers, type CertifiedUsersOptions, isOfNobody } from './certified-users.js';
 import { CertifiedWatch } from './certified-watch.js';
 import { hasSecret, Secrets } from './secrets.js';
 
@@ -18,7 +18,7 @@ import { hasSecret, Secrets } from './secrets.js';
  */
 export type Resend = (result: OperationResult) => Promise<Operation | OperationResult> | undefined;
 
-export interface LoginsOptions {
+export interface LoginsOptions extends Pick<CertifiedUsersOptions, 'namesUsers'> {
   readonly clock: Clock;
   readonly random: Random;
   readonly audit: Audit | undefined;
@@ -35,7 +35,7 @@ export class Logins {
   readonly #users: CertifiedUsers;
 
   constructor(options: LoginsOptions) {
-    const { clock, random, audit, route } = options;
+    const { clock, random, audit, route, namesUsers } = options;
     this.#options = options;
     this.#secrets = new Secrets({
       clock,
@@ -43,7 +43,7 @@ export class Logins {
       audit,
       ask: (asked) => this.#asCaller(asked, 'grpc'),
     });
-    this.#users = new CertifiedUsers({ clock, ask: (asked) => route(asked, 'grpc') });
+    this.#users = new CertifiedUsers({ clock, namesUsers, ask: (asked) => route(asked, 'grpc') });
   }
 
   execute(asked: Operation, edge: Edge): Promise<OperationResult> {

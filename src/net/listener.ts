@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { BehaviorSubject } from 'rxjs';
+import { BehaviorSubject, first } from 'rxjs';
 import { pause, systemClock } from '../base/clock.js';
 import { Guard, type GuardOptions } from '../rpc/guard.js';
 import { serviceNames } from '../rpc/method.js';
@@ -16,6 +16,9 @@ import { type Protocols, SharedPort } from './shared-port.js';
 const clientsDrainMs = 6_000;
 /** The same for other processes, which repeat their calls elsewhere. */
 const processesDrainMs = 1_000;
+
+/** Milliseconds after the start in which a client waits for the first view, if its admission depends on that. */
+const firstViewMs = 3_000;
 
 export interface ListenOptions
   extends Endpoint,
@@ -35,8 +38,13 @@ export async function listen(options: ListenOptions): Promise<Listener> {
   const framed = new FramedServer(guard);
 
   const drop = (socket: Socket): void => void socket.destroy();
+  const viewed = firstView(options);
   const open = (at: string, flag: string, protocols: Protocols): Promise<SharedPort> =>
-    SharedPort.listen(at, flag, security === undefined ? protocols : secured(protocols, security));
+    SharedPort.listen(
+      at,
+      flag,
+      security === undefined ? protocols : secured(protocols, security, viewed),
+    );
   const http1 = router?.take ?? drop;
   const httpPort =
     http?.address === undefined
@@ -58,4 +66,11 @@ export async function listen(options: ListenOptions): Promise<Listener> {
       await closed;
     },
   };
+}
+
+function firstView({ strictFlags$ }: ListenOptions): Promise<void> {
+  return new Promise((resolve) => {
+    setTimeout(resolve, firstViewMs).unref();
+    strictFlags$?.pipe(first((isStrict) => isStrict !== undefined)).subscribe(() => resolve());
+  });
 }

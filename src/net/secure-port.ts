@@ -22,13 +22,20 @@ export interface PortSecurity {
   readonly acceptsPlain: boolean;
 }
 
-/** The protocols of an address behind TLS. */
-export function secured(inside: Protocols, security: PortSecurity): Protocols {
-  const tls = { inside, open: terminator(security.certificates) };
+/** The protocols of an address behind TLS. @param viewed resolves when clients need not wait for the first view any longer */
+export function secured(
+  inside: Protocols,
+  security: PortSecurity,
+  viewed: Promise<void>,
+): Protocols {
+  const tls = { inside, open: terminator(security, viewed) };
   return { ...(security.acceptsPlain ? inside : plainRefusals()), tls };
 }
 
-function terminator(certificates: Certificates): TlsConnections['open'] {
+function terminator(
+  { certificates, access }: PortSecurity,
+  viewed: Promise<void>,
+): TlsConnections['open'] {
   /** Connections that are shaking hands, by the address of the client. */
   const opening = new Map<string, TakeConnection>();
   const addressOf = (socket: Socket): string => `${socket.remoteAddress} ${socket.remotePort}`;
@@ -44,9 +51,13 @@ function terminator(certificates: Certificates): TlsConnections['open'] {
   server.on('secureConnection', (socket) => {
     const take = opening.get(addressOf(socket));
     // Read now: this also clears the error that OpenSSL keeps of an untrusted certificate, which would fail the first read.
-    peerOf(socket);
+    const peer = peerOf(socket);
     if (take === undefined) socket.destroy();
-    else take(socket);
+    else if (!access.dependsOnView(peer)) take(socket);
+    else {
+      socket.on('error', () => socket.destroy());
+      void viewed.then(() => socket.destroyed || take(socket));
+    }
   });
   server.on('tlsClientError', (_error, socket) => socket.destroy());
   certificates.whenChanged(() => server.setSecureContext(certificates.contents));

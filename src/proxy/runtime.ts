@@ -60,6 +60,8 @@ export interface ProxyOptions {
   /** Does that node serve, or is it a spare that is current? */
   readonly nearReady$?: Observable<boolean> | undefined;
   readonly limits: OperationLimits;
+  /** By default it does. */
+  readonly certificateNamesUser?: () => boolean;
   readonly telemetry?: ProxyTelemetry;
   fatal(error: unknown): void;
   /** Tells an operator of a problem. */
@@ -133,6 +135,7 @@ class RunningProxy implements ProxyHandle {
       clock,
       random: options.random,
       audit: options.telemetry?.audit,
+      namesUsers: options.certificateNamesUser,
       route: (operation, edge, resend) => this.#route(operation, edge, resend),
     });
     this.#linkWatch = new LinkWatch({ clock, everyMs, silenceMs });

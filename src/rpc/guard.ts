@@ -1,3 +1,4 @@
+import type { BehaviorSubject } from 'rxjs';
 import { toHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
@@ -7,6 +8,7 @@ import { forced, parseTraceparent, traceIdOf } from '../wire/trace-context.js';
 import { type Access, notItself } from './access.js';
 import type { Call, Connection } from './call.js';
 import { certifiedToken } from './certified-user.js';
+import type { StrictFlags } from './client-auth.js';
 import { type Handshake, versionHeader } from './handshake.js';
 import type { Peer } from './identity.js';
 import type { Method, StreamMethod, UnaryMethod } from './method.js';
@@ -43,6 +45,8 @@ export interface GuardOptions {
   readonly cluster?: (() => Uint8Array) | undefined;
   /** Set at an address for clients. There the name in a certificate also stands for a login. */
   readonly operators?: OperatorCheck | undefined;
+  /** Set at an address for clients. */
+  readonly strictFlags$?: BehaviorSubject<StrictFlags> | undefined;
 }
 
 /**
@@ -72,16 +76,15 @@ export class Guard {
 
   /** Checks certificate, protocol version and cluster, and gives the call its token and trace. Returns the refusal, if there is one. */
   admit(call: Call, path: string, rule: Rule | undefined): KeychainError | undefined {
-    const { access, random, operators } = this.options;
+    const { access, random, operators, strictFlags$ } = this.options;
     const { peer } = call.connection;
     const isOfProcess = rule?.isInternal === true || call.header(versionHeader) !== undefined;
     const refusal =
-      access?.refusal(peer, path, rule, call.transport) ??
+      access?.refusal(peer, path, rule, call.transport, strictFlags$?.value) ??
       (isOfProcess ? this.#meet(call) : undefined);
     if (refusal !== undefined) return refusal;
 
-    // Clients of etcd call the header `token`.
-    call.token = call.header('token') || bearerToken(call.header('authorization'));
+    call.token = tokenOf(call);
     if (operators !== undefined && call.presentsCertificate) call.token ??= certifiedToken(peer);
 
     call.trace = parseTraceparent(call.header('traceparent'));
@@ -141,6 +144,15 @@ export class Guard {
 
 export function shuttingDown(): KeychainError {
   return new KeychainError('SHUTTING_DOWN', 'this process is shutting down');
+}
+
+/** Clients of etcd call the header `token`. Its gateway takes every header of gRPC with the prefix `grpc-metadata-`. */
+function tokenOf(call: Call): string | undefined {
+  return (
+    call.header('token') ||
+    call.header('grpc-metadata-token') ||
+    bearerToken(call.header('authorization') ?? call.header('grpc-metadata-authorization'))
+  );
 }
 
 /** The token of a login in `authorization: Bearer TOKEN`, or alone, as clients of etcd's gateway send it. */

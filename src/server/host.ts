@@ -10,6 +10,7 @@ import type { EventLog } from '../log/event-log.js';
 import type { Endpoint, Listener } from '../net/http/endpoint.js';
 import type { NodePlace } from '../proxy/routing/state.js';
 import type { RaftHandle } from '../raft/runtime.js';
+import type { ClientAuth } from '../rpc/client-auth.js';
 import type { CallMemory } from '../rpc/guard.js';
 import type { Handshake } from '../rpc/handshake.js';
 import type { Network } from '../rpc/network.js';
@@ -34,6 +35,7 @@ export interface Host {
   readonly telemetry: ProcessTelemetry;
   /** Clients connect with TLS. */
   readonly hasClientTls: boolean;
+  readonly clientAuth: ClientAuth;
   /** Rejects with ADDRESS_IN_USE. An endpoint with `operators` is one for clients. */
   listen(endpoint: Endpoint): Promise<Listener>;
   /** Ends the process. */

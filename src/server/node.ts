@@ -246,10 +246,12 @@ export class NodeRole {
   #optionsOf(identity: NodeOptions['identity'], log: EventLog): NodeOptions {
     const { clock, random, usage, network, telemetry, fatal } = this.#host;
     const { timing, recordLevel: records = recordLevelKnown } = this.#config;
+    const isUnset = this.#config.proxy !== undefined && this.#host.clientAuth === 'unset';
     const { coordinators: addresses, folder: _, dataDir: __, ...tuning } = this.#plan;
     return {
       ...tuning,
       version: version(),
+      clientAuthUnset: isUnset || undefined,
       identity,
       chainId: 1,
       clock,

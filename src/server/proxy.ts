@@ -23,7 +23,7 @@ import type { SaveBackup } from '../etcd/maintenance.js';
 import { etcdMethods } from '../etcd/methods.js';
 import { failedProposals, headOf } from '../etcd/metrics.js';
 import { type Describe, membersOf, ServerDirectory } from '../etcd/servers.js';
-import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
+import { CoordinatorService, type View } from '../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
 import { type DescribeResponse, ServerService } from '../gen/keychaindb/v1/server.js';
 import { Audit } from '../login/audit.js';
@@ -35,6 +35,12 @@ import { type ProxyHandle, startProxy } from '../proxy/runtime.js';
 import type { ProxyTelemetry } from '../proxy/tracing.js';
 import { ProxyWatches, type WatchesOptions } from '../proxy/watches.js';
 import { type ClusterVerbs, retriedVerbs } from '../retry/cluster-verbs.js';
+import {
+  certificateNamesUser,
+  lenientRemedies,
+  lenientWarning,
+  type StrictFlags,
+} from '../rpc/client-auth.js';
 import type { Method } from '../rpc/method.js';
 import { TelemetryPeers } from '../telemetry/peers.js';
 import { RequestMeter } from '../telemetry/request-meter.js';
@@ -82,6 +88,7 @@ export class ProxyRole {
   /** The node of the same server. */
   readonly #near: NodePlace | undefined;
   readonly #nearReady$: BehaviorSubject<boolean> | undefined;
+  readonly #strictFlags$ = new BehaviorSubject<StrictFlags>(undefined);
   readonly #meter = new RequestMeter();
   /** The other processes of the cluster, for traces. */
   readonly #peers: TelemetryPeers;
@@ -130,11 +137,13 @@ export class ProxyRole {
       ...(near && { near }),
       nearReady$: this.#nearReady$,
       limits,
+      certificateNamesUser: () => certificateNamesUser(host.clientAuth, this.#strictFlags$.value),
       telemetry,
       fatal,
       notice: (text) => host.telemetry.log.warn(text),
     });
     const { view$, logins } = this.proxy;
+    view$.subscribe((view) => this.#learnStrictFlags(view));
     const nodes = network.dialer(KVService.watch);
     const operation = askedOf('getAuth', { local: true, summary: true });
     this.#watching = {
@@ -164,7 +173,8 @@ export class ProxyRole {
     const { audit, metrics, slowMs } = telemetry;
     proxyMetrics(metrics, this.#meter, proxy, watches.watches);
     const traced = { ...own, others: this.#peers };
-    const parts = { proxy, watches, cluster, clock, limits };
+    const clientAuthUnset = this.#host.clientAuth === 'unset' ? this.#id : undefined;
+    const parts = { proxy, watches, cluster, clock, limits, clientAuthUnset };
     const etcd = this.#etcd();
     const methods = [
       ...kvMethods(parts),
@@ -188,6 +198,7 @@ export class ProxyRole {
       methods: [...methods, ...reflectionMethods(methods)],
       cluster: this.clusterId,
       operators: new Operators(proxy, audit),
+      strictFlags$: this.#strictFlags$,
       http: { address: http, routes, pages, keyBytesMax: limits.keyBytesMax, audit },
     });
     proxy.view$.subscribe((view) => listener.serving(headOf(view) !== undefined));
@@ -198,6 +209,17 @@ export class ProxyRole {
     this.#following.unsubscribe();
     await this.proxy.close();
     this.cluster.close();
+  }
+
+  /** Strict flags stay strict: a coordinator of an older release sends views without the field. */
+  #learnStrictFlags(view: View | undefined): void {
+    const known = this.#strictFlags$.value;
+    const isStrict = view?.strictFlags === true;
+    if (!view?.clusterId.byteLength || known === true || known === isStrict) return;
+    this.#strictFlags$.next(isStrict);
+    if (isStrict || this.#host.clientAuth !== 'unset') return;
+    const warning = `${lenientWarning(this.#id)}: ${lenientRemedies.join('; ')}`;
+    this.#host.telemetry.log.warn(`INSECURE: ${warning}`);
   }
 
   #etcd(): { readonly methods: readonly Method[]; readonly routes: readonly Route[] } {

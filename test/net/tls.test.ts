@@ -68,7 +68,7 @@ async function secure(t: Test, { files, acceptsPlain = false }: Options): Promis
     http: { address: undefined, routes: [{ method: 'GET', path: '/livez', isHealth: true, run }] },
     security: {
       certificates,
-      access: new Access({ isForProcesses: true, needsCertificate: true }),
+      access: new Access({ isForProcesses: true, clientAuth: 'required' }),
       acceptsPlain,
     },
   });

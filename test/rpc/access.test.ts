@@ -197,7 +197,7 @@ const nameOf = ({ path }: Method): string => path.replace('/keychaindb.v1.', '')
 t.test('at an address for processes, only the callers of a method may call it', async (t) => {
   const certified = await Certified.make(t);
   const files = await certified.holder('s0', 'server/s0');
-  const at = await address(t, files, { isForProcesses: true, needsCertificate: true });
+  const at = await address(t, files, { isForProcesses: true, clientAuth: 'required' });
   const callers = await everyone(t, certified);
   for (const method of methods) {
     const name = nameOf(method);
@@ -210,7 +210,10 @@ t.test('at an address for clients, clients may use the data and see the status',
   const files = await certified.holder('s0', 'server/s0');
   const callers = await everyone(t, certified);
   for (const needsCertificate of [true, false]) {
-    const at = await address(t, files, { isForProcesses: false, needsCertificate });
+    const at = await address(t, files, {
+      isForProcesses: false,
+      clientAuth: needsCertificate ? 'required' : 'optional',
+    });
     const clients = needsCertificate ? 'client' : 'nobody client';
     for (const method of methods) {
       const name = nameOf(method);
@@ -246,7 +249,7 @@ t.test('the guard of an address for clients sees all that is left to it', async 
 t.test('no process can speak for another one', async (t) => {
   const certified = await Certified.make(t);
   const files = await certified.holder('s0', 'server/s0');
-  const at = await address(t, files, { isForProcesses: true, needsCertificate: true });
+  const at = await address(t, files, { isForProcesses: true, clientAuth: 'required' });
   const internal = methods.filter(({ path, requestStream }) => requestStream && !/KV/.test(path));
   t.same(new Set(internal.map(({ path }) => path)), new Set(named.keys()), 'each has a row');
   for (const method of internal) {
@@ -271,7 +274,7 @@ t.test(
     const own = connections(t, await certified.holder('a', 'node/a'), true);
     const method = ChainService.follow as Method;
     const says = { ...FollowDown.decode(noBytes), header: header('b') };
-    const access = { isForProcesses: true, needsCertificate: true };
+    const access = { isForProcesses: true, clientAuth: 'required' } as const;
     const answerOf = async (uri: string): Promise<string> => {
       const files = await certified.holder('dialed', uri);
       const at = await address(t, files, access, answering(ChainService, says));
@@ -290,7 +293,7 @@ t.test(
 t.test('a process can not hide behind an empty name', async (t) => {
   const certified = await Certified.make(t);
   const files = await certified.holder('s0', 'server/s0');
-  const at = await address(t, files, { isForProcesses: true, needsCertificate: true });
+  const at = await address(t, files, { isForProcesses: true, clientAuth: 'required' });
   const by = connections(t, await certified.holder('a', 'server/a'));
   for (const [method, message] of [
     [ChainService.follow, { ...FollowUp.decode(noBytes), header: header('') }],
@@ -304,7 +307,7 @@ t.test('a process can not hide behind an empty name', async (t) => {
 t.test('a node can take itself out of the chain, and no other node', async (t) => {
   const certified = await Certified.make(t);
   const files = await certified.holder('s0', 'server/s0');
-  const at = await address(t, files, { isForProcesses: true, needsCertificate: true });
+  const at = await address(t, files, { isForProcesses: true, clientAuth: 'required' });
   const by = connections(t, await certified.holder('a', 'node/a'));
   const method = CoordinatorService.drainMember as Method;
   const drain = (id: string): Promise<string> =>
@@ -316,7 +319,7 @@ t.test('a node can take itself out of the chain, and no other node', async (t) =
 t.test('a server speaks for its own node and coordinator, also after a replacement', async (t) => {
   const certified = await Certified.make(t);
   const files = await certified.holder('s0', 'server/s0');
-  const at = await address(t, files, { isForProcesses: true, needsCertificate: true });
+  const at = await address(t, files, { isForProcesses: true, clientAuth: 'required' });
   const s1 = connections(t, await certified.holder('s1', 'server/s1'));
   const speakAs = (from: string): Promise<string> =>
     make({
@@ -335,12 +338,10 @@ t.test('tools may ask for the services wherever clients are served', async (t) =
   const stranger = { address: '', hasTls: true };
   const path = '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo';
   const at = (needsCertificate: boolean): string | undefined =>
-    new Access({ isForProcesses: false, needsCertificate }).refusal(
-      stranger,
-      path,
-      ruleFor(path),
-      'grpc',
-    )?.reason;
+    new Access({
+      isForProcesses: false,
+      clientAuth: needsCertificate ? 'required' : 'optional',
+    }).refusal(stranger, path, ruleFor(path), 'grpc')?.reason;
   t.equal(at(false), undefined);
   t.equal(at(true), 'CERTIFICATE_NEEDED');
 });

@@ -31,6 +31,8 @@ export interface RouteContext extends HealthParts {
   readonly clock: Clock;
   readonly limits: OperationLimits;
   readonly traces: TraceReader;
+  /** As in `ChainStatusResponse`. */
+  readonly clientAuthUnset?: string | undefined;
 }
 
 /** Finds what the processes of the cluster remember of requests. */

@@ -43,6 +43,7 @@ export const problemKinds = [
   'version-unknown',
   'store-damaged',
   'state-differs',
+  'client-auth-unset',
   // Only in advice.
   'chain-long',
   'length-unset',
@@ -145,7 +146,12 @@ function zoneAdvice(situation: Situation): readonly Problem[] {
   return [lasting('zone-shared', last.id, message, [move])];
 }
 
-function lasting(kind: Problem['kind'], id: string, message: string, steps: Step[]): Problem {
+export function lasting(
+  kind: Problem['kind'],
+  id: string,
+  message: string,
+  steps: Step[],
+): Problem {
   const lines = steps.map(
     ({ text, command, irreversible }) =>
       `${text}${irreversible ? ' (cannot be undone)' : ''}${command && `: ${command}`}`,
@@ -157,7 +163,7 @@ function passing(kind: Problem['kind'], id: string, message: string, text = 'wai
   return { ...lasting(kind, id, message, [step(text)]), passing: true };
 }
 
-function step(text: string, command = ''): Step {
+export function step(text: string, command = ''): Step {
   return { text, command, irreversible: false };
 }
 

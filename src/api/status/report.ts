@@ -17,6 +17,7 @@ import {
   participantsOf,
 } from './participants.js';
 import { adviceIn, type Problem, problemsIn } from './problems.js';
+import { securityProblems } from './security-problems.js';
 
 /** The overview for an operator: `keychaindb status -o json` and GET /v1/status (docs/cli.md). */
 export interface StatusReport {
@@ -153,7 +154,7 @@ export function statusReport(
     servers: servers.map((server) => serverRow(server, members)),
     nodes: participants.map((participant) => nodeRow(participant, chain)),
     coordinators: cluster.coordinators.map(coordinatorRow),
-    problems,
+    problems: [...problems, ...securityProblems(situation)],
     advice: adviceIn(situation),
   };
 }

@@ -187,7 +187,7 @@ const watchFlags = {
 const pageFlags = {
   '--cors <origin,…>': { help: 'origins of web pages that may use the API; *: all', parse: list },
   '--host-whitelist <name,…>': {
-    help: 'further host names that browsers may use without TLS',
+    help: 'the host names that HTTP requests may use without TLS',
     parse: list,
   },
 } as const;

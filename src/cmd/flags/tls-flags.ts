@@ -2,6 +2,7 @@ import { isIP } from 'node:net';
 import { addressOf } from '../../base/address.js';
 import { KeychainError } from '../../base/errors.js';
 import type { CertificateFiles } from '../../net/tls/certificates.js';
+import type { ClientAuth } from '../../rpc/client-auth.js';
 import type { Logger } from '../../telemetry/log.js';
 import type { FlagsOf } from './command.js';
 
@@ -9,8 +10,11 @@ import type { FlagsOf } from './command.js';
 export const tlsFlags = {
   '--cert-file <file>': { help: 'certificate in PEM; turns TLS on for clients' },
   '--key-file <file>': { help: 'the key of --cert-file' },
-  '--trusted-ca-file <file>': { help: 'CA of the clients' },
-  '--client-cert-auth': { help: 'refuse clients without a certificate of that CA' },
+  '--trusted-ca-file <file>': { help: 'CA of the clients; each client needs a certificate of it' },
+  '--client-cert-auth': { help: 'the common name of that certificate also names a user' },
+  '--client-cert-optional': {
+    help: 'as --client-cert-auth, but admit clients without a certificate, too',
+  },
   '--peer-cert-file <file>': {
     help: 'certificate for the other processes; by default --cert-file',
   },
@@ -48,6 +52,7 @@ export function tlsFilesOf(flags: TlsFlags): TlsFiles {
   need(key, '--key-file', cert, '--cert-file');
   need(cert, '--cert-file', key ?? ca, key === undefined ? '--trusted-ca-file' : '--key-file');
   need(ca, '--trusted-ca-file', clientCertAuth, '--client-cert-auth');
+  need(ca, '--trusted-ca-file', flags.clientCertOptional, '--client-cert-optional');
   need(flags.peerCertFile, '--peer-cert-file', flags.peerKeyFile, '--peer-key-file');
   need(peerKeyFile, '--peer-key-file', flags.peerCertFile, '--peer-cert-file');
   need(peerCertFile, '--peer-cert-file', flags.peerTrustedCaFile, '--peer-trusted-ca-file');
@@ -65,6 +70,18 @@ export function tlsFilesOf(flags: TlsFlags): TlsFiles {
         ? undefined
         : { cert: peerCertFile, key: peerKeyFile, ca: peerTrustedCaFile, minVersion },
   };
+}
+
+/** Throws BAD_REQUEST if the flags contradict each other. */
+export function clientAuthOf(flags: TlsFlags): ClientAuth {
+  const { trustedCaFile, clientCertAuth, clientCertOptional } = flags;
+  if (clientCertAuth && clientCertOptional) {
+    const message =
+      '--client-cert-auth refuses clients without a certificate, and --client-cert-optional admits them: set only one';
+    throw new KeychainError('BAD_REQUEST', message, { flag: '--client-cert-optional' });
+  }
+  if (clientCertAuth) return 'required';
+  return clientCertOptional || trustedCaFile === undefined ? 'optional' : 'unset';
 }
 
 function need(value: unknown, name: string, given: unknown, giver: string): void {

@@ -19,7 +19,7 @@ import { Traces } from '../../telemetry/traces.js';
 import { WallTime } from '../../telemetry/wall-time.js';
 import { type ProtocolVersion, protocolVersion } from '../../wire/protocol-version.js';
 import type { TelemetryFlags } from '../flags/role-flags.js';
-import type { TlsFlags } from '../flags/tls-flags.js';
+import { clientAuthOf, type TlsFlags } from '../flags/tls-flags.js';
 import { fatal, optimizeEarly } from '../terminal/process.js';
 import { directories } from './directories.js';
 import { startTls } from './process-tls.js';
@@ -68,6 +68,7 @@ export function realHost(options: HostOptions): Host & { readonly network: Socke
     directories,
     telemetry,
     hasClientTls: tls.clients !== undefined,
+    clientAuth: clientAuthOf(flags),
     listen: (endpoint) => {
       const security = endpoint.operators === undefined ? tls.processes : tls.clients;
       return listen({ ...endpoint, memory, random, handshake, security });

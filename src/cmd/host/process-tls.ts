@@ -6,7 +6,7 @@ import { SecureConnector } from '../../net/tls/secure-connector.js';
 import { Access } from '../../rpc/access.js';
 import { certifiedNames, uriOf } from '../../rpc/identity.js';
 import type { ProcessTelemetry } from '../../server/host.js';
-import { type TlsFlags, tlsFilesOf } from '../flags/tls-flags.js';
+import { clientAuthOf, type TlsFlags, tlsFilesOf } from '../flags/tls-flags.js';
 
 /** Milliseconds between two looks at the files of certificates. */
 const lookMs = 2_000;
@@ -35,7 +35,8 @@ export function startTls(
   { log, audit, metrics }: Pick<ProcessTelemetry, 'log' | 'audit' | 'metrics'>,
 ): ProcessTls {
   const files = tlsFilesOf(flags);
-  const { acceptPlain: acceptsPlain = false, clientCertAuth: needsCertificate = false } = flags;
+  const { acceptPlain: acceptsPlain = false } = flags;
+  const clientAuth = clientAuthOf(flags);
   const forClients = files.clients && new Certificates(files.clients);
   const forProcesses = files.processes && new Certificates(files.processes);
   const fault = forProcesses && whyNoPeer(forProcesses, flags);
@@ -65,11 +66,11 @@ export function startTls(
   return {
     clients: forClients && {
       ...{ certificates: forClients, acceptsPlain },
-      access: new Access({ isForProcesses: false, needsCertificate, asksChain: true, audit }),
+      access: new Access({ isForProcesses: false, clientAuth, asksChain: true, audit }),
     },
     processes: forProcesses && {
       ...{ certificates: forProcesses, acceptsPlain },
-      access: new Access({ isForProcesses: true, needsCertificate: true, audit }),
+      access: new Access({ isForProcesses: true, clientAuth: 'required', audit }),
     },
     connector:
       forProcesses &&

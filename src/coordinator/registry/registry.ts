@@ -67,8 +67,8 @@ export function decide(state: RegistryState, { command }: RegistryCommand): Regi
 
 function createCluster(state: RegistryState, command: CreateCluster): RegistryDecision {
   if (state.clusterId.byteLength > 0) return refused('BAD_REQUEST', 'the cluster exists');
-  const { clusterId, chainId } = command;
-  const view = { ...state.view, clusterId, chainId };
+  const { clusterId, chainId, strictFlags } = command;
+  const view = { ...state.view, clusterId, chainId, ...(strictFlags && { strictFlags }) };
   return accepted({ type: 'ClusterCreated', view });
 }
 

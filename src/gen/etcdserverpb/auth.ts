@@ -59,6 +59,7 @@ export interface AuthUserAddRequest {
   readonly name: string;
   readonly password: string;
   readonly options: UserAddOptions | undefined;
+  readonly hashedPassword?: string | undefined;
 }
 
 export interface AuthUserAddResponse {
@@ -93,6 +94,7 @@ export interface AuthUserDeleteResponse {
 export interface AuthUserChangePasswordRequest {
   readonly name: string;
   readonly password: string;
+  readonly hashedPassword?: string | undefined;
 }
 
 export interface AuthUserChangePasswordResponse {
@@ -549,7 +551,7 @@ export const AuthenticateResponse: MessageFns<AuthenticateResponse> = {
 };
 
 function createBaseAuthUserAddRequest(): AuthUserAddRequest {
-  return { name: "", password: "", options: undefined };
+  return { name: "", password: "", options: undefined, hashedPassword: undefined };
 }
 
 export const AuthUserAddRequest: MessageFns<AuthUserAddRequest> = {
@@ -562,6 +564,9 @@ export const AuthUserAddRequest: MessageFns<AuthUserAddRequest> = {
     }
     if (message.options !== undefined) {
       UserAddOptions.encode(message.options, writer.uint32(26).fork()).join();
+    }
+    if (message.hashedPassword !== undefined) {
+      writer.uint32(34).string(message.hashedPassword);
     }
     return writer;
   },
@@ -601,6 +606,14 @@ export const AuthUserAddRequest: MessageFns<AuthUserAddRequest> = {
             }
 
             message.options = UserAddOptions.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.hashedPassword = reader.string();
             continue;
           }
         }
@@ -950,7 +963,7 @@ export const AuthUserDeleteResponse: MessageFns<AuthUserDeleteResponse> = {
 };
 
 function createBaseAuthUserChangePasswordRequest(): AuthUserChangePasswordRequest {
-  return { name: "", password: "" };
+  return { name: "", password: "", hashedPassword: undefined };
 }
 
 export const AuthUserChangePasswordRequest: MessageFns<AuthUserChangePasswordRequest> = {
@@ -960,6 +973,9 @@ export const AuthUserChangePasswordRequest: MessageFns<AuthUserChangePasswordReq
     }
     if (message.password !== "") {
       writer.uint32(18).string(message.password);
+    }
+    if (message.hashedPassword !== undefined) {
+      writer.uint32(26).string(message.hashedPassword);
     }
     return writer;
   },
@@ -991,6 +1007,14 @@ export const AuthUserChangePasswordRequest: MessageFns<AuthUserChangePasswordReq
             }
 
             message.password = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.hashedPassword = reader.string();
             continue;
           }
         }

@@ -12,7 +12,13 @@ import { peerOf } from '../tls/peer.js';
 import type { HttpEndpoint } from './endpoint.js';
 import { refuseMalformed } from './malformed.js';
 import { HttpCall, type HttpReply, type Route, refusal } from './route.js';
-import { allowPage, foreignPage, normalizedRules, type PageRules } from './web-pages.js';
+import {
+  allowPage,
+  foreignPage,
+  normalizedRules,
+  type PageRules,
+  unlistedHost,
+} from './web-pages.js';
 
 /** Milliseconds that an idle connection is kept; longer than the 60 s of usual balancers. */
 const keepAliveMs = 65_000;
@@ -104,7 +110,7 @@ export class Router {
     const route = routes.find((each) => each.method === method && matches(each, path));
     if (route === undefined) return notFound(routes, message, path);
 
-    const foreign = route.isHealth ? undefined : this.#pages && foreignPage(message, this.#pages);
+    const foreign = route.isHealth ? undefined : this.#foreign(message);
     if (foreign !== undefined) {
       audit?.({ verb: route.path, user: '', reason: foreign.reason });
       return refusal(foreign);
@@ -120,6 +126,13 @@ export class Router {
     if (stands === undefined) return route.run(undefined, request);
     // The routes of operators answer once.
     return this.#guard.permit(call, stands).then(() => route.run(undefined, request) as HttpReply);
+  }
+
+  #foreign(message: IncomingMessage): KeychainError | undefined {
+    if (this.#pages === undefined) return undefined;
+    const isStrict = this.#guard.options.strictFlags$?.value === true;
+    const unlisted = isStrict ? unlistedHost(message, this.#pages) : undefined;
+    return unlisted ?? foreignPage(message, this.#pages);
   }
 
   /** If an answer can't be sent, e.g. because of a header that HTTP has no letters for, only this answer fails, not the process. */

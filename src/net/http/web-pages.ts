@@ -79,6 +79,17 @@ export function foreignPage(
   return new KeychainError('FOREIGN_PAGE', message, { flag: '--host-whitelist' });
 }
 
+/** With strict flags, --host-whitelist is etcd's: without TLS it names all hosts that anybody may use. */
+export function unlistedHost(
+  { headers: { host }, socket }: IncomingMessage,
+  { hosts }: PageRules,
+): KeychainError | undefined {
+  if (hosts.length === 0 || !host || socket instanceof TLSSocket) return undefined;
+  if (isNamed(hosts, nameOf(host))) return undefined;
+  const message = `this request is for ${host}, which --host-whitelist does not name: add it, or use TLS`;
+  return new KeychainError('FOREIGN_PAGE', message, { flag: '--host-whitelist' });
+}
+
 /** Lets the browser show the answer to a page that is allowed. True: the request only asked whether it may come. */
 export function allowPage(
   { headers: { origin }, method }: IncomingMessage,

@@ -76,9 +76,9 @@ export class EtcdClient {
   /** As with WithRequireLeader of the Go client. */
   requiresLeader = false;
 
-  constructor(address: string) {
+  constructor(address: string, security = credentials.createInsecure()) {
     const options = { 'grpc.max_receive_message_length': -1 };
-    this.#client = new Client(address, credentials.createInsecure(), options);
+    this.#client = new Client(address, security, options);
   }
 
   /** An error is an answer: `{error: 'NOT_FOUND: …'}`. */

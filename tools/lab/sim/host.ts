@@ -70,6 +70,7 @@ export function simHost(options: SimHostOptions): Host {
     directories,
     telemetry: telemetryOf(options),
     hasClientTls: false,
+    clientAuth: 'optional',
     listen: async (endpoint) =>
       listen(endpoint, new Guard({ ...endpoint, memory, random, handshake }), options),
     fatal,

@@ -24,6 +24,8 @@ export interface SnapshotBegin {
   readonly clusterId: Uint8Array;
   /** Of the program that wrote the file. */
   readonly version: string;
+  /** As View's. The restored cluster keeps it. */
+  readonly strictFlags?: boolean | undefined;
 }
 
 /** A later part replaces what earlier parts say of a key: clients have written it meanwhile. */
@@ -137,7 +139,7 @@ export const SnapshotPart: MessageFns<SnapshotPart> = {
 };
 
 function createBaseSnapshotBegin(): SnapshotBegin {
-  return { clusterId: noBytes, version: "" };
+  return { clusterId: noBytes, version: "", strictFlags: undefined };
 }
 
 export const SnapshotBegin: MessageFns<SnapshotBegin> = {
@@ -147,6 +149,9 @@ export const SnapshotBegin: MessageFns<SnapshotBegin> = {
     }
     if (message.version !== "") {
       writer.uint32(18).string(message.version);
+    }
+    if (message.strictFlags !== undefined) {
+      writer.uint32(24).bool(message.strictFlags);
     }
     return writer;
   },
@@ -178,6 +183,14 @@ export const SnapshotBegin: MessageFns<SnapshotBegin> = {
             }
 
             message.version = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.strictFlags = reader.bool();
             continue;
           }
         }

@@ -92,7 +92,11 @@ export interface View {
    */
   readonly records: number;
   /** The epoch in which a lossy operator command began this lineage. Absent: nothing was given up. */
-  readonly recoveredEpoch?: number | undefined;
+  readonly recoveredEpoch?:
+    | number
+    | undefined;
+  /** Flags with etcd's names admit only the clients that etcd admits. Absent in a cluster that a release before 0.4.0 founded. */
+  readonly strictFlags?: boolean | undefined;
 }
 
 export interface GetMembersRequest {
@@ -206,6 +210,8 @@ export interface ChainStatusResponse {
   readonly nodes: readonly NodeStatus[];
   /** Processes that speak another major version, as far as this coordinator met them within the last 30 s. */
   readonly refused: readonly RefusedProcess[];
+  /** The id of the proxy that has relayed this answer, if NodeVitals.client_auth_unset holds for it. */
+  readonly clientAuthUnset?: string | undefined;
 }
 
 export interface RefusedProcess {
@@ -312,7 +318,11 @@ export interface NodeVitals {
   readonly dataBytes: number;
   readonly quotaBytes: number;
   /** The share of a state transfer that is stored; absent: the node receives none. */
-  readonly transferShare?: number | undefined;
+  readonly transferShare?:
+    | number
+    | undefined;
+  /** Its server has --trusted-ca-file, and neither --client-cert-auth nor --client-cert-optional. */
+  readonly clientAuthUnset?: boolean | undefined;
 }
 
 export interface RoundTrip {
@@ -526,6 +536,8 @@ export interface NoteProgress_ServedEntry {
 export interface CreateCluster {
   readonly clusterId: Uint8Array;
   readonly chainId: number;
+  /** As View's. */
+  readonly strictFlags?: boolean | undefined;
 }
 
 /**
@@ -768,6 +780,7 @@ function createBaseView(): View {
     length: 0,
     records: 0,
     recoveredEpoch: undefined,
+    strictFlags: undefined,
   };
 }
 
@@ -799,6 +812,9 @@ export const View: MessageFns<View> = {
     }
     if (message.recoveredEpoch !== undefined) {
       writer.uint32(72).uint64(message.recoveredEpoch);
+    }
+    if (message.strictFlags !== undefined) {
+      writer.uint32(80).bool(message.strictFlags);
     }
     return writer;
   },
@@ -886,6 +902,14 @@ export const View: MessageFns<View> = {
             }
 
             message.recoveredEpoch = reader.uint64Number();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.strictFlags = reader.bool();
             continue;
           }
         }
@@ -1879,7 +1903,7 @@ export const ChainStatusRequest: MessageFns<ChainStatusRequest> = {
 };
 
 function createBaseChainStatusResponse(): ChainStatusResponse {
-  return { view: undefined, nodes: [], refused: [] };
+  return { view: undefined, nodes: [], refused: [], clientAuthUnset: undefined };
 }
 
 export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
@@ -1892,6 +1916,9 @@ export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
     }
     for (const v of message.refused) {
       RefusedProcess.encode(v!, writer.uint32(26).fork()).join();
+    }
+    if (message.clientAuthUnset !== undefined) {
+      writer.uint32(82).string(message.clientAuthUnset);
     }
     return writer;
   },
@@ -1931,6 +1958,14 @@ export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
             }
 
             message.refused.push(RefusedProcess.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.clientAuthUnset = reader.string();
             continue;
           }
         }
@@ -2469,6 +2504,7 @@ function createBaseNodeVitals(): NodeVitals {
     dataBytes: 0,
     quotaBytes: 0,
     transferShare: undefined,
+    clientAuthUnset: undefined,
   };
 }
 
@@ -2527,6 +2563,9 @@ export const NodeVitals: MessageFns<NodeVitals> = {
     }
     if (message.transferShare !== undefined) {
       writer.uint32(149).float(message.transferShare);
+    }
+    if (message.clientAuthUnset !== undefined) {
+      writer.uint32(240).bool(message.clientAuthUnset);
     }
     return writer;
   },
@@ -2686,6 +2725,14 @@ export const NodeVitals: MessageFns<NodeVitals> = {
             }
 
             message.transferShare = reader.float();
+            continue;
+          }
+          case 30: {
+            if (tag !== 240) {
+              break;
+            }
+
+            message.clientAuthUnset = reader.bool();
             continue;
           }
         }
@@ -4338,7 +4385,7 @@ export const NoteProgress_ServedEntry: MessageFns<NoteProgress_ServedEntry> = {
 };
 
 function createBaseCreateCluster(): CreateCluster {
-  return { clusterId: noBytes, chainId: 0 };
+  return { clusterId: noBytes, chainId: 0, strictFlags: undefined };
 }
 
 export const CreateCluster: MessageFns<CreateCluster> = {
@@ -4348,6 +4395,9 @@ export const CreateCluster: MessageFns<CreateCluster> = {
     }
     if (message.chainId !== 0) {
       writer.uint32(16).uint32(message.chainId);
+    }
+    if (message.strictFlags !== undefined) {
+      writer.uint32(24).bool(message.strictFlags);
     }
     return writer;
   },
@@ -4379,6 +4429,14 @@ export const CreateCluster: MessageFns<CreateCluster> = {
             }
 
             message.chainId = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.strictFlags = reader.bool();
             continue;
           }
         }
