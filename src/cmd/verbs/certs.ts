@@ -5,6 +5,7 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import {
+  AuthorityKeyIdentifierExtension,
   BasicConstraintsExtension,
   cryptoProvider,
   ExtendedKeyUsage,
@@ -12,12 +13,14 @@ import {
   KeyUsageFlags,
   KeyUsagesExtension,
   SubjectAlternativeNameExtension,
+  SubjectKeyIdentifierExtension,
   X509Certificate,
   X509CertificateGenerator,
 } from '@peculiar/x509';
 import { KeychainError } from '../../base/errors.js';
+import { say } from '../../base/terminal-text.js';
 import { wrongId } from '../../coordinator/registry/member-name.js';
-import { keyIn } from '../../net/tls/certificates.js';
+import { certificatesIn, keyIn } from '../../net/tls/certificates.js';
 import { type CertifiedRole, certifiedRoles, uriOf } from '../../rpc/identity.js';
 
 export interface CertsFlags {
@@ -86,15 +89,35 @@ async function authorityIn(dir: string): Promise<Authority> {
     await write(dir, 'ca', made.own);
     return made;
   }
-  const cert = await readFile(files.cert, 'utf8');
-  const key = await readFile(files.key).catch((error: unknown) => {
+  const certificates = certificatesIn(await readFile(files.cert), files.cert);
+  const keyBytes = await readFile(files.key).catch((error: unknown) => {
     const message = `${files.key} can't be read, and ${files.cert} is of no use without it: ${String(error)}`;
     throw new KeychainError('BAD_REQUEST', message);
   });
-  return Authority.of({
-    cert,
-    key: keyIn(key, files.key).export({ type: 'pkcs8', format: 'pem' }).toString(),
-  });
+  const key = keyIn(keyBytes, files.key);
+  // While a cluster changes its CA, the file holds both.
+  const cert = certificates.find((each) => each.checkPrivateKey(key));
+  if (cert?.ca !== true) {
+    const why =
+      cert === undefined
+        ? `${files.key} is the key of no certificate in ${files.cert}`
+        : `${files.cert} is no CA`;
+    throw new KeychainError(
+      'BAD_REQUEST',
+      `${why}: put a CA and its key there, or choose an empty --dir`,
+    );
+  }
+  const own = { cert: cert.toString(), key: String(key.export({ type: 'pkcs8', format: 'pem' })) };
+  const parsed = new X509Certificate(own.cert);
+  if (
+    !parsed.getExtension(SubjectKeyIdentifierExtension) ||
+    !parsed.getExtension(KeyUsagesExtension)
+  ) {
+    say(
+      `${files.cert} lacks a key identifier or key usages, so strict clients such as Python 3.13 refuse it: for them, change the CA (docs/security.md)`,
+    );
+  }
+  return Authority.of(own);
 }
 
 /** Returns the file of the certificate. The key comes first: a process that reads both in between keeps its former pair. */
@@ -135,11 +158,27 @@ export function lifetimeOf(days: number, now = Date.now()): Lifetime {
   return { from: new Date(now - earlyMs), until: new Date(now + days * dayMs) };
 }
 
+interface SigningAlgorithm {
+  readonly name: string;
+  readonly namedCurve?: string;
+  readonly hash?: string;
+}
+
+/** By the curve of a CA's key, or else by its type. */
+const signingAlgorithms: ReadonlyMap<string, SigningAlgorithm> = new Map<string, SigningAlgorithm>([
+  ['rsa', { name: 'RSASSA-PKCS1-v1_5', hash: 'SHA-256' }],
+  ['prime256v1', algorithm],
+  ['secp384r1', { name: 'ECDSA', namedCurve: 'P-384', hash: 'SHA-384' }],
+  ['secp521r1', { name: 'ECDSA', namedCurve: 'P-521', hash: 'SHA-512' }],
+  ['ed25519', { name: 'Ed25519' }],
+]);
+
 /** A CA for one cluster. */
 export class Authority {
   readonly own: CertifiedKey;
   readonly #key: webcrypto.CryptoKey;
-  readonly #issuer: string;
+  readonly #algorithm: SigningAlgorithm;
+  readonly #certificate: X509Certificate;
 
   static async make(commonName: string, lifetime: Lifetime): Promise<Authority> {
     const keys = await newKeys();
@@ -152,21 +191,31 @@ export class Authority {
       extensions: [
         new BasicConstraintsExtension(true, 0, true),
         new KeyUsagesExtension(KeyUsageFlags.keyCertSign | KeyUsageFlags.cRLSign, true),
+        await SubjectKeyIdentifierExtension.create(keys.publicKey),
       ],
     });
-    return Authority.of({ cert: certificate.toString('pem'), key: pemOf(keys.privateKey) });
+    return Authority.of({ cert: `${certificate.toString('pem')}\n`, key: pemOf(keys.privateKey) });
   }
 
+  /** Throws BAD_REQUEST for a kind of key that cannot sign here. */
   static async of(own: CertifiedKey): Promise<Authority> {
-    const der = createPrivateKey(own.key).export({ type: 'pkcs8', format: 'der' });
-    const key = await webcrypto.subtle.importKey('pkcs8', der, algorithm, false, ['sign']);
-    return new Authority(own, key, new X509Certificate(own.cert).subject);
+    const given = createPrivateKey(own.key);
+    const kind = given.asymmetricKeyDetails?.namedCurve ?? given.asymmetricKeyType ?? 'unknown';
+    const signing = signingAlgorithms.get(kind);
+    if (signing === undefined) {
+      const message = `the key of the CA is of the kind ${kind}: use a CA with RSA, ECDSA (P-256, P-384, P-521) or Ed25519`;
+      throw new KeychainError('BAD_REQUEST', message);
+    }
+    const der = given.export({ type: 'pkcs8', format: 'der' });
+    const key = await webcrypto.subtle.importKey('pkcs8', der, signing, false, ['sign']);
+    return new Authority(own, key, signing);
   }
 
-  private constructor(own: CertifiedKey, key: webcrypto.CryptoKey, issuer: string) {
+  private constructor(own: CertifiedKey, key: webcrypto.CryptoKey, signing: SigningAlgorithm) {
     this.own = own;
     this.#key = key;
-    this.#issuer = issuer;
+    this.#algorithm = signing;
+    this.#certificate = new X509Certificate(own.cert);
   }
 
   async certify({ commonName, hosts, uris }: Holder, lifetime: Lifetime): Promise<CertifiedKey> {
@@ -180,15 +229,25 @@ export class Authority {
       ...hosts.map((host) => ({ type: isIP(host) === 0 ? 'dns' : 'ip', value: host }) as const),
       ...uris.map((uri) => ({ type: 'url', value: uri }) as const),
     ];
+    const { keyId } =
+      this.#certificate.getExtension(SubjectKeyIdentifierExtension) ??
+      (await SubjectKeyIdentifierExtension.create(this.#certificate.publicKey));
     const certificate = await X509CertificateGenerator.create({
-      ...{ subject: [{ CN: [commonName] }], issuer: this.#issuer, publicKey: keys.publicKey },
-      ...{ signingKey: this.#key, signingAlgorithm: algorithm },
+      ...{
+        subject: [{ CN: [commonName] }],
+        issuer: this.#certificate.subjectName,
+        publicKey: keys.publicKey,
+      },
+      ...{ signingKey: this.#key, signingAlgorithm: this.#algorithm },
       notBefore: lifetime.from,
       notAfter: lifetime.until,
       extensions: [
         new BasicConstraintsExtension(false, undefined, true),
         new KeyUsagesExtension(KeyUsageFlags.digitalSignature, true),
         new ExtendedKeyUsageExtension(usages),
+        // RFC 5280 asks for both identifiers, and strict clients check that.
+        await SubjectKeyIdentifierExtension.create(keys.publicKey),
+        new AuthorityKeyIdentifierExtension(keyId),
         ...(names.length === 0 ? [] : [new SubjectAlternativeNameExtension(names)]),
       ],
     });

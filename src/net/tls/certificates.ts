@@ -144,7 +144,8 @@ function load(files: CertificateFiles, read: readonly (Buffer | undefined)[]): L
   }
 }
 
-function certificatesIn(bytes: Buffer, path = ''): readonly X509Certificate[] {
+/** Throws BAD_REQUEST, naming the file. */
+export function certificatesIn(bytes: Buffer, path = ''): readonly X509Certificate[] {
   const found = pemIn(bytes, path).match(block) ?? [];
   if (found.length === 0) {
     throw new KeychainError('BAD_REQUEST', `${path} holds no certificate in PEM`);

@@ -1,0 +1,72 @@
+import { execFileSync } from 'node:child_process';
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { makeCerts } from '../../src/cmd/verbs/certs.js';
+import { needs, programPath } from '../support/programs.js';
+
+const holders = ['server/s1=db.example.com', 'operator/admin', 'client/app'];
+
+function openssl(dir: string, words: string): string {
+  return execFileSync(programPath('openssl'), words.split(' '), {
+    cwd: dir,
+    encoding: 'utf8',
+    stdio: 'pipe',
+  });
+}
+
+function makeAuthority(dir: string, key: string): void {
+  const extensions = '-addext keyUsage=critical,keyCertSign';
+  openssl(
+    dir,
+    `req -x509 -nodes -days 2 -utf8 -subj /C=DE/O=Müller,Söhne/CN=own -keyout ca.key -out ca.crt ${extensions} -newkey ${key}`,
+  );
+}
+
+async function certifiedStrictly(dir: string): Promise<string> {
+  await makeCerts(holders, { dir, days: 1 });
+  return openssl(dir, 'verify -x509_strict -CAfile ca.crt s1.crt admin.crt app.crt');
+}
+
+const allValid = 's1.crt: OK\nadmin.crt: OK\napp.crt: OK\n';
+
+t.test(
+  'a new CA and its certificates pass the strict checks of OpenSSL',
+  needs('openssl'),
+  async (t) => {
+    t.equal(await certifiedStrictly(t.testdir()), allValid);
+  },
+);
+
+const curve = (name: string): string => `ec -pkeyopt ec_paramgen_curve:${name}`;
+for (const key of ['rsa:2048', curve('P-256'), curve('P-384'), curve('P-521'), 'ed25519']) {
+  t.test(`a CA of the user signs with ${key}`, needs('openssl'), async (t) => {
+    const dir = t.testdir();
+    makeAuthority(dir, key);
+    t.equal(await certifiedStrictly(dir), allValid);
+  });
+}
+
+t.test('of several CAs in one file, the owner of the key signs', needs('openssl'), async (t) => {
+  const dir = t.testdir();
+  await makeCerts([], { dir, days: 1 });
+  const former = readFileSync(join(dir, 'ca.crt'), 'utf8');
+  makeAuthority(dir, 'ed25519');
+  writeFileSync(join(dir, 'ca.crt'), former + readFileSync(join(dir, 'ca.crt'), 'utf8'));
+  t.equal(await certifiedStrictly(dir), allValid);
+});
+
+t.test('a CA that cannot sign is refused with the reason', needs('openssl'), async (t) => {
+  const dir = t.testdir();
+  const make = () => makeCerts(holders, { dir, days: 1 });
+  await make();
+  copyFileSync(join(dir, 'app.key'), join(dir, 'ca.key'));
+  await t.rejects(make(), {
+    reason: 'BAD_REQUEST',
+    message: /ca.key is the key of no certificate in/,
+  });
+  copyFileSync(join(dir, 'app.crt'), join(dir, 'ca.crt'));
+  await t.rejects(make(), { reason: 'BAD_REQUEST', message: /ca.crt is no CA/ });
+  makeAuthority(dir, 'ed448');
+  await t.rejects(make(), { reason: 'BAD_REQUEST', message: /ed448: use a CA with RSA/ });
+});
