@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
+import { writeVerbs } from '../src/data/lookup.js';
 import { metricNames } from './support/metric-names.js';
 import { needs, programPath } from './support/programs.js';
 
@@ -34,6 +35,22 @@ t.test('every alert is answered by a section of the operations guide', async (t)
     t.match(alerts, `runbook: docs/operations.md#${name.toLowerCase()}\n`);
   }
   t.equal(sections.size, named.length);
+});
+
+t.test('WritesSlow counts every kind of write', async (t) => {
+  const [, verbs = ''] = /alert: WritesSlow\n.*verb=~"([^"]*)"/.exec(alerts) ?? [];
+  t.same(verbs.split('|').sort(), [...writeVerbs].sort());
+});
+
+t.test('no alert and no panel mixes two clusters', async (t) => {
+  for (const [grouping] of alerts.matchAll(/\b(sum|max|min|count|avg|group) ?(by )?\([^)]*\)/g)) {
+    t.match(grouping, / by \(job, namespace, cluster\b/);
+  }
+  for (const [series] of dashboard.matchAll(
+    /(?<="expr".*)\b(keychaindb|process|nodejs)_\w+[^,\n]*/g,
+  )) {
+    t.match(series, '{job=~\\"$job\\"');
+  }
 });
 
 t.test('the dashboard is what Grafana takes', async (t) => {

@@ -1,10 +1,15 @@
 # Each alert names the section of docs/operations.md that answers it. Checked by test/monitoring.test.ts.
+# Processes belong to one cluster if their targets agree in the labels job, namespace and cluster.
 groups:
   - name: keychaindb
     rules:
       - alert: NoLeader
-        # A dead process has no series, one before its first incarnation says NaN: neither may hide the alert.
-        expr: "(count(keychaindb_raft_has_leader == 1) or vector(0)) < 1"
+        # A dead process has no series. So a cluster is known by its series of the last hour, or by targets that are all down.
+        expr: >-
+          (group by (job, namespace, cluster) (present_over_time(keychaindb_raft_has_leader[1h]))
+            or group by (job, namespace, cluster) (up{job=~"keychaindb.*"} unless on (job, namespace, cluster) up == 1))
+          unless on (job, namespace, cluster) (keychaindb_raft_has_leader == 1)
+          or on () absent_over_time(keychaindb_raft_has_leader[1h])
         for: 10s
         labels:
           severity: critical
@@ -13,7 +18,12 @@ groups:
           description: "No coordinator knows of a leader: the chain serves on, but its members can't change."
           runbook: docs/operations.md#noleader
       - alert: NoServingNode
-        expr: "(count(keychaindb_serving == 1) or vector(0)) < 1"
+        # Replicas may have a job of their own. One is current only while a member serves.
+        expr: >-
+          (group by (job, namespace, cluster) (present_over_time(keychaindb_serving[1h]))
+            or group by (job, namespace, cluster) (up{job=~"keychaindb.*"} unless on (job, namespace, cluster) up == 1))
+          unless on (job, namespace, cluster) (keychaindb_serving == 1 or keychaindb_replica_current == 1)
+          or on () absent_over_time(keychaindb_serving[1h])
         for: 10s
         labels:
           severity: critical
@@ -69,7 +79,7 @@ groups:
           runbook: docs/operations.md#commitsstuck
       - alert: MemberSlow
         # Every coordinator reports it.
-        expr: "max by (member, cause) (keychaindb_member_delay_seconds)"
+        expr: "max by (job, namespace, cluster, member, cause) (keychaindb_member_delay_seconds)"
         for: 1m
         labels:
           severity: warning
@@ -115,7 +125,7 @@ groups:
           description: "What comes beyond the bound is refused with OVERLOADED."
           runbook: docs/operations.md#queuenearlyfull
       - alert: WritesSlow
-        expr: 'histogram_quantile(0.99, sum by (le) (rate(keychaindb_request_duration_seconds_bucket{role="proxy",verb="put"}[2m]))) > 0.5'
+        expr: 'histogram_quantile(0.99, sum by (job, namespace, cluster, le) (rate(keychaindb_request_duration_seconds_bucket{role="proxy",verb=~"put|delete|txn|compact|grantLease|revokeLease|changeAuth"}[2m]))) > 0.5'
         for: 2m
         labels:
           severity: warning
@@ -124,7 +134,7 @@ groups:
           description: "The 99th percentile of writes at the proxies is {{ $value | humanizeDuration }}."
           runbook: docs/operations.md#writesslow
       - alert: RequestsFail
-        expr: 'sum by (id) (rate(keychaindb_requests_total{role="proxy",code=~"UNAVAILABLE|DEADLINE_EXCEEDED|INTERNAL|DATA_LOSS"}[1m])) / sum by (id) (rate(keychaindb_requests_total{role="proxy"}[1m])) > 0.01'
+        expr: 'sum by (job, namespace, cluster, id) (rate(keychaindb_requests_total{role="proxy",code=~"UNAVAILABLE|DEADLINE_EXCEEDED|INTERNAL|DATA_LOSS"}[1m])) / sum by (job, namespace, cluster, id) (rate(keychaindb_requests_total{role="proxy"}[1m])) > 0.01'
         for: 1m
         labels:
           severity: critical
@@ -227,8 +237,7 @@ groups:
           description: "Without one it takes no connection and opens no file."
           runbook: docs/operations.md#descriptorshigh
       - alert: MemoryHigh
-        # 90 % of the limit in packaging/kubernetes/keychaindb.yaml. Change both together.
-        expr: 'process_resident_memory_bytes{job=~"keychaindb.*"} > 0.9 * 2^30'
+        expr: "process_resident_memory_bytes > 0.9 * keychaindb_memory_limit_bytes"
         for: 5m
         labels:
           severity: warning

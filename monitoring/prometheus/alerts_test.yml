@@ -411,3 +411,53 @@ tests:
               summary: s2 has 12.5% of its disk or quota left
               description: When nothing is left, writes that add data are refused.
               runbook: docs/operations.md#spacelow
+  - name: a healthy cluster hides no fault of another
+    interval: 5s
+    input_series:
+      - series: 'keychaindb_raft_has_leader{job="keychaindb",namespace="good",id="s1"}'
+        values: "1x80"
+      - series: 'keychaindb_serving{job="keychaindb",namespace="good",id="s1"}'
+        values: "1x80"
+      - series: 'keychaindb_serving{job="keychaindb-replicas",id="s4"}'
+        values: "0x80"
+      - series: 'keychaindb_replica_current{job="keychaindb-replicas",id="s4"}'
+        values: "1x80"
+      - series: 'keychaindb_raft_has_leader{job="keychaindb",namespace="split",id="s1"}'
+        values: "1 0x79"
+      - series: 'keychaindb_serving{job="keychaindb",namespace="gone",id="s1"}'
+        values: "1 stale"
+      - series: 'up{job="keychaindb",namespace="dead",instance="s1"}'
+        values: "0x80"
+    promql_expr_test:
+      - expr: 'count by (alertname, namespace) (ALERTS{alertname=~"NoLeader|NoServingNode"})'
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="NoLeader",namespace="split"}', value: 1 }
+          - { labels: '{alertname="NoLeader",namespace="dead"}', value: 1 }
+          - { labels: '{alertname="NoServingNode",namespace="gone"}', value: 1 }
+          - { labels: '{alertname="NoServingNode",namespace="dead"}', value: 1 }
+  - name: slow transactions beside a busy cluster, and memory by each server's limit
+    interval: 5s
+    input_series:
+      - series: 'keychaindb_request_duration_seconds_bucket{cluster="a",role="proxy",verb="txn",le="1"}'
+        values: "0x80"
+      - series: 'keychaindb_request_duration_seconds_bucket{cluster="a",role="proxy",verb="txn",le="+Inf"}'
+        values: "0+1x80"
+      - series: 'keychaindb_request_duration_seconds_bucket{cluster="b",role="proxy",verb="put",le="0.1"}'
+        values: "0+1000x80"
+      - series: 'keychaindb_request_duration_seconds_bucket{cluster="b",role="proxy",verb="put",le="+Inf"}'
+        values: "0+1000x80"
+      - series: 'process_resident_memory_bytes{cluster="a"}'
+        values: "500000000x80"
+      - series: 'keychaindb_memory_limit_bytes{cluster="a"}'
+        values: "536870912x80"
+      - series: 'process_resident_memory_bytes{cluster="b"}'
+        values: "2000000000x80"
+      - series: 'keychaindb_memory_limit_bytes{cluster="b"}'
+        values: "8000000000x80"
+    promql_expr_test:
+      - expr: 'count by (alertname, cluster) (ALERTS{alertname=~"WritesSlow|MemoryHigh",alertstate="firing"})'
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="WritesSlow",cluster="a"}', value: 1 }
+          - { labels: '{alertname="MemoryHigh",cluster="a"}', value: 1 }

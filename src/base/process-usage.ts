@@ -1,3 +1,5 @@
+import { totalmem } from 'node:os';
+
 /** The resources that a process uses, as a port. */
 export interface ProcessUsage {
   /** Processor time of all threads since the start, in milliseconds. */
@@ -22,3 +24,9 @@ export const systemUsage: ProcessUsage = {
     }
   },
 };
+
+/** The memory of the container, or else of the machine. */
+export function memoryLimitBytes(): number {
+  // Without a limit of its container, the process reports 0 or a huge number.
+  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+}

@@ -1,4 +1,5 @@
 import type { Registry } from 'prom-client';
+import { memoryLimitBytes } from '../base/process-usage.js';
 import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
 import type { StorageEngine } from '../log/engine.js';
 import type { Histogram } from './histogram.js';
@@ -92,6 +93,11 @@ export class Metrics {
     metrics.gauge('keychaindb_build_info', 'Always 1; the version is a label.', () => [
       { labels: { version }, value: 1 },
     ]);
+    metrics.gauge(
+      'keychaindb_memory_limit_bytes',
+      'The memory of the container, or else of the machine.',
+      memoryLimitBytes,
+    );
     metrics.table(spanMetrics, () => traces);
     metrics.queues(() => [
       { name: 'spans', length: traces.exports.queued, limit: traces.exports.limit },

@@ -1,5 +1,5 @@
-import { totalmem } from 'node:os';
 import { keyBytesMaxDefault, valueBytesMaxDefault } from '../../base/limits.js';
+import { memoryLimitBytes } from '../../base/process-usage.js';
 import type { Timing } from '../../base/timing.js';
 import { slowMemberMsDefault, timingDefault } from '../../base/timing.js';
 import { comparePaceDefault } from '../../chain/protocol/comparison.js';
@@ -97,9 +97,7 @@ export const limitFlags = {
 
 /** The value cache may take this many bytes, and so may the history in the index. */
 export function quarterOfMemory(): number {
-  // Without a limit of its container, the process reports 0 or a huge number.
-  const memory = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
-  return Math.floor(memory / 4);
+  return Math.floor(memoryLimitBytes() / 4);
 }
 
 export const cacheFlags = {
