@@ -6,7 +6,9 @@ import {
   leaseJson,
   putJson,
 } from '../../api/json/json.js';
+import { KeychainError } from '../../base/errors.js';
 import { say } from '../../base/terminal-text.js';
+import type { KeychainClient } from '../../client/client.js';
 import { ttlSecondsMax } from '../../data/lease.js';
 import type { LeaseStatus } from '../../gen/keychaindb/v1/kv.js';
 import type { CommandSpec } from '../flags/command.js';
@@ -15,7 +17,7 @@ import { print, table, terminalWidth } from '../terminal/output.js';
 import { clientCommand } from './client-command.js';
 
 const idArgument = {
-  '<id>': { help: 'decimal; hexadecimal after 0x, or if it has a letter', parse: leaseId },
+  '<id>': { help: 'decimal or hexadecimal' },
 } as const;
 
 export const lease: CommandSpec = {
@@ -42,8 +44,9 @@ export const lease: CommandSpec = {
       help: 'send keepalives until interrupted',
       args: idArgument,
       flags: { '--once': { help: 'send only one', default: false } },
-      async run({ leases }, { id }, { once, output }) {
-        for await (const response of leases.keepAlives(id)) {
+      async run(client, args, { once, output }) {
+        const id = await findLease(client, args.id);
+        for await (const response of client.leases.keepAlives(id)) {
           const text = `lease ${id} lasts ${response.ttlSeconds} s`;
           print(output === 'json' ? keepAliveJson(response) : text);
           if (once) break;
@@ -53,8 +56,8 @@ export const lease: CommandSpec = {
     clientCommand('revoke', {
       help: 'revoke a lease, and delete its keys',
       args: idArgument,
-      async run({ leases }, { id }, { output }) {
-        const response = await leases.revoke(id);
+      async run(client, { id }, { output }) {
+        const response = await client.leases.revoke(await findLease(client, id));
         print(output === 'json' ? putJson(response) : `revoked, revision ${response.revision}`);
       },
     }),
@@ -62,8 +65,9 @@ export const lease: CommandSpec = {
       help: 'print how long a lease lasts, and its keys',
       alias: 'timetolive',
       args: idArgument,
-      async run({ leases }, { id }, { output }) {
-        const response = await leases.get(id, { withKeys: true });
+      async run(client, args, { output }) {
+        const id = await findLease(client, args.id);
+        const response = await client.leases.get(id, { withKeys: true });
         if (output === 'json') return print(getLeaseJson(response));
         print(tableOf(response.lease === undefined ? [] : [response.lease]));
         say(`hexadecimal id, as in etcdctl: 0x${BigInt(id).toString(16).padStart(16, '0')}`);
@@ -82,10 +86,39 @@ export const lease: CommandSpec = {
   ],
 };
 
-/** The decimal form of a typed id. etcdctl prints ids in hexadecimal. The client refuses what is no id. */
+/** The decimal form of an id that can only be hexadecimal; any other text as it is. The client refuses what is no id. */
 export function leaseId(text: string): string {
-  const digits = /^0x([\da-f]+)$/i.exec(text)?.[1] ?? /^\d*[a-f][\da-f]*$/i.exec(text)?.[0];
+  const digits =
+    /^0x([\da-f]+)$/i.exec(text)?.[1] ?? /^(0\d{15}|\d*[a-f][\da-f]*)$/i.exec(text)?.[0];
   return digits === undefined ? text : BigInt(`0x${digits}`).toString();
+}
+
+/**
+ * The lease that a typed id means. The console, the key of a lock and etcdctl show ids in hexadecimal, which may have no
+ * letter: then both readings are looked up. Throws BAD_REQUEST if both leases exist.
+ */
+export async function findLease(
+  { leases }: Pick<KeychainClient, 'leases'>,
+  text: string,
+): Promise<string> {
+  if (!/^[1-9]\d{1,15}$/.test(text)) return leaseId(text);
+  const exists = (id: string): Promise<boolean> =>
+    leases.get(id).then(
+      () => true,
+      (error: unknown) => {
+        if (KeychainError.from(error).reason === 'LEASE_NOT_FOUND') return false;
+        throw error;
+      },
+    );
+  const asHex = leaseId(`0x${text}`);
+  const [isDecimal, isHex] = await Promise.all([exists(text), exists(asHex)]);
+  if (!isHex) return text;
+  if (isDecimal) {
+    const message = `${text} names two leases: write 0x${BigInt(text).toString(16)} for the decimal one, or 0x${text} for the hexadecimal one`;
+    throw new KeychainError('BAD_REQUEST', message);
+  }
+  say(`${text} is read as hexadecimal: lease ${asHex}`);
+  return asHex;
 }
 
 function ttlOf(text: string): number {

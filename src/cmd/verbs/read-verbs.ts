@@ -7,6 +7,7 @@ import type {
   KeyChange,
   KeychainClient,
   KeyVersion,
+  RangeEntry,
   RangeOptions,
   ReadOptions,
   WatchOptions,
@@ -18,6 +19,7 @@ import { shellCall } from '../terminal/input.js';
 import { output, print, terminalWidth } from '../terminal/output.js';
 import type { ClientFlags } from './client-command.js';
 import { clientCommand } from './client-command.js';
+import { etcdRangeJson, etcdWatchJson, writeOutFlag } from './etcdctl-output.js';
 import { exitCodeOfChild } from './lock-verbs.js';
 
 const limitFlag = {
@@ -28,8 +30,21 @@ const limitFlag = {
     variable: false,
   },
 } as const;
+/** etcdctl's name of `--revision`, where 0 means the newest. */
+const revFlag = {
+  '--rev <revision>': {
+    help: 'as --revision',
+    parse: wholeNumber(0),
+    conflicts: 'revision',
+    variable: false,
+  },
+} as const;
+export const fromKeyFlag = {
+  '--from-key': { help: 'all keys from <key> on', default: false, variable: false },
+} as const;
 const revisionFlag = {
   '--revision <revision>': { help: 'read at this revision', parse: wholeNumber(1) },
+  ...revFlag,
 } as const;
 const nodeFlag = { '--node <id>': { help: 'ask this node' } } as const;
 const localFlag = {
@@ -37,7 +52,7 @@ const localFlag = {
 } as const;
 
 type ReadFlags = FlagsOf<typeof revisionFlag & typeof nodeFlag & typeof localFlag>;
-type ListFlags = ClientFlags & FlagsOf<typeof limitFlag>;
+type ListFlags = ClientFlags & FlagsOf<typeof limitFlag> & { readonly printValueOnly?: boolean };
 
 export const get = clientCommand('get', {
   help: 'print the value of a key, or the keys and values of a range',
@@ -54,30 +69,31 @@ export const get = clientCommand('get', {
       default: false,
       variable: 'withdrawn',
     },
+    ...fromKeyFlag,
+    '--print-value-only': { help: 'print no keys', default: false, variable: false },
+    ...writeOutFlag,
     ...revisionFlag,
     ...nodeFlag,
     ...localFlag,
   },
   examples: ['get app/color', 'get app/ --prefix --keys-only --limit 10', 'get a m --count-only'],
   async run(client, { key, end }, flags) {
-    const { prefix, keysOnly, countOnly } = flags;
-    const options = readOptionsOf(flags);
-    // As in etcdctl: an empty end, such as an unset variable, does not mean all later keys.
-    const range = prefix || end ? rangeOf(key, end || undefined, prefix) : undefined;
-    if (range !== undefined || keysOnly || countOnly) {
-      const keys = range ?? { from: key, to: `${key}\0` };
-      return (countOnly ? printCount : printRange)(
-        client,
-        { ...options, ...keys, keysOnly },
-        flags,
-      );
+    const { keysOnly, countOnly, printValueOnly } = flags;
+    if (keysOnly && printValueOnly) {
+      throw new KeychainError('BAD_REQUEST', 'give only one of --keys-only and --print-value-only');
     }
+    const options = readOptionsOf(flags);
+    const range = rangeOf(key, end, flags);
+    const list = { ...options, ...(range ?? onlyKey(key)), keysOnly };
+    if (flags.writeOut === 'json') return printAsEtcdctl(client, list, flags);
+    if (countOnly) return printCount(client, list, flags);
+    if (range !== undefined || keysOnly) return printRange(client, list, flags);
     const response = await client.get(key, options);
     if (response === undefined) {
       throw new KeychainError('KEY_NOT_FOUND', `there is no key ${JSON.stringify(key)}`);
     }
     if (flags.output === 'json') print(getJson(response));
-    else printValue(response.value);
+    else printValue(response.value, printValueOnly);
   },
 });
 
@@ -131,10 +147,14 @@ export const watch = clientCommand('watch', {
       help: 'also older changes, from this revision on',
       parse: wholeNumber(1),
     },
+    ...revFlag,
     '--previous': { help: 'show the replaced values, too', default: false },
+    '--prev-kv': { help: 'as --previous', default: false, variable: false },
+    ...writeOutFlag,
   },
   examples: ['watch app/ --prefix', 'watch app/config -- systemctl reload app'],
-  async run(client, { key, command: words }, { prefix, revision, previous, output }) {
+  async run(client, { key, command: words }, flags) {
+    const { prefix, revision = flags.rev || undefined, output } = flags;
     // Commander drops the `--` between the end of a range and the command.
     const dashes = process.argv.indexOf('--');
     const before =
@@ -146,23 +166,39 @@ export const watch = clientCommand('watch', {
       throw new KeychainError('BAD_REQUEST', message);
     }
     const options: WatchOptions = {
-      ...(prefix || end ? rangeOf(key, end, prefix) : { key }),
+      ...(rangeOf(key, end, { prefix, fromKey: false }) ?? { key }),
       ...(revision !== undefined && { revision }),
-      previous,
+      previous: flags.previous || flags.prevKv,
     };
     for await (const told of client.watch(options)) {
-      if (output === 'json') print(changesJson(told.revision, told.changes));
+      if (flags.writeOut === 'json') print(etcdWatchJson(told.revision, told.changes));
+      else if (output === 'json') print(changesJson(told.revision, told.changes));
       else for (const change of told.changes) print(textOf(change));
       if (command.length > 0) for (const change of told.changes) await runFor(change, command);
     }
   },
 });
 
-/** The keys of `KEY --prefix`, or of `KEY END`. Throws BAD_REQUEST. */
-function rangeOf(key: string, end: string | undefined, isPrefix: boolean): KeysInOrder {
-  if (end === undefined) return { prefix: key };
-  if (!isPrefix) return { from: key, to: end };
-  throw new KeychainError('BAD_REQUEST', '--prefix takes one key, not the end of a range');
+/** The keys of `KEY END`, `KEY --prefix` or `KEY --from-key`; undefined: the one key. Throws BAD_REQUEST. */
+export function rangeOf(
+  key: string,
+  end: string | undefined,
+  { prefix, fromKey }: { readonly prefix: boolean; readonly fromKey: boolean },
+): KeysInOrder | undefined {
+  if ([end, prefix, fromKey].filter(Boolean).length > 1) {
+    throw new KeychainError(
+      'BAD_REQUEST',
+      'give only one of --prefix, --from-key and the end of a range',
+    );
+  }
+  // As in etcdctl: an empty end, such as an unset variable, does not mean all later keys.
+  if (end) return { from: key, to: end };
+  if (fromKey) return { from: key };
+  return prefix ? { prefix: key } : undefined;
+}
+
+export function onlyKey(key: string): KeysInOrder {
+  return { from: key, to: `${key}\0` };
 }
 
 /** The total of a progress bar. */
@@ -171,7 +207,12 @@ export async function countKeys(client: KeychainClient, prefix: string): Promise
   return (await client.range(options)).count;
 }
 
-function readOptionsOf({ node, local, revision }: ReadFlags): ReadOptions & { revision?: number } {
+function readOptionsOf({
+  node,
+  local,
+  rev,
+  revision = rev || undefined,
+}: ReadFlags): ReadOptions & { revision?: number } {
   return {
     ...(node !== undefined && { node }),
     ...(revision !== undefined && { revision }),
@@ -180,9 +221,9 @@ function readOptionsOf({ node, local, revision }: ReadFlags): ReadOptions & { re
 }
 
 /** Writes a value into a pipe or a file unchanged; at a terminal and in a shell, adds a line break. */
-function printValue(value: Uint8Array): void {
+function printValue(value: Uint8Array, isLine: boolean): void {
   output().write(valueFor(value));
-  if (process.stdout.isTTY || shellCall() !== undefined) process.stdout.write('\n');
+  if (isLine || process.stdout.isTTY || shellCall() !== undefined) process.stdout.write('\n');
 }
 
 function valueFor(value: Uint8Array): Uint8Array | string {
@@ -202,22 +243,42 @@ async function printCount(
 async function printRange(
   client: KeychainClient,
   options: RangeOptions,
-  { output: format, limit }: ListFlags,
+  { output: format, limit, printValueOnly = false }: ListFlags,
 ): Promise<void> {
   const page = limit > 0 ? { limit: Math.min(limit, 1_000) } : {};
   let count = 0;
   for await (const entry of client.entries({ ...options, ...page })) {
     if (format === 'json') print(rangeEntryJson(entry));
-    else {
-      const key = output().isTTY ? escaped(Buffer.from(entry.key).toString()) : entry.key;
-      for (const line of options.keysOnly === true ? [key] : [key, valueFor(entry.value)]) {
-        output().write(line);
-        output().write('\n');
-      }
-    }
+    else if (printValueOnly) printValue(entry.value, true);
+    else printEntry(entry, options.keysOnly);
     count += 1;
     if (count === limit) break;
   }
+}
+
+export function printEntry({ key, value }: RangeEntry, isKeyOnly = false): void {
+  output().write(output().isTTY ? escaped(Buffer.from(key).toString()) : key);
+  output().write('\n');
+  if (!isKeyOnly) printValue(value, true);
+}
+
+/** One object with all entries, so they are held in memory, as etcdctl holds them. */
+async function printAsEtcdctl(
+  client: KeychainClient,
+  options: RangeOptions,
+  { limit, countOnly }: { readonly limit: number; readonly countOnly: boolean },
+): Promise<void> {
+  const { revision, count } = await client.range({
+    ...options,
+    keysOnly: true,
+    limit: 1,
+    count: true,
+  });
+  const entries: RangeEntry[] = [];
+  for await (const entry of countOnly ? [] : client.entries({ ...options, revision })) {
+    if (entries.push(entry) === limit) break;
+  }
+  print(etcdRangeJson(revision, entries, count));
 }
 
 function row({ revision, deleted, version, value }: KeyVersion): string {

@@ -1,11 +1,18 @@
 import { isUtf8 } from 'node:buffer';
 import { InvalidArgumentError } from 'commander';
-import { compactJson, deleteJson, putJson } from '../../api/json/json.js';
+import { compactJson, deleteJson, putJson, rangeEntryJson } from '../../api/json/json.js';
 import { transactionOf, txnJson } from '../../api/json/txn-json.js';
 import { toHex } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { decodeText } from '../../base/text-file.js';
-import type { PutResponse, TxnResponse, TxnResult } from '../../client/client.js';
+import type {
+  KeychainClient,
+  PutResponse,
+  RangeEntry,
+  TxnResponse,
+  TxnResult,
+} from '../../client/client.js';
+import type { KeysInOrder, TxnStep } from '../../data/transaction.js';
 import {
   integer,
   isBareNumber,
@@ -17,14 +24,21 @@ import { readStdin } from '../terminal/input.js';
 import { print } from '../terminal/output.js';
 import type { ClientFlags } from './client-command.js';
 import { clientCommand } from './client-command.js';
-import { leaseId } from './lease-verbs.js';
+import { etcdDeleteJson, etcdPutJson, writeOutFlag } from './etcdctl-output.js';
+import { findLease } from './lease-verbs.js';
+import { fromKeyFlag, onlyKey, printEntry, rangeOf } from './read-verbs.js';
 import { drawPut } from './trace-verbs.js';
+
+const etcdctlFlags = {
+  '--prev-kv': { help: 'also print the replaced keys and values', default: false, variable: false },
+  ...writeOutFlag,
+} as const;
 
 export const put = clientCommand('put', {
   help: 'store a value; - reads it from stdin',
   args: { '<key>': {}, '<value>': {} },
   flags: {
-    '--lease <id>': { help: 'delete the key when this lease expires', parse: leaseId },
+    '--lease <id>': { help: 'delete the key when this lease expires' },
     '--ttl <time>': {
       help: 'delete the key after this time, with a lease of its own',
       parse: ttlSeconds,
@@ -32,6 +46,7 @@ export const put = clientCommand('put', {
       variable: false,
     },
     '--trace': { help: 'draw the path of this write through the cluster', default: false },
+    ...etcdctlFlags,
   },
   examples: [
     'put app/color blue',
@@ -39,40 +54,96 @@ export const put = clientCommand('put', {
     'put session/7 alice --ttl 30s',
   ],
   async run(client, { key, value }, flags) {
+    const { trace, prevKv, writeOut, ttl } = flags;
+    if (trace && (prevKv || writeOut === 'json')) {
+      throw new KeychainError(
+        'BAD_REQUEST',
+        '--trace prints only the trace: leave out --prev-kv and -w',
+      );
+    }
     const bytes = await valueIn(value);
-    const lease = flags.ttl === undefined ? flags.lease : (await client.leases.grant(flags.ttl)).id;
+    const named = flags.lease === undefined ? undefined : await findLease(client, flags.lease);
+    const lease = ttl === undefined ? named : (await client.leases.grant(ttl)).id;
     const options = lease === undefined ? {} : { lease };
-    if (!flags.trace) return printRevision(await client.put(key, bytes, options), flags);
-    await drawPut(client, flags, (traceparent) =>
-      client.put(key, bytes, { ...options, traceparent }),
-    );
+    if (trace) {
+      await drawPut(client, flags, (traceparent) =>
+        client.put(key, bytes, { ...options, traceparent }),
+      );
+      return;
+    }
+    const response = prevKv
+      ? await replace(client, { put: key, value: bytes, lease }, onlyKey(key))
+      : { ...(await client.put(key, bytes, options)), previous: [] };
+    if (writeOut === 'json') return print(etcdPutJson(response.revision, response.previous));
+    printRevision(response, flags);
+    printPrevious(response.previous, flags);
   },
 });
 
 export const del = clientCommand('del', {
-  help: 'delete a key, or all keys with a prefix',
+  help: 'delete a key, or the keys of a range',
   alias: 'delete',
-  args: { '<key>': {} },
+  args: {
+    '<key>': {},
+    '[end]': { help: 'delete the range from <key> up to this key, which stays' },
+  },
   flags: {
     '--prefix': { help: 'delete all keys that begin with <key>', default: false, variable: false },
+    ...fromKeyFlag,
+    ...etcdctlFlags,
   },
-  examples: ['del app/color', 'del app/ --prefix'],
-  async run(client, { key }, { prefix, output }) {
-    if (!prefix) {
+  examples: ['del app/color', 'del app/ --prefix', 'del a m --prev-kv'],
+  async run(client, { key, end }, flags) {
+    const { output, prevKv, writeOut } = flags;
+    const range = rangeOf(key, end, flags);
+    if (range === undefined && !prevKv && writeOut !== 'json') {
       const response = await client.delete(key);
       const text = `${response.existed ? 'deleted' : 'there was none'}, revision ${response.revision}`;
       return print(output === 'json' ? deleteJson(response) : text);
     }
     // An unset variable in a script must not delete everything.
     if (key === '') {
-      throw new KeychainError('BAD_REQUEST', 'the prefix is empty: to delete all keys, use txn');
+      throw new KeychainError(
+        'BAD_REQUEST',
+        'the key or prefix is empty: to delete all keys, use txn',
+      );
     }
-    const { results, revision } = await client.txn({ success: [{ deleteRange: { prefix: key } }] });
-    const deleted = results[0]?.deleted ?? 0;
+    const keys = range ?? onlyKey(key);
+    const { revision, deleted, previous } = await replace(
+      client,
+      { deleteRange: keys },
+      prevKv ? keys : undefined,
+    );
+    if (writeOut === 'json') return print(etcdDeleteJson(revision, deleted, previous));
     const json = JSON.stringify({ revision: `${revision}`, deleted: `${deleted}` });
     print(output === 'json' ? json : `${deleted} deleted, revision ${revision}`);
+    printPrevious(previous, flags);
   },
 });
+
+/** Runs a write in one transaction with a read of the keys that it replaces. */
+async function replace(
+  client: KeychainClient,
+  write: TxnStep,
+  keys: KeysInOrder | undefined,
+): Promise<PutResponse & { readonly deleted: number; readonly previous: readonly RangeEntry[] }> {
+  const response = await client.txn({
+    success: keys === undefined ? [write] : [{ range: keys }, write],
+  });
+  const { results } = response;
+  return {
+    ...response,
+    deleted: results.at(-1)?.deleted ?? 0,
+    previous: results[0]?.range?.entries ?? [],
+  };
+}
+
+function printPrevious(entries: readonly RangeEntry[], { output }: ClientFlags): void {
+  for (const entry of entries) {
+    if (output === 'json') print(rangeEntryJson(entry));
+    else printEntry(entry);
+  }
+}
 
 export const cas = clientCommand('cas', {
   help: 'store a value if the newest write of the key has this revision',
