@@ -5,7 +5,7 @@ import ts from 'typescript';
 /** Lines that a function may have: it fits on a screen. */
 const functionLinesMax = 70;
 /** Words that stand for a subject which the reader has to guess. */
-const vagueWords = /\b(?:who|whom|whose|whoever|whatever)\b/i;
+const vagueWords = /\b(?:who|whom|whoever|whatever)\b/i;
 
 export interface Readability {
   /** `file:line name (lines)` of each function with more than 70 lines. */
