@@ -91,6 +91,8 @@ export interface NodeOptions {
     readonly addresses: readonly string[];
     readonly dialer: Dialer<NodeHeartbeat, CoordinatorPush>;
   };
+  /** Views of a cluster for which this is false are ignored (R34). */
+  readonly isOwnCluster?: (clusterId: Uint8Array) => boolean;
   readonly limits: OperationLimits;
   /** How neighbours compare their states. */
   readonly compare?: ComparePace;
@@ -407,6 +409,7 @@ export class NodeHandle {
   }
 
   #showView(view: View): void {
+    if (this.#options.isOwnCluster?.(view.clusterId) === false) return;
     this.#loop.guarded(() => this.#views.show(view));
   }
 

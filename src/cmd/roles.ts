@@ -53,6 +53,10 @@ export async function runServer(flags: ServerFlags): Promise<number> {
   const workers = ({ node, nodeReady$, coordinators }: WorkersPlan): ClientWorkers => {
     const server = { ...node, localAddress: dialedHere(peerListen) };
     const all = new Workers({ flags: { ...flags, coordinators }, server }, log, host.telemetry);
+    const { cluster } = host.handshake;
+    cluster.whenKnown(() => {
+      all.cluster = cluster.hex;
+    });
     nodeReady$.subscribe((isReady) => all.nodeIsReady(isReady));
     return {
       siblings: siblingsOf(all.askAll),
@@ -102,11 +106,12 @@ export function runProxy(flags: ProxyFlags): Promise<void> {
 
 /** A proxy, or one of its workers. @param nearReady$ for a worker of a server: whether the node of that server is ready */
 export function proxyProcess(
-  { flags, worker, server }: WorkerPlan,
+  { flags, worker, server, cluster }: WorkerPlan,
   nearReady$?: BehaviorSubject<boolean>,
 ): { readonly config: ServerConfig; readonly host: Host } {
   const { id, listen, http, coordinators } = flags;
   const host = realHost({ role: 'proxy', flags, worker });
+  if (cluster !== undefined) host.handshake.cluster.adopt(Buffer.from(cluster, 'hex'));
   if (server !== undefined) host.network.streams.reach(server.address, server.localAddress);
   else if ((worker ?? 1) === 1) {
     const clients = { '--listen': listen, '--http': http };

@@ -16,7 +16,7 @@ export interface CoordinatorParts {
   readonly copies: Copies;
   readonly clock: Clock;
   readonly meter: RequestMeter;
-  readonly handshake: Pick<Handshake, 'refused'>;
+  readonly handshake: Pick<Handshake, 'refused' | 'cluster'>;
   readonly timing: Timing;
 }
 
@@ -57,6 +57,7 @@ export function coordinatorMethods(parts: CoordinatorParts): readonly Method[] {
     counted(service.chainStatus, async () => ({
       ...coordinator.chainStatus(),
       refused: handshake.refused,
+      strangers: handshake.cluster.strangers,
     })),
     counted(service.clusterStatus, async ({ local, caller }) => ({
       isCopy: copies.heard(caller),

@@ -35,6 +35,15 @@ export interface Identity {
   readonly incarnation: number;
   /** A node's store keeps its data in version records. Absent: it has the layout of 0.1.0 and 0.2.0. */
   readonly hasVersions?: true;
+  readonly contact?: Contact;
+}
+
+/** How a node finds its cluster again. It stays when the store is emptied. */
+export interface Contact {
+  /** Hex. */
+  readonly clusterId: string;
+  /** host:port of each coordinator. */
+  readonly coordinators: readonly string[];
 }
 
 const identityKey = metaKey('identity');
@@ -121,6 +130,14 @@ export class DataFolder {
       throw refusal(this.dir, why);
     }
     await this.#write({ clusterId: hex });
+  }
+
+  get contact(): Contact | undefined {
+    return this.#identity.contact;
+  }
+
+  storeContact(contact: Contact): Promise<void> {
+    return this.#write({ contact });
   }
 
   /** Raises the format for all that is written from now on: the new format is on the disk with, or before, all later writes. */

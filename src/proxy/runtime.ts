@@ -59,6 +59,8 @@ export interface ProxyOptions {
   readonly near?: NodePlace;
   /** Does that node serve, or is it a spare that is current? */
   readonly nearReady$?: Observable<boolean> | undefined;
+  /** Notices about processes of other clusters that the handshake has turned away. Errors repeat the first one. */
+  readonly strangers$?: Observable<string> | undefined;
   readonly limits: OperationLimits;
   /** By default it does. */
   readonly certificateNamesUser?: () => boolean;
@@ -94,6 +96,11 @@ export interface ProxyHandle {
 
 export function startProxy(options: ProxyOptions): ProxyHandle {
   return new RunningProxy(options);
+}
+
+/** @param theirs the id of the stranger's cluster in hex, and `ours` that of the proxy's */
+export function strangerNotice(stranger: string, theirs: string, ours: string): string {
+  return `${stranger} belongs to cluster ${theirs}, this proxy to cluster ${ours}: if the cluster was created again, restart this proxy; if not, correct its --coordinators`;
 }
 
 /** One proxy: the loop of its core, and the links to the nodes. Nothing is stored. */
@@ -172,6 +179,13 @@ class RunningProxy implements ProxyHandle {
         this.#loop.give({ type: 'NearReported', isReady, now: clock.monotonic() }),
       ),
     );
+    this.#watch.add(
+      options.strangers$
+        ?.pipe(filter(() => this.state.stranger === ''))
+        .subscribe((notice) =>
+          this.#loop.give({ type: 'StrangerMet', notice, now: clock.monotonic() }),
+        ),
+    );
   }
 
   get view(): View | undefined {
@@ -186,8 +200,7 @@ class RunningProxy implements ProxyHandle {
     const own = this.view;
     if (own === undefined || isSameCluster(view, own)) return true;
     if (this.state.stranger === '') {
-      const [theirs, ours] = [toHex(view.clusterId), toHex(own.clusterId)];
-      const notice = `${shownBy} belongs to cluster ${theirs}, this proxy to cluster ${ours}: if the cluster was created again, restart this proxy; if not, correct its --coordinators`;
+      const notice = strangerNotice(shownBy, toHex(view.clusterId), toHex(own.clusterId));
       this.#options.notice?.(notice);
       this.#loop.give({ type: 'StrangerMet', notice, now: this.#clock.monotonic() });
     }

@@ -9,7 +9,7 @@ import { type Access, notItself } from './access.js';
 import type { Call, Connection } from './call.js';
 import { certifiedToken } from './certified-user.js';
 import type { StrictFlags } from './client-auth.js';
-import { type Handshake, versionHeader } from './handshake.js';
+import { type Handshake, ownClusterHeader, versionHeader } from './handshake.js';
 import type { Peer } from './identity.js';
 import type { Method, StreamMethod, UnaryMethod } from './method.js';
 import type { RequestMemory } from './request-memory.js';
@@ -115,7 +115,24 @@ export class Guard {
     };
     this.#streams.add(drain);
     call.whenGone(() => this.#streams.delete(drain));
+    this.#checkAgain(call, channel);
     return handler;
+  }
+
+  /** R34: a stream that was admitted before this process knew its cluster may turn out to come from a stranger. */
+  #checkAgain(call: Call, channel: Channel<unknown>): void {
+    const { handshake } = this.options;
+    if (handshake.cluster.hex !== '' || call.header(ownClusterHeader) === undefined) return;
+    const check = (): void => {
+      const refusal = this.#meetCaller(call);
+      if (refusal !== undefined) channel.close(refusal.message, refusal);
+    };
+    call.whenGone(handshake.cluster.whenKnown(check));
+  }
+
+  #meetCaller(call: Call): KeychainError | undefined {
+    const { handshake } = this.options;
+    return handshake.meetCaller((name) => call.header(name), call.connection.peer.address);
   }
 
   /** Tells the callers of all streams to go on at another process: most streams never end by themselves. */
@@ -129,10 +146,10 @@ export class Guard {
     await this.options.operators?.permit(path, token, connection.peer);
   }
 
-  /** Exchanges names and versions with another process of ours. */
+  /** Exchanges names, versions and clusters with another process of ours. */
   #meet(call: Call): KeychainError | undefined {
     const { handshake, cluster } = this.options;
-    const refusal = handshake.meet((name) => call.header(name), call.connection.peer.address);
+    const refusal = this.#meetCaller(call);
     if (refusal !== undefined) return refusal;
     for (const [name, value] of Object.entries(handshake.headers)) call.setHeader(name, value);
     const named = call.header(clusterHeader);

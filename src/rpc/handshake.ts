@@ -1,5 +1,5 @@
 import type { Clock } from '../base/clock.js';
-import type { KeychainError } from '../base/errors.js';
+import { KeychainError } from '../base/errors.js';
 import { plain } from '../base/terminal-text.js';
 import {
   type ProtocolVersion,
@@ -7,9 +7,13 @@ import {
   versionText,
   whyRefused,
 } from '../wire/protocol-version.js';
+import { OwnCluster } from './own-cluster.js';
 
 export const versionHeader = 'x-keychaindb-protocol';
 const processHeader = 'x-keychaindb-process';
+/** The cluster of the sender. Older releases ignore it. */
+export const ownClusterHeader = 'x-keychaindb-own-cluster';
+const addressHeader = 'x-keychaindb-address';
 
 /** Milliseconds for which a refused process is reported: while it runs, it tries again within a second. */
 const refusedMs = 30_000;
@@ -28,11 +32,15 @@ export interface RefusedPeer {
   readonly remedy: string;
 }
 
-/** The name and the protocol version that a process gives. A client gives neither. */
+/** What a process says about itself. A client says nothing. */
 export interface Said {
   readonly process: string | undefined;
   /** MAJOR.MINOR. */
   readonly version: string | undefined;
+  /** In hex. Absent while the process knows none, and before release 0.4.0. */
+  readonly cluster?: string | undefined;
+  /** host:port at which other processes reach it. */
+  readonly address?: string | undefined;
 }
 
 export interface HandshakeOptions {
@@ -45,13 +53,13 @@ export interface HandshakeOptions {
 }
 
 /**
- * Exchanges names and protocol versions with every stream and call between our own processes: in the first frame of both
+ * Exchanges names, protocol versions and clusters with every stream and call between our own processes: in the first frame of both
  * ends, or in the metadata of gRPC. Remembers the processes that were refused.
  */
 export class Handshake {
-  readonly said: Said;
-  /** The same as headers of calls and responses. */
-  readonly headers: Readonly<Record<string, string>>;
+  readonly cluster: OwnCluster;
+  #said: Said;
+  #headers: Readonly<Record<string, string>>;
   readonly #own: { readonly process: string; readonly version: ProtocolVersion };
   readonly #options: HandshakeOptions;
   readonly #refused = new Map<string, { readonly peer: RefusedPeer; at: number }>();
@@ -60,8 +68,29 @@ export class Handshake {
     const { process, version = protocolVersion } = options;
     this.#options = options;
     this.#own = { process, version };
-    this.said = { process, version: versionText(version) };
-    this.headers = headersOf(this.said);
+    this.#said = { process, version: versionText(version) };
+    this.#headers = headersOf(this.#said);
+    this.cluster = new OwnCluster(options.clock);
+    this.cluster.whenKnown(() => this.#say({ cluster: this.cluster.hex }));
+  }
+
+  get said(): Said {
+    return this.#said;
+  }
+
+  /** The same as headers of calls and responses. */
+  get headers(): Readonly<Record<string, string>> {
+    return this.#headers;
+  }
+
+  /** @param address host:port at which other processes reach this one */
+  advertise(address: string): void {
+    this.#say({ address });
+  }
+
+  #say(more: Partial<Said>): void {
+    this.#said = { ...this.#said, ...more };
+    this.#headers = headersOf(this.#said);
   }
 
   /** Processes that are refused now, or refuse this process. */
@@ -70,17 +99,46 @@ export class Handshake {
     return [...this.#refused.values()].filter(({ at }) => at >= since).map(({ peer }) => peer);
   }
 
-  /** @param where host:port of the peer, used if the peer doesn't name itself */
+  /** Checks the headers of an answer. @param where host:port that was dialed */
   meet(header: (name: string) => string | undefined, where: string): KeychainError | undefined {
-    const process = header(processHeader);
-    return this.heard(
-      { process: process && decoded(process), version: header(versionHeader) },
-      where,
-    );
+    return this.heard(saidInHeaders(header), where);
   }
 
-  /** Compares the versions. Returns the reason why nothing is exchanged with the peer. */
+  /** Checks the headers of a call. @param from host:port of the connection; the port is a random one */
+  meetCaller(
+    header: (name: string) => string | undefined,
+    from: string,
+  ): KeychainError | undefined {
+    const said = saidInHeaders(header);
+    const address = said.address ?? from.slice(0, from.lastIndexOf(':'));
+    return this.#otherVersion(said, from) ?? this.#otherCluster(said, address);
+  }
+
+  /** Compares versions and clusters. Returns the reason why nothing is exchanged with the peer. */
   heard(said: Said, where: string): KeychainError | undefined {
+    return this.#otherVersion(said, where) ?? this.#otherCluster(said, where);
+  }
+
+  /** NO_LEADER: every release knows that nothing was done, and that another address may fare better. */
+  #otherCluster(said: Said, address: string): KeychainError | undefined {
+    if (!this.#isStranger(said.process, address, said.cluster)) return undefined;
+    const { process } = this.#own;
+    const { hex: cluster } = this.cluster;
+    const message = `${process} belongs to cluster ${cluster}, and ${named(said.process ?? address)} to cluster ${named(said.cluster ?? '')}: they exchange nothing`;
+    return new KeychainError('NO_LEADER', message, { process, cluster });
+  }
+
+  #isStranger(process: string | undefined, address: string, cluster = ''): boolean {
+    if (cluster === this.cluster.hex) return false;
+    const peer = {
+      process: named(process ?? 'a process'),
+      address: named(address),
+      cluster: named(cluster),
+    };
+    return this.cluster.rejects(peer);
+  }
+
+  #otherVersion(said: Said, where: string): KeychainError | undefined {
     const peer = {
       process: named(said.process ?? where),
       version: said.version && named(said.version),
@@ -93,9 +151,9 @@ export class Handshake {
 
   /** Notes the error with which a peer refused this process. */
   refusedBy(error: KeychainError, where: string): void {
-    if (error.reason !== 'VERSION_UNKNOWN') return;
-    const { process, version } = error.metadata;
-    this.#note(named(process ?? where), version, error);
+    const { process, version, cluster } = error.metadata;
+    if (error.reason === 'VERSION_UNKNOWN') this.#note(named(process ?? where), version, error);
+    if (error.reason === 'NO_LEADER') this.#isStranger(process, where, cluster);
   }
 
   #note(process: string, said: string | undefined, why: KeychainError): void {
@@ -116,9 +174,25 @@ export class Handshake {
   }
 }
 
-export function headersOf({ process = '', version }: Said): Readonly<Record<string, string>> {
+export function headersOf(said: Said): Readonly<Record<string, string>> {
+  const { process = '', version, cluster, address } = said;
   if (version === undefined) return {};
-  return { [versionHeader]: version, [processHeader]: encodeURIComponent(process.toWellFormed()) };
+  return {
+    [versionHeader]: version,
+    [processHeader]: encodeURIComponent(process.toWellFormed()),
+    ...(cluster !== undefined && { [ownClusterHeader]: cluster }),
+    ...(address !== undefined && { [addressHeader]: encodeURIComponent(address.toWellFormed()) }),
+  };
+}
+
+function saidInHeaders(header: (name: string) => string | undefined): Said {
+  const [process, address] = [header(processHeader), header(addressHeader)];
+  return {
+    process: process && decoded(process),
+    version: header(versionHeader),
+    cluster: header(ownClusterHeader),
+    address: address && decoded(address),
+  };
 }
 
 function decoded(text: string): string {

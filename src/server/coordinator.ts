@@ -37,6 +37,7 @@ import {
 } from './admission.js';
 import type { ServerConfig } from './config.js';
 import type { Host } from './host.js';
+import { adoptStored } from './stored-cluster.js';
 
 /** The place of a coordinator in its group. */
 export interface CoordinatorPlan
@@ -141,10 +142,6 @@ export class CoordinatorRole {
     ];
   }
 
-  get clusterId(): Uint8Array {
-    return this.#voter.folder.clusterId;
-  }
-
   get hasLeader$(): Observable<boolean> {
     return this.raft.status$.pipe(
       map(({ leader }) => leader !== undefined),
@@ -188,7 +185,9 @@ function copiesOf({ own, raft }: Voter, { peers }: ServerConfig, host: Host): Co
 async function startVoter(plan: CoordinatorPlan, config: ServerConfig, host: Host): Promise<Voter> {
   const { folder, address, founders } = plan;
   const { clock, random, network, telemetry, fatal } = host;
+  const { cluster } = host.handshake;
   const { id } = folder;
+  adoptStored(cluster, folder.clusterId, folder.dir);
   const own = { ...plan, id, dataDir: folder.dir, ask: askStatus(network) };
   const log = await openVote(own, folder, fatal);
   const registry = new RegistryMachine();
@@ -198,7 +197,7 @@ async function startVoter(plan: CoordinatorPlan, config: ServerConfig, host: Hos
     address,
     founders,
     admission: () => admission(own, clock, (message) => telemetry.log.warn({}, message)),
-    clusterId: () => folder.clusterId,
+    clusterId: () => cluster.id,
     clock,
     random,
     timing: config.timing,
@@ -208,8 +207,12 @@ async function startVoter(plan: CoordinatorPlan, config: ServerConfig, host: Hos
     machine: registry,
     fatal,
   });
+  const bind = async (clusterId: Uint8Array): Promise<void> => {
+    adoptStored(cluster, clusterId, folder.dir);
+    await folder.bindCluster(clusterId);
+  };
   registry.state$.subscribe(({ clusterId, view }) => {
-    if (clusterId.byteLength > 0) folder.bindCluster(clusterId).catch(fatal);
+    if (clusterId.byteLength > 0) bind(clusterId).catch(fatal);
     if (view.records > 0) folder.raiseFormat(formatOfRecords(view.records)).catch(fatal);
   });
   void raft.removed.then(async () => {
@@ -247,13 +250,13 @@ async function openVote(
 
 /** Asks the running coordinators to take this one in, until they do. Asks again after a restart, which changes nothing. */
 async function joinGroup(
-  { own, folder, raft }: Voter,
+  { own, raft }: Voter,
   addresses: readonly string[],
-  { clock, network, telemetry }: Host,
+  { clock, network, handshake, telemetry }: Host,
 ): Promise<void> {
   const { id, address } = own;
   const { log } = telemetry;
-  const cluster = () => folder.clusterId;
+  const cluster = () => handshake.cluster.id;
   const verbs = retriedVerbs({ addresses, clock, network, cluster });
   const isMember = ({ members }: RaftGroup): boolean => members.some((m) => m.id === id);
   for (let waits = 0; !isMember(raft.appliedEntry.group); waits += 1) {

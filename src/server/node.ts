@@ -1,5 +1,5 @@
 import { BehaviorSubject } from 'rxjs';
-import { equalBytes, noBytes, toHex } from '../base/bytes.js';
+import { equalBytes, toHex } from '../base/bytes.js';
 import { pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { recordLevelKnown } from '../base/record-level.js';
@@ -21,7 +21,11 @@ import {
 import { NodeMeter } from '../chain/telemetry/meter.js';
 import { placeIn } from '../chain/telemetry/tracing.js';
 import { ChainService } from '../gen/keychaindb/v1/chain.js';
-import { CoordinatorService, type View } from '../gen/keychaindb/v1/coordinator.js';
+import {
+  type CoordinatorPush,
+  CoordinatorService,
+  type View,
+} from '../gen/keychaindb/v1/coordinator.js';
 import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
 import type { GetTraceRequest } from '../gen/keychaindb/v1/telemetry.js';
 import { type DataFolder, formatOfRecords } from '../log/data-folder.js';
@@ -31,6 +35,7 @@ import type { Method } from '../rpc/method.js';
 import type { Span } from '../telemetry/span.js';
 import type { NodeConfig, ServerConfig } from './config.js';
 import type { Host } from './host.js';
+import { type AcceptsCluster, ownCoordinators } from './stored-cluster.js';
 
 /** Milliseconds that a stopping node may take to leave the chain; then it ends anyway. */
 const leaveMs = 2_000;
@@ -41,6 +46,7 @@ export interface NodePlan extends NodeConfig {
   readonly folder: DataFolder;
   /** host:port of coordinators. */
   readonly coordinators: readonly string[];
+  readonly accepts: AcceptsCluster;
 }
 
 /** One chain node: one incarnation after the other, on one store. Until the first one runs, its methods answer NOT_SERVING. */
@@ -61,6 +67,8 @@ export class NodeRole {
   /** A damaged store was emptied, and the node has not served since. */
   #hasGivenUp = false;
   #isStopping = false;
+  /** host:port of the coordinators, as they were announced last. The data directory has them, or gets them. */
+  #announced: readonly string[];
   /** Resolves when this node is told to stop, and has left the chain if it should. */
   readonly #left: Promise<void>;
   #onLeft: (leaving: Promise<void> | undefined) => void = () => undefined;
@@ -72,6 +80,7 @@ export class NodeRole {
     const { log, metrics } = host.telemetry;
     this.id = id;
     this.#plan = plan;
+    this.#announced = folder.contact?.coordinators ?? [];
     this.#config = config;
     this.#host = host;
     this.#store = {
@@ -244,10 +253,16 @@ export class NodeRole {
   }
 
   #optionsOf(identity: NodeOptions['identity'], log: EventLog): NodeOptions {
-    const { clock, random, usage, network, telemetry, fatal } = this.#host;
+    const { clock, random, usage, network, handshake, telemetry, fatal } = this.#host;
     const { timing, recordLevel: records = recordLevelKnown } = this.#config;
     const isUnset = this.#config.proxy !== undefined && this.#host.clientAuth === 'unset';
-    const { coordinators: addresses, folder: _, dataDir: __, ...tuning } = this.#plan;
+    const { accepts, folder: _, dataDir: __, ...tuning } = this.#plan;
+    const dialer = ownCoordinators(
+      network.dialer(CoordinatorService.heartbeat),
+      accepts,
+      ({ view }) => view,
+      (push) => this.#storeContact(push),
+    );
     return {
       ...tuning,
       version: version(),
@@ -262,7 +277,8 @@ export class NodeRole {
       records,
       peers: network.dialer(ChainService.peer),
       links: network.dialer(ChainService.follow),
-      coordinators: { addresses, dialer: network.dialer(CoordinatorService.heartbeat) },
+      coordinators: { addresses: this.#coordinators, dialer },
+      isOwnCluster: (clusterId) => handshake.cluster.is(clusterId),
       fatal,
       notice: (text) => {
         if (text !== '') telemetry.log.warn(text);
@@ -274,6 +290,20 @@ export class NodeRole {
         contentBytes: telemetry.contentBytes,
       },
     };
+  }
+
+  get #coordinators(): readonly string[] {
+    return [...new Set([...this.#plan.coordinators, ...this.#announced])];
+  }
+
+  /** The coordinators that the flags name may all be retired by the next start. */
+  #storeContact({ view, coordinators }: CoordinatorPush): void {
+    if (view === undefined || coordinators.length === 0 || this.#isStopping) return;
+    const isOld = view.epoch < (this.#current?.view?.epoch ?? 0);
+    if (isOld || coordinators.join() === this.#announced.join()) return;
+    this.#announced = coordinators;
+    const contact = { clusterId: toHex(view.clusterId), coordinators };
+    this.#plan.folder.storeContact(contact).catch(this.#host.fatal);
   }
 
   /** Logs the changes of the chain, and adapts the directory and the health of the node to them. */
@@ -317,9 +347,9 @@ export class NodeRole {
   async #leaveChain(): Promise<void> {
     const handle = this.#current;
     if (!handle?.state.seen?.members.some((m) => sameName(m, handle.state.self))) return;
-    const { clock, network, telemetry } = this.#host;
-    const cluster = (): Uint8Array => handle.state.seen?.clusterId ?? noBytes;
-    const verbs = retriedVerbs({ addresses: this.#plan.coordinators, clock, network, cluster });
+    const { clock, network, handshake, telemetry } = this.#host;
+    const cluster = (): Uint8Array => handshake.cluster.id;
+    const verbs = retriedVerbs({ addresses: this.#coordinators, clock, network, cluster });
     const deadline = clock.monotonic() + leaveMs;
     try {
       await verbs.drainMember({ id: this.id, expectedEpoch: 0 }, leaveMs);

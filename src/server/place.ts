@@ -1,15 +1,17 @@
 import { join as joinPath } from 'node:path';
+import { toHex } from '../base/bytes.js';
 import { pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { commandLine } from '../base/shell-command.js';
 import { isChainFull } from '../coordinator/registry/member-name.js';
-import type { Member, View } from '../gen/keychaindb/v1/coordinator.js';
+import { CoordinatorService, type Member, type View } from '../gen/keychaindb/v1/coordinator.js';
 import type { DataFolder, FolderKind } from '../log/data-folder.js';
 import { type ClusterVerbs, retriedVerbs } from '../retry/cluster-verbs.js';
 import { askStatus } from './admission.js';
 import type { CoordinatorConfig } from './config.js';
 import type { CoordinatorPlan } from './coordinator.js';
 import type { Directories, Host } from './host.js';
+import type { StoredCluster } from './stored-cluster.js';
 
 /** Servers that run a coordinator; more coordinators would make every decision slower, and bear little more. */
 export const coordinatorsMax = 5;
@@ -18,6 +20,8 @@ const tryMs = 10_000;
 const pauseMs = 500;
 /** Milliseconds that a process may take to show that it runs. */
 const askMs = 1_000;
+/** Milliseconds that a named server may take to say which cluster it belongs to. */
+const findMs = 1_500;
 
 /** The part that a process takes in the group of coordinators. */
 export interface Place {
@@ -34,9 +38,9 @@ export interface PlaceOptions extends CoordinatorConfig {
   /** host:port at which the others reach this process. */
   readonly address: string;
   readonly host: Host;
-  /** Of a server: it was started with --spare, and the data directory of its node. */
+  /** Of a server: it was started with --spare, and what its node has stored; undefined: the node has no store. */
   readonly spare?: boolean | undefined;
-  readonly nodeDir?: string | undefined;
+  readonly stored?: StoredCluster | undefined;
 }
 
 /**
@@ -79,7 +83,7 @@ export async function placeOfCoordinator(options: PlaceOptions): Promise<Place> 
 
 /** A server founds the cluster, goes on in its place, or asks the running cluster for one. */
 export async function placeOfServer(options: PlaceOptions): Promise<Place> {
-  const { id, address, dataDir, initialCluster, join, replace } = options;
+  const { id, address, dataDir, initialCluster, join, replace, stored } = options;
   const { directories } = options.host;
   checkOrigin(options, 'servers');
   const first = new Map([...(initialCluster ?? [])].slice(0, coordinatorsMax));
@@ -102,20 +106,35 @@ export async function placeOfServer(options: PlaceOptions): Promise<Place> {
   }
   if (initialCluster !== undefined && replace === undefined) {
     checkFounder(options);
-    if (!first.has(id)) return { coordinator: undefined, coordinators: named };
+    if (!first.has(id)) {
+      const all = new Set([...named, ...storedAddresses(stored)]);
+      return { coordinator: undefined, coordinators: [...all] };
+    }
     return placed(await directories.open('coordinator', dataDir, id, false), true);
   }
   if (replace !== undefined && others(named).length === 0) {
     const message = `--replace needs a running server to ask, and no other one is named: start ${id} with --join and the other servers, without --initial-cluster`;
     throw new KeychainError('BAD_REQUEST', message);
   }
-  const { name, coordinators, isSpare } = await joined(options, others(named));
+  const known = others([...new Set([...named, ...storedAddresses(stored)])]);
+  if (replace === undefined && stored !== undefined && stored.clusterId.byteLength > 0) {
+    // This server gets no vote, so it has nothing to ask: it serves local reads even if nobody else runs.
+    const isSpare = options.spare === true || stored.isSpare;
+    if (isSpare || stored.coordinators.length >= coordinatorsMax)
+      return { coordinator: undefined, coordinators: known, isSpare };
+  }
+  const { name, coordinators, isSpare } = await joined(options, known);
   if (name === undefined) {
     // The group may still list the former addresses of coordinators that have just moved.
     const all = new Set([...coordinators, ...(isSpare ? others(named) : [])]);
     return { coordinator: undefined, coordinators: [...all], isSpare };
   }
   return placed(await directories.open('coordinator', dataDir, name, false), false, coordinators);
+}
+
+function storedAddresses(stored: StoredCluster | undefined): readonly string[] {
+  if (stored === undefined) return [];
+  return stored.coordinators.length > 0 ? stored.coordinators : stored.members;
 }
 
 interface Joined {
@@ -127,19 +146,65 @@ interface Joined {
 
 /** Asks until the running cluster has given this server its place. */
 async function joined(options: PlaceOptions, addresses: readonly string[]): Promise<Joined> {
-  const { clock, network, telemetry } = options.host;
-  const verbs = retriedVerbs({ addresses, clock, network });
+  const { clock, network, handshake, telemetry } = options.host;
+  const verbs = retriedVerbs({ addresses, clock, network, cluster: () => handshake.cluster.id });
   for (;;) {
     try {
+      if (handshake.cluster.hex === '')
+        handshake.cluster.adopt(await clusterAt(addresses, options.host));
       return await takePlace(options, verbs, await joinsAsSpare(options, verbs));
     } catch (thrown) {
       const error = KeychainError.from(thrown);
-      const isPassing = error.status === 'UNAVAILABLE' || error.status === 'DEADLINE_EXCEEDED';
-      if (!isPassing && !['MEMBER_BEHIND', 'STALE_EPOCH'].includes(error.reason)) throw error;
+      if (!isPassing(error) && !['MEMBER_BEHIND', 'STALE_EPOCH'].includes(error.reason))
+        throw error;
       telemetry.log.warn({ reason: error.reason }, `not admitted yet: ${error.message}`);
       await pause(clock, pauseMs);
     }
   }
+}
+
+/** R34: the one cluster that answers at these addresses. Rejects with NO_LEADER if none does, or several do. */
+async function clusterAt(addresses: readonly string[], { network }: Host): Promise<Uint8Array> {
+  const ask = async (address: string) => {
+    const { view } = await network.call(
+      address,
+      CoordinatorService.getMembers,
+      { stale: true },
+      { timeoutMs: findMs },
+    );
+    if (!view?.clusterId.byteLength)
+      throw new KeychainError('NO_LEADER', `${address} knows no cluster yet`);
+    return { address, clusterId: view.clusterId };
+  };
+  const asked = await Promise.allSettled(addresses.map(ask));
+  const found = asked.flatMap((each) => (each.status === 'fulfilled' ? each.value : []));
+  const [first] = found;
+  if (first === undefined) {
+    const errors = asked.flatMap((each) =>
+      each.status === 'rejected' ? KeychainError.from(each.reason) : [],
+    );
+    // A refusal that lasts, such as that of a certificate, says more than a server that is down.
+    throw (
+      errors.find((error) => !isPassing(error)) ??
+      new KeychainError(
+        'NO_LEADER',
+        errors.map(({ message }) => message).join('; ') || 'no other server is named',
+      )
+    );
+  }
+  if (found.every(({ clusterId }) => toHex(clusterId) === toHex(first.clusterId)))
+    return first.clusterId;
+  const list = found
+    .map(({ address, clusterId }) => `${address} to ${toHex(clusterId)}`)
+    .join(', ');
+  throw new KeychainError(
+    'NO_LEADER',
+    `the named servers belong to different clusters (${list}): name only those of one cluster`,
+  );
+}
+
+function isPassing({ status }: KeychainError): boolean {
+  return status === 'UNAVAILABLE' || status === 'DEADLINE_EXCEEDED';
 }
 
 function nodeIn({ members, others }: View, id: string): Member | undefined {
@@ -148,9 +213,9 @@ function nodeIn({ members, others }: View, id: string): Member | undefined {
 
 /** Decides between spare and full member, and removes the server that this one replaces. */
 async function joinsAsSpare(options: PlaceOptions, verbs: ClusterVerbs): Promise<boolean> {
-  const { id, address, replace, spare = false, nodeDir, host } = options;
+  const { id, address, replace, spare = false, stored } = options;
   if (spare && replace === undefined) return true;
-  const hasRun = nodeDir !== undefined && (await host.directories.hasStore(nodeDir));
+  const hasRun = stored !== undefined;
   if (hasRun && replace === undefined) {
     const { members } = await verbs.status(tryMs, true);
     if (Object.keys(members).length >= coordinatorsMax) return false;

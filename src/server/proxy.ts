@@ -31,7 +31,7 @@ import type { Listener } from '../net/http/endpoint.js';
 import type { Route } from '../net/http/route.js';
 import { proxyMetrics } from '../proxy/metrics.js';
 import type { NodePlace } from '../proxy/routing/state.js';
-import { type ProxyHandle, startProxy } from '../proxy/runtime.js';
+import { type ProxyHandle, startProxy, strangerNotice } from '../proxy/runtime.js';
 import type { ProxyTelemetry } from '../proxy/tracing.js';
 import { ProxyWatches, type WatchesOptions } from '../proxy/watches.js';
 import { type ClusterVerbs, retriedVerbs } from '../retry/cluster-verbs.js';
@@ -57,10 +57,12 @@ import type { CoordinatorRole } from './coordinator.js';
 import { etcdBackup } from './etcd-backup.js';
 import type { Host, ProcessTelemetry } from './host.js';
 import type { NodeRole } from './node.js';
+import { type AcceptsCluster, ownCoordinators } from './stored-cluster.js';
 
 export interface ProxyPlan extends ProxyConfig {
   /** host:port of the coordinators that are known at the start. */
   readonly coordinators: readonly string[];
+  readonly accepts: AcceptsCluster;
   /** The other roles of this process, if it is a server. */
   readonly here?: RolesHere | undefined;
 }
@@ -126,7 +128,8 @@ export class ProxyRole {
       this.#meter,
       new TelemetryPeers(network, async () => this.#elsewhere(this.proxy.view?.members ?? [])),
     );
-    const dialer = watchedViews(network.dialer(CoordinatorService.watchViews), clock, timing);
+    const watched = watchedViews(network.dialer(CoordinatorService.watchViews), clock, timing);
+    const dialer = ownCoordinators(watched, plan.accepts, (view) => view);
     this.proxy = startProxy({
       id,
       clock,
@@ -136,6 +139,7 @@ export class ProxyRole {
       nodes: network.dialer(KVService.session),
       ...(near && { near }),
       nearReady$: this.#nearReady$,
+      strangers$: here === undefined ? strangersOf(host) : undefined,
       limits,
       certificateNamesUser: () => certificateNamesUser(host.clientAuth, this.#strictFlags$.value),
       telemetry,
@@ -162,8 +166,7 @@ export class ProxyRole {
     this.watches = new ProxyWatches(this.#watching);
   }
 
-  /** The first view names the cluster. */
-  readonly clusterId = (): Uint8Array => this.proxy.view?.clusterId ?? noBytes;
+  readonly clusterId = (): Uint8Array => this.#host.handshake.cluster.id;
 
   /** Serves clients. @param own the telemetry service of the process */
   async listen(own: TelemetryServiceOptions): Promise<Listener> {
@@ -284,8 +287,8 @@ export class ProxyRole {
     }
     return new Observable((subscriber) =>
       every(this.#host.clock, coordinatorsMs, () => {
-        // Before the first view, a coordinator of another cluster might answer.
-        if (this.proxy.view === undefined) return;
+        // While the cluster is unknown, a coordinator of another cluster might answer.
+        if (this.clusterId().byteLength === 0) return;
         // If nobody answers, keep the known addresses: the coordinators named at the start may be gone for good.
         // `--join` may name spares. They would pass each other's questions on in a circle.
         const spares = membersOf(this.proxy.view).filter(({ spare }) => spare);
@@ -313,6 +316,16 @@ export class ProxyRole {
     const others = processes.filter(({ address }) => address !== this.#plan.here?.address);
     return new Map(others.map(({ id, address }) => [id, address]));
   }
+}
+
+/** What a separate proxy tells the clients that it can't serve: its cluster may have been replaced, and nothing else would say so. */
+function strangersOf({ handshake: { cluster } }: Host): Observable<string> {
+  return new Observable((subscriber) =>
+    cluster.whenMet(({ process, address, cluster: theirs }) => {
+      const role = process.includes('coordinator') ? 'a coordinator' : process;
+      subscriber.next(strangerNotice(`at ${address} ${role}`, theirs, cluster.hex));
+    }),
+  );
 }
 
 /**

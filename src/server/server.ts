@@ -2,6 +2,7 @@ import { distinctUntilChanged, filter, map } from 'rxjs';
 import { relayedMethods } from '../api/service.js';
 import { addressOf } from '../base/address.js';
 import { assert } from '../base/assert.js';
+import { toHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import { etcdGauges, headOf } from '../etcd/metrics.js';
 import { defaultClientUrl } from '../etcd/servers.js';
@@ -21,6 +22,7 @@ import { type Addresses, type Host, hostOfRole } from './host.js';
 import { NodeRole } from './node.js';
 import { placeOfCoordinator, placeOfServer, roleDirectories } from './place.js';
 import { ProxyRole, type RolesHere } from './proxy.js';
+import { adoptStored, storedCluster } from './stored-cluster.js';
 
 /** A process that listens. It handles no signals. */
 export interface RunningServer {
@@ -38,9 +40,20 @@ export async function startServer(config: ServerConfig, given: Host): Promise<Ru
   const peer = { address: '', hasTls: false };
   const budget = new ResponseBudget(memory.responses, () => undefined);
   const network = new LocalNetwork(given.network, clock, { peer, budget });
+  logStrangers(given);
   const server = new Server(config, { ...given, network });
   await server.openRoles(network);
   return server.listen();
+}
+
+function logStrangers({ handshake: { cluster }, telemetry }: Host): void {
+  cluster.whenMet(({ process, address, cluster: theirs }, isNew) => {
+    if (!isNew) return;
+    telemetry.log.warn(
+      { address, cluster: theirs },
+      `${process} at ${address} belongs to cluster ${theirs}, this process to cluster ${cluster.hex}: it is ignored. If that is the cluster to join, start with an empty --data-dir`,
+    );
+  });
 }
 
 /** Milliseconds that one step of a stop may take. */
@@ -76,6 +89,15 @@ class Server {
     const dirs = isServer ? await roleDirectories(node.dataDir, host.directories) : undefined;
     const hostOf: typeof hostOfRole = isServer ? hostOfRole : () => host;
 
+    // The node's directory comes first: no role may dial before the process knows its cluster. A new one is made last.
+    const nodeDir = dirs?.node ?? node?.dataDir;
+    const openNode = (dir: string) => host.directories.open('node', dir, id, isServer);
+    const hasRun = nodeDir !== undefined && (await host.directories.hasStore(nodeDir));
+    const existing = hasRun ? await openNode(nodeDir) : undefined;
+    const stored = existing && (await storedCluster(existing));
+    if (stored !== undefined) adoptStored(host.handshake.cluster, stored.clusterId, nodeDir ?? '');
+    if (address !== '') host.handshake.advertise(address);
+
     let spare = node?.spare ?? false;
     if (coordinator !== undefined) {
       const options = {
@@ -85,7 +107,7 @@ class Server {
         address,
         host,
         spare,
-        nodeDir: dirs?.node,
+        stored,
       };
       const place = await (isServer ? placeOfServer : placeOfCoordinator)(options);
       spare ||= place.isSpare ?? false;
@@ -99,9 +121,9 @@ class Server {
     }
     const coordinators = this.#coordinators;
     if (node !== undefined) {
-      const folder = await host.directories.open('node', dirs?.node ?? node.dataDir, id, isServer);
+      const folder = existing ?? (await openNode(dirs?.node ?? node.dataDir));
       this.#node = new NodeRole(
-        { ...node, spare, folder, coordinators },
+        { ...node, spare, folder, coordinators, accepts: this.#accepts },
         config,
         hostOf(host, 'node', folder.id),
       );
@@ -115,13 +137,25 @@ class Server {
         describe: this.#describe,
       };
       this.#proxy = new ProxyRole(
-        { ...proxy, coordinators, here },
+        { ...proxy, coordinators, here, accepts: this.#accepts },
         config,
         hostOf(host, 'proxy', id),
       );
       if (here !== undefined) etcdMetrics(host.telemetry.metrics, here, this.#proxy.proxy);
     }
   }
+
+  /**
+   * R34: may node and proxy follow a process that shows a view of this cluster? The first view decides for a process that has
+   * no cluster, unless the process runs a coordinator: then only the log of that coordinator does.
+   */
+  readonly #accepts = (clusterId: Uint8Array, address: string): boolean => {
+    const { cluster } = this.#host.handshake;
+    if (this.#coordinator === undefined ? cluster.adopt(clusterId) : cluster.is(clusterId))
+      return true;
+    cluster.rejects({ process: 'a coordinator', address, cluster: toHex(clusterId) });
+    return false;
+  };
 
   async listen(): Promise<RunningServer> {
     const { telemetry } = this.#host;
@@ -227,10 +261,11 @@ class Server {
               unary(ServerService.reclaim, async () => (await node.current?.reclaim()) ?? {}),
             ]),
       ],
-      cluster: coordinator === undefined ? proxy?.clusterId : () => coordinator.clusterId,
+      cluster: () => this.#host.handshake.cluster.id,
       ...(proxy === undefined && { http: { address: peers.http, routes } }),
     });
     if (proxy === undefined) this.#address = peers.advertise ?? listener.address;
+    this.#host.handshake.advertise(this.#address);
     (node?.serving$ ?? coordinator?.hasLeader$)?.subscribe(listener.serving);
     return listener;
   }

@@ -232,7 +232,12 @@ function coordinatorsOf(fake: Backend): ClusterVerbs {
         term: 4,
       }),
     chainStatus: () =>
-      Promise.resolve({ view: viewOf(7, ['node-1'], ['node-9']), nodes: [heard], refused: [] }),
+      Promise.resolve({
+        view: viewOf(7, ['node-1'], ['node-9']),
+        nodes: [heard],
+        refused: [],
+        strangers: [],
+      }),
     transferLeadership: (id) => Promise.resolve(id === '' ? 'c-2' : id),
     snapshotCluster: () => Promise.reject(new Error('not asked here')),
     call: () => Promise.reject(new Error('not asked here')),

@@ -48,7 +48,7 @@ function reportOf(
     others: members.filter((m) => !isMember(m)),
   };
   return statusReport(
-    { view, nodes, refused },
+    { view, nodes, refused, strangers: [] },
     { members: {}, leader, term: 4, coordinators, heard: [] },
   );
 }

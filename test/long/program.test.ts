@@ -277,16 +277,24 @@ t.test('a process that cannot take its place says why, and ends', async (t) => {
     await lab.serving(['node-1', 'node-2', 'node-3']);
   });
 
-  t.test('a node of another cluster is refused', async (t) => {
+  t.test('a node ignores the coordinators of another cluster, and names them', async (t) => {
     const strange = await Lab.start({ nodes: 1, coordinators: 1 });
     t.teardown(() => strange.stop());
     await lab.kill('node-3');
     const [coordinator] = strange.of('coordinator');
-    const ended = await run(argsOf(lab, 'node-3', { '--coordinators': coordinator?.grpc ?? '' }));
-    t.equal(ended.code, 1);
-    t.match(ended.stderr, /belongs to cluster [0-9a-f]{32}/);
-    lab.start('node-3');
-    await lab.serving(['node-1', 'node-2', 'node-3']);
+    const args = argsOf(lab, 'node-3', { '--coordinators': coordinator?.grpc ?? '' });
+    const child = spawn(process.execPath, [main, ...args], { stdio: ['ignore', 'ignore', 'pipe'] });
+    lab.adopt('node-3', child);
+    const named = new RegExp(`at ${coordinator?.grpc} belongs to cluster [0-9a-f]{32}`);
+    await new Promise<void>((resolve) =>
+      child.stderr.on('data', (chunk: Buffer) => named.test(chunk.toString()) && resolve()),
+    );
+    // Its data directory names the coordinators of its own cluster.
+    await lab.until(
+      'node-3 is heard',
+      async () => (await fetch(`http://${lab.named('node-3').http}/readyz`)).ok,
+    );
+    t.equal(child.exitCode, null);
   });
 });
 

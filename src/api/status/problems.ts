@@ -44,6 +44,7 @@ export const problemKinds = [
   'store-damaged',
   'state-differs',
   'client-auth-unset',
+  'stranger',
   // Only in advice.
   'chain-long',
   'length-unset',

@@ -18,6 +18,7 @@ import {
 } from './participants.js';
 import { adviceIn, type Problem, problemsIn } from './problems.js';
 import { securityProblems } from './security-problems.js';
+import { strangerAdvice, strangerProblems } from './strangers.js';
 
 /** The overview for an operator: `keychaindb status -o json` and GET /v1/status (docs/cli.md). */
 export interface StatusReport {
@@ -137,7 +138,7 @@ export function statusReport(
   const members = view?.members ?? [];
   const participants = participantsOf(chain, cluster);
   const situation = { chain, cluster, participants, connection };
-  const problems = problemsIn(situation);
+  const problems = [...problemsIn(situation), ...strangerProblems(situation)];
   // A restarted server is listed twice until its former process is evicted.
   const servers = participants.filter(
     ({ member, isServer }, at) =>
@@ -155,7 +156,7 @@ export function statusReport(
     nodes: participants.map((participant) => nodeRow(participant, chain)),
     coordinators: cluster.coordinators.map(coordinatorRow),
     problems: [...problems, ...securityProblems(situation)],
-    advice: adviceIn(situation),
+    advice: [...adviceIn(situation), ...strangerAdvice(situation)],
   };
 }
 

@@ -30,6 +30,8 @@ export interface WorkerPlan {
   readonly worker?: number;
   /** Set for a worker of a server: the server's node runs in another process. */
   readonly server?: ServerOfProxy;
+  /** The cluster of that server in hex, if it is known. */
+  readonly cluster?: string | undefined;
 }
 
 interface ServerOfProxy extends NodePlace {
@@ -100,6 +102,8 @@ export class Workers {
   #told: Pick<ProxyFlags, 'listen' | 'http'>;
   #phase: 'starting' | 'serving' | 'stopping' = 'starting';
   #isNodeReady = false;
+  /** The cluster of the server in hex, for the workers that start from now on. */
+  cluster: string | undefined;
   #exitCode: number = exitCodes.ok;
   #changed: () => void = () => undefined;
   #gatherings = 0;
@@ -243,7 +247,12 @@ export class Workers {
         }
         tell(worker, {
           type: 'run',
-          plan: { ...this.#plan, worker: index, flags: { ...this.#plan.flags, ...this.#told } },
+          plan: {
+            ...this.#plan,
+            worker: index,
+            cluster: this.cluster,
+            flags: { ...this.#plan.flags, ...this.#told },
+          },
         });
         tell(worker, { type: 'node', isReady: this.#isNodeReady });
         return;

@@ -250,10 +250,12 @@ export function closingOf(reason: CloseReason, error?: KeychainError): StreamClo
   return { reason, error: error && toOperationError(error) };
 }
 
-export function introductionOf({ process, version }: Said): ProcessIntroduction | undefined {
-  return version === undefined ? undefined : { name: process ?? '', version };
+export function introductionOf(said: Said): ProcessIntroduction | undefined {
+  const { process: name = '', version, cluster, address } = said;
+  return version === undefined ? undefined : { name, version, cluster, address };
 }
 
 export function saidIn(introduction: ProcessIntroduction | undefined): Said {
-  return { process: introduction?.name, version: introduction?.version };
+  const { name: process, version, cluster, address } = introduction ?? {};
+  return { process, version, cluster, address };
 }

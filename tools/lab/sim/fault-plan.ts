@@ -25,6 +25,7 @@ import {
   streamDies,
 } from './network-faults.js';
 import { drain, recover, removeAndAdd, reorder, spares } from './operator-faults.js';
+import { addressRecycled } from './other-cluster.js';
 import {
   chainDies,
   coordinatorBlinks,
@@ -105,7 +106,11 @@ const faults = {
   'snapshot breaks': snapshotBreaks,
 } as const satisfies Readonly<Record<string, Fault>>;
 
-const ofServers = { 'server stops': serverStops, 'server replaced': serverReplaced };
+const ofServers = {
+  'server stops': serverStops,
+  'server replaced': serverReplaced,
+  'address recycled': addressRecycled,
+};
 const ofSpares = {
   'spare dies': spareDies,
   'spare paused': sparePaused,
@@ -181,6 +186,8 @@ const forServers: readonly FaultKind[] = [
   'operator reorders',
   'disk stalls',
   'disk fails',
+  'address recycled',
+  'address recycled',
 ];
 
 export function planServerFaults(

@@ -3,7 +3,7 @@ import { pause } from '../../../src/base/clock.js';
 import type { Endpoint, Listener } from '../../../src/net/http/endpoint.js';
 import { type Call, PlainCall } from '../../../src/rpc/call.js';
 import { Guard } from '../../../src/rpc/guard.js';
-import { Handshake } from '../../../src/rpc/handshake.js';
+import { Handshake, ownClusterHeader } from '../../../src/rpc/handshake.js';
 import { bytesOf, type Definition, type Method, StatusError } from '../../../src/rpc/method.js';
 import { type CallOptions, type Network, TransportError } from '../../../src/rpc/network.js';
 import { RequestMemory } from '../../../src/rpc/request-memory.js';
@@ -51,6 +51,15 @@ export interface SimHostOptions {
   /** Gets the warnings and errors of the log. */
   logged(text: string): void;
   fatal(error: unknown): void;
+  /** As before release 0.4.0, the process names no cluster in its handshakes, and reads none. */
+  readonly namesNoCluster?: boolean;
+}
+
+type Headers = NonNullable<CallOptions['headers']>;
+
+function headersOf(headers: Headers, { namesNoCluster }: SimHostOptions): Headers {
+  if (namesNoCluster !== true) return headers;
+  return Object.fromEntries(Object.entries(headers).filter(([name]) => name !== ownClusterHeader));
 }
 
 export function simHost(options: SimHostOptions): Host {
@@ -64,7 +73,7 @@ export function simHost(options: SimHostOptions): Host {
   return {
     clock,
     random,
-    network: networkOf(process, network, handshake.headers),
+    network: networkOf(process, network, () => headersOf(handshake.headers, options)),
     handshake,
     memory,
     directories,
@@ -132,7 +141,7 @@ function listen(endpoint: Endpoint, guard: Guard, options: SimHostOptions): List
     if (method.kind !== 'stream') continue;
     const { path } = method.definition;
     network.listen(process, address, path, (channel: Channel<never>, headers) => {
-      const call = calls.admit(method, headers);
+      const call = calls.admit(method, headersOf(headers, options));
       const accept = wrap(path, (wrapped) => guard.open(method, call, wrapped));
       const handler = accept(Object.assign(channel, { token: call.token }));
       return {
@@ -146,7 +155,8 @@ function listen(endpoint: Endpoint, guard: Guard, options: SimHostOptions): List
   }
   network.listen<SentAnswer, SentCall>(process, address, callService, (channel) => ({
     message: (sent) => {
-      void answerTo(sent, guard, calls).then((answer) => channel.send(answer));
+      const headers = headersOf(sent.headers ?? {}, options);
+      void answerTo({ ...sent, headers }, guard, calls).then((answer) => channel.send(answer));
     },
     closed: () => undefined,
   }));
@@ -178,12 +188,15 @@ async function answerTo(sent: SentCall, guard: Guard, calls: Calls): Promise<Sen
 export function networkOf(
   process: SimProcess,
   network: SimNetwork,
-  own: CallOptions['headers'] = {},
+  own: () => Headers = () => ({}),
 ): Network {
   const calls = network.dialer<SentCall, SentAnswer>(process, callService);
   return {
     ...network.prober(process),
-    dialer: ({ path }) => network.dialer(process, path, own),
+    dialer: ({ path }) => ({
+      dial: (address, handler) =>
+        network.dialer(process, path, own()).dial(address, handler as never),
+    }),
     call: (address, method, request, { timeoutMs, headers }) =>
       new Promise((resolve, reject) => {
         const lost = (why: string): void => {
@@ -204,7 +217,7 @@ export function networkOf(
           path: method.path,
           request: bytes,
           timeoutMs,
-          headers: { ...headers, ...own },
+          headers: { ...headers, ...own() },
         });
       }),
     // The streams of a process end with it.

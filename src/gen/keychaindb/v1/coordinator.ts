@@ -211,7 +211,21 @@ export interface ChainStatusResponse {
   /** Processes that speak another major version, as far as this coordinator met them within the last 30 s. */
   readonly refused: readonly RefusedProcess[];
   /** The id of the proxy that has relayed this answer, if NodeVitals.client_auth_unset holds for it. */
-  readonly clientAuthUnset?: string | undefined;
+  readonly clientAuthUnset?:
+    | string
+    | undefined;
+  /** Processes of other clusters that the process of this coordinator met within the last 10 s. */
+  readonly strangers: readonly Stranger[];
+}
+
+/** A process of another cluster. */
+export interface Stranger {
+  /** Role and id, e.g. `server s1`. */
+  readonly process: string;
+  /** host:port; the host alone for a caller that names no address. */
+  readonly address: string;
+  /** The id of its cluster, in hex. */
+  readonly cluster: string;
 }
 
 export interface RefusedProcess {
@@ -1903,7 +1917,7 @@ export const ChainStatusRequest: MessageFns<ChainStatusRequest> = {
 };
 
 function createBaseChainStatusResponse(): ChainStatusResponse {
-  return { view: undefined, nodes: [], refused: [], clientAuthUnset: undefined };
+  return { view: undefined, nodes: [], refused: [], clientAuthUnset: undefined, strangers: [] };
 }
 
 export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
@@ -1919,6 +1933,9 @@ export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
     }
     if (message.clientAuthUnset !== undefined) {
       writer.uint32(82).string(message.clientAuthUnset);
+    }
+    for (const v of message.strangers) {
+      Stranger.encode(v!, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -1966,6 +1983,82 @@ export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
             }
 
             message.clientAuthUnset = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.strangers.push(Stranger.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseStranger(): Stranger {
+  return { process: "", address: "", cluster: "" };
+}
+
+export const Stranger: MessageFns<Stranger> = {
+  encode(message: Stranger, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.process !== "") {
+      writer.uint32(10).string(message.process);
+    }
+    if (message.address !== "") {
+      writer.uint32(18).string(message.address);
+    }
+    if (message.cluster !== "") {
+      writer.uint32(26).string(message.cluster);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Stranger {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStranger() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.process = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.cluster = reader.string();
             continue;
           }
         }

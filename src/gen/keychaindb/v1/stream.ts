@@ -26,6 +26,12 @@ export interface ProcessIntroduction {
   readonly name: string;
   /** Of the protocol between our processes: MAJOR.MINOR. */
   readonly version: string;
+  /** The id of its cluster, in hex; absent while it knows none, and before release 0.4.0. */
+  readonly cluster?:
+    | string
+    | undefined;
+  /** host:port at which other processes reach it; absent for a proxy. */
+  readonly address?: string | undefined;
 }
 
 /** The last frame, from the process that closes the stream. */
@@ -139,7 +145,7 @@ export const StreamOpened: MessageFns<StreamOpened> = {
 };
 
 function createBaseProcessIntroduction(): ProcessIntroduction {
-  return { name: "", version: "" };
+  return { name: "", version: "", cluster: undefined, address: undefined };
 }
 
 export const ProcessIntroduction: MessageFns<ProcessIntroduction> = {
@@ -149,6 +155,12 @@ export const ProcessIntroduction: MessageFns<ProcessIntroduction> = {
     }
     if (message.version !== "") {
       writer.uint32(18).string(message.version);
+    }
+    if (message.cluster !== undefined) {
+      writer.uint32(26).string(message.cluster);
+    }
+    if (message.address !== undefined) {
+      writer.uint32(34).string(message.address);
     }
     return writer;
   },
@@ -180,6 +192,22 @@ export const ProcessIntroduction: MessageFns<ProcessIntroduction> = {
             }
 
             message.version = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.cluster = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.address = reader.string();
             continue;
           }
         }

@@ -1,6 +1,7 @@
 import { chain } from './chain.js';
 import { coordinator, sickMembers } from './coordinator.js';
 import { type Mutant, one } from './mutant.js';
+import { ownCluster } from './own-cluster.js';
 import { raft } from './raft.js';
 import { replicas } from './replicas.js';
 import { serving, streams, users, wire } from './serving.js';
@@ -18,6 +19,7 @@ export const mutants: readonly Mutant[] = [
   ...sickMembers,
   ...replicas,
   ...serving,
+  ...ownCluster,
 ];
 
 /** Not a defect to find: turns all assertions off. */

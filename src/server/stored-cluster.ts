@@ -1,0 +1,75 @@
+import { noBytes, toHex } from '../base/bytes.js';
+import { KeychainError } from '../base/errors.js';
+import { everyoneIn } from '../chain/protocol/views.js';
+import { rememberSeen } from '../chain/store/node-store.js';
+import type { View } from '../gen/keychaindb/v1/coordinator.js';
+import type { DataFolder } from '../log/data-folder.js';
+import { leaveDamage } from '../log/event-log.js';
+import { getChecked } from '../log/record.js';
+import type { OwnCluster } from '../rpc/own-cluster.js';
+import type { Dialer } from '../wire/channel.js';
+
+/* R34: what a process stores about its cluster, and how it starts from that without asking anybody. */
+
+/** What the data directory of a node says about its cluster. */
+export interface StoredCluster {
+  /** Empty if the node has never reached a coordinator. */
+  readonly clusterId: Uint8Array;
+  /** host:port of the coordinators that the node heard of last. */
+  readonly coordinators: readonly string[];
+  /** host:port of the other full members. Among servers these include the coordinators, which 0.3.0 did not store. */
+  readonly members: readonly string[];
+  readonly isSpare: boolean;
+}
+
+/** A damaged view counts as absent: the node deals with the damage when it opens its store. */
+export async function storedCluster({ engine, id, contact }: DataFolder): Promise<StoredCluster> {
+  const seen = await rememberSeen({ get: (key) => getChecked(engine, key) }).catch(leaveDamage);
+  const all = seen === undefined ? [] : everyoneIn(seen);
+  return {
+    clusterId: seen?.clusterId ?? (contact ? Buffer.from(contact.clusterId, 'hex') : noBytes),
+    coordinators: contact?.coordinators ?? [],
+    members: all.flatMap((member) => (member.spare || member.id === id ? [] : member.address)),
+    isSpare: all.some((member) => member.id === id && member.spare),
+  };
+}
+
+/** Takes the cluster of a data directory. Throws BAD_REQUEST if another directory of this process belongs to another cluster. */
+export function adoptStored(cluster: OwnCluster, clusterId: Uint8Array, dir: string): void {
+  if (clusterId.byteLength === 0 || cluster.adopt(clusterId)) return;
+  const message = `the data directory ${dir} belongs to cluster ${toHex(clusterId)}, and the node of this server to cluster ${cluster.hex}: bring back both directories of one cluster, or start with an empty --data-dir`;
+  throw new KeychainError('BAD_REQUEST', message, { dir });
+}
+
+/** May node and proxy follow the coordinator at this address, which shows a view of this cluster? */
+export type AcceptsCluster = (clusterId: Uint8Array, address: string) => boolean;
+
+/**
+ * Streams to coordinators that close when the coordinator shows a view that is not accepted. Releases before 0.4.0 name no
+ * cluster in the handshake, but every release begins these streams with its view.
+ * @param viewIn undefined: the message has no view
+ */
+export function ownCoordinators<Out, In>(
+  dialer: Dialer<Out, In>,
+  accepts: AcceptsCluster,
+  viewIn: (message: In) => View | undefined,
+  heard?: (message: In) => void,
+): Dialer<Out, In> {
+  return {
+    dial(address, handler) {
+      const channel = dialer.dial(address, {
+        message: (message) => {
+          const clusterId = viewIn(message)?.clusterId ?? noBytes;
+          if (clusterId.byteLength > 0 && !accepts(clusterId, address)) {
+            channel.close('it is not known to belong to this cluster');
+            return;
+          }
+          heard?.(message);
+          handler.message(message);
+        },
+        closed: (...how) => handler.closed(...how),
+      });
+      return channel;
+    },
+  };
+}

@@ -1,0 +1,25 @@
+import { type Mutant, one } from './mutant.js';
+
+export const ownCluster: readonly Mutant[] = [
+  one(
+    'a process does not take its cluster from the data directory',
+    'R34',
+    'server/stored-cluster.ts',
+    'if (clusterId.byteLength === 0 || cluster.adopt(clusterId)) return;',
+    "if (clusterId.byteLength >= 0 && cluster.hex === '') return;\n  if (clusterId.byteLength === 0 || cluster.is(clusterId)) return;",
+  ),
+  one(
+    'a process follows every coordinator that the handshake lets through',
+    'R34',
+    'server/stored-cluster.ts',
+    'if (clusterId.byteLength > 0 && !accepts(clusterId, address)) {',
+    'if (clusterId.byteLength > 0 && !accepts(clusterId, address) && address === "") {',
+  ),
+  one(
+    'the handshake lets strangers through',
+    'R34',
+    'rpc/handshake.ts',
+    'return this.cluster.rejects(peer);',
+    'return this.cluster.rejects(peer) && cluster === "";',
+  ),
+];
