@@ -55,6 +55,11 @@ export class Tickets {
     return { needs: needs(), ticket: token === undefined ? undefined : this.#use(token, isInUse) };
   }
 
+  /** The cluster's time, by which tokens are issued and checked: milliseconds since 1970. */
+  get wall(): number {
+    return this.#clock.wall();
+  }
+
   /** Notes that an open watch holds this token. */
   keep(token: string): void {
     if (this.#state().users.enabled) this.#use(token, true);

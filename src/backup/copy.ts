@@ -37,9 +37,9 @@ const restMsMax = 5_000;
 /** Milliseconds between two saves of changes while the copy rests, so that the watch does not fall behind. */
 const saveEveryMs = 100;
 /** Keys in a page; its bytes have a limit, too, of 1 MiB or one value. */
-const pageKeys = 2_000;
+export const pageKeys = 2_000;
 /** Milliseconds that one answer may take. */
-const answerMs = 60_000;
+export const answerMs = 60_000;
 /** The same for a page at first: a node that is gone is not waited for longer. Each further try may take twice as long. */
 const firstTryMs = 5_000;
 /** Milliseconds without a new page after which the copy ends. */

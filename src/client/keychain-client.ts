@@ -112,6 +112,8 @@ export interface RangeOptions extends GetOptions {
   readonly count?: boolean;
   /** From the answer before: the next page, as of the same revision. */
   readonly page?: Uint8Array;
+  /** The node keeps this revision for a minute after each page, even if a compaction comes. Name the `node`. */
+  readonly hold?: boolean;
 }
 
 export interface HistoryOptions extends ReadOptions {
@@ -192,7 +194,7 @@ export interface AuthClient {
   /** Whether users are needed, the caller's user and roles, and with the role root those of all. */
   status(options?: OperationOptions): Promise<GetAuthResponse>;
   /** For a backup: `saved` has all users and roles, with the hashes of the passwords. Needs the role root. */
-  save(options?: OperationOptions): Promise<GetAuthResponse>;
+  save(options?: OperationOptions & Pick<ReadOptions, 'local'>): Promise<GetAuthResponse>;
   /** Needs the user root with the role root. */
   enable(options?: OperationOptions): Promise<void>;
   disable(options?: OperationOptions): Promise<void>;

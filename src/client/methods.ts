@@ -169,7 +169,8 @@ export function authMethods(operations: Operations): AuthClient {
   };
   return {
     status: async (options) => operations.run('getAuth', all, options),
-    save: async (options) => operations.run('getAuth', { ...all, save: true }, options),
+    save: async (options) =>
+      operations.run('getAuth', { ...all, local: options?.local ?? false, save: true }, options),
     enable: (options) => change({ $case: 'enable', value: { tokenKey: noBytes } }, options),
     disable: (options) => change({ $case: 'disable', value: {} }, options),
     addUser(name, text, options) {

@@ -22,6 +22,7 @@ export function rangeRequestOf(options: RangeOptions): RangeRequest {
   const { descending = false, keysOnly = false, count = false } = options;
   return {
     ...{ ...keysOf(options), descending, keysOnly, count, page, local },
+    ...(options.hold === true && { hold: true, held: page.byteLength > 0 }),
     limit: wholeOf(limit, 'limit', uint32Max),
     revision: wholeOf(revision, 'revision'),
     node: textOf(node),

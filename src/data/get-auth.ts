@@ -4,7 +4,13 @@ import { noSuchRole, noSuchUser, toState, type Users } from '../auth/users.js';
 import { noBytes } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import type { User } from '../gen/keychaindb/v1/auth.js';
-import type { GetAuthRequest, GetAuthResponse, UserStatus } from '../gen/keychaindb/v1/kv.js';
+import {
+  type GetAuthRequest,
+  type GetAuthResponse,
+  LeaseStatus,
+  type SavedState,
+  type UserStatus,
+} from '../gen/keychaindb/v1/kv.js';
 import type { ReadOperation } from './operation.js';
 import type { StateView } from './state-read.js';
 
@@ -26,9 +32,10 @@ export const getAuth: ReadOperation<'getAuth'> = {
 };
 
 function shownTo(
-  { user: userName, role: roleName, summary, save }: GetAuthRequest,
-  { revision, auth }: StateView,
+  { user: userName, role: roleName, summary, save, local }: GetAuthRequest,
+  view: StateView,
 ): Omit<GetAuthResponse, 'served'> | KeychainError {
+  const { revision, auth } = view;
   const { users: state, caller = '' } = auth;
   const { enabled, users, roles } = state;
   const seesAll = !enabled || isRoot(state, caller);
@@ -37,7 +44,13 @@ function shownTo(
   if (save === true && !seesAll) return mayNotSee(caller, 'all data: a backup needs the role root');
   if (save === true) {
     const saved = toState({ ...state, tokenKey: noBytes });
-    return { ...basis, users: [], roles: [], saved };
+    return {
+      ...basis,
+      users: [],
+      roles: [],
+      saved,
+      ...(local && { savedState: savedStateOf(view) }),
+    };
   }
   if (summary) return { ...basis, users: [], roles: [] };
   if (userName !== undefined) {
@@ -67,4 +80,14 @@ function rolesOf({ roles }: Users, names: readonly string[]) {
 
 function statusOf({ name, roles, password }: User): UserStatus {
   return { name, roles, hasPassword: password !== undefined };
+}
+
+function savedStateOf(view: StateView): SavedState {
+  const empty = LeaseStatus.decode(noBytes);
+  const leases = Array.from(view.leases(), ([id, { ttlSeconds }]) => ({
+    ...empty,
+    id,
+    ttlSeconds,
+  }));
+  return { clusterId: view.clusterId, leases };
 }

@@ -27,6 +27,8 @@ export interface StateView extends StateKeys {
   readonly auth: AuthView;
   /** Where history begins: older states can't be read any more. */
   readonly historyFrom: number;
+  /** The committed leases by id. They have no history, so they belong only to the newest state. */
+  leases(): ReadonlyMap<string, { readonly ttlSeconds: number }>;
   /** Keeps this state for further reads, for a minute. */
   hold(): void;
   /** Runs a pure function on the keys. If it needs values from the disk, they are loaded, and it runs again. */

@@ -1,19 +1,26 @@
 import { type CopiedCluster, copyState, readShareDefault } from '../backup/copy.js';
+import { copyLocalState } from '../backup/local-copy.js';
 import { PartEncoder } from '../backup/snapshot-format.js';
 import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { rangeRequestOf, watchStartOf } from '../client/read-requests.js';
 import type { Call } from '../etcd/call.js';
 import type { SaveBackup } from '../etcd/maintenance.js';
+import { chainAnswers } from '../etcd/revision.js';
 import { watchedChanges } from '../retry/watched-changes.js';
 import type { Watching } from '../retry/watches.js';
+
+/** Milliseconds that the chain gets to answer, which outlasts a failover. */
+const chainMs = 4_000;
 
 /** Serves `etcdctl snapshot save` with the code of `keychaindb snapshot save`. */
 export function etcdBackup(watches: Watching, clock: Clock): SaveBackup {
   return async (call, send) => {
     const parts = new PartEncoder();
     let first: readonly Uint8Array[] = [parts.begin()];
-    await copyState({
+    // Without a quorum the chain may not answer, and then a backup is needed most.
+    const copy = (await chainAnswers(call.renewed(chainMs), chainMs)) ? copyState : copyLocalState;
+    await copy({
       client: clusterOf(call, watches),
       clock,
       share: readShareDefault,
@@ -47,7 +54,7 @@ function clusterOf(call: Call, watches: Watching): CopiedCluster {
       save: (options) =>
         call
           .renewed(options?.timeoutMs)
-          .run('getAuth', { local: false, summary: false, save: true }),
+          .run('getAuth', { local: options?.local ?? false, summary: false, save: true }),
     },
   };
 }

@@ -213,8 +213,9 @@ export class Reads {
     const { committedUsers: users, historyFrom } = state.ledger;
     return Object.assign(new StoredState(versions, revision), {
       clusterId: state.seen?.clusterId ?? noBytes,
-      auth: { users, caller: callerOf(claim), wall: clock.wall(), tokenTtlMs: tickets.ttlMs },
+      auth: { users, caller: callerOf(claim), wall: tickets.wall, tokenTtlMs: tickets.ttlMs },
       historyFrom,
+      leases: () => state.ledger.leases.granted,
       hold: () => versions.holds.add(revision, clock.monotonic()),
       decide: <Result>(run: (keys: KeyState) => Result) =>
         decideAt(this.#parts, revision, ({ keys }) => run(keys)),

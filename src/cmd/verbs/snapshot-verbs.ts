@@ -12,6 +12,7 @@ import type { Continuation } from '../../backup/continuation.js';
 import { continuationOf } from '../../backup/continuation.js';
 import type { CopyOptions } from '../../backup/copy.js';
 import { copyState, readShareDefault } from '../../backup/copy.js';
+import { copyLocalState } from '../../backup/local-copy.js';
 import { restoreSnapshot } from '../../backup/restore.js';
 import {
   isStream,
@@ -28,6 +29,7 @@ import { Progress } from '../../base/progress.js';
 import { systemRandom } from '../../base/random.js';
 import { commandLine, option, quoted } from '../../base/shell-command.js';
 import { say } from '../../base/terminal-text.js';
+import type { KeychainClient } from '../../client/keychain-client.js';
 import type { SnapshotBegin, SnapshotEnd } from '../../gen/keychaindb/v1/backup.js';
 import type { CommandSpec, FlagsOf } from '../flags/command.js';
 import { command, group } from '../flags/command.js';
@@ -50,24 +52,34 @@ const save = clientCommand('save', {
       parse: part(0.01, 1),
       default: readShareDefault,
     },
+    '--local': { help: 'copy the data of one server, which needs no quorum and may be behind' },
   },
-  run: (client, { file }, { readShare: share, output }) =>
+  run: (client, { file }, { readShare: share, local, output }) =>
     inSteps('keys read', async (step) => {
       const isStdout = ['-', '/dev/stdout', '/dev/fd/1'].includes(file);
       if (isStdout && process.stdout.isTTY) {
         throw new KeychainError('BAD_REQUEST', 'a backup is binary: redirect it, or name a file');
       }
-      // The copy itself reports a missing permission, with its remedy.
-      const total = await countKeys(client, '').catch(() => undefined);
+      const total = local ? undefined : await keysToCopy(client);
       const progress = (keys: number): void => step(keys, total);
       const copy: Copy = (write) =>
-        copyState({ client, clock: systemClock, share, write, progress });
+        (local ? copyLocalState : copyState)({
+          client,
+          clock: systemClock,
+          share,
+          write,
+          progress,
+        });
       const { end, bytes } = await (isStdout
         ? sendSnapshot(process.stdout, copy)
         : saveTo(file, copy));
       if (output === 'table') {
         say(`${file}: ${bytes} bytes, ${end.keys} keys as of revision ${end.revision}`);
-      } else (isStdout ? say : print)(JSON.stringify({ file, ...countsOf(end, bytes) }));
+        if (local) say(behindNote);
+      } else
+        (isStdout ? say : print)(
+          JSON.stringify({ file, ...countsOf(end, bytes), mayBeBehind: end.mayBeBehind }),
+        );
     }),
 });
 
@@ -79,6 +91,7 @@ const status = command('status', {
     try {
       const { found, bytes } = await statusIn(file);
       print(shown(found, bytes, output));
+      if (found.mayBeBehind === true && output !== 'json') say(behindNote);
       return exitCodes.ok;
     } catch (thrown) {
       const code = failed(thrown);
@@ -122,6 +135,21 @@ export const snapshot: CommandSpec = {
   examples: ['snapshot save backup.db', 'snapshot save - | gzip > backup.db.gz'],
 };
 
+const behindNote =
+  'this backup is the data of one server: it may lack the newest acknowledged writes';
+/** Milliseconds after which a backup that has not begun says why. */
+const silentMs = 4_000;
+
+/** Undefined if the keys can't be counted: the copy itself reports a missing permission, with its remedy. */
+function keysToCopy(client: KeychainClient): Promise<number | undefined> {
+  const cancel = systemClock.after(silentMs, () =>
+    say('waiting for the chain to answer; without a quorum, --local saves the data of one server'),
+  );
+  return countKeys(client, '')
+    .catch(() => undefined)
+    .finally(cancel);
+}
+
 type Copy = (write: CopyOptions['write']) => Promise<SnapshotEnd>;
 
 async function saveTo(file: string, copy: Copy): Promise<{ end: SnapshotEnd; bytes: number }> {
@@ -151,7 +179,7 @@ function shown(
   output: ClientFlags['output'],
 ): string {
   const content = { ...countsOf(end, bytes), clusterId: toHex(clusterId), version };
-  if (output === 'json') return JSON.stringify(content);
+  if (output === 'json') return JSON.stringify({ ...content, mayBeBehind: end.mayBeBehind });
   const header = ['REVISION', 'KEYS', 'LEASES', 'USERS', 'BYTES', 'SAVED AT', 'CLUSTER', 'VERSION'];
   return table(header, [Object.values(content).map(String)]);
 }
@@ -192,7 +220,7 @@ function makeServerFolder(
 ): Promise<number> {
   const { dataDir, id, peerListen: address, bumpRevision } = flags;
   return inSteps('keys restored', async (progress) => {
-    const { keys, revision, newRevision, clusterId } = await restoreSnapshot({
+    const { keys, revision, newRevision, clusterId, mayBeBehind } = await restoreSnapshot({
       ...{ file, dataDir, id, address, bumpRevision, continuation },
       ...{ clock: systemClock, random: systemRandom, progress },
       fatal: (error) => process.exit(failed(error)),
@@ -207,7 +235,12 @@ function makeServerFolder(
     say(
       `${dataDir}: ${keys} keys as of revision ${revision}, in the new cluster ${toHex(clusterId)}`,
     );
+    if (mayBeBehind === true) say(behindNote);
     say(`new revisions begin after ${newRevision}`);
+    if (process.getuid?.() === 0)
+      say(
+        `the files belong to root; if ${id} runs as another user: chown -R USER: ${quoted(dataDir)}`,
+      );
     say(`start ${id} now: ${start} --listen HOST:PORT`);
     say(
       `then start the other servers, each with an empty data directory and --join ${quoted(address)}`,

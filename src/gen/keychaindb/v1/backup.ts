@@ -55,6 +55,8 @@ export interface SnapshotEnd {
   readonly users: number;
   /** Wall clock of the saving process, in milliseconds. */
   readonly at: number;
+  /** The backup is the state of one node, which may have lacked acknowledged writes. */
+  readonly mayBeBehind?: boolean | undefined;
 }
 
 function createBaseSnapshotPart(): SnapshotPart {
@@ -378,7 +380,7 @@ export const SavedLease: MessageFns<SavedLease> = {
 };
 
 function createBaseSnapshotEnd(): SnapshotEnd {
-  return { revision: 0, keys: 0, leases: 0, users: 0, at: 0 };
+  return { revision: 0, keys: 0, leases: 0, users: 0, at: 0, mayBeBehind: undefined };
 }
 
 export const SnapshotEnd: MessageFns<SnapshotEnd> = {
@@ -397,6 +399,9 @@ export const SnapshotEnd: MessageFns<SnapshotEnd> = {
     }
     if (message.at !== 0) {
       writer.uint32(40).uint64(message.at);
+    }
+    if (message.mayBeBehind !== undefined) {
+      writer.uint32(48).bool(message.mayBeBehind);
     }
     return writer;
   },
@@ -452,6 +457,14 @@ export const SnapshotEnd: MessageFns<SnapshotEnd> = {
             }
 
             message.at = reader.uint64Number();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.mayBeBehind = reader.bool();
             continue;
           }
         }

@@ -102,11 +102,11 @@ export interface RangeRequest {
   readonly encodedLimit?:
     | number
     | undefined;
-  /** For etcd's API: more reads of this state follow. The node keeps the state for a minute, even if a compaction comes. */
+  /** More reads of this state follow. The node keeps the state for a minute, even if a compaction comes. */
   readonly hold?:
     | boolean
     | undefined;
-  /** For etcd's API: an earlier read holds this state, so the node answers as long as it has the state. */
+  /** An earlier read holds this state, so the node answers as long as it has the state. */
   readonly held?: boolean | undefined;
 }
 
@@ -579,8 +579,19 @@ export interface GetAuthResponse {
   /** Of the data. */
   readonly revision: number;
   /** With the hashes of the passwords, and without the key that signs tokens. */
-  readonly saved?: AuthState | undefined;
+  readonly saved?:
+    | AuthState
+    | undefined;
+  /** With `save` and `local`, from release 0.4.0 on. */
+  readonly savedState?: SavedState | undefined;
   readonly served: Served | undefined;
+}
+
+/** What a local backup needs besides users and keys, as of the revision of the answer. */
+export interface SavedState {
+  readonly clusterId: Uint8Array;
+  /** Only id and TTL are set. */
+  readonly leases: readonly LeaseStatus[];
 }
 
 export interface UserStatus {
@@ -4920,6 +4931,7 @@ function createBaseGetAuthResponse(): GetAuthResponse {
     roles: [],
     revision: 0,
     saved: undefined,
+    savedState: undefined,
     served: undefined,
   };
 }
@@ -4949,6 +4961,9 @@ export const GetAuthResponse: MessageFns<GetAuthResponse> = {
     }
     if (message.saved !== undefined) {
       AuthState.encode(message.saved, writer.uint32(66).fork()).join();
+    }
+    if (message.savedState !== undefined) {
+      SavedState.encode(message.savedState, writer.uint32(74).fork()).join();
     }
     if (message.served !== undefined) {
       Served.encode(message.served, writer.uint32(122).fork()).join();
@@ -5033,12 +5048,77 @@ export const GetAuthResponse: MessageFns<GetAuthResponse> = {
             message.saved = AuthState.decode(reader, reader.uint32());
             continue;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.savedState = SavedState.decode(reader, reader.uint32());
+            continue;
+          }
           case 15: {
             if (tag !== 122) {
               break;
             }
 
             message.served = Served.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSavedState(): SavedState {
+  return { clusterId: noBytes, leases: [] };
+}
+
+export const SavedState: MessageFns<SavedState> = {
+  encode(message: SavedState, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.clusterId.length !== 0) {
+      writer.uint32(10).bytes(message.clusterId);
+    }
+    for (const v of message.leases) {
+      LeaseStatus.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SavedState {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSavedState() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.clusterId = reader.bytes();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.leases.push(LeaseStatus.decode(reader, reader.uint32()));
             continue;
           }
         }
