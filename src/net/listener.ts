@@ -25,6 +25,7 @@ export interface ListenOptions
     Pick<GuardOptions, 'memory' | 'random' | 'handshake'> {
   /** TLS, and the rights that certificates give. Without it every caller may do everything. */
   readonly security?: PortSecurity | undefined;
+  readonly admits?: Protocols['admits'];
 }
 
 /** Serves methods over gRPC and frames, and routes over HTTP/1.1, at one address. Rejects with ADDRESS_IN_USE, naming the flag. */
@@ -40,11 +41,10 @@ export async function listen(options: ListenOptions): Promise<Listener> {
   const drop = (socket: Socket): void => void socket.destroy();
   const viewed = firstView(options);
   const open = (at: string, flag: string, protocols: Protocols): Promise<SharedPort> =>
-    SharedPort.listen(
-      at,
-      flag,
-      security === undefined ? protocols : secured(protocols, security, viewed),
-    );
+    SharedPort.listen(at, flag, {
+      ...(security === undefined ? protocols : secured(protocols, security, viewed)),
+      admits: options.admits,
+    });
   const http1 = router?.take ?? drop;
   const httpPort =
     http?.address === undefined

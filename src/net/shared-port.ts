@@ -16,6 +16,8 @@ export interface Protocols {
   readonly frames: TakeConnection;
   /** Without it such a connection counts as HTTP/1.1: the answer tells the client that this address has no TLS. */
   readonly tls?: TlsConnections;
+  /** Asked for each new connection, before a byte is read. False: the connection is closed. */
+  readonly admits?: ((socket: Socket) => boolean) | undefined;
 }
 
 /** TLS, with one of the other protocols inside. */
@@ -96,6 +98,10 @@ export class SharedPort {
       // A client of HTTP/1.1 may end its side after the request, and still wait for the answer.
       const server = createServer({ allowHalfOpen: true, noDelay: true, keepAlive: true });
       server.on('connection', (socket) => {
+        if (this.#protocols.admits?.(socket) === false) {
+          socket.destroy();
+          return;
+        }
         const [oldest] = this.#silent;
         if (this.#silent.size >= this.#limits.silentMax) oldest?.destroy();
         this.#hear(socket, this.#protocols);

@@ -20,6 +20,7 @@ import {
 import { connected } from '../socket/sockets.js';
 import { peerOf } from '../tls/peer.js';
 import { type Connections, dialGrpc } from './connections.js';
+import { sharedLookup } from './shared-lookup.js';
 
 /**
  * Dials a stream between our own processes. It is carried by frames, or by gRPC if the other end is a former release
@@ -88,7 +89,7 @@ class Dialing<Out, In> implements FrameHandler, MessageStream<Out> {
     const { address, method, connections, channel } = this.#options;
     const { connector, handshake } = connections;
     const dialed = connections.dialedFor(address);
-    this.#connecting = connect(addressOf(dialed));
+    this.#connecting = connect({ ...addressOf(dialed), lookup: sharedLookup });
     const plain = await connected(this.#connecting);
     this.#connecting = undefined;
     const socket = connector === undefined ? plain : await connector.secure(plain, dialed);

@@ -1,4 +1,6 @@
+import { isIP } from 'node:net';
 import { Client, connectivityState, type Metadata, type ServiceError } from '@grpc/grpc-js';
+import { addressOf } from '../../base/address.js';
 import type { KeychainError } from '../../base/errors.js';
 import type { Handshake } from '../../rpc/handshake.js';
 import type { Definition } from '../../rpc/method.js';
@@ -17,6 +19,7 @@ import {
   newConnection,
 } from './grpc-call.js';
 import { tcpProber } from './probe.js';
+import { addressesOfName } from './shared-lookup.js';
 
 /** The connection for the unary calls to one address. */
 interface Kept {
@@ -82,9 +85,14 @@ export class SocketNetwork implements Network {
 
   /** Rejects if there is no connection in time: a call that never began was certainly not applied. */
   async #connected(address: string, deadline: Date): Promise<Kept> {
-    const { connector, isClosed } = this.streams;
-    if (isClosed) throw new TransportError(address, 'this process is shutting down', false);
+    const { connector, handshake } = this.streams;
     const dialed = this.streams.dialedFor(address);
+    // Each new client of grpc-js looks the name up by itself, so a process makes none while the name hangs.
+    const isNew = handshake !== undefined && !this.#kept.has(address);
+    if (isNew && isIP(addressOf(dialed).host) === 0 && !(await resolves(dialed, deadline)))
+      throw new TransportError(address, 'its name does not resolve', false);
+    if (this.streams.isClosed)
+      throw new TransportError(address, 'this process is shutting down', false);
     const kept = this.#kept.get(address) ?? {
       client: new Client(dialed, credentialsOf(connector), { ...clientOptions, ...newConnection }),
       connectingSince: undefined,
@@ -120,4 +128,16 @@ export class SocketNetwork implements Network {
     this.#kept.delete(address);
     kept.client.close();
   }
+}
+
+function resolves(address: string, deadline: Date): Promise<boolean> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(() => resolve(false), deadline.getTime() - Date.now());
+    void addressesOfName(addressOf(address).host)
+      .then(
+        () => resolve(true),
+        () => resolve(false),
+      )
+      .finally(() => clearTimeout(timer));
+  });
 }
