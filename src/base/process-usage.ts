@@ -30,3 +30,6 @@ export function memoryLimitBytes(): number {
   // Without a limit of its container, the process reports 0 or a huge number.
   return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
 }
+
+/** The share of its limit from which on the heap counts as full. Near the limit V8 does little but collect, and then aborts. */
+export const heapFullShare = 0.75;

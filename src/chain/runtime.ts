@@ -5,7 +5,7 @@ import { noBytes } from '../base/bytes.js';
 import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { objectCacheBytesDefault } from '../base/limits.js';
-import type { ProcessUsage } from '../base/process-usage.js';
+import { heapFullShare, type ProcessUsage } from '../base/process-usage.js';
 import type { Random } from '../base/random.js';
 import { recordLevelKnown } from '../base/record-level.js';
 import type { Timing } from '../base/timing.js';
@@ -20,7 +20,12 @@ import type {
   InspectResponse,
   PeerMessage,
 } from '../gen/keychaindb/v1/chain.js';
-import type { CoordinatorPush, NodeHeartbeat, View } from '../gen/keychaindb/v1/coordinator.js';
+import type {
+  CoordinatorPush,
+  NodeHeartbeat,
+  ProcessHealth,
+  View,
+} from '../gen/keychaindb/v1/coordinator.js';
 import type {
   Operation,
   OperationResult,
@@ -73,6 +78,9 @@ export interface NodeOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly usage?: ProcessUsage | undefined;
+  readonly health?: (() => ProcessHealth) | undefined;
+  /** What the node adds to its wall clock for tokens (R29). The leader of the coordinators sets it. */
+  readonly clockCorrection?: { ms: number };
   readonly timing: Timing;
   readonly log: EventLog;
   /** Ask to be a member. */
@@ -180,7 +188,8 @@ export class NodeHandle {
     const rules = { limits, pace: options.compare, silenceMs: options.sessionSilenceMs };
     const start = { ...rules, bounds: pace.bounds };
     const state = startState(identity, chainId, timing, clock.monotonic(), remembered, start);
-    const tickets = new Tickets(() => state.ledger, clock, tokenTtlMs);
+    const wall = (): number => clock.wall() + (options.clockCorrection?.ms ?? 0);
+    const tickets = new Tickets(() => state.ledger, { wall }, tokenTtlMs);
     const watch = new LinkWatch({ clock, everyMs, silenceMs });
     const [give, now, stored] = [this.#give, this.#now, this.#stored];
     const parts = { state, clock, log, versions, tickets, notice, give, now, stored, pace };
@@ -359,7 +368,10 @@ export class NodeHandle {
     this.#changes.look(now);
     if (log.damage !== undefined && !isDamaged(this.state)) this.damaged(log.damage);
     const { bytes: dataBytes, pastVersions } = this.versions.index;
-    const space = { disk: log.space(), dataBytes, pastVersions };
+    const health = this.#options.health?.();
+    const isHeapFull =
+      health !== undefined && health.heapBytes >= heapFullShare * health.heapBytesMax;
+    const space = { disk: log.space(), dataBytes, pastVersions, isHeapFull };
     this.#loop.give({ type: 'Ticked', now, wall: clock.wall(), space });
     const uses = this.#tickets.report(now);
     if (uses.length > 0) this.#loop.give({ type: 'TokensUsed', uses, now });
@@ -400,6 +412,9 @@ export class NodeHandle {
   #pushed(push: CoordinatorPush): void {
     if (push.notice !== '') this.#options.notice?.(push.notice);
     if (push.view !== undefined) this.#showView(push.view);
+    const { clockCorrection } = this.#options;
+    if (clockCorrection !== undefined)
+      clockCorrection.ms = push.clockCorrectionMs ?? clockCorrection.ms;
     if (push.gone) {
       const why = 'the coordinators have given this incarnation up';
       const removal = { wipe: false, why, above: push.newestIncarnation };
@@ -426,7 +441,13 @@ export class NodeHandle {
       transferShare,
       clientAuthUnset: this.#options.clientAuthUnset,
     });
-    return Object.assign(beat, { spare, version, records, vitals });
+    const { clock, health, clockCorrection } = this.#options;
+    const own = {
+      health: health?.(),
+      wallMs: clock.wall(),
+      clockCorrectionMs: clockCorrection?.ms,
+    };
+    return Object.assign(beat, { spare, version, records, vitals }, own);
   }
 
   /** Runs one operation; `timeoutMs` counts from now. Never rejects. */

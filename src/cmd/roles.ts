@@ -21,7 +21,7 @@ import type { FlagsOf } from './flags/command.js';
 import type { CoordinatorFlags, NodeFlags, ProxyFlags, ServerFlags } from './flags/role-flags.js';
 import { type limitFlags, quarterOfMemory, timingOf } from './flags/role-flags.js';
 import { checkOpenAddress } from './flags/tls-flags.js';
-import { directories, warnIfReadable } from './host/directories.js';
+import { checkOwner, directories, warnIfReadable } from './host/directories.js';
 import { type HostOptions, realHost } from './host/host.js';
 import { announce, untilStopped } from './terminal/process.js';
 import { siblingsOf } from './workers/siblings.js';
@@ -40,6 +40,7 @@ export async function runServer(flags: ServerFlags): Promise<number> {
   });
   const host = realHost({ role: 'server', flags });
   const { log } = host.telemetry;
+  await checkOwner(dataDir);
   await checkRestore(dataDir);
   const isNew = !(await directories.hasStore((await roleDirectories(dataDir, directories)).node));
   const addresses = {
@@ -138,6 +139,7 @@ async function hostForPeers(
   const host = realHost(options);
   const processes = { '--listen': listen, '--http': http };
   checkOpenAddress({ clients: {}, processes }, options.flags, host.telemetry);
+  await checkOwner(dataDir);
   await checkRestore(dataDir);
   await warnIfReadable(dataDir, host.telemetry.log);
   return host;

@@ -7,6 +7,7 @@ import {
   CoordinatorStatus,
   type SnapshotClusterResponse,
 } from '../gen/keychaindb/v1/coordinator.js';
+import { learnerSilenceMs } from '../raft/limits.js';
 import type { Change, ProposeOutcome, RaftMember, ReadOutcome } from '../raft/raft.js';
 import type { Copies } from './copies.js';
 import { checkMember } from './registry/member-name.js';
@@ -23,6 +24,8 @@ export interface GroupOptions {
   readonly clock: Clock;
   readonly version: string;
   readonly askStatus: AskStatus;
+  /** The id of the node in the same process; undefined: there is none. */
+  readonly node?: string | undefined;
   readonly copies?: Pick<Copies, 'place'>;
 }
 
@@ -115,11 +118,11 @@ export class CoordinatorGroup {
   }
 
   #own(): CoordinatorStatus {
-    const { raft, version, copies } = this.#options;
+    const { raft, version, copies, node } = this.#options;
     const { id, role, term, leader, commit, applied, last, first, snapshot } = raft.status;
     const log = { commit, applied, last: last.index, first, snapshot };
     const place = { id, role, term, leader: leader ?? '' };
-    return { ...silent, ...place, ...log, answered: true, version, copy: copies?.place };
+    return { ...silent, ...place, ...log, answered: true, version, copy: copies?.place, node };
   }
 
   /** Tries a change again if it was refused only for the moment. */
@@ -176,8 +179,12 @@ function messageOf(reason: Reason, change: Change, raft: RaftMember): string {
     case 'MEMBER_BEHIND': {
       if (change.$case !== 'add') return `${id} has not caught up, or is not heard`;
       const unheard = members.find(({ learner, seen }) => !learner && !seen)?.id;
-      if (unheard === undefined)
-        return 'another new coordinator has not caught up yet: one at a time';
+      if (unheard === undefined) {
+        const other = members.find(({ learner }) => learner);
+        const name =
+          other === undefined ? 'another new coordinator' : `${other.id} at ${other.address}`;
+        return `${name} has not caught up yet: one at a time. If it does not answer for ${learnerSilenceMs / 1_000} s, the next join removes it`;
+      }
       return `${unheard} has not been heard since the group was founded: start it, or take it out first: ${commandLine(['cluster', 'remove'], [unheard])}`;
     }
     case 'CHANGE_PENDING':

@@ -8,6 +8,7 @@ import {
   skip,
 } from 'rxjs';
 import { AwakeClock } from '../base/awake-clock.js';
+import { noBytes } from '../base/bytes.js';
 import { afterArrivals, type Cancel, type Clock, every } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { Lateness } from '../base/lateness.js';
@@ -17,7 +18,7 @@ import { Loop } from '../flow/loop.js';
 import type { Subscribers } from '../flow/subscribers.js';
 import {
   type ChainStatusResponse,
-  type CoordinatorPush,
+  CoordinatorPush,
   type NodeHeartbeat,
   RegistryCommand,
   RegistryResult,
@@ -29,6 +30,7 @@ import type { Acceptor, Channel, ChannelHandler } from '../wire/channel.js';
 import { emptyMessages } from '../wire/empty-messages.js';
 import { LinkWatch } from '../wire/link-watch.js';
 import type { Prober } from '../wire/probe.js';
+import { Clocks } from './clocks.js';
 import {
   type CoordinatorEffect,
   type CoordinatorInput,
@@ -85,6 +87,7 @@ export class CoordinatorHandle {
   /** The heartbeat streams of nodes, by number. */
   readonly #nodes = new Map<number, Channel<CoordinatorPush>>();
   #nextStream = 1;
+  readonly #clocks = new Clocks();
   readonly #watchers = new Set<Channel<View>>();
   readonly #watch: LinkWatch;
   /** The last entry in the snapshot that this coordinator started from; 0: there was none. */
@@ -278,7 +281,13 @@ export class CoordinatorHandle {
   /** The status that the nodes report of themselves in heartbeats. */
   nodes(): ChainStatusResponse['nodes'] {
     const { view } = this.#options.registry.state;
-    return nodesHeard(this.#state.detector, view, this.#awake.monotonic());
+    const { detector } = this.#state;
+    return nodesHeard(detector, view, this.#awake.monotonic()).map((node) => {
+      const { health, wallMs } = detector.heard.get(node.id)?.beat ?? {};
+      if (wallMs === undefined) return node;
+      const clockAheadMs = this.#clocks.aheadMs(node.id);
+      return { ...node, health, wallMs: wallMs - clockAheadMs, clockAheadMs };
+    });
   }
 
   close(): void {
@@ -298,12 +307,25 @@ export class CoordinatorHandle {
     this.#nodes.set(stream, channel);
     this.#give({ type: 'StreamOpened', stream });
     return {
-      message: (beat) => this.#give({ type: 'BeatReceived', stream, beat }),
+      message: (beat) => {
+        this.#give({ type: 'BeatReceived', stream, beat });
+        this.#compareClock(beat, channel);
+      },
       closed: () => {
         this.#nodes.delete(stream);
         this.#give({ type: 'StreamClosed', stream });
       },
     };
+  }
+
+  /** Only the leader corrects a clock: two coordinators that hear different nodes would contradict each other. */
+  #compareClock(beat: NodeHeartbeat, channel: Channel<CoordinatorPush>): void {
+    // The detector has ignored the heartbeat of a stranger, or of a second process with the same name.
+    if (this.#state.detector.heard.get(beat.id)?.beat !== beat) return;
+    this.#clocks.heard(beat, this.#options.registry.state.view, this.#clock.monotonic());
+    const clockCorrectionMs = this.#state.isLeader ? this.#clocks.correctionFor(beat) : undefined;
+    if (clockCorrectionMs !== undefined)
+      channel.send({ ...CoordinatorPush.decode(noBytes), clockCorrectionMs });
   }
 
   acceptWatch(channel: Channel<View>): ChannelHandler<WatchViewsRequest> {

@@ -2,7 +2,7 @@ import { type GroupMember, RaftGroup } from '../gen/keychaindb/v1/log.js';
 import type { GroupChange } from '../gen/keychaindb/v1/raft.js';
 import { isMajority, isSeen, isVoter, withLearner, withMember, withoutMember } from './group.js';
 import type { Refusal } from './inputs.js';
-import { learnerLagMax } from './limits.js';
+import { learnerLagMax, learnerSilenceMs } from './limits.js';
 import { newProgress } from './progress.js';
 import { appendAsLeader, broadcast } from './replication.js';
 import {
@@ -29,9 +29,21 @@ function addLearner(turn: Turn, proposer: Proposer, { id, address }: GroupMember
   const { group } = currentGroup(turn.state.durable);
   const isAdded = group.members.some((m) => m.id === id && m.address === address);
   const refusal = whyNotAdded(turn.state, id, address);
+  const expired = refusal === 'MEMBER_BEHIND' ? silentLearner(turn) : undefined;
   if (isAdded) settleWithGroup(turn, proposer);
-  else if (refusal !== undefined) refuse(turn, proposer, refusal);
+  else if (expired !== undefined) {
+    // One change at a time: the proposer asks again.
+    appendGroup(turn, withoutMember(group, expired));
+    refuse(turn, proposer, 'CHANGE_PENDING');
+  } else if (refusal !== undefined) refuse(turn, proposer, refusal);
   else appendGroup(turn, withLearner(group, id, address), proposer);
+}
+
+/** A join that does not finish blocks no other. A learner is in no majority, so its removal is always safe. */
+function silentLearner({ state, now }: Turn): string | undefined {
+  const learner = currentGroup(state.durable).group.members.find(({ learner }) => learner);
+  const heardAt = state.progress.get(learner?.id ?? '')?.heardAt ?? now;
+  return now - heardAt >= learnerSilenceMs ? learner?.id : undefined;
 }
 
 function whyNotAdded(state: RaftState, id: string, address: string): Refusal | undefined {

@@ -26,3 +26,5 @@ export const removedIdsMax = 1_000;
 export const learnerLagMax = 64;
 /** Members of other groups, or not known yet, to which a link is kept. */
 export const strangersMax = 16;
+/** Milliseconds of silence after which a learner gives way to the next one. */
+export const learnerSilenceMs = 10_000;

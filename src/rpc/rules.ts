@@ -99,6 +99,12 @@ const rules: ReadonlyMap<string, Rule> = new Map([
     isInternal: true,
   }),
 
+  rule(RaftService.probeAddress, {
+    callers: ['coordinator'],
+    answerers: ['coordinator'],
+    isInternal: true,
+  }),
+
   rule(CoordinatorService.heartbeat, {
     callers: ['node'],
     answerers: ['coordinator'],

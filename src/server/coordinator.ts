@@ -37,12 +37,15 @@ import {
 } from './admission.js';
 import type { ServerConfig } from './config.js';
 import type { Host } from './host.js';
+import { probeMethod } from './reachable.js';
 import { adoptStored } from './stored-cluster.js';
 
 /** The place of a coordinator in its group. */
 export interface CoordinatorPlan
   extends Pick<FreshCoordinator, 'address' | 'founders' | 'join' | 'remedy'> {
   readonly folder: DataFolder;
+  /** The id of the node in the same process; undefined: there is none. */
+  readonly node?: string | undefined;
 }
 
 /** A removed coordinator exits after this time: the request for its removal may have come through it, and waits for the answer. */
@@ -60,6 +63,7 @@ interface Voter {
   readonly raft: RaftHandle;
   /** The machine that `raft` applies to. */
   readonly registry: RegistryMachine;
+  readonly node: string | undefined;
 }
 
 /** A member of the Raft group, which decides the views of the chain while it leads. */
@@ -134,11 +138,13 @@ export class CoordinatorRole {
       clock,
       version: version(),
       askStatus: own.ask,
+      node: voter.node,
     });
     this.methods = [
       ...coordinatorMethods({ coordinator, group, copies, clock, meter, handshake, timing }),
       stream(RaftService.messages, (_call, channel) => raft.accept(channel)),
       prepareMethod(id, recordLevel, raise),
+      probeMethod(network),
     ];
   }
 
@@ -220,7 +226,7 @@ async function startVoter(plan: CoordinatorPlan, config: ServerConfig, host: Hos
     const message = `${id} votes no more: another coordinator says that it was removed. If \`keychaindb cluster members\` does not name it, start another one under a new --id with an empty --data-dir`;
     fatal(new KeychainError('MEMBER_REMOVED', message));
   });
-  return { own, folder, log, raft, registry };
+  return { own, folder, log, raft, registry, node: plan.node };
 }
 
 /** Opens the log. Rejects if it is damaged, if this id has voted with a directory that is lost, or if it votes in another process. */

@@ -4,6 +4,7 @@ import type { ProcessUsage } from '../base/process-usage.js';
 import type { Random } from '../base/random.js';
 import type { NodeHandle } from '../chain/runtime.js';
 import type { CoordinatorHandle } from '../coordinator/runtime.js';
+import type { ProcessHealth } from '../gen/keychaindb/v1/coordinator.js';
 import type { DataFolder, FolderKind, Identity } from '../log/data-folder.js';
 import type { Put } from '../log/engine.js';
 import type { EventLog } from '../log/event-log.js';
@@ -28,6 +29,8 @@ export interface Host {
   readonly random: Random;
   /** Absent: the process is never taken for busy. */
   readonly usage?: ProcessUsage;
+  /** Absent: the process has no limits to report. */
+  readonly health?: () => ProcessHealth;
   readonly network: Network;
   readonly handshake: Handshake;
   readonly memory: CallMemory;

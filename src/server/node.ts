@@ -67,6 +67,8 @@ export class NodeRole {
   /** A damaged store was emptied, and the node has not served since. */
   #hasGivenUp = false;
   #isStopping = false;
+  /** Outlasts incarnations: a wrong clock stays wrong. */
+  readonly #clockCorrection = { ms: 0 };
   /** host:port of the coordinators, as they were announced last. The data directory has them, or gets them. */
   #announced: readonly string[];
   /** Resolves when this node is told to stop, and has left the chain if it should. */
@@ -253,7 +255,7 @@ export class NodeRole {
   }
 
   #optionsOf(identity: NodeOptions['identity'], log: EventLog): NodeOptions {
-    const { clock, random, usage, network, handshake, telemetry, fatal } = this.#host;
+    const { clock, random, usage, health, network, handshake, telemetry, fatal } = this.#host;
     const { timing, recordLevel: records = recordLevelKnown } = this.#config;
     const isUnset = this.#config.proxy !== undefined && this.#host.clientAuth === 'unset';
     const { accepts, folder: _, dataDir: __, ...tuning } = this.#plan;
@@ -272,6 +274,8 @@ export class NodeRole {
       clock,
       random,
       usage,
+      health,
+      clockCorrection: this.#clockCorrection,
       timing,
       log,
       records,

@@ -11,6 +11,7 @@ import { askStatus } from './admission.js';
 import type { CoordinatorConfig } from './config.js';
 import type { CoordinatorPlan } from './coordinator.js';
 import type { Directories, Host } from './host.js';
+import { checkReachable } from './reachable.js';
 import type { StoredCluster } from './stored-cluster.js';
 
 /** Servers that run a coordinator; more coordinators would make every decision slower, and bear little more. */
@@ -37,6 +38,8 @@ export interface PlaceOptions extends CoordinatorConfig {
   readonly id: string;
   /** host:port at which the others reach this process. */
   readonly address: string;
+  /** host:port on which it listens for them. */
+  readonly listen: string;
   readonly host: Host;
   /** Of a server: it was started with --spare, and what its node has stored; undefined: the node has no store. */
   readonly spare?: boolean | undefined;
@@ -152,7 +155,16 @@ async function joined(options: PlaceOptions, addresses: readonly string[]): Prom
     try {
       if (handshake.cluster.hex === '')
         handshake.cluster.adopt(await clusterAt(addresses, options.host));
-      return await takePlace(options, verbs, await joinsAsSpare(options, verbs));
+      if (options.stored === undefined) {
+        const { members } = await verbs.status(tryMs, true);
+        await checkReachable(
+          options,
+          Object.values(members).filter((at) => at !== options.address),
+        );
+      }
+      const isSpare = await joinsAsSpare(options, verbs);
+      if (isSpare && options.stored === undefined) await addSpare(options, verbs);
+      return await takePlace(options, verbs, isSpare);
     } catch (thrown) {
       const error = KeychainError.from(thrown);
       if (!isPassing(error) && !['MEMBER_BEHIND', 'STALE_EPOCH'].includes(error.reason))
@@ -238,10 +250,23 @@ async function joinsAsSpare(options: PlaceOptions, verbs: ClusterVerbs): Promise
     view = await verbs.members(tryMs);
   }
   // Claim the place before the vote. Else another server might fill the chain first, and this one would be a spare with a coordinator.
-  if ((view.length > 0 || spare) && !hasRun && nodeIn(view, id) === undefined) {
+  // The coordinators also admit no node by themselves under an id that was removed.
+  if (!hasRun && nodeIn(view, id) === undefined) {
     await verbs.addMember({ id, address, spare: false, expectedEpoch: view.epoch }, tryMs);
   }
   return false;
+}
+
+/** The coordinators admit a new spare by themselves, unless its id was removed before. */
+async function addSpare({ id, address }: PlaceOptions, verbs: ClusterVerbs): Promise<void> {
+  if (nodeIn(await verbs.members(tryMs), id) !== undefined) return;
+  try {
+    await verbs.addMember({ id, address, spare: true, expectedEpoch: 0 }, tryMs);
+  } catch (thrown) {
+    // --join may name an address for clients, at which a spare is no operator.
+    const { status } = KeychainError.from(thrown);
+    if (status !== 'UNAUTHENTICATED' && status !== 'PERMISSION_DENIED') throw thrown;
+  }
 }
 
 /** Removes the coordinator, and under another id also the node, of a server with a lost disk. */

@@ -108,10 +108,14 @@ class Server {
         host,
         spare,
         stored,
+        listen: config.peers?.listen ?? address,
       };
       const place = await (isServer ? placeOfServer : placeOfCoordinator)(options);
       spare ||= place.isSpare ?? false;
-      const plan = place.coordinator;
+      const plan = place.coordinator && {
+        ...place.coordinator,
+        node: node && (existing?.id ?? id),
+      };
       this.#coordinator =
         plan &&
         (await CoordinatorRole.start(plan, config, hostOf(host, 'coordinator', plan.folder.id)));

@@ -9,6 +9,7 @@ import {
   MemberState,
   type NodeStatus,
   NodeVitals,
+  type ProcessHealth,
   type RefusedProcess,
 } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { memberOf, viewOf } from '../support/views.js';
@@ -192,6 +193,39 @@ t.test('of a process that is not heard nothing is claimed', async (t) => {
     nodes.find(({ id }) => id === 'a'),
     { revision: null, lag: null, readLeaseMs: null },
   );
+});
+
+const day = 86_400_000;
+
+/** A node at day 1,000, with a certificate from day 0. */
+function withHealth(id: string, more: Partial<ProcessHealth>): NodeStatus {
+  const limits = { connections: 0, connectionsMax: 100, heapBytes: 0, heapBytesMax: 1_000 };
+  const health = { ...limits, certificateFrom: 0, certificateTo: 0, ...more };
+  return node(id, { wallMs: 1_000 * day, health });
+}
+
+t.test('a process that runs out of something is named before it fails', async (t) => {
+  const cases: readonly (readonly [Partial<ProcessHealth>, ...string[]])[] = [
+    [{ connections: 79, heapBytes: 599, certificateTo: 1_008 * day }],
+    [{ connections: 80 }, 'descriptors-low a'],
+    [{ heapBytes: 601 }, 'heap-low a'],
+    [{ certificateTo: 1_006 * day }, 'certificate-expiring a'],
+    [{ certificateFrom: 999.5 * day, certificateTo: 1_000.5 * day }],
+    [{ certificateTo: 999 * day }, 'certificate-expired a'],
+  ];
+  for (const [health, ...wanted] of cases) {
+    const report = reportOf(['a', 'b'].map(serving), [withHealth('a', health), node('b')]);
+    t.same(problemsOf(report), wanted, JSON.stringify(health));
+  }
+});
+
+t.test('a node with an expired certificate offers no removal of the others', async (t) => {
+  const members = [serving('a'), memberOf('b', MemberState.OFFLINE)];
+  const advice = (certificateTo: number): string =>
+    reportOf(members, [withHealth('a', { certificateTo })]).problems.at(-1)?.command ?? '';
+  t.match(advice(2_000 * day), /chain remove/);
+  t.notMatch(advice(999 * day), /remove/);
+  t.match(advice(999 * day), /^renew the expired certificate/);
 });
 
 t.test('every field and kind stands in the manual', async (t) => {

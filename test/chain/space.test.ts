@@ -44,6 +44,17 @@ t.test('while any member is short of space, only writes that add data are refuse
   }
 });
 
+t.test('a head with a full heap refuses writes that add data', async (t) => {
+  const c = chain();
+  t.equal(put(c), 'committed 2');
+  const space = { disk: undefined, dataBytes: 0, isHeapFull: true };
+  c.give('a', { type: 'Ticked', now: c.now, wall: c.wall, space });
+  t.equal(put(c), 'DISK_FULL');
+  t.match(spaceReport(c.node('a').state).noSpace, 'the heap of a is nearly full');
+  const deletion = { key, request: undefined };
+  t.equal(c.writeOf(c.write('a', { $case: 'delete', value: deletion })), 'committed 3');
+});
+
 t.test('a node keeps as much free as its data takes', async (t) => {
   const c = chain();
   measure(c, { b: needed + 101 * mebibyte }, 100 * mebibyte);

@@ -45,6 +45,12 @@ export const problemKinds = [
   'state-differs',
   'client-auth-unset',
   'stranger',
+  'node-missing',
+  'certificate-expiring',
+  'certificate-expired',
+  'clock-differs',
+  'descriptors-low',
+  'heap-low',
   // Only in advice.
   'chain-long',
   'length-unset',
@@ -176,7 +182,11 @@ function irreversible(text: string, command: string): Step {
   return { text, command, irreversible: true };
 }
 
-function clientCommand({ connection }: Situation, words: string[], operands: string[]): string {
+export function clientCommand(
+  { connection }: Situation,
+  words: string[],
+  operands: string[],
+): string {
   return commandLine([...words, ...connection], operands);
 }
 
@@ -330,7 +340,7 @@ function lowQuota(heard: NodeStatus | undefined): string | undefined {
   return `the data of ${heard?.id} takes ${mebibytes(dataBytes)} of its quota of ${mebibytes(quotaBytes)}`;
 }
 
-function mebibytes(bytes: number): string {
+export function mebibytes(bytes: number): string {
   return `${(bytes / 2 ** 20).toFixed(1)} MiB`;
 }
 

@@ -17,6 +17,7 @@ import {
   participantsOf,
 } from './participants.js';
 import { adviceIn, type Problem, problemsIn } from './problems.js';
+import { processProblems, withoutRemovals } from './processes.js';
 import { securityProblems } from './security-problems.js';
 import { strangerAdvice, strangerProblems } from './strangers.js';
 
@@ -138,7 +139,11 @@ export function statusReport(
   const members = view?.members ?? [];
   const participants = participantsOf(chain, cluster);
   const situation = { chain, cluster, participants, connection };
-  const problems = [...problemsIn(situation), ...strangerProblems(situation)];
+  const problems = withoutRemovals([
+    ...processProblems(situation),
+    ...problemsIn(situation),
+    ...strangerProblems(situation),
+  ]);
   // A restarted server is listed twice until its former process is evicted.
   const servers = participants.filter(
     ({ member, isServer }, at) =>

@@ -135,6 +135,9 @@ function whatIsShort(state: NodeState, draftBytes: number, spareBytes: number): 
   if (bytes >= space.quotaLimit) {
     return `the data and its history have reached the quota of ${bounds.quotaBytes} bytes (--quota-bytes)`;
   }
+  if (space.reading.isHeapFull === true) {
+    return `the heap of ${state.self.id} is nearly full (NODE_OPTIONS=--max-old-space-size)`;
+  }
   const short = active?.members.find(
     (m) => bytes + spareBytes >= (space.diskLimits.get(m.id) ?? Infinity) && countsIn(active, m),
   );

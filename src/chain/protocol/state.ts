@@ -199,6 +199,8 @@ export interface WaitingWrite {
 
 /** What the shell measures at each tick. */
 export interface SpaceReading {
+  /** The index is on the heap, and all members would reach its limit together. */
+  readonly isHeapFull?: boolean;
   /** Versions in the index that the newest state does not show. */
   readonly pastVersions?: number;
   readonly disk: { readonly freeBytes: number; readonly totalBytes: number } | undefined;

@@ -1,4 +1,5 @@
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
+import type { Socket } from 'node:net';
 import type { Cancel, Clock } from '../../base/clock.js';
 import { every, systemClock } from '../../base/clock.js';
 import { systemUsage } from '../../base/process-usage.js';
@@ -21,7 +22,10 @@ import { type ProtocolVersion, protocolVersion } from '../../wire/protocol-versi
 import type { TelemetryFlags } from '../flags/role-flags.js';
 import { clientAuthOf, type TlsFlags } from '../flags/tls-flags.js';
 import { fatal, optimizeEarly } from '../terminal/process.js';
+import { ConnectionLimit, descriptorsMax } from './connection-limit.js';
 import { directories } from './directories.js';
+import { untilOwnAddress } from './own-address.js';
+import { processHealth } from './process-health.js';
 import { startTls } from './process-tls.js';
 
 export interface HostOptions {
@@ -58,9 +62,13 @@ export function realHost(options: HostOptions): Host & { readonly network: Socke
     { name: 'arriving_bytes', length: memory.requests.bytes, limit: memory.requests.limit },
     { name: 'unfetched_bytes', length: memory.responses.bytes, limit: memory.responses.limit },
   ]);
+  const warn = (text: string): void => log.warn(text);
+  const connections = new ConnectionLimit(descriptorsMax(), clock, warn);
+  const certificates = [tls.clients, tls.processes].flatMap((each) => each?.certificates ?? []);
   return {
     clock,
     random,
+    health: processHealth({ clock, connections, certificates }),
     usage: systemUsage,
     network: new SocketNetwork(handshake, tls.connector),
     handshake,
@@ -69,9 +77,15 @@ export function realHost(options: HostOptions): Host & { readonly network: Socke
     telemetry,
     hasClientTls: tls.clients !== undefined,
     clientAuth: clientAuthOf(flags),
-    listen: (endpoint) => {
+    listen: async (endpoint) => {
+      const { address, flag, http } = endpoint;
+      await untilOwnAddress({ address, flag, clock, warn });
+      if (http?.address !== undefined)
+        await untilOwnAddress({ address: http.address, flag: '--http', clock, warn });
+      const from = endpoint.operators === undefined ? 'process' : 'client';
+      const admits = (socket: Socket): boolean => connections.admits(socket, from);
       const security = endpoint.operators === undefined ? tls.processes : tls.clients;
-      return listen({ ...endpoint, memory, random, handshake, security });
+      return listen({ ...endpoint, memory, random, handshake, security, admits });
     },
     fatal: fatal(log),
   };
@@ -146,10 +160,9 @@ export function descriptorsNotice(open: number | undefined, most: number): strin
 /** Warns at most once a minute while few descriptors are left. A system without /proc is not watched. */
 export function watchDescriptors(clock: Clock, warn: (text: string) => void): Cancel {
   const notice = new RareNotice(warn);
-  let most: number | undefined;
+  const most = descriptorsMax();
   let isLooking = false;
   const look = async (): Promise<void> => {
-    most ??= mostOf(await readFile('/proc/self/limits', 'utf8'));
     const text = descriptorsNotice(await openNow(), most);
     if (text !== '') notice.say(text, clock.monotonic());
   };
@@ -162,12 +175,6 @@ export function watchDescriptors(clock: Clock, warn: (text: string) => void): Ca
         isLooking = false;
       });
   });
-}
-
-/** The soft limit, as /proc/PID/limits names it. */
-function mostOf(limits: string): number {
-  const found = /^Max open files +(\d+)/m.exec(limits)?.[1];
-  return found === undefined ? Number.POSITIVE_INFINITY : Number(found);
 }
 
 async function openNow(): Promise<number | undefined> {

@@ -275,7 +275,32 @@ export interface NodeStatus {
     | Slowness
     | undefined;
   /** As NodeHeartbeat's. */
-  readonly replica?: ReplicaStatus | undefined;
+  readonly replica?:
+    | ReplicaStatus
+    | undefined;
+  /** As NodeHeartbeat's. */
+  readonly health?:
+    | ProcessHealth
+    | undefined;
+  /** The cluster's time at its last heartbeat, in milliseconds since 1970. */
+  readonly wallMs?:
+    | number
+    | undefined;
+  /** By how much its wall clock is ahead of the cluster's time; 0 within the tolerance. */
+  readonly clockAheadMs?: number | undefined;
+}
+
+/** What stops the process of a node if it runs out. Releases before 0.4.0 send none. */
+export interface ProcessHealth {
+  /** Accepted connections, and the number from which on clients are refused; 0: no limit is known. */
+  readonly connections: number;
+  readonly connectionsMax: number;
+  /** The heap after the last full garbage collection, and its limit. */
+  readonly heapBytes: number;
+  readonly heapBytesMax: number;
+  /** The validity of the certificate that expires first, in milliseconds since 1970; both 0 without TLS. */
+  readonly certificateFrom: number;
+  readonly certificateTo: number;
 }
 
 /** Of a node that is fed, and does not serve in the chain (R33). */
@@ -402,7 +427,11 @@ export interface CoordinatorStatus {
   readonly lag: number;
   readonly version: string;
   /** The place of a second process with this id, which has asked this one a moment ago. */
-  readonly copy?: string | undefined;
+  readonly copy?:
+    | string
+    | undefined;
+  /** The id of the node in the same process, if it is a server. */
+  readonly node?: string | undefined;
 }
 
 export interface SnapshotClusterRequest {
@@ -480,6 +509,12 @@ export interface NodeHeartbeat {
     | undefined;
   /** Absent: it serves, or is not fed. */
   readonly replica?: ReplicaStatus | undefined;
+  readonly health?:
+    | ProcessHealth
+    | undefined;
+  /** Its wall clock in milliseconds since 1970, and what it adds to that for tokens (R29). Releases before 0.4.0 send neither. */
+  readonly wallMs?: number | undefined;
+  readonly clockCorrectionMs?: number | undefined;
 }
 
 export interface JoinReport {
@@ -504,6 +539,8 @@ export interface CoordinatorPush {
   readonly newestIncarnation: number;
   /** host:port of every coordinator, where it is not empty. */
   readonly coordinators: readonly string[];
+  /** Milliseconds that the node adds to its wall clock for tokens from now on (R29). */
+  readonly clockCorrectionMs?: number | undefined;
 }
 
 /** The payload of a Raft entry. */
@@ -2176,6 +2213,9 @@ function createBaseNodeStatus(): NodeStatus {
     vitals: undefined,
     slow: undefined,
     replica: undefined,
+    health: undefined,
+    wallMs: undefined,
+    clockAheadMs: undefined,
   };
 }
 
@@ -2243,6 +2283,15 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     if (message.replica !== undefined) {
       ReplicaStatus.encode(message.replica, writer.uint32(202).fork()).join();
+    }
+    if (message.health !== undefined) {
+      ProcessHealth.encode(message.health, writer.uint32(322).fork()).join();
+    }
+    if (message.wallMs !== undefined) {
+      writer.uint32(329).double(message.wallMs);
+    }
+    if (message.clockAheadMs !== undefined) {
+      writer.uint32(337).double(message.clockAheadMs);
     }
     return writer;
   },
@@ -2426,6 +2475,131 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             }
 
             message.replica = ReplicaStatus.decode(reader, reader.uint32());
+            continue;
+          }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.health = ProcessHealth.decode(reader, reader.uint32());
+            continue;
+          }
+          case 41: {
+            if (tag !== 329) {
+              break;
+            }
+
+            message.wallMs = reader.double();
+            continue;
+          }
+          case 42: {
+            if (tag !== 337) {
+              break;
+            }
+
+            message.clockAheadMs = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseProcessHealth(): ProcessHealth {
+  return { connections: 0, connectionsMax: 0, heapBytes: 0, heapBytesMax: 0, certificateFrom: 0, certificateTo: 0 };
+}
+
+export const ProcessHealth: MessageFns<ProcessHealth> = {
+  encode(message: ProcessHealth, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.connections !== 0) {
+      writer.uint32(8).uint64(message.connections);
+    }
+    if (message.connectionsMax !== 0) {
+      writer.uint32(16).uint64(message.connectionsMax);
+    }
+    if (message.heapBytes !== 0) {
+      writer.uint32(24).uint64(message.heapBytes);
+    }
+    if (message.heapBytesMax !== 0) {
+      writer.uint32(32).uint64(message.heapBytesMax);
+    }
+    if (message.certificateFrom !== 0) {
+      writer.uint32(40).uint64(message.certificateFrom);
+    }
+    if (message.certificateTo !== 0) {
+      writer.uint32(48).uint64(message.certificateTo);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProcessHealth {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProcessHealth() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.connections = reader.uint64Number();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.connectionsMax = reader.uint64Number();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.heapBytes = reader.uint64Number();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.heapBytesMax = reader.uint64Number();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.certificateFrom = reader.uint64Number();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.certificateTo = reader.uint64Number();
             continue;
           }
         }
@@ -3201,6 +3375,7 @@ function createBaseCoordinatorStatus(): CoordinatorStatus {
     lag: 0,
     version: "",
     copy: undefined,
+    node: undefined,
   };
 }
 
@@ -3250,6 +3425,9 @@ export const CoordinatorStatus: MessageFns<CoordinatorStatus> = {
     }
     if (message.copy !== undefined) {
       writer.uint32(122).string(message.copy);
+    }
+    if (message.node !== undefined) {
+      writer.uint32(130).string(message.node);
     }
     return writer;
   },
@@ -3385,6 +3563,14 @@ export const CoordinatorStatus: MessageFns<CoordinatorStatus> = {
             }
 
             message.copy = reader.string();
+            continue;
+          }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.node = reader.string();
             continue;
           }
         }
@@ -3561,6 +3747,9 @@ function createBaseNodeHeartbeat(): NodeHeartbeat {
     spare: undefined,
     zone: undefined,
     replica: undefined,
+    health: undefined,
+    wallMs: undefined,
+    clockCorrectionMs: undefined,
   };
 }
 
@@ -3661,6 +3850,15 @@ export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
     }
     if (message.replica !== undefined) {
       ReplicaStatus.encode(message.replica, writer.uint32(290).fork()).join();
+    }
+    if (message.health !== undefined) {
+      ProcessHealth.encode(message.health, writer.uint32(402).fork()).join();
+    }
+    if (message.wallMs !== undefined) {
+      writer.uint32(409).double(message.wallMs);
+    }
+    if (message.clockCorrectionMs !== undefined) {
+      writer.uint32(417).double(message.clockCorrectionMs);
     }
     return writer;
   },
@@ -3934,6 +4132,30 @@ export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
             message.replica = ReplicaStatus.decode(reader, reader.uint32());
             continue;
           }
+          case 50: {
+            if (tag !== 402) {
+              break;
+            }
+
+            message.health = ProcessHealth.decode(reader, reader.uint32());
+            continue;
+          }
+          case 51: {
+            if (tag !== 409) {
+              break;
+            }
+
+            message.wallMs = reader.double();
+            continue;
+          }
+          case 52: {
+            if (tag !== 417) {
+              break;
+            }
+
+            message.clockCorrectionMs = reader.double();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4034,6 +4256,7 @@ function createBaseCoordinatorPush(): CoordinatorPush {
     gone: false,
     newestIncarnation: 0,
     coordinators: [],
+    clockCorrectionMs: undefined,
   };
 }
 
@@ -4056,6 +4279,9 @@ export const CoordinatorPush: MessageFns<CoordinatorPush> = {
     }
     for (const v of message.coordinators) {
       writer.uint32(50).string(v!);
+    }
+    if (message.clockCorrectionMs !== undefined) {
+      writer.uint32(161).double(message.clockCorrectionMs);
     }
     return writer;
   },
@@ -4119,6 +4345,14 @@ export const CoordinatorPush: MessageFns<CoordinatorPush> = {
             }
 
             message.coordinators.push(reader.string());
+            continue;
+          }
+          case 20: {
+            if (tag !== 161) {
+              break;
+            }
+
+            message.clockCorrectionMs = reader.double();
             continue;
           }
         }

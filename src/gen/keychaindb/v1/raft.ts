@@ -23,6 +23,15 @@ import { EntryId, GroupMember, RaftSnapshot, RequestId } from "./log.js";
 
 /** Between coordinators. */
 
+export interface ProbeAddressRequest {
+  /** host:port. */
+  readonly address: string;
+}
+
+export interface ProbeAddressResponse {
+  readonly isReachable: boolean;
+}
+
 export interface PrepareRecordsRequest {
   /** As View.records. */
   readonly records: number;
@@ -146,6 +155,98 @@ export interface ProposalResult {
   readonly index: number;
   readonly result: Uint8Array;
 }
+
+function createBaseProbeAddressRequest(): ProbeAddressRequest {
+  return { address: "" };
+}
+
+export const ProbeAddressRequest: MessageFns<ProbeAddressRequest> = {
+  encode(message: ProbeAddressRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProbeAddressRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProbeAddressRequest() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseProbeAddressResponse(): ProbeAddressResponse {
+  return { isReachable: false };
+}
+
+export const ProbeAddressResponse: MessageFns<ProbeAddressResponse> = {
+  encode(message: ProbeAddressResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.isReachable !== false) {
+      writer.uint32(8).bool(message.isReachable);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProbeAddressResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProbeAddressResponse() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.isReachable = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
 
 function createBasePrepareRecordsRequest(): PrepareRecordsRequest {
   return { records: 0 };
@@ -1250,6 +1351,17 @@ export const RaftService = {
       encoded(PrepareRecordsResponse, value),
     responseDeserialize: (value: Buffer): PrepareRecordsResponse => PrepareRecordsResponse.decode(value),
   },
+  /** A server that is about to join asks whether the coordinator can connect to it. */
+  probeAddress: {
+    path: "/keychaindb.v1.Raft/ProbeAddress" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ProbeAddressRequest): Buffer => encoded(ProbeAddressRequest, value),
+    requestDeserialize: (value: Buffer): ProbeAddressRequest => ProbeAddressRequest.decode(value),
+    responseSerialize: (value: ProbeAddressResponse): Buffer =>
+      encoded(ProbeAddressResponse, value),
+    responseDeserialize: (value: Buffer): ProbeAddressResponse => ProbeAddressResponse.decode(value),
+  },
 } as const;
 
 export interface RaftServer extends UntypedServiceImplementation {
@@ -1257,6 +1369,8 @@ export interface RaftServer extends UntypedServiceImplementation {
   messages: handleBidiStreamingCall<RaftMessage, RaftMessage>;
   /** The leader asks every other coordinator before records of a new level come into their log. */
   prepareRecords: handleUnaryCall<PrepareRecordsRequest, PrepareRecordsResponse>;
+  /** A server that is about to join asks whether the coordinator can connect to it. */
+  probeAddress: handleUnaryCall<ProbeAddressRequest, ProbeAddressResponse>;
 }
 
 export interface RaftClient extends Client {
@@ -1279,6 +1393,22 @@ export interface RaftClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: PrepareRecordsResponse) => void,
+  ): ClientUnaryCall;
+  /** A server that is about to join asks whether the coordinator can connect to it. */
+  probeAddress(
+    request: ProbeAddressRequest,
+    callback: (error: ServiceError | null, response: ProbeAddressResponse) => void,
+  ): ClientUnaryCall;
+  probeAddress(
+    request: ProbeAddressRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ProbeAddressResponse) => void,
+  ): ClientUnaryCall;
+  probeAddress(
+    request: ProbeAddressRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ProbeAddressResponse) => void,
   ): ClientUnaryCall;
 }
 

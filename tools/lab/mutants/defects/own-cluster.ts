@@ -16,6 +16,20 @@ export const ownCluster: readonly Mutant[] = [
     'if (clusterId.byteLength > 0 && !accepts(clusterId, address) && address === "") {',
   ),
   one(
+    'the latest wall clock is taken for the time of the cluster',
+    'R29',
+    'coordinator/clocks.ts',
+    'sorted[(sorted.length - 1) >> 1]',
+    'sorted[sorted.length - 1]',
+  ),
+  one(
+    'a learner that answers is removed by the next join',
+    'one join at a time',
+    'raft/change.ts',
+    'now - heardAt >= learnerSilenceMs',
+    'now - heardAt >= 0',
+  ),
+  one(
     'the handshake lets strangers through',
     'R34',
     'rpc/handshake.ts',

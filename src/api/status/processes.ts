@@ -1,0 +1,108 @@
+import { heapFullShare } from '../../base/process-usage.js';
+import type { NodeStatus } from '../../gen/keychaindb/v1/coordinator.js';
+import {
+  clientCommand,
+  lasting,
+  mebibytes,
+  type Problem,
+  type Situation,
+  step,
+} from './problems.js';
+
+/* Faults of single processes that leave the chain serving today, and would make the next failure or restart an outage. */
+
+/** A limit is near when this share of it is used. */
+const nearShare = 0.8;
+/** A certificate expires soon in the last tenth of its life, so that one for a day is not always a problem; at most for a week. */
+const soonShare = 0.1;
+const soonMsMax = 7 * 86_400_000;
+
+export function processProblems(situation: Situation): readonly Problem[] {
+  const heard = situation.participants.flatMap(({ heard, isDown }) =>
+    isDown ? [] : (heard ?? []),
+  );
+  const checks = [certificateProblem, clockProblem, connectionProblem, heapProblem];
+  return [
+    ...heard.flatMap((node) => checks.flatMap((check) => check(node, situation) ?? [])),
+    ...missingNodes(situation),
+  ];
+}
+
+/** A process with an expired certificate takes all others for down. They must not be removed or replaced on its word. */
+export function withoutRemovals(problems: readonly Problem[]): readonly Problem[] {
+  if (!problems.some(({ kind }) => kind === 'certificate-expired')) return problems;
+  return problems.map((problem) => {
+    const { kind, id, message, steps } = problem;
+    const isDown = ['node-silent', 'coordinator-silent', 'no-leader', 'last-serving'].includes(
+      kind,
+    );
+    const renew = step('renew the expired certificate, and run status again');
+    return isDown ? lasting(kind, id, message, [renew, ...steps.slice(0, 1)]) : problem;
+  });
+}
+
+function certificateProblem({ id, health, wallMs }: NodeStatus): Problem | undefined {
+  if (!health?.certificateTo || wallMs === undefined) return undefined;
+  const { certificateFrom: from, certificateTo: to } = health;
+  if (to - wallMs > Math.min(soonMsMax, soonShare * (to - from))) return undefined;
+  const steps = [
+    step(`replace the files of its certificate or CA; ${id} reads them without a restart`),
+  ];
+  const at = new Date(to).toISOString();
+  return to > wallMs
+    ? lasting('certificate-expiring', id, `a certificate of ${id} expires at ${at}`, steps)
+    : lasting(
+        'certificate-expired',
+        id,
+        `a certificate of ${id} expired at ${at}: new connections fail`,
+        steps,
+      );
+}
+
+function clockProblem(
+  { id, clockAheadMs = 0 }: NodeStatus,
+  { chain }: Situation,
+): Problem | undefined {
+  if (clockAheadMs === 0) return undefined;
+  const others = chain.nodes.filter((node) => node.wallMs !== undefined && !node.clockAheadMs);
+  // One other clock is no majority: either of the two may be wrong.
+  const other = others.length === 1 ? others[0]?.id : undefined;
+  const by = `${Math.round(Math.abs(clockAheadMs) / 1_000)} s ${clockAheadMs > 0 ? 'ahead of' : 'behind'}`;
+  const message = `the clock of ${id} is ${by} ${other === undefined ? 'the others' : `that of ${other}`}`;
+  const where = other === undefined ? id : `${id} and ${other}`;
+  return lasting('clock-differs', id, message, [
+    step(`check the time synchronisation of ${where}`),
+  ]);
+}
+
+function connectionProblem({ id, health }: NodeStatus): Problem | undefined {
+  if (!health?.connectionsMax || health.connections < nearShare * health.connectionsMax)
+    return undefined;
+  const message = `${id} has ${health.connections} connections; from ${health.connectionsMax} on it refuses clients, to keep file descriptors for its store`;
+  return lasting('descriptors-low', id, message, [
+    step('look for clients that leave connections open'),
+    step(`or raise the limit of open files (ulimit -n, LimitNOFILE), and restart ${id}`),
+  ]);
+}
+
+function heapProblem({ id, health }: NodeStatus): Problem | undefined {
+  const fullBytes = heapFullShare * (health?.heapBytesMax ?? 0);
+  if (!health?.heapBytesMax || health.heapBytes < nearShare * fullBytes) return undefined;
+  const message = `the heap of ${id} holds ${mebibytes(health.heapBytes)}; from ${mebibytes(fullBytes)} on a head refuses writes that add data`;
+  return lasting('heap-low', id, message, [
+    step(`restart ${id} with a larger heap: NODE_OPTIONS=--max-old-space-size=MEBIBYTES`),
+    step('or delete keys, and then compact the history'),
+  ]);
+}
+
+/** A server that votes and holds no copy looks like redundancy, and is none. */
+function missingNodes(situation: Situation): readonly Problem[] {
+  const { cluster, participants } = situation;
+  return cluster.coordinators.flatMap(({ node, address, learner }) => {
+    if (node === undefined || learner || participants.some(({ member }) => member.id === node))
+      return [];
+    const add = clientCommand(situation, ['chain', 'add'], [node, address]);
+    const message = `server ${node} votes, but is no member of the chain and holds no copy`;
+    return lasting('node-missing', node, message, [step('add it', add)]);
+  });
+}

@@ -1,0 +1,106 @@
+import { X509Certificate } from 'node:crypto';
+import { constants, PerformanceObserver } from 'node:perf_hooks';
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import type { Clock } from '../../base/clock.js';
+import { heapFullShare } from '../../base/process-usage.js';
+import type { ProcessHealth } from '../../gen/keychaindb/v1/coordinator.js';
+import type { Certificates } from '../../net/tls/certificates.js';
+import type { ConnectionLimit } from './connection-limit.js';
+
+/** Milliseconds for which a reading is reused. */
+const readingMs = 250;
+/** Milliseconds between two forced collections while the heap is full. */
+const collectMs = 10_000;
+
+export interface HealthSources {
+  readonly clock: Pick<Clock, 'monotonic'>;
+  readonly connections: ConnectionLimit;
+  readonly certificates: readonly Certificates[];
+}
+
+/** Measures what will stop this process if it runs out: connections, heap, and the validity of its certificates. */
+export function processHealth(sources: HealthSources): () => ProcessHealth {
+  const { clock, connections, certificates } = sources;
+  let heap: LiveHeap | undefined;
+  let last: { readonly at: number; readonly health: ProcessHealth } | undefined;
+  return () => {
+    const at = clock.monotonic();
+    if (last !== undefined && at - last.at < readingMs) return last.health;
+    heap ??= new LiveHeap();
+    const [first] = certificates.flatMap(validitiesOf).sort((a, b) => a.to - b.to);
+    const health = {
+      connections: connections.open,
+      connectionsMax: Number.isFinite(connections.clientsMax) ? connections.clientsMax : 0,
+      heapBytes: heap.bytes(at),
+      heapBytesMax: heap.bytesMax,
+      certificateFrom: Math.max(0, first?.from ?? 0),
+      certificateTo: Math.max(0, first?.to ?? 0),
+    };
+    last = { at, health };
+    return health;
+  };
+}
+
+/** The heap after the last full collection. Its present size says little: most of that may be garbage. */
+class LiveHeap {
+  /** The limit of the old generation. V8's own figure includes three semi-spaces for young objects, of 16 MiB or more. */
+  readonly bytesMax = Math.max(1, getHeapStatistics().heap_size_limit - 3 * (16 << 20));
+  #bytes = 0;
+  #collectedAt = 0;
+  #collect: (() => void) | undefined;
+
+  constructor() {
+    new PerformanceObserver((list) => {
+      const kinds = list
+        .getEntries()
+        .map((entry) => (entry as { detail?: { kind: number } }).detail?.kind);
+      if (kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) this.#bytes = oldBytes();
+    }).observe({ entryTypes: ['gc'] });
+  }
+
+  /** @param now monotonic milliseconds */
+  bytes(now: number): number {
+    // While writes are refused, little is allocated: V8 would not collect the keys that were deleted meanwhile.
+    if (this.#bytes < heapFullShare * this.bytesMax) this.#collectedAt = now;
+    else if (now - this.#collectedAt >= collectMs) {
+      this.#collectedAt = now;
+      setFlagsFromString('--expose-gc');
+      this.#collect ??= runInNewContext('gc') as () => void;
+      this.#collect();
+    }
+    return this.#bytes;
+  }
+}
+
+function oldBytes(): number {
+  const old = getHeapSpaceStatistics().filter(({ space_name: name }) => !name.startsWith('new_'));
+  return old.reduce((sum, space) => sum + space.space_used_size, 0);
+}
+
+/** Milliseconds since 1970. */
+interface Validity {
+  readonly from: number;
+  readonly to: number;
+}
+
+const validities = new WeakMap<object, readonly Validity[]>();
+
+/** Of the own certificate, and of the CA that lasts longest: a bundle may keep an expired CA that nothing needs. */
+function validitiesOf({ contents }: Certificates): readonly Validity[] {
+  const known = validities.get(contents);
+  if (known !== undefined) return known;
+  const [own] = validitiesIn(contents.cert);
+  const [ca] = validitiesIn(contents.ca).sort((a, b) => b.to - a.to);
+  const found = [own, ca].filter((each) => each !== undefined);
+  validities.set(contents, found);
+  return found;
+}
+
+function validitiesIn(pem = ''): Validity[] {
+  const blocks = pem.match(/-----BEGIN CERTIFICATE-----[\s\S]+?-----END CERTIFICATE-----/g) ?? [];
+  return blocks.map((block) => {
+    const { validFrom, validTo } = new X509Certificate(block);
+    return { from: Date.parse(validFrom), to: Date.parse(validTo) };
+  });
+}

@@ -1,0 +1,49 @@
+import { KeychainError } from '../base/errors.js';
+import { RaftService } from '../gen/keychaindb/v1/raft.js';
+import { type Method, unary } from '../rpc/method.js';
+import type { Prober } from '../wire/probe.js';
+import type { Host } from './host.js';
+
+/*
+ * A join is whole or refused. A server that the others can't dial would be registered, never catch up, and stand in the way of
+ * the next one. So before it asks for anything, it listens for a moment, and the coordinators try its address.
+ */
+
+/** Milliseconds that a coordinator waits for the connection. */
+const probeMs = 2_000;
+
+export function probeMethod(prober: Prober): Method {
+  return unary(RaftService.probeAddress, async (_call, { address }) => ({
+    isReachable: (await prober.probe(address, probeMs)) === 'accepted',
+  }));
+}
+
+export interface JoiningServer {
+  /** host:port that it listens on, and that it advertises. */
+  readonly listen: string;
+  readonly address: string;
+  readonly host: Host;
+}
+
+/** Rejects with NOT_SERVING if coordinators have tried the address, and none has reached it. Those before 0.4.0 don't try. */
+export async function checkReachable(
+  { listen, address, host }: JoiningServer,
+  coordinators: readonly string[],
+): Promise<void> {
+  const listener = await host.listen({ address: listen, flag: '--peer-listen', methods: [] });
+  const answers = await Promise.all(
+    coordinators.map((coordinator) =>
+      host.network
+        .call(coordinator, RaftService.probeAddress, { address }, { timeoutMs: 2 * probeMs })
+        .then(
+          ({ isReachable }) => [isReachable],
+          () => [],
+        ),
+    ),
+  );
+  await listener.close();
+  const tried = answers.flat();
+  if (tried.length === 0 || tried.includes(true)) return;
+  const message = `this server listens on ${listen}, and no coordinator can connect to it at ${address}: correct --advertise, or open the firewall`;
+  throw new KeychainError('NOT_SERVING', message);
+}

@@ -1,0 +1,73 @@
+import { EventEmitter } from 'node:events';
+import type { Socket } from 'node:net';
+import { join } from 'node:path';
+import t from 'tap';
+import { ConnectionLimit } from '../../src/cmd/host/connection-limit.js';
+import { checkOwner } from '../../src/cmd/host/directories.js';
+import { untilOwnAddress } from '../../src/cmd/host/own-address.js';
+import { oneAtATime } from '../../src/net/dial/shared-lookup.js';
+import { ManualClock } from '../support/manual-clock.js';
+
+t.test('a process waits for its name and its address, and says so', async (t) => {
+  const clock = new ManualClock();
+  const codes = ['EAI_AGAIN', 'ENOTFOUND', 'EADDRNOTAVAIL'];
+  const check = async (): Promise<void> => {
+    if (codes.length > 0) throw Object.assign(new Error(), { code: codes.shift() });
+  };
+  const said: string[] = [];
+  const warn = (text: string): number => said.push(text);
+  const waiting = untilOwnAddress({ address: 'db1:7100', flag: '--listen', clock, warn, check });
+  while (codes.length > 0 || clock.timers > 0) await clock.pass(500);
+  await clock.pass(500);
+  await waiting;
+  t.same(said, [
+    'waiting to listen on db1:7100: db1 does not resolve yet. If it never will, correct --listen',
+  ]);
+});
+
+t.test('a process does not wait for an address that the machine has', async (t) => {
+  const warn = (text: string): void => void t.fail(text);
+  for (const address of ['127.0.0.1:1', 'localhost:1', '0.0.0.0:1'])
+    await t.resolves(
+      untilOwnAddress({ address, flag: '--listen', clock: new ManualClock(), warn }),
+    );
+});
+
+t.test('a name that hangs takes one lookup, however often it is dialed', async (t) => {
+  const asked: string[] = [];
+  const resolve = oneAtATime((name) => {
+    asked.push(name);
+    return name === 'dead' ? new Promise(() => undefined) : Promise.resolve([]);
+  });
+  for (let dial = 0; dial < 100; dial += 1) void resolve('dead');
+  await resolve('alive');
+  await resolve('alive');
+  t.same(asked, ['dead', 'alive', 'alive'], 'an answer is not kept: the address may change');
+});
+
+t.test('clients leave descriptors to other processes, and those to the store', async (t) => {
+  const said: string[] = [];
+  const limit = new ConnectionLimit(256, new ManualClock(), (text) => said.push(text));
+  const admitted = (from: 'client' | 'process'): Socket[] =>
+    Array.from({ length: 300 }, () => new EventEmitter() as Socket).filter((socket) =>
+      limit.admits(socket, from),
+    );
+  const clients = admitted('client');
+  t.same([clients.length, admitted('process').length, said.length], [128, 64, 1]);
+  for (const socket of clients) socket.emit('close');
+  t.equal(admitted('client').length, 64);
+  t.equal(new ConnectionLimit(65_536, new ManualClock(), () => undefined).clientsMax, 61_440);
+});
+
+t.test('files of another user are named, with the chown that helps', async (t) => {
+  const dir = t.testdir({ 'lost+found': {}, node: { store: { CURRENT: '' } } });
+  const denying = (denied: string) => async (path: string) => path !== join(dir, denied);
+  for (const denied of ['.', 'node', 'node/store', 'node/store/CURRENT']) {
+    await t.rejects(checkOwner(dir, denying(denied)), {
+      reason: 'BAD_REQUEST',
+      message: /chown -R \d+:\d+ /,
+    });
+  }
+  await t.resolves(checkOwner(dir, denying('lost+found')));
+  await t.resolves(checkOwner(join(dir, 'new')));
+});

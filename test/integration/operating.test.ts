@@ -1,0 +1,125 @@
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { rm, writeFile } from 'node:fs/promises';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import t from 'tap';
+import { addressOf } from '../../src/base/address.js';
+import { main } from '../../tools/lab/processes/cluster.js';
+import { eventually, freeAddresses, Servers } from '../support/servers.js';
+
+/* An operator's bad days, one after the other on one cluster. The clock of s1 is two hours ahead, and s3 has few descriptors. */
+
+const ahead = 'data:text/javascript,const now = Date.now; Date.now = () => now() + 7200000;';
+const programs: Readonly<Record<string, readonly string[]>> = {
+  s1: [process.execPath, '--import', ahead],
+  s3: ['sh', '-c', 'ulimit -n 256 && exec "$@"', 'sh', process.execPath],
+};
+const servers = await Servers.found(
+  t,
+  ['s1', 's2', 's3'],
+  (id) => programs[id] ?? [process.execPath],
+);
+const { lab } = servers;
+const client = servers.client('s2');
+const run = (...words: string[]) => promisify(execFile)(process.execPath, [main, ...words]);
+const endpoint = (id: string): string[] => ['--endpoints', lab.named(id).grpc];
+
+t.test('clients that leak connections are refused, and the server goes on', async (t) => {
+  const writer = servers.client('s3');
+  await writer.put('key', 'before');
+  const sockets = Array.from({ length: 300 }, () => connect(addressOf(lab.named('s3').grpc)));
+  for (const socket of sockets)
+    socket
+      .on('error', () => undefined)
+      .resume()
+      .write('GET /');
+  t.teardown(() => sockets.map((socket) => socket.destroy()));
+  await servers.logs('s3', /new connections are refused: \d+ are open/);
+  await servers.status('s2', ({ problems }) =>
+    problems.some(({ kind, id }) => kind === 'descriptors-low' && id === 's3'),
+  );
+  await t.resolves(writer.put('key', 'value'), 'a client that was connected before is served');
+  const peer = connect(addressOf(servers.peer('s3')));
+  t.teardown(() => peer.destroy());
+  peer.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
+  await t.resolves(once(peer, 'data'), 'other servers still get in');
+});
+
+t.test('a server that the others cannot reach is not admitted', async (t) => {
+  const [nowhere = ''] = await freeAddresses(1);
+  await servers.add('s4', ['--join', servers.peer('s2'), '--advertise', nowhere]);
+  await servers.logs('s4', new RegExp(`no coordinator can connect to it at ${nowhere}`));
+  t.same(Object.keys((await client.status()).members), ['s1', 's2', 's3']);
+  const { members, others } = await client.members();
+  t.notOk([...members, ...others].some(({ id }) => id === 's4'));
+  await lab.kill('s4');
+});
+
+t.test('a server joins again under the id of one that was removed', async (t) => {
+  const flags = ['--join', servers.peer('s2')];
+  await servers.add('s4', flags);
+  await servers.ready('s4');
+  await eventually('s4 is removed', () =>
+    run('member', 'remove', 's4', '--yes', ...endpoint('s2')),
+  );
+  await lab.kill('s4').catch(() => undefined);
+  await rm(lab.named('s4').dataDir, { recursive: true });
+  await servers.add('s4', flags);
+  await t.resolves(lab.serving(['s1', 's2', 's3', 's4']));
+
+  await eventually('its node is removed', () => client.removeMember('s4'));
+  await servers.status('s2', ({ problems }) =>
+    problems.some(({ kind, id }) => kind === 'node-missing' && id === 's4'),
+  );
+});
+
+t.test('one wrong clock refuses no login, and status names it', async (t) => {
+  const { problems } = await servers.status('s2', ({ problems }) =>
+    problems.some(({ kind }) => kind === 'clock-differs'),
+  );
+  t.match(
+    problems.filter(({ kind }) => kind === 'clock-differs'),
+    [{ id: 's1', message: /^the clock of s1 is 7\d{3} s ahead of the others$/ }],
+  );
+  const { auth } = client;
+  await auth.addUser('root', 'secret-pw');
+  await auth.addRole('root');
+  await auth.grantRole('root', 'root');
+  await auth.enable();
+  const body = JSON.stringify({ name: 'root', password: 'secret-pw' });
+  const login = await servers.fetch('s2', '/v3/auth/authenticate', { method: 'POST', body });
+  const { token } = (await login.json()) as { token: string };
+  const read = await servers.fetch('s1', '/v3/kv/range', {
+    method: 'POST',
+    headers: { authorization: token },
+    body: JSON.stringify({ key: btoa('key') }),
+  });
+  t.equal(read.status, 200);
+  const grant = { method: 'POST', headers: { authorization: token }, body: '{"TTL":600}' };
+  t.equal((await servers.fetch('s2', '/v3/lease/grant', grant)).status, 200);
+});
+
+t.test('the last server gives a backup without a quorum', async (t) => {
+  for (const id of ['s1', 's3', 's4']) await lab.kill(id);
+  const [file, password] = [join(lab.dir, 'backup'), join(lab.dir, 'password')];
+  await writeFile(password, 'secret-pw\n');
+  const user = ['--user', 'root', '--password-file', password, '--timeout', '10s'];
+  const saved = await run('snapshot', 'save', file, '--local', ...endpoint('s2'), ...user);
+  t.match(saved.stderr, /it may lack the newest acknowledged writes/);
+  const status = JSON.parse((await run('snapshot', 'status', file, '-o', 'json')).stdout);
+  t.match(status, { keys: 1, leases: 1, users: 1, mayBeBehind: true });
+  const restored = await run(
+    'snapshot',
+    'restore',
+    file,
+    '--data-dir',
+    join(lab.dir, 'new'),
+    '--id',
+    's1',
+    '--peer-listen',
+    '127.0.0.1:1',
+  );
+  t.match(restored.stderr, /1 keys as of revision/);
+});
