@@ -263,9 +263,8 @@ async function addSpare({ id, address }: PlaceOptions, verbs: ClusterVerbs): Pro
   try {
     await verbs.addMember({ id, address, spare: true, expectedEpoch: 0 }, tryMs);
   } catch (thrown) {
-    // --join may name an address for clients, at which a spare is no operator.
-    const { status } = KeychainError.from(thrown);
-    if (status !== 'UNAUTHENTICATED' && status !== 'PERMISSION_DENIED') throw thrown;
+    // At an address for clients a spare is no operator. Its heartbeats still ask, and get the reason of any other refusal.
+    if (isPassing(KeychainError.from(thrown))) throw thrown;
   }
 }
 

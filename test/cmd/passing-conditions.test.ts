@@ -2,9 +2,11 @@ import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import t from 'tap';
+import { KeychainError } from '../../src/base/errors.js';
 import { ConnectionLimit } from '../../src/cmd/host/connection-limit.js';
 import { checkOwner } from '../../src/cmd/host/directories.js';
 import { untilOwnAddress } from '../../src/cmd/host/own-address.js';
+import { explainSilence } from '../../src/cmd/verbs/client-command.js';
 import { oneAtATime } from '../../src/net/dial/shared-lookup.js';
 import { ManualClock } from '../support/manual-clock.js';
 
@@ -70,4 +72,25 @@ t.test('files of another user are named, with the chown that helps', async (t) =
   }
   await t.resolves(checkOwner(dir, denying('lost+found')));
   await t.resolves(checkOwner(join(dir, 'new')));
+});
+
+t.test('a command that waits for a stalled chain says so within five seconds', async (t) => {
+  const saidAfter = async (error: KeychainError, isEnded = false): Promise<readonly string[]> => {
+    const clock = new ManualClock();
+    const said: string[] = [];
+    const cancel = explainSilence({ status: () => Promise.reject(error) }, clock, (text) =>
+      said.push(text),
+    );
+    if (isEnded) cancel();
+    await clock.pass(5_000);
+    return said;
+  };
+  const stalled = new KeychainError('NOT_SERVING', 'no node serves');
+  t.match(await saidAfter(stalled), [/^still waiting: no node serves\. .*--local/]);
+  t.same(await saidAfter(stalled, true), []);
+  t.same(
+    await saidAfter(new KeychainError('LOGIN_NEEDED', 'log in')),
+    [],
+    'a refusal is an answer',
+  );
 });

@@ -44,8 +44,7 @@ export function processHealth(sources: HealthSources): () => ProcessHealth {
 
 /** The heap after the last full collection. Its present size says little: most of that may be garbage. */
 class LiveHeap {
-  /** The limit of the old generation. V8's own figure includes three semi-spaces for young objects, of 16 MiB or more. */
-  readonly bytesMax = Math.max(1, getHeapStatistics().heap_size_limit - 3 * (16 << 20));
+  readonly bytesMax = oldBytesMax();
   #bytes = 0;
   #collectedAt = 0;
   #collect: (() => void) | undefined;
@@ -71,6 +70,13 @@ class LiveHeap {
     }
     return this.#bytes;
   }
+}
+
+/** The limit of the old generation. V8's own figure includes the space for young objects, which it does not name. */
+function oldBytesMax(): number {
+  const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ');
+  const given = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1]);
+  return given > 0 ? given * 2 ** 20 : Math.floor((getHeapStatistics().heap_size_limit * 15) / 16);
 }
 
 function oldBytes(): number {

@@ -1,4 +1,5 @@
 import { addressOf } from '../../base/address.js';
+import { type Cancel, type Clock, systemClock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { say } from '../../base/terminal-text.js';
@@ -72,18 +73,50 @@ export function clientCommand<
     const call = shellCall();
     const shared = call?.clientFor(flags);
     let client: KeychainClient | undefined;
+    let cancelNotice: Cancel | undefined;
     try {
       client = shared ?? (await connectorAs(flags))();
+      const isLocal = 'local' in flags && flags.local === true;
+      if (!isLocal) cancelNotice = explainSilence(client.auth, systemClock, say);
       return (await spec.run(client, args, flags)) ?? exitCodes.ok;
     } catch (error) {
       const isEnded =
         call?.interrupted.aborted && KeychainError.from(error).reason === 'SHUTTING_DOWN';
       return isEnded ? exitCodes.interrupted : failed(error);
     } finally {
+      cancelNotice?.();
       if (client !== shared) client?.close();
     }
   };
   return { name, ...spec, flags: { ...clientFlags, ...spec.flags }, run };
+}
+
+/** A command that has run for `silentMs` checks once, within `checkMs`, whether the chain answers at all. */
+const silentMs = 4_000;
+const checkMs = 1_000;
+
+/** Says why a command is stuck, if the cluster is the cause. Backups, watches and locks would otherwise wait in silence. */
+export function explainSilence(
+  auth: Pick<KeychainClient['auth'], 'status'>,
+  clock: Clock,
+  tell: (text: string) => void,
+): Cancel {
+  let isOver = false;
+  const explain = (thrown: unknown): void => {
+    const { status, message } = KeychainError.from(thrown);
+    if (isOver || (status !== 'UNAVAILABLE' && status !== 'DEADLINE_EXCEEDED')) return;
+    tell(
+      `still waiting: ${message}. \`${ownName()} status\` says more; reads and backups with --local need no quorum`,
+    );
+  };
+  const cancel = clock.after(
+    silentMs,
+    () => void auth.status({ timeoutMs: checkMs }).catch(explain),
+  );
+  return () => {
+    isOver = true;
+    cancel();
+  };
 }
 
 /** Makes clients for the user of the flags. Asks for the password only once. */

@@ -29,7 +29,6 @@ import { Progress } from '../../base/progress.js';
 import { systemRandom } from '../../base/random.js';
 import { commandLine, option, quoted } from '../../base/shell-command.js';
 import { say } from '../../base/terminal-text.js';
-import type { KeychainClient } from '../../client/keychain-client.js';
 import type { SnapshotBegin, SnapshotEnd } from '../../gen/keychaindb/v1/backup.js';
 import type { CommandSpec, FlagsOf } from '../flags/command.js';
 import { command, group } from '../flags/command.js';
@@ -60,7 +59,8 @@ const save = clientCommand('save', {
       if (isStdout && process.stdout.isTTY) {
         throw new KeychainError('BAD_REQUEST', 'a backup is binary: redirect it, or name a file');
       }
-      const total = local ? undefined : await keysToCopy(client);
+      // The copy itself reports a missing permission, with its remedy.
+      const total = local ? undefined : await countKeys(client, '').catch(() => undefined);
       const progress = (keys: number): void => step(keys, total);
       const copy: Copy = (write) =>
         (local ? copyLocalState : copyState)({
@@ -137,18 +137,6 @@ export const snapshot: CommandSpec = {
 
 const behindNote =
   'this backup is the data of one server: it may lack the newest acknowledged writes';
-/** Milliseconds after which a backup that has not begun says why. */
-const silentMs = 4_000;
-
-/** Undefined if the keys can't be counted: the copy itself reports a missing permission, with its remedy. */
-function keysToCopy(client: KeychainClient): Promise<number | undefined> {
-  const cancel = systemClock.after(silentMs, () =>
-    say('waiting for the chain to answer; without a quorum, --local saves the data of one server'),
-  );
-  return countKeys(client, '')
-    .catch(() => undefined)
-    .finally(cancel);
-}
 
 type Copy = (write: CopyOptions['write']) => Promise<SnapshotEnd>;
 

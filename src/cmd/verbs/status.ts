@@ -66,6 +66,7 @@ export const wait = command('wait', {
     looking(flags, lookMs, async (look) => {
       const until = systemClock.monotonic() + flags.timeout;
       let last = '';
+      let noticeAt = systemClock.monotonic() + noticeMs;
       for (;;) {
         try {
           const { report } = await look();
@@ -82,10 +83,17 @@ export const wait = command('wait', {
           say(`not ${flags.for} within ${flags.timeout / 1_000} s: ${last}`);
           return exitCodes.unhealthy;
         }
+        if (systemClock.monotonic() >= noticeAt) {
+          say(`not ${flags.for} yet: ${last}`);
+          noticeAt = systemClock.monotonic() + noticeMs;
+        }
         await pause(systemClock, waitMs);
       }
     }),
 });
+
+/** Milliseconds after which `wait` says again what it waits for. */
+const noticeMs = 4_000;
 
 export function isSo(report: StatusReport, wanted: WaitFor): boolean {
   switch (wanted) {
