@@ -372,7 +372,8 @@ export class NodeHandle {
     const isHeapFull =
       health !== undefined && health.heapBytes >= heapFullShare * health.heapBytesMax;
     const space = { disk: log.space(), dataBytes, pastVersions, isHeapFull };
-    this.#loop.give({ type: 'Ticked', now, wall: clock.wall(), space });
+    const clockCorrectionMs = this.#options.clockCorrection?.ms;
+    this.#loop.give({ type: 'Ticked', now, wall: clock.wall(), space, clockCorrectionMs });
     const uses = this.#tickets.report(now);
     if (uses.length > 0) this.#loop.give({ type: 'TokensUsed', uses, now });
     this.#pending.expire(now);

@@ -92,6 +92,23 @@ t.test('expired tokens leave the state', async (t) => {
   t.equal(c.node('c').state.ledger.tokens.size, 2);
 });
 
+t.test(
+  'a head whose clock is ahead drops no token that is valid by the cluster’s time',
+  async (t) => {
+    const { c, login, use, pass } = chainOf();
+    const hours = 7_200_000;
+    const token = login();
+    pass(ttlMs - 500);
+    use('b', token);
+    pass(200);
+    c.give('a', { type: 'Ticked', now: c.now, wall: c.wall + hours, clockCorrectionMs: -hours });
+    const uses = [{ id: 'other', neededUntil: c.wall + ttlMs, expiresAt: c.wall + 2 * ttlMs }];
+    c.give('a', { type: 'TokensUsed', uses, now: c.now });
+    pass(200);
+    t.equal(c.node('c').state.ledger.tokens.size, 2);
+  },
+);
+
 t.test('beside older processes a token stays valid where it is used, with no entry', async (t) => {
   const { c, login, use, pass } = chainOf(1);
   const token = login();

@@ -41,7 +41,8 @@ export function step(
 }
 
 const rules: Rules<Turn, ChainInput> = {
-  Ticked: (turn, { now, wall, space }) => {
+  Ticked: (turn, { now, wall, space, clockCorrectionMs }) => {
+    turn.state.clockCorrectionMs = clockCorrectionMs ?? turn.state.clockCorrectionMs;
     onTick(turn, now, wall);
     if (space !== undefined) tickSpace(turn, space, now);
   },

@@ -24,7 +24,7 @@ import type { Name } from './views.js';
  * streams that this node has opened to a predecessor, and `link` those that followers have opened.
  */
 export type ChainInput = { readonly now: number } & Kinds<{
-  Ticked: { wall: number; space?: SpaceReading };
+  Ticked: { wall: number; space?: SpaceReading; clockCorrectionMs?: number | undefined };
   /** The view is already on the disk. */
   ViewPersisted: { view: View };
   WritesReceived: { writes: readonly WriteRequest[]; wall: number };

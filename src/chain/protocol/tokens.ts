@@ -23,7 +23,7 @@ export function reportTokens(turn: Turn, all: readonly TokenUse[]): void {
 }
 
 export function prolongTokens(turn: Turn, uses: readonly TokenUse[]): void {
-  const { ledger, lastTick } = turn.state;
+  const { ledger, lastTick, clockCorrectionMs = 0 } = turn.state;
   const active = viewAsHead(turn.state);
   if (active === undefined || active.records < level) return;
   // One entry at a time: the next one would name the same tokens.
@@ -35,7 +35,7 @@ export function prolongTokens(turn: Turn, uses: readonly TokenUse[]): void {
     return isDue ? { id, expiresAt } : [];
   });
   const wall = lastTick?.wall ?? 0;
-  const expired = findExpired(ledger, wall);
+  const expired = findExpired(ledger, wall + clockCorrectionMs);
   if (tokens.length === 0 && expired.length === 0) return;
   const at = Math.max(ledger.lastAt, wall);
   appendOwn(turn, active, [{ $case: 'tokensProlonged', value: { tokens, expired } }], at);

@@ -23,6 +23,13 @@ export const ownCluster: readonly Mutant[] = [
     'sorted[sorted.length - 1]',
   ),
   one(
+    'the head drops tokens by its own wall clock',
+    'R29',
+    'chain/protocol/tokens.ts',
+    'findExpired(ledger, wall + clockCorrectionMs)',
+    'findExpired(ledger, wall)',
+  ),
+  one(
     'a learner that answers is removed by the next join',
     'one join at a time',
     'raft/change.ts',
