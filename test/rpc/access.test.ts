@@ -155,6 +155,7 @@ const callersOf: Readonly<Record<string, string>> = {
   'Server/Reclaim': forData,
   'Raft/Messages': 'server coordinator',
   'Raft/PrepareRecords': 'server coordinator',
+  'Raft/ProbeAddress': 'server coordinator',
   'Coordinator/Heartbeat': 'server node',
   'Coordinator/WatchViews': processes,
   'Coordinator/GetMembers': processes,
