@@ -100,16 +100,25 @@ async function* laterParts(
   yield { $case: 'end', value: state.end };
 }
 
+/** Throws BAD_REQUEST if an entry is missing: the later ones would make a state that never existed. */
 async function* entriesFrom(
   { log, committed, toRevision }: Continuation,
   first: number,
 ): AsyncIterable<Envelope> {
+  let next = first;
+  const refuseGap = (): never =>
+    refuse(log, `has lost the committed entry ${next}: take another node`);
   for await (const { entries } of log.blocks(first)) {
     for (const entry of entries) {
-      if (entry.index > committed || revisionOf(entry) > toRevision) return;
-      if (entry.index >= first) yield entry;
+      if (entry.index < first) continue;
+      if (next > committed) return;
+      if (entry.index !== next) refuseGap();
+      if (revisionOf(entry) > toRevision) return;
+      yield entry;
+      next += 1;
     }
   }
+  if (next <= committed) refuseGap();
 }
 
 /** The log must have every entry of the saved revision: changes of leases and users make no revision of their own. */

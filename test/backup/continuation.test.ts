@@ -93,6 +93,17 @@ t.test('a key that a transaction deletes and puts is counted once', async (t) =>
   t.equal(await after(logOf([...saved, txn])), '+a @4 keys=2 leases=0');
 });
 
+t.test('a log that lacks an entry in its middle or at its end restores nothing', async (t) => {
+  const log = logOf(records);
+  for (const lost of [2, 3, 5, 7]) {
+    const blocks = (from: number) =>
+      Readable.from(log.blocks(from)).filter(({ end }) => end.index !== lost);
+    await t.rejects(after({ ...log, blocks }), new RegExp(`lost the committed entry ${lost}`));
+    if (lost === 7)
+      t.match(await after({ ...log, blocks }, 5), '@5', 'what precedes the gap is whole');
+  }
+});
+
 t.test('a log that does not fit the backup is refused with the reason', async (t) => {
   const log = logOf(records);
   await t.rejects(after({ ...log, clusterId: 'bb' }), /cluster bb, and the backup to cluster aa/);
