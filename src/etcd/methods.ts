@@ -6,7 +6,7 @@ import { LeaseService } from '../gen/etcdserverpb/lease.js';
 import { MaintenanceService } from '../gen/etcdserverpb/maintenance.js';
 import { WatchService } from '../gen/etcdserverpb/watch.js';
 import { ElectionService } from '../gen/v3electionpb/election.js';
-import type { Watching } from '../retry/watches.js';
+import type { ClientWatches } from '../retry/watches.js';
 import type { Call } from '../rpc/call.js';
 import { type Definition, EncodedMessage, type Method, stream, unary } from '../rpc/method.js';
 import type { Metrics } from '../telemetry/metrics.js';
@@ -30,7 +30,7 @@ import { compact, deleteRange, put } from './writes.js';
 
 export interface EtcdOptions {
   readonly cluster: ClusterOptions;
-  readonly watches: Watching;
+  readonly watches: ClientWatches;
   readonly save: SaveBackup;
   readonly metrics: Metrics;
   readonly progressNotifyMs?: number | undefined;

@@ -1,13 +1,13 @@
 import { KeychainError } from '../base/errors.js';
 import type { WatchResponse } from '../gen/etcdserverpb/watch.js';
 import { type Channel, channelQueueMax } from '../wire/channel.js';
+import { SendWindow, type WatchMemory } from '../wire/send-window.js';
 
-/** Bytes of changes that may wait for a client; one revision may exceed this. */
-const unsentBytesMax = 1 << 20;
-/** Bytes beyond that, which the watches of a full stream share equally. */
-const reserveBytes = 2 << 20;
-/** Bytes of past changes that all watches of a stream may gather for larger answers. */
+/** Beyond its window, the watches of a full stream share so many further windows equally. */
+const reserveWindows = 2;
+/** Bytes of past changes that may be gathered for larger answers: by the watches of a stream, and of a process. */
 const gatheredBytesMax = 4 << 20;
+const gatheredBytesOfAll = 16 << 20;
 /** Bytes that an answer takes besides its changes, about. */
 const answerBytes = 256;
 /** Answers that may wait besides those in the channel: a client may open, or end, all its watches at once. */
@@ -21,21 +21,33 @@ export interface Pausable {
 /** Sends answers to the watches of one client, and decides which of them pause while the client doesn't keep up. */
 export class WatchSender {
   readonly #channel: Channel<WatchResponse>;
-  #unsentBytes = 0;
+  readonly #memory: WatchMemory;
+  readonly #window: SendWindow;
   #gatheredBytes = 0;
-  #isWaiting = false;
   /** For these the channel had no room. */
-  #backlog: WatchResponse[] = [];
+  readonly #backlog: WatchResponse[] = [];
   /** Since the stream became full: the bytes that each watch has wanted to send, and the watches that were refused. */
   readonly #wanted = new Map<Pausable, number>();
   readonly #paused = new Set<Pausable>();
 
-  constructor(channel: Channel<WatchResponse>) {
+  constructor(channel: Channel<WatchResponse>, memory: WatchMemory) {
+    const backlog = this.#backlog;
+    const outlet = {
+      drained: () => this.#drained(),
+      get queued() {
+        return channel.queued + backlog.length;
+      },
+      get isClosed() {
+        return channel.isClosed;
+      },
+    };
     this.#channel = channel;
+    this.#memory = memory;
+    this.#window = new SendWindow(outlet, memory, () => this.#resumeAll());
   }
 
   get isFull(): boolean {
-    return this.#unsentBytes > unsentBytesMax || this.#channel.queued > channelQueueMax / 2;
+    return this.#window.isFull;
   }
 
   /**
@@ -46,21 +58,24 @@ export class WatchSender {
     if (!this.isFull) return true;
     const wanted = (this.#wanted.get(watch) ?? 0) + bytes + answerBytes;
     this.#wanted.set(watch, wanted);
+    const reserveBytes = reserveWindows * this.#window.bytes;
     if (wanted <= reserveBytes / Math.max(this.#wanted.size, 2)) return true;
     this.#paused.add(watch);
-    this.#waitOnce();
+    this.#window.sent(0);
     return false;
   }
 
   /** Counts changes that a watch holds back, or with negative bytes gives up. False: it must send them, so that back pressure sees them. */
   gather(bytes: number): boolean {
     this.#gatheredBytes += bytes;
-    return this.#gatheredBytes <= gatheredBytesMax;
+    this.#memory.gatheredBytes += bytes;
+    return (
+      this.#gatheredBytes <= gatheredBytesMax && this.#memory.gatheredBytes <= gatheredBytesOfAll
+    );
   }
 
   /** @param bytes of the changes in the message */
   send(message: WatchResponse, bytes = 0): void {
-    this.#unsentBytes += bytes;
     if (this.#channel.isClosed) return;
     if (this.#backlog.length > 0 || !this.#channel.send(message)) this.#backlog.push(message);
     if (this.#backlog.length > backlogMax) {
@@ -69,28 +84,21 @@ export class WatchSender {
       this.#channel.close(error.message, error);
       return;
     }
-    this.#waitOnce();
+    this.#window.sent(bytes);
   }
 
-  #waitOnce(): void {
-    if (this.#isWaiting) return;
-    this.#isWaiting = true;
-    void this.#wait();
-  }
-
-  async #wait(): Promise<void> {
+  /** Resolves when the channel has been empty, and gives it the next part of the backlog. */
+  async #drained(): Promise<void> {
     const channel = this.#channel;
-    // More may have been sent since the stream was empty.
-    do {
-      await channel.drained();
-      const room = channelQueueMax - channel.queued;
-      for (const message of this.#backlog.splice(0, room)) channel.send(message);
-    } while (channel.queued + this.#backlog.length > 0 && !channel.isClosed);
-    this.#isWaiting = false;
-    this.#unsentBytes = 0;
+    await channel.drained();
+    const room = channelQueueMax - channel.queued;
+    for (const message of this.#backlog.splice(0, room)) channel.send(message);
+  }
+
+  #resumeAll(): void {
     this.#wanted.clear();
     const paused = [...this.#paused];
     this.#paused.clear();
-    if (!channel.isClosed) for (const watch of paused) watch.resume();
+    for (const watch of paused) watch.resume();
   }
 }

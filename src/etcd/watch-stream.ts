@@ -7,7 +7,7 @@ import {
   type WatchResponse,
 } from '../gen/etcdserverpb/watch.js';
 import type { Keys, WatchStart } from '../gen/keychaindb/v1/kv.js';
-import type { Watching } from '../retry/watches.js';
+import type { ClientWatches } from '../retry/watches.js';
 import type { Acceptor, Channel, ChannelHandler } from '../wire/channel.js';
 import type { Call } from './call.js';
 import {
@@ -32,7 +32,7 @@ const firstKey = Uint8Array.of(0);
 const progressNotifyMsDefault = 5_000;
 
 export interface WatchStreamOptions {
-  readonly watches: Watching;
+  readonly watches: ClientWatches;
   readonly clock: Clock;
   /** Milliseconds between two notifications of progress, for quiet watches that ask for them. */
   readonly progressNotifyMs?: number | undefined;
@@ -63,7 +63,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
   constructor(options: WatchStreamOptions, channel: Channel<WatchResponse>) {
     this.#options = options;
     this.#channel = channel;
-    this.#sender = new WatchSender(channel);
+    this.#sender = new WatchSender(channel, options.watches.memory);
     this.#progress = new StreamProgress(this.#open, (revision) => {
       this.#newest = Math.max(this.#newest, revision);
       this.#sender.send(answerOf(this.#begin().header(revision), noWatch));

@@ -5,7 +5,7 @@ import type { WatchCreateRequest, WatchResponse } from '../gen/etcdserverpb/watc
 import type { KeyChange, WatchStart } from '../gen/keychaindb/v1/kv.js';
 import { type Event, Event_EventType as Type } from '../gen/mvccpb/kv.js';
 import type { OpenWatch, Watching, WatchReader } from '../retry/watches.js';
-import { byRevision, bytesOfChange } from '../wire/watch-parts.js';
+import { byRevision, bytesOfChange, bytesOfChanges } from '../wire/watch-parts.js';
 import { isAboutUser, refusalText, toEtcdError } from './errors.js';
 import { keyValueOf } from './keys.js';
 import type { Positioned } from './stream-progress.js';
@@ -234,10 +234,6 @@ export function answerOf(
     fragment: false,
     events,
   };
-}
-
-function bytesOfChanges(changes: readonly KeyChange[]): number {
-  return changes.reduce((sum, change) => sum + bytesOfChange(change), 0);
 }
 
 function eventOf(change: KeyChange): Event {

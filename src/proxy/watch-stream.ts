@@ -1,24 +1,23 @@
 import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import type { WatchRequest, WatchResponse, WatchStart } from '../gen/keychaindb/v1/kv.js';
-import type { OpenWatch, Watching } from '../retry/watches.js';
+import type { ClientWatches, OpenWatch } from '../retry/watches.js';
 import type { Acceptor, Channel, ChannelHandler } from '../wire/channel.js';
 import { noChanges } from '../wire/watch-parts.js';
-import { type SharedMemory, WatchSender } from '../wire/watch-sender.js';
+import { WatchSender } from '../wire/watch-sender.js';
 import { GatheredChanges } from './gathered-changes.js';
 
 /** Serves KV.Watch to clients. */
 export function acceptWatches(
-  watches: Watching,
+  watches: ClientWatches,
   clock: Clock,
 ): Acceptor<WatchResponse, WatchRequest> {
-  const memory = { waiting: 0 };
-  return (channel) => new WatchStream(watches, channel, memory, clock);
+  return (channel) => new WatchStream(watches, channel, clock);
 }
 
 /** The watches of one client. */
 class WatchStream implements ChannelHandler<WatchRequest> {
-  readonly #watches: Watching;
+  readonly #watches: ClientWatches;
   readonly #token: string | undefined;
   readonly #sender: WatchSender;
   readonly #gathered: GatheredChanges;
@@ -26,15 +25,10 @@ class WatchStream implements ChannelHandler<WatchRequest> {
   /** Watches may have paused since everything was sent. */
   #wasFull = false;
 
-  constructor(
-    watches: Watching,
-    channel: Channel<WatchResponse>,
-    memory: SharedMemory,
-    clock: Clock,
-  ) {
+  constructor(watches: ClientWatches, channel: Channel<WatchResponse>, clock: Clock) {
     this.#watches = watches;
     this.#token = channel.token;
-    this.#sender = new WatchSender(channel, memory, () => {
+    this.#sender = new WatchSender(channel, watches.memory, () => {
       if (!this.#wasFull) return;
       this.#wasFull = false;
       for (const watch of this.#open.values()) watch.resume();

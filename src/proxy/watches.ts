@@ -7,16 +7,17 @@ import type { Member, View } from '../gen/keychaindb/v1/coordinator.js';
 import type { WatchRequest, WatchResponse, WatchStart } from '../gen/keychaindb/v1/kv.js';
 import type { Logins } from '../login/logins.js';
 import {
+  type ClientWatches,
   LastingWatches,
   type LastingWatchesOptions,
   type ListedWatch,
   type OpenWatch,
-  type Watching,
   type WatchReader,
 } from '../retry/watches.js';
 import type { Acceptor, ChannelHandler, Dialer } from '../wire/channel.js';
 import { emptyMessages } from '../wire/empty-messages.js';
 import { LinkWatch } from '../wire/link-watch.js';
+import { WatchMemory } from '../wire/send-window.js';
 import { replicasFor, servingOf } from './routing/route.js';
 import { acceptWatches } from './watch-stream.js';
 import { type WatchTelemetry, WatchTraces } from './watch-traces.js';
@@ -41,7 +42,8 @@ export interface WatchesOptions {
 const watchesMax = 250_000;
 
 /** The watches of all clients of this proxy, at one node: if it dies, leaves the chain or falls silent, at another one. */
-export class ProxyWatches implements Watching {
+export class ProxyWatches implements ClientWatches {
+  readonly memory = new WatchMemory();
   readonly accept: Acceptor<WatchResponse, WatchRequest>;
   readonly #options: WatchesOptions;
   readonly #nodes: LinkWatch;

@@ -4,6 +4,7 @@ import type { Random } from '../base/random.js';
 import type { WatchRequest, WatchResponse, WatchStart } from '../gen/keychaindb/v1/kv.js';
 import type { Channel, ChannelHandler } from '../wire/channel.js';
 import { fromOperationError } from '../wire/operation-error.js';
+import type { WatchMemory } from '../wire/send-window.js';
 import { type WatchPart, WholeRevisions } from '../wire/watch-parts.js';
 
 /** What one watch tells its reader. */
@@ -33,6 +34,11 @@ export interface OpenWatch {
 /** Opens watches that outlive the processes that serve them. */
 export interface Watching {
   open(start: WatchStart, reader: WatchReader): OpenWatch;
+}
+
+/** The watches that a proxy serves, in all its APIs. */
+export interface ClientWatches extends Watching {
+  readonly memory: WatchMemory;
 }
 
 export interface ListedWatch {

@@ -15,6 +15,10 @@ export function bytesOfChange({ key, value, previous }: KeyChange): number {
   return key.byteLength + value.byteLength + (previous?.value.byteLength ?? 0) + overheadBytes;
 }
 
+export function bytesOfChanges(changes: readonly KeyChange[]): number {
+  return changes.reduce((sum, change) => sum + bytesOfChange(change), 0);
+}
+
 /**
  * Splits changes over messages of a limited size.
  * @param revision the newest revision that is whole with all of them

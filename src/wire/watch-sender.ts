@@ -1,41 +1,26 @@
 import { KeychainError } from '../base/errors.js';
 import type { WatchResponse } from '../gen/keychaindb/v1/kv.js';
-import { type Channel, channelQueueMax } from './channel.js';
+import type { Channel } from './channel.js';
 import { toOperationError } from './operation-error.js';
-import { bytesOfChange, partsOf, type WatchPart } from './watch-parts.js';
+import { SendWindow, type WatchMemory } from './send-window.js';
+import { bytesOfChanges, partsOf, type WatchPart } from './watch-parts.js';
 
-/** Bytes of changes that may wait for a reader; one revision may exceed this. */
-const unsentBytesMax = 1 << 20;
-/** The same for all streams that share their memory, about. */
-const unsentBytesMaxOfAll = 64 << 20;
-
-/** Streams that share their memory. */
-export interface SharedMemory {
-  /** Streams with messages that wait. Changed by `WatchSender` alone. */
-  waiting: number;
-}
-
-/** Sends changes on a stream, and tells when its reader doesn't keep up. */
+/** Sends changes on a stream of our own API. */
 export class WatchSender {
   readonly #channel: Channel<WatchResponse>;
-  readonly #shared: SharedMemory;
-  readonly #eased: () => void;
-  #unsentBytes = 0;
-  #isWaiting = false;
+  readonly #window: SendWindow;
   /** Watches that were told the same in this turn: they share a message. */
   #told: { readonly ids: number[]; readonly part: WatchPart } | undefined;
 
-  /** @param eased called when everything was sent */
-  constructor(channel: Channel<WatchResponse>, shared: SharedMemory, eased: () => void) {
-    this.#shared = shared;
+  /** @param onDrain called when everything was sent */
+  constructor(channel: Channel<WatchResponse>, memory: WatchMemory, onDrain: () => void) {
     this.#channel = channel;
-    this.#eased = eased;
+    this.#window = new SendWindow(channel, memory, onDrain);
   }
 
-  /** Send no more changes until `eased` is called: the reader gets them from the log later. */
+  /** Send no more changes until `onDrain` is called: the reader gets them from the log later. */
   get isFull(): boolean {
-    const bytesMax = Math.min(unsentBytesMax, unsentBytesMaxOfAll / this.#shared.waiting);
-    return this.#unsentBytes > bytesMax || this.#channel.queued > channelQueueMax / 2;
+    return this.#window.isFull;
   }
 
   /** Tells one watch. Messages of one turn with the very same changes become one. */
@@ -63,10 +48,7 @@ export class WatchSender {
   }
 
   #sendParts(ids: readonly number[], whole: WatchPart): void {
-    for (const part of partsOf(whole)) {
-      this.#unsentBytes += part.changes.reduce((sum, change) => sum + bytesOfChange(change), 0);
-      this.#write({ ids, error: undefined, ...part });
-    }
+    for (const part of partsOf(whole)) this.#write({ ids, error: undefined, ...part });
   }
 
   /** These watches are over. */
@@ -82,20 +64,6 @@ export class WatchSender {
       this.#channel.close(error.message, error);
       return;
     }
-    if (this.#isWaiting) return;
-    this.#isWaiting = true;
-    this.#shared.waiting += 1;
-    void this.#wait();
-  }
-
-  async #wait(): Promise<void> {
-    const channel = this.#channel;
-    // More may have been sent since the stream was empty.
-    do await channel.drained();
-    while (channel.queued > 0 && !channel.isClosed);
-    this.#isWaiting = false;
-    this.#shared.waiting -= 1;
-    this.#unsentBytes = 0;
-    if (!channel.isClosed) this.#eased();
+    this.#window.sent(bytesOfChanges(message.changes));
   }
 }

@@ -6,6 +6,7 @@ import { acceptWatches } from '../../src/etcd/watch-stream.js';
 import type { WatchRequest, WatchResponse } from '../../src/gen/etcdserverpb/watch.js';
 import type { KeyChange, WatchStart } from '../../src/gen/keychaindb/v1/kv.js';
 import type { WatchReader } from '../../src/retry/watches.js';
+import { WatchMemory } from '../../src/wire/send-window.js';
 import { FakeChannel } from '../support/fake-channel.js';
 import { ManualClock } from '../support/manual-clock.js';
 
@@ -32,12 +33,13 @@ class Stream {
   readonly channel: FakeChannel<WatchResponse, WatchRequest>;
   readonly #handler: ReturnType<ReturnType<typeof acceptWatches>>;
 
-  constructor() {
+  constructor(memory = new WatchMemory()) {
     this.channel = new FakeChannel('', {
       message: () => undefined,
       closed: (reason) => this.#handler.closed(reason),
     });
     const watches = {
+      memory,
       open: (start: WatchStart, reader: WatchReader) => {
         const asked: Opened['asked'] = [];
         this.opened.push({ start, reader, asked });
@@ -289,6 +291,38 @@ t.test('watches that replay hold back only a few megabytes together', async (t) 
   stream.opened[9]?.reader.tell([{ ...large, revision: 3 }], 3);
   t.same(stream.told, [['canceled', '0', newest]], 'a watch that ends makes room');
 });
+
+t.test(
+  'the streams of a process share one bound, for what waits and what is gathered',
+  async (t) => {
+    const memory = new WatchMemory();
+    const streams = Array.from({ length: 640 }, () => new Stream(memory));
+    await Promise.all(streams.map((stream) => stream.watch(2)));
+    const value = Buffer.alloc(100_000);
+    let heldBytes = 0;
+    for (const { channel } of streams) channel.isSlow = true;
+    // Replays come first, then live changes, to clients that read nothing.
+    for (let revision = 2; revision < 60; revision += 1) {
+      for (const { reader } of streams.flatMap(({ opened }) => opened)) {
+        const changes = [{ ...change(revision), value }];
+        if (reader.isFull(changes)) continue;
+        reader.tell(changes, revision);
+        heldBytes += value.byteLength;
+      }
+    }
+    t.ok(heldBytes < 256 << 20, `${heldBytes >> 20} MiB are held`);
+    const quick = new Stream(memory);
+    await quick.watch();
+    t.equal(
+      quick.opened[0]?.reader.isFull([{ ...change(60), value }]),
+      false,
+      'a reader is not held back',
+    );
+    for (const { channel } of [...streams, quick]) channel.close('gone');
+    await new Promise((resolve) => setImmediate(resolve));
+    t.same({ ...memory }, { waiting: 0, gatheredBytes: 0 });
+  },
+);
 
 t.test('ids of watches are free again after a cancellation', async (t) => {
   const stream = new Stream();

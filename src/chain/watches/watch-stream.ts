@@ -3,8 +3,9 @@ import type { OperationLimits } from '../../data/limits.js';
 import { checkWatch, watchedKeys } from '../../data/watch.js';
 import type { WatchRequest, WatchResponse, WatchStart } from '../../gen/keychaindb/v1/kv.js';
 import type { Channel, ChannelHandler } from '../../wire/channel.js';
+import type { WatchMemory } from '../../wire/send-window.js';
 import { noChanges, type WatchPart } from '../../wire/watch-parts.js';
-import { type SharedMemory, WatchSender } from '../../wire/watch-sender.js';
+import { WatchSender } from '../../wire/watch-sender.js';
 import type { ClientWatch, Reader } from './feed.js';
 
 export interface WatchStreamOptions {
@@ -12,7 +13,7 @@ export interface WatchStreamOptions {
   /** The other end is known to be a proxy of this cluster. */
   readonly isOfProxy: boolean;
   /** Of all streams of the node. */
-  readonly memory: SharedMemory;
+  readonly memory: WatchMemory;
   /** Why one more watch can't be taken. Undefined: it can be, and is counted until `forget` is called for it. */
   open(): KeychainError | undefined;
   /** A watch begins, or goes on from its next revision; 0: from now on. */

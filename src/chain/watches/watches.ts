@@ -13,6 +13,7 @@ import { BlocksDropped, type EventLog, isDamage } from '../../log/event-log.js';
 import type { Acceptor, Channel } from '../../wire/channel.js';
 import { emptyMessages } from '../../wire/empty-messages.js';
 import { LinkWatch } from '../../wire/link-watch.js';
+import { WatchMemory } from '../../wire/send-window.js';
 import { emptyRevision } from '../ledger/fold.js';
 import { awaitsLossEntry } from '../protocol/history.js';
 import type { ChainInput } from '../protocol/inputs.js';
@@ -55,7 +56,7 @@ export class Watches {
   readonly #streams = new Set<WatchStream>();
   /** Streams that came while this node had lost its read lease. They get the committed past, and then end, even if the lease returns. */
   readonly #replaying = new Set<Reader>();
-  readonly #memory = { waiting: 0 };
+  readonly #memory = new WatchMemory();
   #count = 0;
   /** Undefined while no watch is up to date. */
   #live: Feed | undefined;

@@ -70,6 +70,13 @@ export const wire: readonly Mutant[] = [
     'if (wanted <= 0 * reserveBytes /',
   ),
   one(
+    'each stream of etcd has the whole memory for watches',
+    'R24',
+    'etcd/watch-sender.ts',
+    'new SendWindow(outlet, memory,',
+    'new SendWindow(outlet, { ...memory },',
+  ),
+  one(
     'a message that ends within a revision counts the revision as whole',
     'R24',
     'wire/watch-parts.ts',
