@@ -3,15 +3,22 @@ import { join } from 'node:path';
 import { toHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import { commandLine, option } from '../base/shell-command.js';
+import { everyoneIn } from '../chain/protocol/views.js';
+import { rememberSeen } from '../chain/store/node-store.js';
 import { foundLoneGroup } from '../coordinator/lone-group.js';
 import { checkMember } from '../coordinator/registry/member-name.js';
-import { decodeRegistry, encodeRegistry } from '../coordinator/registry/registry-state.js';
+import {
+  decodeRegistry,
+  emptyRegistry,
+  encodeRegistry,
+} from '../coordinator/registry/registry-state.js';
 import { replayEntries } from '../coordinator/registry-machine.js';
 import type { SnapshotClusterResponse } from '../gen/keychaindb/v1/coordinator.js';
 import { readIdentity, refuseNewer } from '../log/data-folder.js';
-import { everything } from '../log/engine.js';
+import { everything, type StorageEngine } from '../log/engine.js';
 import { origin } from '../log/event-log.js';
 import { openLog } from '../log/open-log.js';
+import { getChecked } from '../log/record.js';
 import { RocksEngine } from '../log/rocks-engine.js';
 import { readDurable } from '../raft/durable-record.js';
 import { currentGroup, snapshotId } from '../raft/state.js';
@@ -93,9 +100,7 @@ async function ofFolder(dir: string): Promise<SnapshotClusterResponse> {
     const identity = await readIdentity(engine);
     if (identity === undefined) throw foreign(dir, 'its store holds no identity');
     refuseNewer(identity, dir);
-    if (identity.kind !== 'coordinator') {
-      throw foreign(dir, `it was written by ${identity.kind} ${identity.id}`);
-    }
+    if (identity.kind === 'node') return await ofNode(engine, dir);
     await engine.verify(everything);
     const { log, damage } = await openLog({ engine, fatal: rethrow });
     if (damage !== undefined) {
@@ -118,7 +123,18 @@ async function ofFolder(dir: string): Promise<SnapshotClusterResponse> {
   }
 }
 
+/** A node knows the newest view that it has seen, and nothing of the coordinators. */
+async function ofNode(engine: StorageEngine, dir: string): Promise<SnapshotClusterResponse> {
+  const view = await rememberSeen({ get: (key) => getChecked(engine, key) });
+  if (view === undefined) throw foreign(dir, 'its node has never seen a view');
+  const incarnations = new Map(everyoneIn(view).map(({ id, incarnation }) => [id, incarnation]));
+  const { clusterId } = view;
+  const state = encodeRegistry({ ...emptyRegistry, clusterId, view, incarnations });
+  const group = { members: [], removed: [] };
+  return { snapshot: { at: { generation: 1, index: 1 }, time: 0, group, state }, clusterId };
+}
+
 function foreign(dir: string, why: string): KeychainError {
-  const message = `--from: ${dir} is not the data directory of a coordinator: ${why}`;
+  const message = `--from: ${dir} is not the data directory of a coordinator or a member: ${why}`;
   return new KeychainError('BAD_REQUEST', message, { dir });
 }

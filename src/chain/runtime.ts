@@ -127,6 +127,8 @@ export interface Removal {
   readonly why: string;
   /** The next incarnation must be higher than this number, too. */
   readonly above: number;
+  /** The store is emptied to make room, so it is not set aside. */
+  readonly isOutdated?: boolean;
 }
 
 /** Starts a chain node on its log. Throws KeychainError CORRUPT if records of the store are missing. */
@@ -353,6 +355,11 @@ export class NodeHandle {
   /** Reports damage of the store: this node leaves the chain if another node serves. @param what for people */
   damaged(what: string): void {
     this.#loop.give({ type: 'DamageFound', what, now: this.#now() });
+  }
+
+  /** R31: ends this incarnation, which is outside the chain, so that the next one begins with an empty store. */
+  discardOutdated(why: string): void {
+    this.#over({ wipe: true, why, above: 0, isOutdated: true });
   }
 
   /** A store that holds a part of a snapshot is of no use to the next incarnation (R17). */

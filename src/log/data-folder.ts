@@ -35,6 +35,8 @@ export interface Identity {
   readonly incarnation: number;
   /** A node's store keeps its data in version records. Absent: it has the layout of 0.1.0 and 0.2.0. */
   readonly hasVersions?: true;
+  /** The `--id` of a coordinator whose damaged store was replaced. The group may have given it another id. */
+  readonly startedAs?: string;
   readonly contact?: Contact;
 }
 
@@ -251,7 +253,8 @@ function refuseOthers(stored: Identity, dir: string, kind: FolderKind, id: strin
   };
   refuseNewer(stored, dir);
   if (stored.kind !== kind) refuse(`was written by a ${stored.kind}`, `a ${kind}`);
-  if (stored.id !== id) refuse(`was written by ${stored.kind} ${stored.id}`, `${kind} ${id}`);
+  if (stored.id !== id && stored.startedAs !== id)
+    refuse(`was written by ${stored.kind} ${stored.id}`, `${kind} ${id}`);
 }
 
 /** A program reads its own format and older ones. */

@@ -38,6 +38,12 @@ const stepBytesMax = 8 << 20;
 const plentyBytes = 2 ** 30;
 const trustedMs = 100;
 
+/** Frees the reserve of a store if its disk is nearly full. */
+export function releaseReserve(dir: string): void {
+  if ((spaceOf(dir)?.freeBytes ?? Infinity) < reserveBytesMin)
+    rmSync(join(dir, 'reserve'), { force: true });
+}
+
 /**
  * A file beside a store that holds space for the day on which another program fills the disk. The file is deleted just before a
  * write would fail, because the other program would take any space that is freed earlier. The store can then still open, and take

@@ -2,6 +2,7 @@ import { type Stats, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Cancel, type Clock, every } from '../base/clock.js';
+import { isBeingEmptied } from './open-database.js';
 
 /** Milliseconds between two looks. */
 const lookMs = 5_000;
@@ -20,7 +21,7 @@ export function watchFolder(dir: string, clock: Clock, gone: () => void): Cancel
     isLooking = true;
     void Promise.all([inodeOf(store), inodeOf(join(store, 'CURRENT'))])
       .then(([now, current]) => {
-        if (now === before && current !== '') return;
+        if (now === before && (current !== '' || isBeingEmptied(dir))) return;
         cancel();
         gone();
       })

@@ -1,4 +1,4 @@
-import { writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { open, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { RocksDatabase, RocksOptions } from 'rocksdb';
@@ -111,6 +111,11 @@ export async function markToEmpty(dir: string, keep: readonly Put[]): Promise<vo
   } catch (error) {
     throw writeError(dir, error as Error);
   }
+}
+
+/** Are the files of the store missing on purpose, or back again? */
+export function isBeingEmptied(dir: string): boolean {
+  return existsSync(join(dir, emptyMark)) || existsSync(join(dir, 'store', 'CURRENT'));
 }
 
 /** Removes the files of a store that was marked. Returns the records to keep; undefined if the store isn't marked. */

@@ -1,26 +1,42 @@
-import { copyFile, link, mkdir, readdir, rename, rm, stat } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { copyFile, link, mkdir, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { KeychainError } from '../base/errors.js';
+import { releaseReserve } from './disk-space.js';
+import { syncFolder } from './open-database.js';
+import { writeError } from './rocks-status.js';
 
 /** Tries to copy the store between two changes that RocksDB makes in the background. */
 const triesMax = 20;
 /** The engine never changes these files: a second name for them takes no room. */
 const table = /\.(sst|ldb)$/;
+/** An empty file in a copy that may be deleted without an operator. Other copies may hold writes that no member has. */
+const damageMark = 'damaged';
 
 /**
- * Copies an open store before it is emptied; nobody may write to the store meanwhile. The copy replaces an earlier one unless that
- * is larger: then it goes to `set-aside-2`, and so on. Returns its directory, which `keychaindb log` can read.
+ * Copies a store before it is emptied; nobody may write to the store meanwhile. The copy replaces an earlier one of its kind unless
+ * that is larger: then it goes to `set-aside-2`, and so on. Returns its directory, which `keychaindb log` can read.
  * @param dir the data directory
+ * @param isDamaged the store is given up for its own damage, and another member has all of its data
  */
-export async function setAside(dir: string): Promise<string> {
+export function setAside(dir: string, isDamaged = false): Promise<string> {
+  releaseReserve(dir);
+  return copyAside(dir, isDamaged).catch((error: Error) => {
+    throw writeError(dir, error);
+  });
+}
+
+async function copyAside(dir: string, isDamaged: boolean): Promise<string> {
   const copy = join(dir, 'set-aside.new');
   for (let tries = 0; tries < triesMax; tries += 1) {
     await rm(copy, { recursive: true, force: true });
     await mkdir(join(copy, 'store'), { recursive: true, mode: 0o700 });
     if (!(await copyStore(dir, copy))) continue;
-    const place = await placeFor(dir, await bytesOf(copy));
+    if (isDamaged) await writeFile(join(copy, damageMark), '');
+    const place = await placeFor(dir, await bytesOf(copy), isDamaged);
     await rm(place, { recursive: true, force: true });
     await rename(copy, place);
+    for (const folder of [join(place, 'store'), place, dir]) await syncFolder(folder);
     return place;
   }
   const message = `the store in ${dir} could not be set aside, so it was not emptied: start the node again`;
@@ -33,11 +49,27 @@ export async function copiesIn(dir: string): Promise<readonly string[]> {
   return names.map((name) => join(dir, name));
 }
 
-async function placeFor(dir: string, bytes: number): Promise<string> {
+/** Deletes the copies of damaged stores, and returns their directories. */
+export async function dropDamagedCopies(dir: string): Promise<readonly string[]> {
+  const copies = (await copiesIn(dir)).filter(isDamagedCopy);
+  for (const copy of copies) {
+    // The mark goes last, so that the next call finishes an interrupted deletion.
+    await rm(join(copy, 'store'), { recursive: true, force: true });
+    await rm(copy, { recursive: true });
+  }
+  return copies;
+}
+
+function isDamagedCopy(copy: string): boolean {
+  return existsSync(join(copy, damageMark));
+}
+
+async function placeFor(dir: string, bytes: number, isDamaged: boolean): Promise<string> {
   const taken = await copiesIn(dir);
   for (let number = 1; ; number += 1) {
     const place = join(dir, number === 1 ? 'set-aside' : `set-aside-${number}`);
-    if (!taken.includes(place) || (await bytesOf(place)) <= bytes) return place;
+    if (!taken.includes(place)) return place;
+    if (isDamagedCopy(place) === isDamaged && (await bytesOf(place)) <= bytes) return place;
   }
 }
 
@@ -53,8 +85,10 @@ async function copyStore(dir: string, kept: string): Promise<boolean> {
   try {
     for (const file of before.keys()) {
       const from = join(dir, file);
-      if (table.test(file)) await link(from, join(kept, file));
-      else await copyFile(from, join(kept, file));
+      const to = join(kept, file);
+      if (table.test(file)) await link(from, to);
+      // A second name needs neither room nor a file that can be read.
+      else await copyFile(from, to).catch(() => link(from, to));
     }
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;

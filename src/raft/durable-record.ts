@@ -1,16 +1,24 @@
 import { assert } from '../base/assert.js';
 import { KeychainError } from '../base/errors.js';
 import { EntryId, RaftGroup, RaftSnapshot } from '../gen/keychaindb/v1/log.js';
-import type { WriteOp } from '../log/engine.js';
+import { type Put, put } from '../log/engine.js';
 import { type EventLog, origin } from '../log/event-log.js';
 import { metaKey } from '../log/keys.js';
-import { missingRecord } from '../log/record.js';
-import { type DurableState, emptyDurable, evolve, type RaftEvent, snapshotId } from './state.js';
+import { missingRecord, putSealed } from '../log/record.js';
+import {
+  type DurableState,
+  emptyDurable,
+  evolve,
+  type RaftEvent,
+  type Sponsor,
+  snapshotId,
+} from './state.js';
 
 const termKey = metaKey('raft-term');
 const voteKey = metaKey('raft-vote');
 const groupKey = metaKey('raft-group');
 const snapshotKey = metaKey('raft-snapshot');
+const sponsorKey = metaKey('raft-sponsor');
 
 type Get = (key: Uint8Array) => Promise<Uint8Array | undefined>;
 
@@ -19,6 +27,9 @@ export function persist(log: EventLog, event: RaftEvent, state: DurableState): v
   switch (event.type) {
     case 'GroupFounded':
       log.record([put(groupKey, RaftGroup.encode(event.group).finish())], { sync: true });
+      return;
+    case 'SponsorNamed':
+      log.record([putSponsor(event.sponsor)], { sync: true });
       return;
     case 'TermVoted':
       log.record(recordVote(event.term, event.vote), { sync: true });
@@ -40,20 +51,29 @@ export function persist(log: EventLog, event: RaftEvent, state: DurableState): v
   }
 }
 
-function put(key: Uint8Array, value: Uint8Array): WriteOp {
-  return { type: 'put', key, value };
-}
-
 /** Term and vote, in one batch. */
-function recordVote(term: number, vote: string): readonly WriteOp[] {
+function recordVote(term: number, vote: string): readonly Put[] {
   return [
     put(termKey, EntryId.encode({ generation: term, index: 0 }).finish()),
     put(voteKey, new TextEncoder().encode(vote)),
   ];
 }
 
-function recordSnapshot(snapshot: RaftSnapshot): WriteOp {
+function putSponsor(sponsor: Sponsor): Put {
+  return put(sponsorKey, Buffer.from(JSON.stringify(sponsor)));
+}
+
+function recordSnapshot(snapshot: RaftSnapshot): Put {
   return put(snapshotKey, RaftSnapshot.encode(snapshot).finish());
+}
+
+/** The records, as they are stored, of a member that begins again with an empty log. Its vote in the sponsor's term counts as given. */
+export function recordSponsor(ownId: string, group: RaftGroup, sponsor: Sponsor): readonly Put[] {
+  return [
+    ...recordVote(sponsor.term, ownId),
+    put(groupKey, RaftGroup.encode(group).finish()),
+    putSponsor(sponsor),
+  ].map(({ key, value }) => putSealed(key, value));
 }
 
 /** Term and vote as they are on the disk; 0 and '' if there are none. */
@@ -81,6 +101,10 @@ export async function readDurable(log: EventLog): Promise<DurableState> {
   const state = emptyDurable();
   const get: Get = (key) => log.get(key);
   evolve(state, { type: 'TermVoted', ...(await readVote(get)) });
+  const sponsor = await get(sponsorKey);
+  if (sponsor !== undefined) {
+    evolve(state, { type: 'SponsorNamed', sponsor: JSON.parse(new TextDecoder().decode(sponsor)) });
+  }
   const group = await get(groupKey);
   if (group !== undefined) {
     evolve(state, { type: 'GroupFounded', group: RaftGroup.decode(group) });

@@ -14,6 +14,7 @@ import {
   hearsLeader,
   others,
   type RaftState,
+  sponsorOf,
 } from './state.js';
 import { settleTransfer } from './transfer.js';
 import type { Turn } from './turn.js';
@@ -129,9 +130,10 @@ export function onVoteRequest(turn: Turn, from: string, term: number, request: V
   const { durable } = state;
   const { preVote } = request;
   const last = request.last ?? { generation: 0, index: 0 };
-  const free = preVote
+  const isOpen = preVote
     ? term > durable.term && !hearsLeader(state, now)
     : durable.vote === from || (durable.vote === '' && state.leader === undefined);
+  const free = isOpen && (sponsorOf(durable) ?? from) === from;
   const granted = free && isUpToDate(last, durable.log.last);
   if (granted && !preVote) {
     if (durable.vote !== from) turn.emit({ type: 'TermVoted', term: durable.term, vote: from });
@@ -205,5 +207,6 @@ export function mayStartElection(state: RaftState, now: number): boolean {
 }
 
 export function mayLead({ durable, commit, id }: RaftState): boolean {
+  if (sponsorOf(durable) !== undefined) return false;
   return isVoter(currentGroup(durable).group, id) || isVoter(groupAt(durable, commit), id);
 }

@@ -19,11 +19,29 @@ export interface DurableState {
    * committed or not (thesis §4.1).
    */
   groups: GroupAt[];
+  sponsor?: Sponsor;
+}
+
+/**
+ * The other voter of a group of two, if this member has lost its log to damage and has kept its id. Every commit and every election
+ * of such a group needs both members, so the sponsor has all that was decided. But a part of the log may name an old group, in which
+ * this member could win alone or elect a removed one. So until it has caught up, it votes for the sponsor only, and never stands.
+ */
+export interface Sponsor {
+  readonly id: string;
+  /** Higher than every term that had a leader before the loss. */
+  readonly term: number;
+}
+
+/** The sponsor, until the log has an entry that was made after the loss, and so all committed ones before it. */
+export function sponsorOf({ sponsor, log }: DurableState): string | undefined {
+  return sponsor !== undefined && log.last.generation < sponsor.term ? sponsor.id : undefined;
 }
 
 /** A stored fact. The event is on the disk before any effect that depends on it. */
 export type RaftEvent =
   | { readonly type: 'GroupFounded'; readonly group: RaftGroup }
+  | { readonly type: 'SponsorNamed'; readonly sponsor: Sponsor }
   | { readonly type: 'TermVoted'; readonly term: number; readonly vote: string }
   | { readonly type: 'EntriesAppended'; readonly blocks: readonly LogBlock[] }
   | { readonly type: 'SuffixCut'; readonly after: number }
@@ -51,6 +69,9 @@ export function evolve(state: DurableState, event: RaftEvent): void {
   switch (event.type) {
     case 'GroupFounded':
       state.groups = [{ index: 0, group: event.group }];
+      return;
+    case 'SponsorNamed':
+      state.sponsor = event.sponsor;
       return;
     case 'TermVoted':
       state.term = event.term;

@@ -18,8 +18,9 @@ import { auditMembers, coordinatorMetrics, traceCoordinator } from '../coordinat
 import type { RaftGroup } from '../gen/keychaindb/v1/log.js';
 import { RaftService } from '../gen/keychaindb/v1/raft.js';
 import { type DataFolder, formatOfRecords } from '../log/data-folder.js';
+import { everything, type StorageEngine } from '../log/engine.js';
 import type { EventLog } from '../log/event-log.js';
-import { openLog } from '../log/open-log.js';
+import { damageOf, openLog } from '../log/open-log.js';
 import { isBlank, readDurable } from '../raft/durable-record.js';
 import { isVoter } from '../raft/group.js';
 import { type RaftHandle, startRaft } from '../raft/runtime.js';
@@ -36,6 +37,7 @@ import {
   refuseTwin,
 } from './admission.js';
 import type { ServerConfig } from './config.js';
+import { watchCoordinatorStore } from './damaged-stores.js';
 import type { Host } from './host.js';
 import { probeMethod } from './reachable.js';
 import { adoptStored } from './stored-cluster.js';
@@ -121,6 +123,7 @@ export class CoordinatorRole {
     this.#cancels = [
       traceCoordinator({ raft, coordinator, own: telemetry.own, traces, log, micros }),
       auditMembers(raft, registry, telemetry.audit),
+      watchCoordinatorStore(folder, raft, host),
       host.directories.watch(dataDir, () => {
         const message = `the files of ${id} in ${dataDir} are deleted, or their disk is gone: it votes on until it ends, and can't start again. Replace it while it runs: start another one under a new --id with --join, then ${commandLine(['cluster', 'remove'], [id])}`;
         log.error({ reason: 'CORRUPT' }, message);
@@ -235,15 +238,12 @@ async function openVote(
   { engine, dir }: DataFolder,
   fatal: Host['fatal'],
 ): Promise<EventLog> {
-  const { log, damage } = await openLog({ engine, fatal });
-  if (damage !== undefined) {
-    await engine.close();
-    throw new KeychainError(
-      'CORRUPT',
-      `the log in ${dir} is damaged (${damage.kind}): ${damage.message}. ${own.id} votes no more with it, and never again with an empty data directory. ${own.remedy}`,
-    );
-  }
-  const durable = await readDurable(log);
+  const { log, durable } = await readVoterStore(engine, dir, fatal).catch(
+    async (error: unknown) => {
+      await engine.close();
+      throw error;
+    },
+  );
   const known = currentGroup(durable).group.members.find((m) => m.id === own.id)?.address ?? '';
   try {
     await (isBlank(durable) ? refuseLostFolder(own) : refuseTwin(own, known));
@@ -251,6 +251,21 @@ async function openVote(
   } catch (error) {
     await log.close();
     throw error;
+  }
+}
+
+async function readVoterStore(engine: StorageEngine, dir: string, fatal: Host['fatal']) {
+  try {
+    await engine.verify?.(everything);
+    const { log, damage } = await openLog({ engine, fatal });
+    if (damage !== undefined) throw new KeychainError('CORRUPT', damage.message);
+    return { log, durable: await readDurable(log) };
+  } catch (error) {
+    const { message } = damageOf(error);
+    throw new KeychainError(
+      'CORRUPT',
+      engine.damage ?? `the store in ${dir} is damaged: ${message}`,
+    );
   }
 }
 

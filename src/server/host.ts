@@ -68,8 +68,10 @@ export interface Directories {
   dropBlank(dir: string): Promise<void>;
   /** Calls `gone` once if the files of the open store disappear. */
   watch(dir: string, gone: () => void): Cancel;
-  /** Copies an open store before it is emptied. Returns the directory of the copy. */
-  setAside(dir: string): Promise<string>;
+  /** Copies a store before it is emptied. Returns the directory of the copy. `isDamaged`: `dropDamagedCopies` deletes it. */
+  setAside(dir: string, isDamaged: boolean): Promise<string>;
+  /** Returns the directories that it has deleted. */
+  dropDamagedCopies(dir: string): Promise<readonly string[]>;
   copiesIn(dir: string): Promise<readonly string[]>;
   storeBytes(dir: string): number;
   /** For a closed store: `open` then finds only these records in it. */

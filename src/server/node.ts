@@ -1,6 +1,6 @@
 import { BehaviorSubject } from 'rxjs';
 import { equalBytes, toHex } from '../base/bytes.js';
-import { pause } from '../base/clock.js';
+import { type Cancel, pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { recordLevelKnown } from '../base/record-level.js';
 import { version } from '../base/version.js';
@@ -30,11 +30,13 @@ import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
 import type { GetTraceRequest } from '../gen/keychaindb/v1/telemetry.js';
 import { type DataFolder, formatOfRecords } from '../log/data-folder.js';
 import { type EventLog, isDamage } from '../log/event-log.js';
-import { retriedVerbs } from '../retry/cluster-verbs.js';
+import { type ClusterVerbs, retriedVerbs } from '../retry/cluster-verbs.js';
 import type { Method } from '../rpc/method.js';
 import type { Span } from '../telemetry/span.js';
 import type { NodeConfig, ServerConfig } from './config.js';
+import { askForPeer } from './damaged-stores.js';
 import type { Host } from './host.js';
+import { dropCopiesWhenWhole, makeRoomWhenOut } from './old-copies.js';
 import { type AcceptsCluster, ownCoordinators } from './stored-cluster.js';
 
 /** Milliseconds that a stopping node may take to leave the chain; then it ends anyway. */
@@ -90,6 +92,7 @@ export class NodeRole {
       id,
       fatal,
       notice: (text) => log.warn(text),
+      askForPeer: () => askForPeer(id, this.#coordinators, host),
       beforeGivingUp: (what) => this.#beforeGivingUp(what),
       beforeConversion: async () => {
         await directories.checkRoomForCopy(dir);
@@ -158,6 +161,7 @@ export class NodeRole {
       gone = `the files of ${id} in ${dir} are deleted, or their disk is gone`;
       this.#current?.damaged(gone);
     });
+    const stopFreeing = this.#freeOldCopies();
     let log = opened;
     let above = 0;
     while (!this.#isStopping) {
@@ -171,17 +175,20 @@ export class NodeRole {
       if (gone !== '') {
         fatal(new KeychainError('CORRUPT', `${gone}: start ${id} again, and it resyncs`));
       }
-      if (removal.wipe) await this.#stopIfGivenUpBefore(removal.why);
+      if (removal.wipe && !removal.isOutdated) await this.#stopIfGivenUpBefore(removal.why);
       telemetry.log.warn(
         `${removal.why}; starting anew${removal.wipe ? ' from an empty store' : ''}`,
       );
       above = removal.above;
       if (!removal.wipe) continue;
       await log.release();
-      await this.#setAside();
+      const state = this.#current?.state;
+      // A part of a snapshot is of no use to anybody.
+      if (!removal.isOutdated && !state?.incomplete)
+        await this.#setAside(state?.damage?.outlier === '');
       log = await emptyStore(this.#store);
     }
-    stopWatching();
+    for (const stop of [stopWatching, ...stopFreeing]) stop();
     await log.close();
   }
 
@@ -191,11 +198,34 @@ export class NodeRole {
     this.#onLeft(leaves ? this.#leaveChain() : undefined);
   }
 
-  async #setAside(): Promise<void> {
+  #freeOldCopies(): readonly Cancel[] {
+    const { clock, network, handshake } = this.#host;
+    const { dir } = this.#plan.folder;
+    const state = (): NodeState | undefined => this.#current?.state;
+    const cluster = (): Uint8Array => handshake.cluster.id;
+    const verbs = (): ClusterVerbs =>
+      retriedVerbs({ addresses: this.#coordinators, clock, network, cluster });
+    const discard = (why: string): void => this.#current?.discardOutdated(why);
+    let lineage: number | undefined;
+    // After `chain recover` the copy may hold writes that no member has.
+    const isWhole = (): boolean => {
+      const { seen, damage } = state() ?? {};
+      lineage ??= seen?.lineage;
+      return this.isReady && damage === undefined && seen?.lineage === lineage;
+    };
+    return [
+      dropCopiesWhenWhole(dir, isWhole, this.#host),
+      makeRoomWhenOut({ dir, state, verbs, discard, isReady: () => this.isReady }, this.#host),
+    ];
+  }
+
+  async #setAside(isDamaged: boolean): Promise<void> {
     const { id, dir } = this.#plan.folder;
-    const kept = await this.#host.directories.setAside(dir);
-    const message = `the former store of ${id} is in ${kept}: remove it if nobody misses any data`;
-    this.#host.telemetry.log.warn(message);
+    const kept = await this.#host.directories.setAside(dir, isDamaged);
+    const end = isDamaged
+      ? ' until its replacement is whole'
+      : ': remove it if nobody misses any data';
+    this.#host.telemetry.log.warn(`the former store of ${id} is in ${kept}${end}`);
   }
 
   /** All members may find the same damage, such as a record that none of them has. Then only the copies are left. */
@@ -205,7 +235,7 @@ export class NodeRole {
       throw new KeychainError('CORRUPT', message);
     }
     this.#hasGivenUp = true;
-    await this.#setAside();
+    await this.#setAside(true);
   }
 
   /** If a store that was filled from the chain is given up as well, a third one would fare no better. */

@@ -7,7 +7,7 @@ import { isChainFull } from '../coordinator/registry/member-name.js';
 import { CoordinatorService, type Member, type View } from '../gen/keychaindb/v1/coordinator.js';
 import type { DataFolder, FolderKind } from '../log/data-folder.js';
 import { type ClusterVerbs, retriedVerbs } from '../retry/cluster-verbs.js';
-import { askStatus } from './admission.js';
+import { askStatus, joinUnderFreeName } from './admission.js';
 import type { CoordinatorConfig } from './config.js';
 import type { CoordinatorPlan } from './coordinator.js';
 import type { Directories, Host } from './host.js';
@@ -81,7 +81,10 @@ export async function placeOfCoordinator(options: PlaceOptions): Promise<Place> 
   checkFounder(options);
   const folder = await host.directories.open('coordinator', dataDir, id, false);
   const remedy = `Replace it: ${commandLine(['cluster', 'remove'], [id])}, then start another one under a new --id, with an empty --data-dir and --join`;
-  return { coordinator: { address, founders, join, folder, remedy }, coordinators: [] };
+  // After damage the coordinator may have joined under another id.
+  const named = join ?? [...founders.values()].filter((each) => each !== address);
+  const origin = folder.id === id ? { founders, join } : { founders: new Map(), join: named };
+  return { coordinator: { address, folder, remedy, ...origin }, coordinators: [] };
 }
 
 /** A server founds the cluster, goes on in its place, or asks the running cluster for one. */
@@ -105,6 +108,9 @@ export async function placeOfServer(options: PlaceOptions): Promise<Place> {
     await directories.dropBlank(dataDir);
   if (await directories.hasStore(dataDir)) {
     const folder = await directories.open('coordinator', dataDir, id, true);
+    // After damage a sole founder joins again, under another id.
+    if (folder.id !== id && !first.has(folder.id))
+      return placed(folder, false, knownCoordinators(options));
     return placed(folder, first.has(folder.id));
   }
   if (initialCluster !== undefined && replace === undefined) {
@@ -133,6 +139,15 @@ export async function placeOfServer(options: PlaceOptions): Promise<Place> {
     return { coordinator: undefined, coordinators: [...all], isSpare };
   }
   return placed(await directories.open('coordinator', dataDir, name, false), false, coordinators);
+}
+
+/** host:port of the coordinators that the flags name, or that the node has stored. */
+export function knownCoordinators({
+  initialCluster,
+  join = [],
+  stored,
+}: PlaceOptions): readonly string[] {
+  return [...new Set([...(initialCluster?.values() ?? []), ...join, ...storedAddresses(stored)])];
 }
 
 function storedAddresses(stored: StoredCluster | undefined): readonly string[] {
@@ -309,14 +324,5 @@ async function takePlace(
   if (known !== undefined) return { name: known[0], coordinators, isSpare: false };
   if (isSpare || coordinators.length >= coordinatorsMax)
     return { name: undefined, coordinators, isSpare };
-  for (let count = 1; ; count += 1) {
-    // The name of a removed coordinator is never used again.
-    const name = count === 1 ? id : `${id}-${count}`;
-    try {
-      await verbs.joinCluster(name, address, tryMs);
-      return { name, coordinators, isSpare };
-    } catch (thrown) {
-      if (KeychainError.from(thrown).reason !== 'MEMBER_REMOVED') throw thrown;
-    }
-  }
+  return { name: await joinUnderFreeName(id, address, verbs, tryMs), coordinators, isSpare };
 }

@@ -18,9 +18,17 @@ import type { Metrics } from '../telemetry/metrics.js';
 import { type TelemetryServiceOptions, telemetryMethods } from '../telemetry/service.js';
 import type { ServerConfig } from './config.js';
 import { CoordinatorRole } from './coordinator.js';
+import { repairable, replaceNodeStore, startOrReplaceStore } from './damaged-stores.js';
 import { type Addresses, type Host, hostOfRole } from './host.js';
 import { NodeRole } from './node.js';
-import { placeOfCoordinator, placeOfServer, roleDirectories } from './place.js';
+import {
+  knownCoordinators,
+  type Place,
+  type PlaceOptions,
+  placeOfCoordinator,
+  placeOfServer,
+  roleDirectories,
+} from './place.js';
 import { ProxyRole, type RolesHere } from './proxy.js';
 import { adoptStored, storedCluster } from './stored-cluster.js';
 
@@ -93,7 +101,8 @@ class Server {
     const nodeDir = dirs?.node ?? node?.dataDir;
     const openNode = (dir: string) => host.directories.open('node', dir, id, isServer);
     const hasRun = nodeDir !== undefined && (await host.directories.hasStore(nodeDir));
-    const existing = hasRun ? await openNode(nodeDir) : undefined;
+    const found = hasRun ? await openNode(nodeDir).catch(repairable) : undefined;
+    const existing = found instanceof KeychainError ? undefined : found;
     const stored = existing && (await storedCluster(existing));
     if (stored !== undefined) adoptStored(host.handshake.cluster, stored.clusterId, nodeDir ?? '');
     if (address !== '') host.handshake.advertise(address);
@@ -110,22 +119,19 @@ class Server {
         stored,
         listen: config.peers?.listen ?? address,
       };
-      const place = await (isServer ? placeOfServer : placeOfCoordinator)(options);
+      const place = await this.#startCoordinator(options, node && (existing?.id ?? id));
       spare ||= place.isSpare ?? false;
-      const plan = place.coordinator && {
-        ...place.coordinator,
-        node: node && (existing?.id ?? id),
-      };
-      this.#coordinator =
-        plan &&
-        (await CoordinatorRole.start(plan, config, hostOf(host, 'coordinator', plan.folder.id)));
       network.offer(address, this.#coordinator?.methods ?? []);
       const members = this.#coordinator?.raft.status.group.members ?? [];
       this.#coordinators = [...new Set([...place.coordinators, ...members.map((m) => m.address)])];
     }
     const coordinators = this.#coordinators;
     if (node !== undefined) {
-      const folder = existing ?? (await openNode(dirs?.node ?? node.dataDir));
+      const dir = dirs?.node ?? node.dataDir;
+      const folder =
+        found instanceof KeychainError
+          ? await replaceNodeStore({ id, dir, address, coordinators }, found, host)
+          : (found ?? (await openNode(dir)));
       this.#node = new NodeRole(
         { ...node, spare, folder, coordinators, accepts: this.#accepts },
         config,
@@ -147,6 +153,20 @@ class Server {
       );
       if (here !== undefined) etcdMetrics(host.telemetry.metrics, here, this.#proxy.proxy);
     }
+  }
+
+  /** Finds the place of this process, and starts its coordinator if it has one. @param node the id of the node of a server */
+  #startCoordinator(options: PlaceOptions, node: string | undefined): Promise<Place> {
+    const { id, dataDir: dir, address, host } = options;
+    const own = { id, dir, address, coordinators: knownCoordinators(options) };
+    return startOrReplaceStore(own, host, async () => {
+      const place = await (node === undefined ? placeOfCoordinator : placeOfServer)(options);
+      const plan = place.coordinator;
+      if (plan === undefined) return place;
+      const ofRole = node === undefined ? host : hostOfRole(host, 'coordinator', plan.folder.id);
+      this.#coordinator = await CoordinatorRole.start({ ...plan, node }, this.#config, ofRole);
+      return place;
+    });
   }
 
   /**

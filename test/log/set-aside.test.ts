@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
-import { copiesIn, setAside } from '../../src/log/set-aside.js';
+import { copiesIn, dropDamagedCopies, setAside } from '../../src/log/set-aside.js';
 
 const key = (text: string): Buffer => Buffer.from(text);
 
@@ -30,6 +30,15 @@ t.test('a store that is emptied was set aside before, whole', async (t) => {
   const emptied = await RocksEngine.open(dir);
   t.equal(await emptied.get(key('in a table')), undefined);
   await emptied.close();
+});
+
+t.test('only copies of damaged stores are deleted, and they replace no other copy', async (t) => {
+  const dir = t.testdir({ 'set-aside': { tied: '' } });
+  const engine = await RocksEngine.open(dir);
+  t.equal(await setAside(dir, true), join(dir, 'set-aside-2'));
+  t.same(await dropDamagedCopies(dir), [join(dir, 'set-aside-2')]);
+  t.same(await copiesIn(dir), [join(dir, 'set-aside')]);
+  await engine.close();
 });
 
 t.test('a copy is replaced only by one that is at least as large', async (t) => {

@@ -5,6 +5,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
+import { until } from '../../tools/bench/cluster.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 
 const main = fileURLToPath(new URL('../../src/cmd/main.js', import.meta.url));
@@ -339,13 +340,14 @@ t.test('damage on the disk is noticed, named, and never served', async (t) => {
     t.equal(right, 200);
   });
 
-  t.test('a coordinator with a damaged log does not vote', async (t) => {
+  t.test('a coordinator with a damaged log votes again under a new id', async (t) => {
     await lab.kill('coordinator-2');
     await rm(newestWal(lab.named('coordinator-2').dataDir));
-    const [, ...args] = lab.named('coordinator-2').argv;
-    const ended = await run(args.slice(1));
-    t.equal(ended.code, 1);
-    t.match(ended.stderr, /CORRUPT: the log in .* is damaged/);
+    lab.start('coordinator-2');
+    const voters = async (): Promise<readonly string[]> =>
+      (await client.status()).coordinators.flatMap(({ id, learner }) => (learner ? [] : id));
+    await until('it votes', async () => (await voters()).includes('coordinator-2-2'));
+    t.same([...(await voters())].sort(), ['coordinator-1', 'coordinator-2-2', 'coordinator-3']);
     await client.put('still', 'there');
   });
 });

@@ -3,6 +3,7 @@ import {
   evictsAndReadmits,
   fillsAndEmpties,
   joinsInNeed,
+  missesTheEmptying,
   relapses,
   sparesTheInnocent,
 } from '../../tools/lab/sim/sick-members.js';
@@ -38,7 +39,7 @@ t.test('a member that is slow for 20 s of every minute is evicted twice', async 
   for (const seed of seeds) t.equal(await relapses(seed, 4), 2);
 });
 
-for (const scenario of [sparesTheInnocent, joinsInNeed, fillsAndEmpties]) {
+for (const scenario of [sparesTheInnocent, joinsInNeed, fillsAndEmpties, missesTheEmptying]) {
   t.test(scenario.name, async (t) => {
     for (const seed of seeds) await t.resolves(scenario(seed), `seed ${seed}`);
   });

@@ -1,9 +1,10 @@
 import t from 'tap';
 import { admittedIn } from '../../src/raft/admission.js';
 import { isBlank } from '../../src/raft/durable-record.js';
+import { mayLead } from '../../src/raft/election.js';
 import { isVoter, votersOf } from '../../src/raft/group.js';
 import { learnerSilenceMs } from '../../src/raft/limits.js';
-import { currentGroup, emptyDurable } from '../../src/raft/state.js';
+import { currentGroup, emptyDurable, type RaftEvent } from '../../src/raft/state.js';
 import { check } from '../../tools/lab/base/check.js';
 import { adding, electionMs, Group, type Member, removing } from '../../tools/lab/raft/group.js';
 import { together } from '../../tools/lab/raft/scenarios.js';
@@ -171,4 +172,70 @@ t.test('a learner that stays silent gives way to the next join', async (t) => {
   group.pass(learnerSilenceMs);
   t.same([change(3, 'm5'), change(4, 'm5')], ['CHANGE_PENDING', 'did group']);
   t.same(votersOf(currentGroup(m1.state.durable).group), ['m1', 'm2', 'm3', 'm5']);
+});
+
+/** m1 led alone, added m2, and they committed E. Then m1 begins again with an empty log, and m2 as its sponsor. */
+function sponsored(): { readonly group: Group; readonly before: readonly RaftEvent[] } {
+  const group = new Group(1);
+  const m1 = group.member('m1');
+  group.elect('m1');
+  m1.propose(1, 'early');
+  group.settle();
+  const before = m1.copy.filter(({ type }) => type === 'EntriesAppended');
+  group.start('m2');
+  m1.change(2, adding('m2'));
+  group.pass(5 * electionMs);
+  m1.propose(3, 'E');
+  group.settle();
+  check(isVoter(currentGroup(m1.disk).group, 'm2'), 'script', 'm2 votes');
+  return { group, before };
+}
+
+function beginAgain(group: Group, entries: readonly RaftEvent[]): void {
+  const { durable } = group.member('m2').state;
+  const term = durable.term + 1;
+  group.member('m1').goBack([
+    {
+      type: 'GroupFounded',
+      group: { members: group.membersOf('m2').slice(0, entries.length > 0 ? 1 : 2), removed: [] },
+    },
+    { type: 'TermVoted', term, vote: 'm1' },
+    { type: 'SponsorNamed', sponsor: { id: 'm2', term } },
+    ...entries,
+  ]);
+  group.member('m1').restart();
+}
+
+t.test(
+  'one of two voters that lost its log is refilled by its sponsor, and may lead again',
+  async (t) => {
+    const { group } = sponsored();
+    beginAgain(group, []);
+    group.pass(10 * electionMs);
+    t.equal(group.leader?.id, 'm2');
+    const [m1, m2] = [group.member('m1'), group.member('m2')];
+    t.same(m1.disk.log.last, m2.disk.log.last);
+    t.ok(mayLead(m1.state));
+  },
+);
+
+t.test('it does not stand while its log ends in a group in which it was alone', async (t) => {
+  const { group, before } = sponsored();
+  beginAgain(group, before);
+  group.member('m2').crash();
+  group.pass(10 * electionMs);
+  t.equal(group.leader, undefined);
+});
+
+t.test('it votes for its sponsor only', async (t) => {
+  const group = new Group(3);
+  const { members } = currentGroup(group.member('m2').state.durable).group;
+  group.member('m1').goBack([
+    { type: 'GroupFounded', group: { members, removed: [] } },
+    { type: 'SponsorNamed', sponsor: { id: 'm2', term: 1 } },
+  ]);
+  group.member('m1').restart();
+  group.member('m2').crash();
+  group.pass(10 * electionMs);
+  t.equal(group.leader, undefined);
 });

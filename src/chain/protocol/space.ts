@@ -33,7 +33,7 @@ export function unknownSpace(): Space {
 }
 
 /** The free bytes beyond those that the store needs to flush and compact. */
-function roomOf({ disk, dataBytes }: SpaceReading): number | undefined {
+export function roomOf({ disk, dataBytes }: SpaceReading): number | undefined {
   if (disk === undefined) return undefined;
   const needed = flushRoomOf(disk) + Math.min(dataBytes, compactionBytesMax);
   return Math.max(0, Math.floor(disk.freeBytes - needed));

@@ -13,14 +13,20 @@ import { convert, deleteOldLayout } from './old-layout.js';
 const readLeaseMsMax = 60_000;
 const longestReadLease = putSealed(readLeaseMaxKey, Buffer.from(String(readLeaseMsMax)));
 
+/**
+ * The best of the other serving members: one that is heard and knows of no damage, one that is silent or damaged, or none. Unknown:
+ * the coordinators have no leader.
+ */
+export type Peer = 'healthy' | 'unwell' | 'none' | 'unknown';
+
 export interface OpenStoreOptions {
   readonly folder: DataFolder;
   readonly id: string;
   readonly fatal: (error: unknown) => void;
   /** Called with messages for the operator. */
   readonly notice: (text: string) => void;
-  /** Asks the coordinators whether another member serves. Called if the store's own view names none, or can't be read. */
-  readonly doesAnotherServe?: () => Promise<boolean>;
+  /** Asks the coordinators about the other serving members. */
+  readonly askForPeer?: () => Promise<Peer>;
   /** Called before a damaged store is emptied. Rejects if the store must stay. */
   readonly beforeGivingUp?: (what: string) => Promise<void>;
   /** Called before a store of an older program is converted. Rejects if the disk lacks the space. */
@@ -34,9 +40,10 @@ export interface OpenStoreOptions {
 export async function openStore(options: OpenStoreOptions): Promise<EventLog> {
   const { folder, fatal } = options;
   const { engine, dir } = folder;
-  // Before any scan, which a damaged table may abort.
-  if (engine.damage !== undefined && (await hasPeer(options)))
+  // Before any scan, which a damaged table may abort. Without a healthy peer the node starts, and serves what it can read (R18).
+  if (engine.damage !== undefined && (await options.askForPeer?.()) === 'healthy') {
     return giveUp(engine.damage, options);
+  }
   await repairReadLeaseLimit(options);
   const { log, damage: ofLog } = await openLog({ engine, fatal });
   // A snapshot was interrupted, or an older release was emptying this store: nothing in it counts (R17).
@@ -61,9 +68,7 @@ export async function giveUpStore(
   const { engine, dir } = folder;
   const what = engine.damage ?? `the store in ${dir} is damaged (${kind}): ${message}`;
   await log.release();
-  // R1: a node stores a view before it takes an entry, so a store without either has nothing to lose.
-  const isBlank = log.last.index === 0 && kind !== 'behind-high-water' && (await lacksView(folder));
-  if (isBlank || (await hasPeer(options))) return giveUp(what, options);
+  if (await hasPeer(options)) return giveUp(what, options);
   await engine.close();
   throw lastCopyError(what, id, dir);
 }
@@ -129,17 +134,11 @@ async function damageOfState(
   }
 }
 
-function lacksView({ engine }: DataFolder): Promise<boolean> {
-  return engine.get(seenKey).then(
-    (stored) => stored === undefined,
-    (error: unknown) => leaveDamage(error) ?? false,
-  );
-}
-
-/** Does another member serve, from which this node can be resynced? */
-async function hasPeer({ folder, id, doesAnotherServe }: OpenStoreOptions): Promise<boolean> {
+/** Does another member serve, by the store's own view or else by the coordinators? */
+async function hasPeer({ folder, id, askForPeer }: OpenStoreOptions): Promise<boolean> {
   const get = (key: Uint8Array): Promise<Uint8Array | undefined> => getChecked(folder.engine, key);
   const seen = await rememberSeen({ get }).catch(leaveDamage);
   if (seen !== undefined && servingOf(seen).some((member) => member.id !== id)) return true;
-  return (await doesAnotherServe?.()) ?? false;
+  const peer = await askForPeer?.();
+  return peer === 'healthy' || peer === 'unwell';
 }

@@ -9,7 +9,7 @@ import { storeBytes } from '../../log/disk-space.js';
 import { watchFolder } from '../../log/folder-watch.js';
 import { markToEmpty } from '../../log/open-database.js';
 import { RocksEngine } from '../../log/rocks-engine.js';
-import { copiesIn, setAside } from '../../log/set-aside.js';
+import { copiesIn, dropDamagedCopies, setAside } from '../../log/set-aside.js';
 import { isBlankStore } from '../../server/admission.js';
 import type { Directories } from '../../server/host.js';
 import type { Logger } from '../../telemetry/log.js';
@@ -28,6 +28,7 @@ export const directories: Directories = {
   watch: (dir, gone) => watchFolder(dir, systemClock, gone),
   setAside,
   copiesIn,
+  dropDamagedCopies,
   storeBytes,
   emptyAtNextOpen: markToEmpty,
   checkRoomForCopy: (dir) => RocksEngine.checkRoomForCopy(dir),

@@ -161,7 +161,7 @@ export const cluster = group('cluster', 'the coordinators', [
     help: 'found a new group of coordinators after a permanent loss of quorum',
     flags: {
       '--from <file|dir>': {
-        help: 'a saved file, or the data directory of a coordinator that is left',
+        help: 'a saved file, or the data directory of a coordinator or a serving node that is left',
         required: true,
       },
       '--data-dir <dir>': {

@@ -9,6 +9,7 @@ import type {
   StoredRecord,
   WriteOp,
 } from '../../../src/log/engine.js';
+import { receiptPrefix } from '../../../src/log/keys.js';
 
 /** Records in a page: few, so that tests meet the ends of pages. */
 const pageRecords = 3;
@@ -19,6 +20,8 @@ export interface MemoryEngineOptions {
   readonly readMs?: () => number;
   readonly writeMs?: () => number;
   readonly syncMs?: () => number;
+  /** Bytes that copies of stores take of the same file system. */
+  readonly asideBytes?: () => number;
   /** The disk reports syncs that it doesn't make: its content is lost in a crash. */
   readonly ignoreSync?: boolean;
   /**
@@ -127,6 +130,7 @@ export class MemoryEngine implements StorageEngine {
 
   async clear(keep: readonly Put[]): Promise<void> {
     const deletions = this.#keys.map((key): WriteOp => ({ type: 'del', key: fromMapKey(key) }));
+    this.#beforeLost = undefined;
     this.#highWater = undefined;
     this.#durableHighWater = undefined;
     await this.write([...deletions, ...keep], { sync: true });
@@ -183,9 +187,20 @@ export class MemoryEngine implements StorageEngine {
   space(): DiskSpace | undefined {
     if (this.#space === undefined) return undefined;
     const { totalBytes, takenBytes } = this.#space;
-    let freeBytes = totalBytes - takenBytes;
-    for (const [key, value] of this.#values) freeBytes -= key.length + value.length;
+    const freeBytes = totalBytes - takenBytes - this.bytes - (this.#options.asideBytes?.() ?? 0);
     return { freeBytes: Math.max(0, freeBytes), totalBytes };
+  }
+
+  /** Other programs give back what they took. The file system keeps its size. */
+  freeTaken(): void {
+    this.#space &&= { totalBytes: this.#space.totalBytes, takenBytes: 0 };
+  }
+
+  /** Of all records. */
+  get bytes(): number {
+    let bytes = 0;
+    for (const [key, value] of this.#values) bytes += key.length + value.length;
+    return bytes;
   }
 
   /** From now on every synced write rejects. */
@@ -239,13 +254,15 @@ export class MemoryEngine implements StorageEngine {
     return this.#values.get(toMapKey(key));
   }
 
-  /** Chooses the write that `withoutLostWrite` leaves out. */
+  /** Chooses the next batch of a log as the write that `withoutLostWrite` leaves out. */
   loseNextWrite(): void {
     this.#beforeLost = 'next';
   }
 
   #noteForLoss(changes: readonly Change[]): void {
     if (this.#beforeLost === 'next') {
+      // A write outside of a log has no receipt.
+      if (!changes.some(({ key }) => key.startsWith(toMapKey(receiptPrefix)))) return;
       this.#beforeLost = new Map(changes.map(({ key }) => [key, this.#values.get(key)]));
     } else for (const { key } of changes) this.#beforeLost?.delete(key);
   }

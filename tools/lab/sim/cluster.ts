@@ -319,9 +319,9 @@ export class SimCluster {
 
   /** A server has the directories `ID/coordinator` and `ID/node`. */
   #directoriesOf(role: (kind: PlaceKind) => Place, { random }: SimProcess): Directories {
+    const placeOf = (dir: string): Place => role(basename(dir) as PlaceKind);
     // A copy answers at once, and no fault hits it.
-    const copyOf = (dir: string): MemoryEngine =>
-      role(basename(dir) as PlaceKind).disk?.copy() ?? new MemoryEngine();
+    const copyOf = (dir: string): MemoryEngine => placeOf(dir).disk?.copy() ?? new MemoryEngine();
     return {
       open: (kind, dir, id, keepsId) => {
         const engine = role(kind).disk ?? this.#newDisk(role(kind));
@@ -334,10 +334,26 @@ export class SimCluster {
         if (await isBlankStore(copyOf(dir))) coordinator.disk = this.#newDisk(coordinator);
       },
       watch: () => () => undefined,
-      setAside: async (dir) => `${dir}/set-aside`,
-      copiesIn: async () => [],
+      setAside: async (dir, isDamaged) => {
+        const place = placeOf(dir);
+        const bytes = place.disk?.bytes ?? 0;
+        // A real store may fill most of its disk.
+        const rest = isDamaged ? (place.disk?.space()?.freeBytes ?? 0) * random.pick([0, 1]) : 0;
+        place.copies = [...(place.copies ?? []), { bytes: bytes + rest, isDamaged }];
+        return `${dir}/set-aside`;
+      },
+      dropDamagedCopies: async (dir) => {
+        const place = placeOf(dir);
+        const { copies = [] } = place;
+        place.copies = copies.filter(({ isDamaged }) => !isDamaged);
+        return place.copies.length < copies.length ? [`${dir}/set-aside`] : [];
+      },
+      copiesIn: async (dir) =>
+        placeOf(dir).kind === 'node'
+          ? []
+          : (placeOf(dir).copies ?? []).map(() => `${dir}/set-aside`),
       storeBytes: () => 0,
-      emptyAtNextOpen: () => Promise.reject(new Error('a store in memory can be emptied')),
+      emptyAtNextOpen: async (dir, keep) => placeOf(dir).disk?.clear(keep),
       checkRoomForCopy: async () => undefined,
     };
   }
@@ -354,12 +370,15 @@ export class SimCluster {
     if (process.isDead) return;
     this.trace(place.id, text.replace(/:.*/, ''));
     if (text.includes('part of a snapshot only')) this.coverage.count('snapshot broken off');
+    else if (text.includes('is deleted: the disk has no room'))
+      this.coverage.count('copy deleted for room');
     else if (text.includes('part below its watermark') && place.isSpare && !this.ghost.mayLose) {
       const failure = new CheckFailure('spares', `a spare gives up committed entries: ${text}`);
       this.#failed(place, process, failure);
     } else if (/^the store in .* is damaged/.test(text)) {
       this.coverage.count('damaged record');
-      if (place.hurt !== undefined || place.rotten === true) return;
+      if (this.rolesOf(place).some(({ hurt, rotten }) => hurt !== undefined || rotten === true))
+        return;
       this.#failed(place, process, new CheckFailure('store', `a whole store is given up: ${text}`));
     }
   }
@@ -388,6 +407,7 @@ export class SimCluster {
       readMs: () => stalled() + (random.chance(0.1) ? random.between(0, 1) : 0),
       writeMs: () => stalled() + random.between(0.01, 0.2),
       syncMs: () => stalled() + random.between(0.2, slow),
+      asideBytes: () => (place.copies ?? []).reduce((sum, { bytes }) => sum + bytes, 0),
       survivors: (batches) => random.int(batches + 1),
       ignoreSync: this.#ignoreSync && place.kind === 'node',
     };
@@ -399,15 +419,15 @@ export class SimCluster {
     const { reason } = KeychainError.from(error);
     const isDiskFailing = this.rolesOf(place).some(({ disk }) => disk?.isFailing === true);
     // Too few of the others run for a replacement. An operator tries again.
-    if (isDiskFailing || (place.replaces === true && reason === 'LAST_MAJORITY')) {
+    const waitsForOthers = place.replaces === true ? reason === 'LAST_MAJORITY' : isUnplaced(error);
+    if (isDiskFailing || waitsForOthers) {
       if (isDiskFailing) this.coverage.count('disk error');
       this.crash(place, false);
       this.schedule.after(300, () => this.isDown(place) && this.start(place));
       return;
     }
-    const isOlder = place.older === true && (reason === 'CORRUPT' || reason === 'MEMBER_EXISTS');
-    if (isOlder || (place.lost === true && reason === 'CORRUPT')) {
-      this.coverage.count(isOlder ? 'older folder refused' : 'damaged record');
+    if (place.older === true && (reason === 'CORRUPT' || reason === 'MEMBER_EXISTS')) {
+      this.coverage.count('older folder refused');
       this.crash(place, false);
       place.lost = true;
       return;
@@ -504,7 +524,8 @@ export class SimCluster {
   /** Coordinators that count for a majority: they have taken part, and their disks still have everything they synced. */
   get wholeCoordinators(): readonly Place[] {
     return this.of('coordinator').filter(
-      ({ hasTakenPart, lost, older }) => hasTakenPart === true && lost !== true && older !== true,
+      ({ hasTakenPart, hurt, older }) =>
+        hasTakenPart === true && hurt === undefined && older !== true,
     );
   }
 
@@ -521,7 +542,8 @@ export class SimCluster {
     coordinator: CoordinatorHandle,
   ): void {
     if (process.isDead) return;
-    if (raft.id !== place.id) this.coverage.count('server replaced');
+    if (raft.id !== place.id && place.replaces === true) this.coverage.count('server replaced');
+    if (place.copies?.length) this.coverage.count('damaged coordinator replaced');
     place.raft = raft;
     place.coordinator = coordinator;
     this.raftWatch.watch(raft.id, process, raft.state);
@@ -617,6 +639,13 @@ export class SimCluster {
       this.#failed(place, process, error);
     }
   }
+}
+
+/** A damaged coordinator has waited in vain for a majority of the others. */
+function isUnplaced(error: unknown): boolean {
+  return KeychainError.from(error).message.includes(
+    'no other coordinator has given it a new place',
+  );
 }
 
 /** @param separate the number of processes with this role, unless the cluster consists of servers */

@@ -61,7 +61,7 @@ export class Core {
     cluster.network.healAll();
     for (const place of cluster.places) {
       place.disk?.slowSyncs(0);
-      place.disk?.setSpace(undefined);
+      place.disk?.freeTaken();
       if (place.lost === true) continue;
       if (!this.#places.has(place)) {
         cluster.crash(place, false);

@@ -13,6 +13,8 @@ export const mustMeet = [
   'deduplicated retry',
   'leader change with a view in flight',
   'damaged record',
+  'damaged coordinator replaced',
+  'copy deleted for room',
   'lost folder',
   'older folder',
   'program upgraded',

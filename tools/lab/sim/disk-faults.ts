@@ -83,17 +83,19 @@ export const slowMember: Fault = (weather, random) => {
   });
 };
 
+/** Of the disks of nodes, from the first fault on that needs a size. */
+const totalBytes = 2 ** 30;
+
 /** Another program fills the disks of some nodes for a while. */
 export const filling: Fault = (weather, random) => {
   const nodes = weather.cluster.of('node');
-  const totalBytes = 2 ** 30;
   const full = nodes.filter(() => random.chance(0.4));
   weather.did('filling', 'nodes', `the disks of [${full.map(({ id }) => id)}] fill up`);
   for (const place of nodes) {
     place.disk?.setSpace({ totalBytes, takenBytes: full.includes(place) ? totalBytes : 0 });
   }
   weather.undo(random.between(200, 3_000), () => {
-    for (const { disk } of nodes) disk?.setSpace(undefined);
+    for (const { disk } of nodes) disk?.freeTaken();
   });
 };
 
@@ -126,6 +128,8 @@ function spare(weather: Weather, random: SeededRandom): Place | undefined {
 
 function hurt(weather: Weather, random: SeededRandom, place: Place): void {
   place.hurt = weather.cluster.memberIncarnation(place);
+  // The store that the node sets aside takes space.
+  if (place.disk?.space() === undefined) place.disk?.setSpace({ totalBytes, takenBytes: 0 });
   weather.cluster.schedule.after(random.between(0, 1_500), () => {
     if (weather.cluster.isDown(place)) weather.cluster.start(place);
   });
@@ -269,23 +273,53 @@ export const coordinatorGoesBack: Fault = (weather, random) => {
   weather.later(random.between(100, 3_000), goBack);
 };
 
-/** A coordinator's disk is damaged while it is down: it refuses to start. A majority stays. */
-export const coordinatorDamage: Fault = (weather, random) => {
+/** A coordinator that the others can refill: they are a majority, or it is one of two. */
+function refillable(weather: Weather, random: SeededRandom): Place | undefined {
   const { cluster } = weather;
-  const place = spareCoordinator(weather, random);
+  const all = cluster.of('coordinator');
+  if (all.some(({ replaces }) => replaces === true)) return undefined;
+  const isWholePair = all.length === 2 && all.every((place) => isVoterOfPair(cluster, place));
+  return isWholePair ? random.pick(all) : spareCoordinator(weather, random);
+}
+
+function isVoterOfPair(cluster: SimCluster, place: Place): boolean {
+  const { members = [] } = place.raft?.appliedEntry.group ?? {};
+  const voters = members.filter(({ learner }) => !learner);
+  return voters.length === 2 && cluster.wholeCoordinators.includes(place);
+}
+
+/** A coordinator's disk is damaged while it is down: it gets a new store, which the others fill. */
+export const coordinatorDamage: Fault = (weather, random) => {
+  const place = refillable(weather, random);
   if (place === undefined) return;
-  cluster.crash(place, false);
-  const end = Buffer.from(endOfPrefix(blockPrefix));
-  const first = Buffer.from(blockKey(0));
-  const keys = (place.disk?.durableKeys ?? []).filter(
-    (key) => Buffer.compare(key, first) >= 0 && Buffer.compare(key, end) < 0,
-  );
-  if (keys.length === 0) {
-    weather.restartLater(random, place);
-    return;
-  }
-  weather.did('coordinator damaged', place.id, 'a record of its log has changed');
-  place.disk?.flipByte(random.pick(keys), random.int(20));
-  cluster.start(place);
-  place.lost = true;
+  weather.did('coordinator damaged', place.id, 'its log is damaged');
+  weather.cluster.crash(place, false);
+  damageBlock(weather, random, place);
+  place.hurt = -1;
+  weather.restartSoon(random, place);
+};
+
+/** A node or coordinator stops in order. Then its write-ahead log loses a batch, and keeps the later ones. */
+export const batchLost: Fault = (weather, random) => {
+  const { cluster } = weather;
+  const place = random.chance(0.3) ? refillable(weather, random) : spare(weather, random);
+  if (place === undefined) return;
+  const { disk, process } = place;
+  disk?.loseNextWrite();
+  const lose = (): void => {
+    if (disk === undefined || !weather.mayWorsen) return;
+    if (place.kind === 'node' && !canSpare(cluster, place)) return;
+    if (place.kind === 'coordinator' && cluster.wholeCoordinators.length < wholeBefore) return;
+    weather.did('batch lost', place.id, 'has lost a batch after an orderly stop');
+    place.disk = disk.withoutLostWrite();
+    place.hurt = place.kind === 'node' ? cluster.memberIncarnation(place) : -1;
+  };
+  const wholeBefore = cluster.wholeCoordinators.length;
+  weather.later(random.between(20, 1_000), () => {
+    if (place.process !== process || place.running === undefined) return;
+    cluster.stop(place, () => {
+      lose();
+      weather.restartSoon(random, place);
+    });
+  });
 };

@@ -1,5 +1,6 @@
 import { SeededRandom } from '../base/seeded-random.js';
 import {
+  batchLost,
   chainDiesOneLost,
   chainDiesOneOlder,
   coordinatorDamage,
@@ -104,6 +105,7 @@ const faults = {
   'coordinator damaged': coordinatorDamage,
   'coordinator goes back': coordinatorGoesBack,
   'snapshot breaks': snapshotBreaks,
+  'batch lost': batchLost,
 } as const satisfies Readonly<Record<string, Fault>>;
 
 const ofServers = {
@@ -188,6 +190,8 @@ const forServers: readonly FaultKind[] = [
   'disk fails',
   'address recycled',
   'address recycled',
+  'batch lost',
+  'coordinator damaged',
 ];
 
 export function planServerFaults(

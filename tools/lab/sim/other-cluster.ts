@@ -154,6 +154,7 @@ class OtherCluster {
       ownerOf: async () => undefined,
       watch: () => () => undefined,
       copiesIn: async () => [],
+      dropDamagedCopies: async () => [],
       storeBytes: () => 0,
       dropBlank: unused,
       setAside: unused,

@@ -30,7 +30,9 @@ export interface Place {
   isStopping?: boolean;
   /** A server that has lost its disk starts with --replace. */
   replaces?: boolean;
-  /** The incarnation under which its disk lost or changed synced data. */
+  /** The stores that were set aside on its disk. */
+  copies?: readonly { readonly bytes: number; readonly isDamaged: boolean }[];
+  /** The incarnation under which its disk lost or changed synced data; -1 outside of the chain, and for a coordinator. */
   hurt?: number | undefined;
   /** An object record was changed under a running node: the node may refuse to read it, and nothing else. */
   rotten?: boolean;
@@ -38,7 +40,7 @@ export interface Place {
   altered?: { readonly key: Uint8Array; readonly value: Uint8Array } | undefined;
   /** A coordinator that has synced an entry. Until then its admission may need all the others (decision 16). */
   hasTakenPart?: boolean;
-  /** A coordinator with a damaged disk: it takes part in nothing any more. */
+  /** A coordinator that was refused with its disk: it takes part in nothing any more. */
   lost?: boolean;
   /** A coordinator that started with an older copy of its disk: it may be refused for that. */
   older?: boolean;

@@ -211,6 +211,31 @@ export async function fillsAndEmpties(seed: number): Promise<void> {
   await putsGoOn('writes resume when there is room');
 }
 
+/** All disks fill up. One member is down while the data is deleted and compacted: it must free its outdated data, and return. */
+export async function missesTheEmptying(seed: number): Promise<void> {
+  const scenario = await started(seed);
+  const { cluster } = scenario;
+  const absent = new SeededRandom(seed).pick(await scenario.begin({ clients: 0, pauseMs: 0 }));
+  const ask = asker(scenario, seed);
+  for (const { disk } of cluster.of('node'))
+    disk?.setSpace({ totalBytes: diskBytes, takenBytes: 0 });
+  await scenario.until(cluster.schedule.now + 500);
+  const keys: Buffer[] = [];
+  for (let refusal = ''; refusal !== 'DISK_FULL'; ) {
+    const pair = { key: Buffer.from(`data/${keys.length}`), value: Buffer.alloc(1_000) };
+    keys.push(pair.key);
+    refusal = await ask((request) => ({ $case: 'put', value: { ...pair, request } }));
+  }
+  cluster.crash(absent, false);
+  await within(scenario, 10_000, 'the others go on', () => scenario.serving().length === 2);
+  for (const key of keys) await ask((request) => ({ $case: 'delete', value: { key, request } }));
+  const revision = scenario.serving()[0]?.node?.state.ledger.committedRevision ?? 0;
+  await ask((request) => ({ $case: 'compact', value: { revision, leap: false, request } }));
+  await scenario.until(cluster.schedule.now + freeingMs);
+  cluster.start(absent);
+  await within(scenario, 60_000, 'the member returns', () => scenario.serving().length === 3);
+}
+
 /** Runs one write to its end. Resolves with the reason of its refusal; '' if it was applied. */
 function asker(scenario: Scenario, seed: number) {
   const client = new SimClient('filler', scenario.cluster, new SeededRandom(seed));

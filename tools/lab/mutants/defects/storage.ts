@@ -23,6 +23,13 @@ export const log: readonly Mutant[] = [
     'if (receipts.length <= 1_000_000) return;',
   ),
   one(
+    'a damaged copy keeps the room that its replacement needs',
+    'R31',
+    'server/old-copies.ts',
+    'if (isBusy || !isOutForRoom(node.state())) return;',
+    'if (isBusy || !isOutForRoom(undefined)) return;',
+  ),
+  one(
     'a checksum is not looked at',
     'log',
     'log/record.ts',

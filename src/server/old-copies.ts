@@ -1,0 +1,114 @@
+import { type Cancel, every } from '../base/clock.js';
+import { KeychainError } from '../base/errors.js';
+import { roomOf } from '../chain/protocol/space.js';
+import type { NodeState } from '../chain/protocol/state.js';
+import { countsIn, servingOf } from '../chain/protocol/views.js';
+import type { NodeStatus } from '../gen/keychaindb/v1/coordinator.js';
+import type { ClusterVerbs } from '../retry/cluster-verbs.js';
+import type { Host } from './host.js';
+
+/*
+ * Frees the space of data that a role no longer needs:
+ *
+ * - A damaged store that was set aside is deleted when its replacement is whole.
+ * - A node that stays out of the chain for lack of room (R31) gets no deletions, so it can't shrink by itself. It deletes its damaged
+ *   copies, and then its outdated store if the chain's data would then fit. Both need a serving member that has checked its own store.
+ */
+
+const pollMs = 3_000;
+/** Polls in a row in which the role must be whole. A replacement that is damaged too shows that at once, mostly. */
+const wholePolls = 5;
+
+/** Deletes the damaged copies in a data directory once its role has been whole for some time. */
+export function dropCopiesWhenWhole(dir: string, isWhole: () => boolean, host: Host): Cancel {
+  let polls = 0;
+  return every(host.clock, pollMs, () => {
+    polls = isWhole() ? polls + 1 : 0;
+    if (polls === wholePolls) void dropCopies(dir, 'its replacement is whole', host);
+  });
+}
+
+/** False: there was none, or it could not be deleted. */
+async function dropCopies(
+  dir: string,
+  why: string,
+  { directories, telemetry }: Host,
+): Promise<boolean> {
+  try {
+    const copies = await directories.dropDamagedCopies(dir);
+    for (const copy of copies)
+      telemetry.log.warn(`the damaged store in ${copy} is deleted: ${why}`);
+    return copies.length > 0;
+  } catch (error) {
+    telemetry.log.warn(
+      `a damaged store in ${dir} can't be deleted: ${KeychainError.from(error).message}`,
+    );
+    return false;
+  }
+}
+
+export interface CrampedNode {
+  readonly dir: string;
+  /** Of the present incarnation. */
+  state(): NodeState | undefined;
+  /** It serves, or is a current replica. */
+  isReady(): boolean;
+  verbs(): ClusterVerbs;
+  /** Ends the incarnation, and empties the store without setting it aside. */
+  discard(why: string): void;
+}
+
+/** Makes room on the disk of a node that the chain does not admit for lack of it. */
+export function makeRoomWhenOut(node: CrampedNode, host: Host): Cancel {
+  let isBusy = false;
+  /** If the first resync has filled the disk again, a second one would, too. */
+  let mayDiscard = true;
+  const discard = (why: string): void => {
+    if (mayDiscard) node.discard(why);
+    mayDiscard = false;
+  };
+  return every(host.clock, pollMs, () => {
+    mayDiscard ||= node.isReady();
+    if (isBusy || !isOutForRoom(node.state())) return;
+    isBusy = true;
+    makeRoom({ ...node, discard }, host)
+      // No coordinator has answered: the next poll asks again.
+      .catch(() => undefined)
+      .finally(() => {
+        isBusy = false;
+      });
+  });
+}
+
+function hasCheckedItself({ damage }: NodeStatus): boolean {
+  return damage === '';
+}
+
+function isOutForRoom(state: NodeState | undefined): state is NodeState {
+  if (state?.seen === undefined || state.replica.isCurrent) return false;
+  const { seen, self, space } = state;
+  // Also under a former incarnation: that store may have to go on alone (R10).
+  if (seen.members.some((member) => member.id === self.id && countsIn(seen, member))) return false;
+  const freeBytes = space.reading.disk?.freeBytes ?? 0;
+  return (space.diskRoomBytes ?? Infinity) <= freeBytes / 8;
+}
+
+async function makeRoom(node: CrampedNode, host: Host): Promise<void> {
+  const { view, nodes } = await node.verbs().chainStatus(pollMs);
+  const state = node.state();
+  if (view === undefined || !isOutForRoom(state)) return;
+  const serving = servingOf(view).map(({ id }) => id);
+  const peer = nodes.find((each) => serving.includes(each.id) && hasCheckedItself(each));
+  const isWanted = view.others.some(({ id, drained }) => id === state.self.id && !drained);
+  if (peer === undefined || !isWanted) return;
+  const reason = `the disk has no room, and ${peer.id} has checked its own store`;
+  if (await dropCopies(node.dir, reason, host)) return;
+  const { disk, dataBytes: own } = state.space.reading;
+  const dataBytes = peer.vitals?.dataBytes;
+  if (disk === undefined || dataBytes === undefined) return;
+  const freeBytes =
+    disk.freeBytes + Math.max(own, host.directories.storeBytes(node.dir)) - dataBytes;
+  const room = roomOf({ disk: { ...disk, freeBytes }, dataBytes }) ?? 0;
+  if (room <= freeBytes / 4 || state !== node.state() || !isOutForRoom(state)) return;
+  node.discard(`this store holds ${own} bytes of outdated data, the chain ${dataBytes}; ${reason}`);
+}

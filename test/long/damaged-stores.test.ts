@@ -1,0 +1,113 @@
+import {
+  existsSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import { Cluster, call, kill, type Server, statusAt, until } from '../../tools/bench/cluster.js';
+import { run } from '../../tools/bench/programs.js';
+import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
+import { Model } from '../../tools/lab/damage/model.js';
+import { main } from '../../tools/lab/processes/cluster.js';
+
+/* Real servers with damaged files. `node dist/tools/lab/damage.js` tries random damage. */
+
+const nothingAmiss = { wrong: [], refused: [] };
+
+/** The data of s1 is in a table. */
+async function filled(t: Test, members: number) {
+  const cluster = await Cluster.start({ members, dir: t.testdir() });
+  t.teardown(() => cluster.stop());
+  const [model, s1] = [new Model(), cluster.named('s1')];
+  await model.change(s1, new SeededRandom(1), 40);
+  await kill(s1);
+  await cluster.launch(s1);
+  await kill(s1);
+  return { cluster, model, s1 };
+}
+
+function fileOf({ dataDir }: Server, role: string, part: string): string {
+  const store = join(dataDir, role, 'store');
+  return join(
+    store,
+    readdirSync(store)
+      .sort()
+      .find((name) => name.includes(part)) ?? '',
+  );
+}
+
+function cutManifest(server: Server, role: string): void {
+  const file = fileOf(server, role, 'MANIFEST');
+  truncateSync(file, statSync(file).size - 3);
+}
+
+function flipInTable(server: Server): void {
+  const file = fileOf(server, 'node', '.sst');
+  const bytes = readFileSync(file);
+  bytes.writeUInt8(bytes.readUInt8(2_000) ^ 1, 2_000);
+  writeFileSync(file, bytes);
+}
+
+for (const [members, id] of [
+  [2, 's1'],
+  [3, 's1-2'],
+] as const) {
+  t.test(`one of ${members} servers with two damaged stores heals in one start`, async (t) => {
+    const { cluster, model, s1 } = await filled(t, members);
+    cutManifest(s1, 'coordinator');
+    if (members === 2) cutManifest(s1, 'node');
+    else flipInTable(s1);
+    await cluster.launch(s1);
+    const copies = ['node', 'coordinator'].map((role) => join(s1.dataDir, role, 'set-aside'));
+    t.ok(existsSync(copies[0] ?? ''));
+    t.same(await model.compare(s1), nothingAmiss);
+    await until('the copies are deleted', async () => !copies.some((copy) => existsSync(copy)));
+    await until('the cluster is whole', async () => {
+      const { coordinators } = await statusAt(s1);
+      return coordinators.filter((each) => each.answered && !each.learner).length === members;
+    });
+    t.match(
+      (await statusAt(s1)).coordinators.find((it) => it.address === s1.peerAddress),
+      { id },
+    );
+    await kill(s1);
+    await cluster.launch(s1);
+    t.same(await model.compare(s1), nothingAmiss);
+  });
+}
+
+t.test('a sole server with a damaged table serves the newest state, and no past one', async (t) => {
+  const { cluster, model, s1 } = await filled(t, 1);
+  flipInTable(s1);
+  await cluster.launch(s1);
+  const { wrong, refused } = await model.compare(s1);
+  t.same(wrong, []);
+  t.match(refused[0], /^the keys at revision.*corrupt/);
+  t.ok(refused.every((what) => what.startsWith('the keys at revision')));
+  await call(s1, 'kv/put', { key: btoa('new') });
+  await until('status names the damage', async () =>
+    (await statusAt(s1)).problems.some(({ kind }) => kind === 'store-damaged'),
+  );
+});
+
+t.test('a sole server says how to go on after damage, and changes nothing', async (t) => {
+  const { cluster, model, s1 } = await filled(t, 1);
+  const [node, coordinator] = [join(s1.dataDir, 'node'), join(s1.dataDir, 'coordinator')];
+  cutManifest(s1, 'coordinator');
+  await t.rejects(cluster.launch(s1), /MANIFEST-\d+ is cut.*no key is lost.*cluster restore/);
+  renameSync(coordinator, `${s1.dataDir}-damaged`);
+  const place = ['--data-dir', coordinator, '--id', 's1', '--listen', s1.peerAddress];
+  await run([process.execPath, main, 'cluster', 'restore', '--from', node, ...place, '--lossy']);
+  await cluster.launch(s1);
+  t.same(await model.compare(s1), nothingAmiss);
+  await kill(s1);
+  cutManifest(s1, 'node');
+  const files = readdirSync(node, { recursive: true });
+  await t.rejects(cluster.launch(s1), /MANIFEST-\d+ is cut.*last that served.*snapshot restore/);
+  t.same(readdirSync(node, { recursive: true }), files);
+});
