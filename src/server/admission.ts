@@ -11,6 +11,7 @@ import { openLog } from '../log/open-log.js';
 import { admittedIn, isOfOtherGroup, type Witness } from '../raft/admission.js';
 import { isBlank, readDurable } from '../raft/durable-record.js';
 import type { ClusterVerbs } from '../retry/cluster-verbs.js';
+import { clusterHeader } from '../rpc/guard.js';
 import type { Network } from '../rpc/network.js';
 
 export interface FreshCoordinator {
@@ -153,10 +154,19 @@ function isRemoved({ coordinators }: ClusterStatusResponse, own: FreshCoordinato
   return !coordinators.some((c) => c.id === own.id);
 }
 
-/** Asks one coordinator for its own status. The network keeps the connection. */
-export function askStatus(network: Network): AskStatus {
+/**
+ * Asks one coordinator for its own status. The network keeps the connection.
+ * @param cluster in hex: coordinators of other clusters refuse, also those of releases that name none in the handshake
+ */
+export function askStatus(network: Network, cluster = ''): AskStatus {
+  const headers = cluster === '' ? {} : { [clusterHeader]: cluster };
   return (address, timeoutMs) =>
-    network.call(address, CoordinatorService.clusterStatus, { local: true }, { timeoutMs });
+    network.call(
+      address,
+      CoordinatorService.clusterStatus,
+      { local: true },
+      { timeoutMs, headers },
+    );
 }
 
 /** Is it the store of a coordinator that has never taken part? */

@@ -1,4 +1,5 @@
 import { distinctUntilChanged, map, type Observable } from 'rxjs';
+import { toHex } from '../base/bytes.js';
 import { type Cancel, pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { recordLevelKnown } from '../base/record-level.js';
@@ -198,7 +199,9 @@ async function startVoter(plan: CoordinatorPlan, config: ServerConfig, host: Hos
   const { id } = folder;
   adoptStored(cluster, folder.clusterId, folder.dir);
   const own = { ...plan, id, dataDir: folder.dir, ask: askStatus(network) };
-  const log = await openVote(own, folder, fatal);
+  // A former address of this coordinator may belong to a namesake in another cluster by now.
+  const ask = askStatus(network, toHex(folder.clusterId));
+  const log = await openVote({ ...own, ask }, folder, fatal);
   const registry = new RegistryMachine();
   const raft = await startRaft({
     ...config.coordinator,

@@ -298,7 +298,9 @@ async function giveUp(
     await verbs.removeFromCluster(lost, tryMs);
   }
   for (const [id, at] of votes) {
-    const answer = await askStatus(host.network)(at, askMs).catch(() => undefined);
+    const answer = await askStatus(host.network, host.handshake.cluster.hex)(at, askMs).catch(
+      () => undefined,
+    );
     if (answer?.coordinators.some((c) => c.id === id && c.answered) === true) {
       const message = `${lost} runs at ${at}: end it before another server takes its place`;
       throw new KeychainError('MEMBER_EXISTS', message);

@@ -4,8 +4,13 @@ import { rm, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { Client, credentials } from '@grpc/grpc-js';
 import t from 'tap';
+import { statusOf } from '../../src/backup/snapshot-file.js';
 import { addressOf } from '../../src/base/address.js';
+import { connect as connectClient } from '../../src/client/client.js';
+import { MaintenanceService } from '../../src/gen/etcdserverpb/maintenance.js';
+import { metadataOf } from '../../src/net/dial/grpc-call.js';
 import { main } from '../../tools/lab/processes/cluster.js';
 import { eventually, freeAddresses, Servers } from '../support/servers.js';
 
@@ -122,4 +127,26 @@ t.test('the last server gives a backup without a quorum', async (t) => {
     '127.0.0.1:1',
   );
   t.match(restored.stderr, /1 keys as of revision/);
+});
+
+t.test('etcd’s Snapshot call falls back to such a backup by itself', async (t) => {
+  const { grpc } = lab.named('s2');
+  const root = connectClient({ endpoints: [grpc], user: 'root', password: 'secret-pw' });
+  const etcd = new Client(grpc, credentials.createInsecure());
+  t.teardown(() => [root, etcd].map((each) => each.close()));
+  const token = await eventually('a login', async () => (await root.token()) ?? false);
+  const { path, requestSerialize, responseDeserialize } = MaintenanceService.snapshot;
+  const answers = etcd.makeServerStreamRequest(
+    path,
+    requestSerialize,
+    responseDeserialize,
+    {},
+    metadataOf({ token }),
+  );
+  const file = join(lab.dir, 'of-etcdctl');
+  await writeFile(
+    file,
+    answers.map(({ blob }: { blob: Uint8Array }) => blob),
+  );
+  t.match(await statusOf(file), { keys: 1, leases: 1, users: 1, mayBeBehind: true });
 });
