@@ -39,7 +39,7 @@ t.test('clients that leak connections are refused, and the server goes on', asyn
     socket
       .on('error', () => undefined)
       .resume()
-      .write('GET /');
+      .write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0');
   t.teardown(() => sockets.map((socket) => socket.destroy()));
   await servers.logs('s3', /new connections are refused: \d+ are open/);
   await servers.status('s2', ({ problems }) =>

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import type { Clock } from '../../base/clock.js';
 import { RareNotice } from '../../base/rare-notice.js';
+import { whenClosed } from '../../net/socket/sockets.js';
 
 /** Descriptors that clients can't take, at most; of a low limit they get half. RocksDB keeps up to 1,000 tables open. */
 const reserveMax = 4_096;
@@ -34,14 +35,14 @@ export class ConnectionLimit {
   }
 
   /** False: the connection must be closed. */
-  admits(socket: Pick<Socket, 'once'>, from: 'client' | 'process'): boolean {
+  admits(socket: Socket, from: 'client' | 'process'): boolean {
     if (this.#open >= (from === 'client' ? this.clientsMax : this.#processesMax)) {
       const text = `new connections are refused: ${this.#open} are open, and the store needs the rest of the ${this.#descriptors} file descriptors. Look for clients that leave connections open, or raise the limit (ulimit -n, LimitNOFILE)`;
       this.#notice.say(text, this.#clock.monotonic());
       return false;
     }
     this.#open += 1;
-    socket.once('close', () => {
+    whenClosed(socket, () => {
       this.#open -= 1;
     });
     return true;

@@ -42,9 +42,22 @@ export function takeOver(socket: Socket, take: TakeChunk): Socket {
   socket.destroy();
   const options = { handle, allowHalfOpen: socket.allowHalfOpen, ...readsTo(take) };
   const same = new Socket(options as SocketConstructorOpts);
+  successors.set(socket, same);
   if (begin !== null) process.nextTick(take, begin);
   same.resume();
   return same;
+}
+
+/** The sockets that `takeOver` has made, by the socket that they replace. */
+const successors = new WeakMap<Socket, Socket>();
+
+/** Calls the listener when the connection of a socket is closed, even if another socket has taken it over. */
+export function whenClosed(socket: Socket, listener: () => void): void {
+  socket.once('close', () => {
+    const successor = successors.get(socket);
+    if (successor === undefined || successor.closed) listener();
+    else whenClosed(successor, listener);
+  });
 }
 
 /**
