@@ -354,8 +354,8 @@ export class RocksEngine implements StorageEngine {
     const isFull = (spaceOf(this.#dir)?.freeBytes ?? Infinity) < neededBytes;
     if (this.#damage === undefined) await this.verify(everything).catch(() => undefined);
     if (this.#damage !== undefined || db !== this.#db) return;
-    const error = new Error('RocksDB could not write a table in the background');
-    this.#fail(isFull ? fullError(this.#dir, error) : failingError(this.#dir, error));
+    const what = 'RocksDB could not write a table in the background';
+    this.#fail(isFull ? fullError(this.#dir, new Error(what)) : failingError(this.#dir, new Error(`${what}. Too few file handles have the same effect`)));
   }
 
   #fail(error: KeychainError): void {

@@ -404,7 +404,7 @@ t.test('what is not a folder of ours, or newer, or not there, is refused', async
   const broken = join(dir, 'broken');
   cpSync(sample, broken, { recursive: true });
   writeFileSync(join(broken, 'store', 'CURRENT'), 'MANIFEST-999999\n');
-  t.match(await verified(broken), { reason: 'CORRUPT', message: /can't be opened/ });
+  t.match(await verified(broken), { reason: 'CORRUPT', message: /is damaged/ });
 });
 
 t.test('flags that don’t fit the log are refused', async (t) => {

@@ -81,6 +81,19 @@ for (const [members, id] of [
   });
 }
 
+t.test('a server whose compaction meets damage heals without a restart', async (t) => {
+  const { cluster, model, s1 } = await filled(t, 2);
+  await cluster.launch(s1);
+  flipInTable(s1);
+  const log = (): string => readFileSync(`${s1.dataDir}.log`, 'utf8');
+  await call(s1, 'maintenance/defragment', {}).catch(() => undefined);
+  await until('the store is set aside', async () => log().includes('until its replacement is whole'));
+  t.match(log(), /is damaged: store\/\d+\.sst has a wrong checksum/);
+  await until('it serves again', async () => (await statusAt(s1)).healthy);
+  t.same(await model.compare(s1), nothingAmiss);
+  t.same(cluster.exited, []);
+});
+
 t.test('a sole server with a damaged table serves the newest state, and no past one', async (t) => {
   const { cluster, model, s1 } = await filled(t, 1);
   flipInTable(s1);

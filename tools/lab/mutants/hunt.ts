@@ -14,6 +14,7 @@ import { watchScenarios } from '../sim/etcd-streams.js';
 import { keepsPlaces } from '../sim/failover.js';
 import { promisingSeeds } from '../sim/rare-situations.js';
 import { runSeed } from '../sim/run.js';
+import { missesTheEmptying } from '../sim/sick-members.js';
 
 /** The findings of one hunt. */
 export interface Catch {
@@ -127,12 +128,22 @@ async function bySituations(): Promise<Catch> {
   return {};
 }
 
+/** A member that must free its disk before it can return. */
+async function bySpace(): Promise<Catch> {
+  try {
+    await missesTheEmptying(1);
+    return {};
+  } catch (error) {
+    return { script: missesTheEmptying.name, scriptChecker: checkerOf(error) };
+  }
+}
+
 let found: Catch = {};
 // The search runs the cores of the chain and of the coordinator only.
 const waysOf: Readonly<Record<string, readonly (() => Catch | Promise<Catch>)[]>> = {
   streams: [byStreams],
   etcd: [bySituations],
-  server: [bySituations],
+  server: [bySpace, bySituations],
   raft: [byScripts, byWalks],
   chain: [bySearch],
   coordinator: [byPlaces, bySearch],

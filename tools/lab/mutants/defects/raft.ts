@@ -92,6 +92,20 @@ export const raft: readonly Mutant[] = [
     'const granted = free && isUpToDate(last, last);',
   ),
   one(
+    'a coordinator that lost its log votes for others than its sponsor',
+    'Raft §5.4.1',
+    'raft/election.ts',
+    'isOpen && (sponsorOf(durable) ?? from) === from;',
+    'isOpen;',
+  ),
+  one(
+    'a coordinator that lost its log stands before it has caught up',
+    'Raft §5.4.1',
+    'raft/election.ts',
+    'if (sponsorOf(durable) !== undefined) return false;',
+    'if (sponsorOf(durable) === id) return false;',
+  ),
+  one(
     'two votes in a term',
     'Raft §5.2',
     'raft/election.ts',

@@ -23,11 +23,25 @@ export const log: readonly Mutant[] = [
     'if (receipts.length <= 1_000_000) return;',
   ),
   one(
-    'a damaged copy keeps the room that its replacement needs',
+    'a node that is out for lack of room frees nothing',
     'R31',
     'server/old-copies.ts',
     'if (isBusy || !isOutForRoom(node.state())) return;',
     'if (isBusy || !isOutForRoom(undefined)) return;',
+  ),
+  one(
+    'the checksums of table blocks are not looked at',
+    'log',
+    'log/table.ts',
+    'for (const block of run) checkBlock(',
+    'for (const block of run.slice(0, 0)) checkBlock(',
+  ),
+  one(
+    'the engine opens a store whose manifest lacks a flush',
+    'log',
+    'log/store-files.ts',
+    'if (first <= catalogue.lastSequence + 1) return true;',
+    'if (first <= catalogue.lastSequence + 1e9) return true;',
   ),
   one(
     'a checksum is not looked at',
