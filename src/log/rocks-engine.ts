@@ -355,7 +355,11 @@ export class RocksEngine implements StorageEngine {
     if (this.#damage === undefined) await this.verify(everything).catch(() => undefined);
     if (this.#damage !== undefined || db !== this.#db) return;
     const what = 'RocksDB could not write a table in the background';
-    this.#fail(isFull ? fullError(this.#dir, new Error(what)) : failingError(this.#dir, new Error(`${what}. Too few file handles have the same effect`)));
+    this.#fail(
+      isFull
+        ? fullError(this.#dir, new Error(what))
+        : failingError(this.#dir, new Error(`${what}. Too few file handles have the same effect`)),
+    );
   }
 
   #fail(error: KeychainError): void {

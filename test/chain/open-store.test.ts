@@ -3,7 +3,7 @@ import { noBytes } from '../../src/base/bytes.js';
 import { emptyLedger } from '../../src/chain/ledger/fold.js';
 import { incompleteKey, recordBase } from '../../src/chain/store/base.js';
 import { recordSeen, remember } from '../../src/chain/store/node-store.js';
-import { openStore } from '../../src/chain/store/open-store.js';
+import { openStore, type Peer } from '../../src/chain/store/open-store.js';
 import {
   ChainRecord,
   EntryId,
@@ -32,7 +32,7 @@ interface Opened {
   readonly storeId: Uint8Array;
 }
 
-async function open(engine: MemoryEngine): Promise<Opened> {
+async function open(engine: MemoryEngine, peer: Peer = 'none'): Promise<Opened> {
   const notices: string[] = [];
   seed += 1;
   const random = new SeededRandom(seed);
@@ -48,6 +48,7 @@ async function open(engine: MemoryEngine): Promise<Opened> {
     id: 'a',
     fatal,
     notice: (text) => notices.push(text),
+    askForPeer: async () => peer,
   });
   const { last } = log;
   await log.release();
@@ -111,6 +112,21 @@ t.test('the last copy of a chain is not emptied, even if it is damaged', async (
   engine.writeHighWater(noBytes);
   await t.rejects(open(engine), { message: /a is the last that served this chain/ });
   t.ok(await engine.get(blockKey(1)), 'nothing was changed');
+});
+
+t.test('a store whose view is outdated is resynced if the coordinators know a peer', async (t) => {
+  const engine = await stored('a');
+  engine.lose(blockKey(2));
+  await t.rejects(open(engine, 'unknown'), { message: /nothing was changed.*snapshot restore/ });
+  t.match(await open(engine, 'unwell'), { last: 0 });
+});
+
+t.test('a store with a damaged table is given up at once only for a healthy peer', async (t) => {
+  const engine = Object.assign(await stored('a b'), { damage: 'a table is damaged' });
+  for (const peer of ['none', 'unknown', 'unwell'] as const) {
+    t.match(await open(engine, peer), { notices: [], last: 2 }, peer);
+  }
+  t.match(await open(engine, 'healthy'), { notices: [/^a table is damaged/], last: 0 });
 });
 
 t.test('a part of a snapshot is emptied, also where it would be the last copy', async (t) => {

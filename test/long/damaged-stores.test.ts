@@ -87,7 +87,9 @@ t.test('a server whose compaction meets damage heals without a restart', async (
   flipInTable(s1);
   const log = (): string => readFileSync(`${s1.dataDir}.log`, 'utf8');
   await call(s1, 'maintenance/defragment', {}).catch(() => undefined);
-  await until('the store is set aside', async () => log().includes('until its replacement is whole'));
+  await until('the store is set aside', async () =>
+    log().includes('until its replacement is whole'),
+  );
   t.match(log(), /is damaged: store\/\d+\.sst has a wrong checksum/);
   await until('it serves again', async () => (await statusAt(s1)).healthy);
   t.same(await model.compare(s1), nothingAmiss);
