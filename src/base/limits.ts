@@ -2,12 +2,14 @@
 export const keyBytesMaxDefault = 4 << 10;
 /** 1.5 MiB, the largest request of etcd. */
 export const valueBytesMaxDefault = 3 << 19;
+/** The largest that a flag may allow: etcd's manual advises no more. */
+export const valueBytesCeiling = 10 << 20;
 /** Letters of the id of a node, a coordinator, a proxy. */
 export const idBytesMax = 64;
 /** The largest number in a uint32 field of a message. */
 export const uint32Max = 0xffff_ffff;
-/** gRPC message limit: a value of the largest size in a batch, and a batch cut at 2 MiB, fit. */
-export const messageBytesMax = 8 << 20;
+/** gRPC message limit: a change of the largest value with its previous value fits, and so does a batch that is cut at 2 MiB. */
+export const messageBytesMax = 24 << 20;
 /** Milliseconds: the deadline if the caller names none, and the longest that is allowed. */
 export const deadlineMsDefault = 5_000;
 export const deadlineMsMax = 60_000;

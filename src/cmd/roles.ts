@@ -191,8 +191,9 @@ function proxyOf(flags: Omit<ProxyFlags, 'coordinators'>): ProxyConfig {
 }
 
 function limitsOf(flags: FlagsOf<typeof limitFlags>): OperationLimits {
-  const { keyBytesMax, valueBytesMax, maxTxnOps } = flags;
-  return { keyBytesMax, valueBytesMax, txnOperationsMax: maxTxnOps };
+  const { keyBytesMax, maxRequestBytes: requestBytesMax, maxTxnOps } = flags;
+  const valueBytesMax = requestBytesMax ?? flags.valueBytesMax;
+  return { keyBytesMax, valueBytesMax, requestBytesMax, txnOperationsMax: maxTxnOps };
 }
 
 /**

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
-import type { IncomingMessage } from 'node:http';
 import { KeychainError } from '../base/errors.js';
+import type { HttpMessage } from '../net/http/exchange.js';
 import type { HttpReply, HttpRequest, Route } from '../net/http/route.js';
 
 /** The files of the console, which `bundle.mjs` makes. */
@@ -20,7 +20,7 @@ const policy = {
   'referrer-policy': 'no-referrer',
 };
 
-async function page(message: IncomingMessage): Promise<HttpReply> {
+async function page(message: HttpMessage): Promise<HttpReply> {
   const reply = await fileReply('index.html', message);
   if (reply !== undefined) return { ...reply, headers: { ...reply.headers, ...noStore } };
   throw new KeychainError('ROUTE_NOT_FOUND', 'the console is not built: run npm run build');
@@ -47,10 +47,7 @@ const contentTypes: Readonly<Record<string, string>> = {
 };
 
 /** Undefined if there is no such file. Files are read anew each time, so the console takes no memory while nobody uses it. */
-async function fileReply(
-  name: string,
-  { headers }: IncomingMessage,
-): Promise<HttpReply | undefined> {
+async function fileReply(name: string, { headers }: HttpMessage): Promise<HttpReply | undefined> {
   const contentType = contentTypes[name.slice(name.lastIndexOf('.') + 1)];
   if (contentType === undefined) return undefined;
   const takesGzip = /\bgzip\b/.test(String(headers['accept-encoding'] ?? ''));

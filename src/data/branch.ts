@@ -29,6 +29,8 @@ import { bytesOfResults, nothingToShow, overheadBytes, type Results } from './re
 
 /** Bytes of the new keys and values in an entry, and of the values in an answer: both have to fit into a message. */
 export const txnBytesMax = 4 << 20;
+/** If a single value may be about that large, a transaction may have so many bytes more than the value. */
+const besideValueBytes = 512 << 10;
 /** Bytes of reads in an answer before further ones are deferred. The rest is for the results that can't be. */
 const inlineBytesMax = 3 << 20;
 /** Keys that the deletions of ranges name in one entry. A larger deletion names only its range. */
@@ -184,9 +186,15 @@ class Run {
     return { ...nothingToShow, range: { entries, count } };
   }
 
+  get #bytesMax(): number {
+    return Math.max(txnBytesMax, this.#limits.valueBytesMax + besideValueBytes);
+  }
+
   /** Bytes that the answer has left for reads. */
   get #room(): number {
-    return (this.#txn.deferLargeReads === true ? inlineBytesMax : txnBytesMax) - this.#shownBytes;
+    return (
+      (this.#txn.deferLargeReads === true ? inlineBytesMax : this.#bytesMax) - this.#shownBytes
+    );
   }
 
   #takeRoom(bytes: number): boolean {
@@ -298,13 +306,13 @@ class Run {
       if (value > this.#limits.valueBytesMax) return false;
       bytes += overheadBytes + (change?.value.key.length ?? 0) + value;
     }
-    return bytes <= txnBytesMax && bytesOfResults(results) <= txnBytesMax;
+    return bytes <= this.#bytesMax && bytesOfResults(results) <= this.#bytesMax;
   }
 }
 
 const tooLarge = new KeychainError(
   'CONDITION_FAILED',
-  `the new values would be larger than a request may be, the answer or all changes need more than ${txnBytesMax} bytes, or the comparisons read more than ${comparedBytesMax}; nothing was applied`,
+  `the new values would be larger than a request may be, the answer or all changes need more than ${txnBytesMax} bytes and more than a request, or the comparisons read more than ${comparedBytesMax}; nothing was applied`,
 );
 
 const allKeys: Keys = { from: noBytes, to: noBytes, prefix: noBytes };

@@ -7,6 +7,8 @@ import type { RequestId } from '../gen/keychaindb/v1/log.js';
 export interface OperationLimits {
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
+  /** Of a whole request of etcd's API. */
+  readonly requestBytesMax?: number | undefined;
   /** Not bytes: the length of each list in a transaction. */
   readonly txnOperationsMax?: number | undefined;
   /** Without a flag: keys that the deletions of ranges name in one entry (branch.ts). */

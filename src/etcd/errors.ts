@@ -38,7 +38,6 @@ const errors = {
   denied: [status.PERMISSION_DENIED, 'permission denied'],
   diskFull: [status.RESOURCE_EXHAUSTED, 'mvcc: database space exceeded'],
   overloaded: [status.RESOURCE_EXHAUSTED, 'too many requests'],
-  answerTooLarge: [status.RESOURCE_EXHAUSTED, 'the answer is too large: read fewer keys at once'],
   noLeader: [status.UNAVAILABLE, 'no leader'],
   stopped: [status.UNAVAILABLE, 'server stopped'],
   timedOut: [status.UNAVAILABLE, 'request timed out'],

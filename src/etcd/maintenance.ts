@@ -89,11 +89,16 @@ export async function hashKeys(call: Call, revision: number, node: string): Prom
   return sum.digest().readUInt32BE();
 }
 
-/** Writes a backup with the rights of the caller. Rejects if `send` does. */
-export type SaveBackup = (call: Call, send: (bytes: Uint8Array) => Promise<void>) => Promise<void>;
+/** Writes a backup with the rights of the caller, and resolves with its trailer. Rejects if `send` does. */
+export type SaveBackup = (
+  call: Call,
+  send: (bytes: Uint8Array) => Promise<void>,
+) => Promise<Uint8Array>;
 
 /** Bytes in one message: far below the 4 MiB that gRPC clients accept by default. */
 const blobBytes = 256 << 10;
+/** A trailer ends with a SHA-256. */
+const trailerBytesMin = 32;
 /** Backups that one process sends at a time. Each may hold 16 MiB of changes. */
 const backupsMax = 4;
 
@@ -109,7 +114,10 @@ export function acceptSnapshots(
       if (running > backupsMax) {
         throw new KeychainError('OVERLOADED', `${backupsMax} backups are running already`);
       }
-      await save(begin(channel.token), (bytes) => send(channel, bytes));
+      const trailer = await save(begin(channel.token), (bytes) =>
+        send(channel, bytes, trailerBytesMin),
+      );
+      await send(channel, trailer, 0);
       channel.close('the backup is complete');
     } catch (thrown) {
       failStream(channel, thrown);
@@ -124,11 +132,16 @@ export function acceptSnapshots(
   };
 }
 
-async function send(channel: Channel<SnapshotResponse>, bytes: Uint8Array): Promise<void> {
+/** The size of a backup is unknown until its end. So `remainingBytes` is a lower bound, and 0 only in the last message. */
+async function send(
+  channel: Channel<SnapshotResponse>,
+  bytes: Uint8Array,
+  laterBytes: number,
+): Promise<void> {
   for (let at = 0; at < bytes.byteLength; at += blobBytes) {
     const blob = bytes.subarray(at, at + blobBytes);
-    // The size of a backup is unknown until its end. Clients read until the stream ends.
-    if (!channel.send({ header: undefined, remainingBytes: 0, blob, version: storageVersion })) {
+    const remainingBytes = bytes.byteLength - at - blob.byteLength + laterBytes;
+    if (!channel.send({ header: undefined, remainingBytes, blob, version: storageVersion })) {
       throw new KeychainError('SHUTTING_DOWN', 'the client of the backup is gone');
     }
     await channel.drained();

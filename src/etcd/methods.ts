@@ -6,6 +6,7 @@ import { LeaseService } from '../gen/etcdserverpb/lease.js';
 import { MaintenanceService } from '../gen/etcdserverpb/maintenance.js';
 import { WatchService } from '../gen/etcdserverpb/watch.js';
 import { ElectionService } from '../gen/v3electionpb/election.js';
+import { LockService } from '../gen/v3lockpb/lock.js';
 import type { ClientWatches } from '../retry/watches.js';
 import type { Call } from '../rpc/call.js';
 import { type Definition, EncodedMessage, type Method, stream, unary } from '../rpc/method.js';
@@ -77,6 +78,12 @@ export function etcdMethods(calls: Calls, options: EtcdOptions): readonly Method
   return counted.map(({ method }) => method);
 }
 
+/** Calls that wait for other clients. */
+const waitingPaths: ReadonlySet<string> = new Set([
+  LockService.lock.path,
+  ElectionService.campaign.path,
+]);
+
 interface Counted {
   readonly method: Method;
   readonly counts: MethodCounts;
@@ -84,24 +91,27 @@ interface Counted {
 
 /** Clients say in a header whether a call is to end without a leader. */
 function requiresLeader(call: Call): boolean {
-  return call.header('hasleader') === 'true';
+  return (call.header('hasleader') ?? call.header('grpc-metadata-hasleader')) === 'true';
 }
 
 /** A request that is too large is not decoded. A response is encoded here, so that the budget of the connection can count it. */
 function unaryMethod(calls: Calls, { definition, run, onlyReads }: Translation): Counted {
   const { clock, limits, handler } = calls.options;
   const counts = new MethodCounts(definition);
+  const requestBytesMax = requestBytesOf(limits);
+  const refusal = (bytes: number): EtcdError => tooLarge(bytes, requestBytesMax);
   const requestDeserialize = (bytes: Buffer): unknown => {
     counts.receivedBytes += bytes.byteLength;
-    checkSize(bytes.byteLength, limits);
+    if (bytes.byteLength > requestBytesMax) throw refusal(bytes.byteLength);
     return definition.requestDeserialize(bytes);
   };
   const encode = (response: object): EncodedMessage => messageOf(definition, response);
-  const method = unary({ ...definition, requestDeserialize }, async (call, request) => {
+  const serve = async (call: Call, request: unknown): Promise<EncodedMessage> => {
     const { budget } = call.connection;
     const startedAt = clock.monotonic();
     counts.started += 1;
     try {
+      if (waitingPaths.has(definition.path)) call.lasts();
       if (requiresLeader(call) && handler.isStalled && (await lacksLeader(calls.of(call)))) {
         throw etcdError('noLeader');
       }
@@ -118,8 +128,9 @@ function unaryMethod(calls: Calls, { definition, run, onlyReads }: Translation):
     } finally {
       counts.seconds.observe((clock.monotonic() - startedAt) / 1_000);
     }
-  });
-  return { method, counts };
+  };
+  const limit = { bytesMax: requestBytesMax + overheadBytes, refusal };
+  return { method: unary({ ...definition, requestDeserialize }, serve, limit), counts };
 }
 
 function streamMethod<Request, Response>(
@@ -153,14 +164,16 @@ function statusOf({ ending }: Call): status {
 /** Bytes that etcd takes from the network beyond its largest request. */
 const overheadBytes = 512 << 10;
 
-/** Throws for a request with so many bytes. A request may be as large as a value, and never less than etcd's default. */
-function checkSize(bytes: number, { valueBytesMax }: OperationLimits): void {
-  const requestBytesMax = Math.max(valueBytesMax, valueBytesMaxDefault);
-  if (bytes <= requestBytesMax) return;
+/** Without its own flag a request may be as large as a value, and never less than etcd's default. */
+function requestBytesOf({ requestBytesMax, valueBytesMax }: OperationLimits): number {
+  return requestBytesMax ?? Math.max(valueBytesMax, valueBytesMaxDefault);
+}
+
+function tooLarge(bytes: number, requestBytesMax: number): EtcdError {
   const receivedBytesMax = requestBytesMax + overheadBytes;
-  if (bytes <= receivedBytesMax) throw etcdError('tooLarge');
+  if (bytes <= receivedBytesMax) return etcdError('tooLarge');
   const message = `grpc: received message larger than max (${bytes} vs. ${receivedBytesMax})`;
-  throw new EtcdError(status.RESOURCE_EXHAUSTED, message);
+  return new EtcdError(status.RESOURCE_EXHAUSTED, message);
 }
 
 /** gRPC's limit for one message. */

@@ -28,14 +28,18 @@ export interface ListenOptions
   readonly admits?: Protocols['admits'];
 }
 
-/** Serves methods over gRPC and frames, and routes over HTTP/1.1, at one address. Rejects with ADDRESS_IN_USE, naming the flag. */
+/** Serves methods over gRPC and frames, and routes over HTTP/1.1 and HTTP/2, at one address. Rejects with ADDRESS_IN_USE, naming the flag. */
 export async function listen(options: ListenOptions): Promise<Listener> {
   const { address, flag, http, security } = options;
   const serving$ = new BehaviorSubject(false);
   const methods = [...options.methods, ...healthMethods(serviceNames(options.methods), serving$)];
   const guard = new Guard({ ...options, methods, access: security?.access });
   const router = http && new Router(guard, http, systemClock);
-  const http2 = new Http2Server(serveGrpc(guard));
+  const http2 = new Http2Server(serveGrpc(guard, router?.open));
+  // The address for HTTP alone has no methods for gRPC.
+  const routesOnly = new Http2Server(
+    serveGrpc(new Guard({ ...guard.options, methods: [] }), router?.open),
+  );
   const framed = new FramedServer(guard);
 
   const drop = (socket: Socket): void => void socket.destroy();
@@ -49,7 +53,7 @@ export async function listen(options: ListenOptions): Promise<Listener> {
   const httpPort =
     http?.address === undefined
       ? undefined
-      : await open(http.address, '--http', { http1, http2: drop, frames: drop });
+      : await open(http.address, '--http', { http1, http2: routesOnly.take, frames: drop });
   const port = await open(address, flag, { http1, http2: http2.take, frames: framed.take });
 
   return {
@@ -60,7 +64,12 @@ export async function listen(options: ListenOptions): Promise<Listener> {
       await Promise.all([port.stop(), httpPort?.stop()]);
       const drainMs = options.operators === undefined ? processesDrainMs : clientsDrainMs;
       const framesClosed = Promise.race([framed.close(), pause(systemClock, processesDrainMs)]);
-      const closed = Promise.all([http2.close(drainMs), router?.close(drainMs), framesClosed]);
+      const closed = Promise.all([
+        http2.close(drainMs),
+        routesOnly.close(drainMs),
+        router?.close(drainMs),
+        framesClosed,
+      ]);
       // GOAWAY comes first, so that clients open their next streams elsewhere.
       guard.drain();
       await closed;

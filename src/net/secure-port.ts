@@ -5,7 +5,9 @@ import { httpNumber, KeychainError } from '../base/errors.js';
 import type { Access } from '../rpc/access.js';
 import { closingOf, FrameConnection } from './frames/connection.js';
 import { errorHeaders } from './grpc/errors.js';
+import { isGrpc } from './grpc/server.js';
 import { lastResponse } from './http/malformed.js';
+import { errorJson } from './http/route.js';
 import type { Protocols, TakeConnection, TlsConnections } from './shared-port.js';
 import { endGently, lingerMs } from './socket/sockets.js';
 import type { Certificates } from './tls/certificates.js';
@@ -41,8 +43,8 @@ function terminator(
   const addressOf = (socket: Socket): string => `${socket.remoteAddress} ${socket.remotePort}`;
   const server = createTlsServer({
     ...certificates.contents,
-    // Clients that speak both, such as curl, want HTTP and not gRPC. Clients of gRPC offer h2 alone.
-    ALPNProtocols: ['http/1.1', 'h2'],
+    // A proxy that offers both may carry gRPC, which needs h2. The routes work over both.
+    ALPNProtocols: ['h2', 'http/1.1'],
     handshakeTimeout: handshakeMs,
     requestCert: certificates.contents.ca !== undefined,
     // `Access` refuses a wrong certificate with a reason: a client would learn nothing from a handshake that fails.
@@ -81,11 +83,17 @@ function plainRefusals(): Protocols {
     session.setTimeout(lingerMs, () => session.destroy());
     session.on('error', ignore);
   });
-  http2.on('stream', (stream) => {
-    const head = { ':status': 200, 'content-type': 'application/grpc+proto' };
-    stream.on('error', ignore).respond({ ...head, ...errorHeaders(error) }, { endStream: true });
-    // The rest of the request is not read.
-    stream.close();
+  http2.on('stream', (stream, headers) => {
+    stream.on('error', ignore);
+    if (isGrpc(headers['content-type'])) {
+      const head = { ':status': 200, 'content-type': 'application/grpc+proto' };
+      stream.respond({ ...head, ...errorHeaders(error) }, { endStream: true });
+      // The rest of the request is not read.
+      stream.close();
+    } else {
+      stream.respond({ ':status': httpNumber[error.status], 'content-type': 'application/json' });
+      if (stream.writable) stream.end(errorJson(error));
+    }
     stream.session?.close();
   });
   return {

@@ -65,6 +65,11 @@ export abstract class Call {
     return () => void this.#listeners?.delete(listener);
   }
 
+  /** Says that the call has no end in sight, so that short calls need not wait for it. Throws OVERLOADED. */
+  lasts(): void {
+    // Only HTTP/2 has many calls on one connection.
+  }
+
   /** Ends the call at once, and drops what the caller has not fetched. */
   reset(): void {
     this.gone();

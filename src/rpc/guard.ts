@@ -107,6 +107,7 @@ export class Guard {
   /** Gives an admitted stream to its method. Throws if the method refuses it. */
   open(method: StreamMethod, call: Call, channel: Channel<unknown>): ChannelHandler<unknown> {
     if (this.#isDraining) throw shuttingDown();
+    call.lasts();
     const handler = method.accept(call, channel);
     const drain = (): void => {
       const error = shuttingDown();

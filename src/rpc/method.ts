@@ -32,7 +32,7 @@ export interface StreamMethod extends AnyMethod {
 export interface RequestLimit {
   readonly bytesMax: number;
   /** @param part the first bytes of the request */
-  refusal(bytes: number, part: Uint8Array): KeychainError;
+  refusal(bytes: number, part: Uint8Array): KeychainError | StatusError;
 }
 
 /** @param run may throw or reject, with KeychainError or StatusError */

@@ -2,35 +2,82 @@ import { type Cancel, type Clock, every } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { copyEvery, youngSet } from '../base/young-copy.js';
 
-/** Bytes of requests that have begun and are not complete, of all connections of a process. */
+/*
+ * Memory of a process for requests on their way in.
+ *
+ * A transport that can slow its sender down reserves the whole length of a request, and lets it come only then. So every admitted
+ * request can complete, however the client interleaves them, and half-received requests never wait for each other. The reservation
+ * lasts while the request runs: a slow chain slows the client down, too.
+ *
+ * Reservations are promises, and `bytes` is what has really arrived. That includes the first bytes of waiting requests, and the bytes
+ * of transports without reservations. Above the limit, the connection that holds most loses its oldest requests. This bound holds
+ * whatever clients do. It also lets the process give away a reservation a second time, if its owner hardly uses it.
+ */
+
+/** Bytes of requests that have begun and do not run yet, of all connections of a process. */
 const arrivingBytesMax = 64 << 20;
-/** Seconds that a request may take to arrive. */
-export const arriveWithinSeconds = 10;
+/** Parts of the limit that may be reserved: by all connections, and by one. A single request may exceed both. */
+const reservedPart = 3 / 8;
+const connectionPart = 1 / 8;
+/** A request of at most this many bytes passes the waiting ones: it need not wait for a bulk load on its connection. */
+const passingBytesMax = 16 << 10;
+/** Part of the limit for the passing requests of a connection, and for the first bytes of its waiting ones. */
+const slackPart = 1 / 64;
+/** Admitted requests have stalled if less than this part of their bytes arrives in a second. */
+const stalledPart = 1 / 64;
+/** Seconds for which a running request keeps its reservation: it may wait for a lock. */
+const runningSecondsMax = 5;
+/** Seconds in which an incomplete request may make no progress, unless this process holds it back. */
+export const silentSecondsMax = 10;
 /** Part of the limit that is freed at once when requests are refused: choosing them means looking at all arrivals. */
 const freedPart = 1 / 8;
 
-/** A request that has not arrived completely. */
+/** A request that does not run yet. */
 export interface Arrival {
   /** The connection that it comes on; compared by identity. */
-  readonly connection: object | undefined;
+  readonly connection: object;
   /** Memory that it holds so far. Changed by `RequestMemory` alone. */
   heldBytes: number;
-  /** Number of calls of `tick` before the request began. Changed by `RequestMemory` alone. */
-  begunAtTick: number;
+  /** Number of calls of `tick` before its last progress; Infinity while it waits for this process. Changed by `RequestMemory` alone. */
+  heardAtTick: number;
   /** Answers the request with the error, and drops its body. */
   refuse(error: KeychainError): void;
 }
 
-/**
- * Memory of a process for incomplete requests. When it is used up, the connection that holds most of it loses its oldest
- * requests, so that one client can't keep the others out.
- */
+interface Reservation {
+  readonly account: Account;
+  readonly bytes: number;
+  readonly admit: () => void;
+  /** A stalled one counts only against its own connection. */
+  state: 'waiting' | 'arriving' | 'stalled' | 'running';
+  sinceTick: number;
+}
+
+/** What one connection uses. */
+class Account {
+  /** In the order of their turns. */
+  readonly waiting = new Set<Arrival>();
+  heldBytes = 0;
+  reservedBytes = 0;
+  /** The last progress of any request, and of an admitted one. A client may send its requests one after the other. */
+  heardAtTick = 0;
+  admittedHeardAtTick = 0;
+}
+
 export class RequestMemory {
   readonly limit: number;
   readonly #clock: Clock;
   /** Oldest first. */
   #arrivals = new Set<Arrival>();
+  readonly #reservations = new Map<Arrival, Reservation>();
+  readonly #accounts = new WeakMap<object, Account>();
+  /** Connections with waiting requests, in the order of their turns. */
+  readonly #waiting = new Set<Account>();
   #bytes = 0;
+  #reservedBytes = 0;
+  /** Of admitted requests, since the last tick. */
+  #receivedBytes = 0;
+  #isAdmitting = false;
   #ticks = 0;
   #begun = 0;
   #stopTicks: Cancel | undefined;
@@ -46,53 +93,203 @@ export class RequestMemory {
   }
 
   begin(arrival: Arrival): void {
-    arrival.begunAtTick = this.#ticks;
+    arrival.heardAtTick = this.#ticks;
     this.#arrivals.add(arrival);
     this.#begun += 1;
     if (this.#begun % copyEvery === 0) this.#arrivals = youngSet(this.#arrivals);
     this.#stopTicks ??= every(this.#clock, 1_000, () => this.tick());
   }
 
-  /** Sets the memory that an arrival holds. May refuse this arrival, or others. */
-  holds(arrival: Arrival, bytes: number): void {
+  /**
+   * Call this when bytes of a request have arrived. May refuse this arrival, or others.
+   * @param bytes the memory that it holds now
+   */
+  holds(arrival: Arrival, bytes: number, receivedBytes = 0): void {
     if (!this.#arrivals.has(arrival)) return;
-    this.#bytes += bytes - arrival.heldBytes;
-    arrival.heldBytes = bytes;
+    const account = this.#accountOf(arrival);
+    account.heardAtTick = this.#ticks;
+    arrival.heardAtTick = Math.max(arrival.heardAtTick, this.#ticks);
+    if (this.#isAdmitted(arrival)) {
+      account.admittedHeardAtTick = this.#ticks;
+      this.#receivedBytes += receivedBytes;
+    }
+    this.#charge(arrival, bytes);
     if (this.#bytes > this.limit) this.#makeRoom();
   }
 
   /**
-   * For a stream, in which each message has its own time to arrive.
+   * For a stream, in which each message is an arrival.
    * @param bytes memory of the incomplete message; 0: there is none
    * @param isNew the message before it is complete
    */
-  holdsMessage(arrival: Arrival, bytes: number, isNew: boolean): void {
+  holdsMessage(arrival: Arrival, bytes: number, isNew: boolean, receivedBytes = 0): void {
     if (isNew) this.end(arrival);
     if (bytes === 0) return;
     if (!this.#arrivals.has(arrival)) this.begin(arrival);
-    this.holds(arrival, bytes);
+    this.holds(arrival, bytes, receivedBytes);
   }
 
-  /** The request is complete, or given up. Calling this twice is harmless. */
+  /** Calls `admit`, now or later, when the whole request may come. Only the first call for an arrival counts. */
+  reserve(arrival: Arrival, bytes: number, admit: () => void): void {
+    if (!this.#arrivals.has(arrival) || this.#reservations.has(arrival)) return;
+    const account = this.#accountOf(arrival);
+    const reservation: Reservation = { account, bytes, admit, state: 'waiting', sinceTick: 0 };
+    this.#reservations.set(arrival, reservation);
+    const slack = this.limit * slackPart;
+    if (
+      bytes <= passingBytesMax &&
+      this.#fitsOwn(reservation, slack) &&
+      this.#fitsAll(reservation, slack)
+    ) {
+      this.#admit(arrival, reservation);
+      return;
+    }
+    arrival.heardAtTick = Infinity;
+    account.waiting.add(arrival);
+    this.#waiting.add(account);
+    this.#admitWaiting();
+  }
+
+  isWaiting(arrival: Arrival): boolean {
+    return arrival.heardAtTick === Infinity;
+  }
+
+  /** Should the connection of a waiting request send less of each request before it is admitted? */
+  isCrowded(arrival: Arrival): boolean {
+    const { heldBytes, reservedBytes } = this.#accountOf(arrival);
+    const { limit } = this;
+    return heldBytes > reservedBytes + limit * slackPart || this.#bytes > limit / 2;
+  }
+
+  /** The request is complete, and waits for its turn to run. */
+  queued(arrival: Arrival): void {
+    if (!this.#isAdmitted(arrival)) this.#unreserve(arrival);
+    arrival.heardAtTick = Infinity;
+  }
+
+  /** The request is complete, and runs. Call `end` when it has run. */
+  runs(arrival: Arrival): void {
+    const reservation = this.#reservations.get(arrival);
+    if (reservation?.state !== 'arriving') {
+      this.end(arrival);
+      return;
+    }
+    reservation.state = 'running';
+    reservation.sinceTick = this.#ticks;
+    this.#forget(arrival);
+  }
+
+  /** The request is over, or given up. Calling this twice is harmless. */
   end(arrival: Arrival): void {
-    if (!this.#arrivals.delete(arrival)) return;
-    this.#bytes -= arrival.heldBytes;
-    arrival.heldBytes = 0;
+    this.#forget(arrival);
+    this.#unreserve(arrival);
+  }
+
+  #unreserve(arrival: Arrival): void {
+    const reservation = this.#reservations.get(arrival);
+    if (reservation === undefined) return;
+    const { account, bytes, state } = reservation;
+    this.#reservations.delete(arrival);
+    if (state === 'waiting') account.waiting.delete(arrival);
+    else account.reservedBytes -= bytes;
+    if (state === 'arriving' || state === 'running') this.#reservedBytes -= bytes;
+    this.#admitWaiting();
   }
 
   /**
-   * Refuses requests that take too long to arrive. Called every second, and the calls are the clock: a process that was
+   * Refuses silent requests, and takes back reservations. Called every second, and the calls are the clock: a process that was
    * paused has not read the bytes that arrived meanwhile.
    */
   tick(): void {
     this.#ticks += 1;
     for (const arrival of this.#arrivals) {
-      if (this.#ticks - arrival.begunAtTick <= arriveWithinSeconds) break;
-      this.#refuse(arrival, late());
+      if (this.#silentTicks(arrival) > silentSecondsMax) this.#refuse(arrival, silent());
     }
-    if (this.#arrivals.size > 0) return;
+    const haveStalled = this.#receivedBytes < this.#reservedBytes * stalledPart;
+    this.#receivedBytes = 0;
+    for (const [arrival, reservation] of this.#reservations) {
+      const seconds = this.#ticks - reservation.sinceTick;
+      if (reservation.state === 'running' && seconds > runningSecondsMax) this.end(arrival);
+      else if (reservation.state === 'arriving' && seconds > 1 && haveStalled) {
+        reservation.state = 'stalled';
+        this.#reservedBytes -= reservation.bytes;
+      }
+    }
+    this.#admitWaiting();
+    if (this.#arrivals.size + this.#reservations.size > 0) return;
     this.#stopTicks?.();
     this.#stopTicks = undefined;
+  }
+
+  /** Other requests excuse an admitted one only if they are admitted, too: otherwise a busy connection would keep it for ever. */
+  #silentTicks(arrival: Arrival): number {
+    const account = this.#accountOf(arrival);
+    const others = this.#isAdmitted(arrival) ? account.admittedHeardAtTick : account.heardAtTick;
+    return this.#ticks - Math.max(arrival.heardAtTick, others);
+  }
+
+  /** Admits one request of each connection in turn. */
+  #admitWaiting(): void {
+    if (this.#isAdmitting) return;
+    this.#isAdmitting = true;
+    for (const account of this.#waiting) {
+      const [arrival] = account.waiting;
+      const reservation = arrival && this.#reservations.get(arrival);
+      if (arrival === undefined || reservation === undefined) this.#waiting.delete(account);
+      else if (this.#fitsOwn(reservation, 0)) {
+        // Smaller requests behind this one would take all memory that becomes free, for ever.
+        if (!this.#fitsAll(reservation, 0)) break;
+        account.waiting.delete(arrival);
+        // The loop comes to this connection again, after all others.
+        this.#waiting.delete(account);
+        this.#waiting.add(account);
+        this.#admit(arrival, reservation);
+      }
+    }
+    this.#isAdmitting = false;
+  }
+
+  #fitsOwn({ account: { reservedBytes }, bytes }: Reservation, slack: number): boolean {
+    return reservedBytes === 0 || reservedBytes + bytes <= this.limit * connectionPart + slack;
+  }
+
+  #fitsAll({ bytes }: Reservation, slack: number): boolean {
+    const reserved = this.#reservedBytes;
+    return reserved === 0 || reserved + bytes <= this.limit * reservedPart + slack;
+  }
+
+  #admit(arrival: Arrival, reservation: Reservation): void {
+    reservation.state = 'arriving';
+    reservation.sinceTick = this.#ticks;
+    reservation.account.reservedBytes += reservation.bytes;
+    this.#reservedBytes += reservation.bytes;
+    arrival.heardAtTick = this.#ticks;
+    reservation.admit();
+  }
+
+  #isAdmitted(arrival: Arrival): boolean {
+    return (this.#reservations.get(arrival)?.state ?? 'waiting') !== 'waiting';
+  }
+
+  #accountOf({ connection }: Arrival): Account {
+    let account = this.#accounts.get(connection);
+    if (account === undefined) {
+      account = new Account();
+      this.#accounts.set(connection, account);
+    }
+    return account;
+  }
+
+  #charge(arrival: Arrival, bytes: number): void {
+    this.#bytes += bytes - arrival.heldBytes;
+    this.#accountOf(arrival).heldBytes += bytes - arrival.heldBytes;
+    arrival.heldBytes = bytes;
+  }
+
+  #forget(arrival: Arrival): void {
+    if (!this.#arrivals.delete(arrival)) return;
+    this.#charge(arrival, 0);
+    arrival.heardAtTick = this.#ticks;
   }
 
   #makeRoom(): void {
@@ -108,14 +305,12 @@ export class RequestMemory {
 
   /** The arrivals of the connection that holds most, oldest first. */
   #ofGreatest(): readonly Arrival[] {
-    const held = new Map<object | undefined, number>();
-    for (const { connection, heldBytes } of this.#arrivals) {
-      held.set(connection, (held.get(connection) ?? 0) + heldBytes);
-    }
-    const [greatest] = [...held].reduce((most, each) => (each[1] > most[1] ? each : most));
-    return [...this.#arrivals].filter(
-      ({ connection, heldBytes }) => connection === greatest && heldBytes > 0,
+    const holding = [...this.#arrivals].filter(({ heldBytes }) => heldBytes > 0);
+    const accounts = holding.map((arrival) => this.#accountOf(arrival));
+    const greatest = accounts.reduce((most, each) =>
+      each.heldBytes > most.heldBytes ? each : most,
     );
+    return holding.filter((_, index) => accounts[index] === greatest);
   }
 
   #refuse(arrival: Arrival, error: KeychainError): void {
@@ -132,11 +327,11 @@ function tooMany(actual: number, limit: number): KeychainError {
   );
 }
 
-function late(): KeychainError {
-  const limit = String(arriveWithinSeconds);
+function silent(): KeychainError {
+  const limit = String(silentSecondsMax);
   return new KeychainError(
     'DEADLINE',
-    `the request did not arrive whole within ${limit} s: nothing was applied; send it again, or send less`,
+    `the request is incomplete, and no byte of it has arrived for ${limit} s: nothing was applied; send it again`,
     { limit },
   );
 }

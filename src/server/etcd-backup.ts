@@ -34,7 +34,7 @@ export function etcdBackup(watches: Watching, clock: Clock): SaveBackup {
         return send(bytes);
       },
     });
-    await send(parts.etcdTrailer());
+    return parts.etcdTrailer();
   };
 }
 

@@ -18,6 +18,7 @@ import type { Timing } from '../base/timing.js';
 import { consoleRoutes } from '../console/routes.js';
 import { askedOf } from '../data/lookup.js';
 import { Calls } from '../etcd/call.js';
+import { etcdHealthRoutes } from '../etcd/http/health.js';
 import { httpRoutes } from '../etcd/http/routes.js';
 import type { SaveBackup } from '../etcd/maintenance.js';
 import { etcdMethods } from '../etcd/methods.js';
@@ -269,7 +270,7 @@ export class ProxyRole {
         metrics: telemetry.metrics,
         progressNotifyMs,
       }),
-      routes: httpRoutes(calls, clock, limits),
+      routes: [...httpRoutes(clock, limits), ...etcdHealthRoutes(calls, this.cluster, node?.id)],
     };
   }
 

@@ -61,7 +61,8 @@ t.test('bodies that never end hold no more than the bound of the process', async
   const fake = await startFake(t, systemClock, arriving);
   const port = Number(fake.gateway.address.replace(/.*:/, ''));
   const head = 'PUT /v1/keys/k HTTP/1.1\r\nhost: h\r\ncontent-type: application/octet-stream\r\n';
-  const answers = Array.from({ length: 4 }, () => {
+  // Only the first one is admitted, but the first bytes of the others have arrived, too.
+  const answers = Array.from({ length: 30 }, () => {
     const socket = connect(port, '127.0.0.1');
     socket.on('error', () => undefined);
     t.teardown(() => socket.destroy());

@@ -33,7 +33,7 @@ t.test('flags with the same meaning work', async (t) => {
   for (const [line, expected] of [
     ['--initial-advertise-peer-urls https://s1:2', { advertise: 's1:2', https: ['--advertise'] }],
     ['--listen-client-http-urls http://s1:3', { http: 's1:3' }],
-    ['--max-request-bytes 3000000', { valueBytesMax: 3_000_000 }],
+    ['--max-request-bytes 10485760', { maxRequestBytes: 10 << 20 }],
     ['--auto-compaction-retention 2 --auto-compaction-mode periodic', { historyAge: 7_200_000 }],
     ['--auto-compaction-retention=5m', { historyAge: 300_000 }],
     ['--experimental-watch-progress-notify-interval=2s', { watchProgressNotifyInterval: 2_000 }],
@@ -51,7 +51,7 @@ t.test('other flags name ours, all in one error', async (t) => {
     ['--listen-client-urls http://a:1,http://b:1', /--listen takes one address/],
     ['--experimental-initial-corrupt-check=true', /--compare-interval/],
     ['--snapshot-count 10000 --election-timeout=1000', /--log-bytes-max.*\n.*--election-ms/],
-    ['--max-request-bytes 10485760', /4194304 bytes/],
+    ['--max-request-bytes 10485761', /--max-request-bytes.*10485760 bytes/s],
     ['--name', /its value is missing/],
     ['--nonsense', /unknown option/],
   ] as const) {

@@ -13,6 +13,7 @@ import { routes } from '../../src/api/rest/routes.js';
 import { systemClock } from '../../src/base/clock.js';
 import { connect, type KeychainClient } from '../../src/client/client.js';
 import { consoleRoutes } from '../../src/console/routes.js';
+import { etcdHealthRoutes } from '../../src/etcd/http/health.js';
 import { httpRoutes } from '../../src/etcd/http/routes.js';
 import { AuthService } from '../../src/gen/etcdserverpb/auth.js';
 import { ClusterService } from '../../src/gen/etcdserverpb/cluster.js';
@@ -201,7 +202,7 @@ const ofEtcd: Readonly<Record<string, Rule>> = {
   memberPromote: ['none', {}],
   downgrade: ['none', {}],
   status: ['login', {}],
-  alarm: ['none', {}],
+  alarm: ['login', {}],
   defragment: ['root', {}],
   hash: ['root', {}],
   hashKv: ['root', {}],
@@ -344,8 +345,8 @@ for (const [name, client, services, rules] of tables) {
         for (const caller of callers) {
           const token = tokens[caller] || undefined;
           const fields = typeof request === 'function' ? request(place, token) : request;
-          // These calls serve callers without a token, and refuse a bad one.
-          const isAsked = method === 'getAuth' || method === 'alarm';
+          // This call serves callers without a token, and refuses a bad one.
+          const isAsked = method === 'getAuth';
           if (caller === 'stranger' && isAsked) continue;
           const seen = await call(client, definition, fields, caller);
           t.equal(seen, expected(right, caller, place), `${method} ${place} by ${caller}`);
@@ -411,7 +412,14 @@ const ofRoutes: Readonly<
   ],
   'GET /v3/': ['none', () => ['kv/put']],
   'GET /version': ['none', () => ['']],
+  'POST /v3beta/': ['root', () => ['maintenance/alarm', json({ action: 'DEACTIVATE' })]],
+  'GET /v3beta/': ['none', () => ['kv/put']],
   'GET /health': ['none', () => ['']],
+  'GET /livez/serializable_read': ['none', () => ['']],
+  'GET /readyz/serializable_read': ['none', () => ['']],
+  'GET /readyz/linearizable_read': ['none', () => ['']],
+  'GET /readyz/data_corruption': ['none', () => ['']],
+  'GET /readyz/non_learner': ['none', () => ['']],
   'GET /livez': ['none', () => ['']],
   'GET /readyz': ['none', () => ['']],
   'GET /healthz': ['none', () => ['']],
@@ -435,7 +443,10 @@ async function fetched(method: string, path: string, body: string | undefined, c
 
 t.test('routes are served by the rights of the caller', async (t) => {
   // Only the paths of these routes are used here.
-  const etcd = httpRoutes({} as never, systemClock, {} as never);
+  const etcd = [
+    ...httpRoutes(systemClock, {} as never),
+    ...etcdHealthRoutes({} as never, {} as never, undefined),
+  ];
   for (const { method, path } of [...routes, ...etcd, ...consoleRoutes]) {
     const rule = ofRoutes[`${method} ${path}`];
     if (rule === undefined) {
@@ -452,6 +463,17 @@ t.test('routes are served by the rights of the caller', async (t) => {
       }
     }
   }
+});
+
+t.test('the gateway takes a token as metadata, and refuses a hash for a password', async (t) => {
+  const body = json({ name: 'reader', hashedPassword: 'JDJhJDEwJA==' });
+  for (const path of ['add', 'changepw']) {
+    const asked = { method: 'POST', body, headers: { 'Grpc-Metadata-Token': tokens.reader } };
+    const answer = await fetch(`http://${address}/v3/auth/user/${path}`, asked);
+    t.match(await answer.json(), { code: 3, message: /hashedPassword is not served/ });
+  }
+  const asked = { method: 'POST', body: '{}', headers: { 'Grpc-Metadata-Token': tokens.reader } };
+  t.equal((await fetch(`http://${address}/v3/cluster/member/list`, asked)).status, 200);
 });
 
 t.test('a stream has the rights of its user', async (t) => {

@@ -152,15 +152,15 @@ t.test(
   },
 );
 
-t.test('a message that does not arrive whole in time ends its stream', async (t) => {
+t.test('a message that stops arriving ends its stream', async (t) => {
   const served = await serving(t);
   const socket = dial(t, served);
   socket.write(Buffer.concat([messages, hello.subarray(0, 7)]));
   const answers = answersOn(socket);
   while (served.arriving.bytes === 0) await new Promise(setImmediate);
   for (let second = 0; second <= 11; second += 1) served.arriving.tick();
-  t.match(refusalIn(await answers), /did not arrive whole within 10 s/);
-  t.match(served.closings, [/did not arrive whole/]);
+  t.match(refusalIn(await answers), /no byte of it has arrived for 10 s/);
+  t.match(served.closings, [/no byte of it has arrived/]);
 });
 
 t.test('the end of a connection without a reason closes the channel', async (t) => {

@@ -35,7 +35,7 @@ import {
 import { fromServiceError } from '../../src/net/grpc/errors.js';
 import { EncodedMessage, stream, unary } from '../../src/rpc/method.js';
 import { type Executor, operationMethods } from '../../src/rpc/operations.js';
-import { RequestMemory } from '../../src/rpc/request-memory.js';
+import { RequestMemory, silentSecondsMax } from '../../src/rpc/request-memory.js';
 import { ResponseMemory } from '../../src/rpc/response-budget.js';
 import { errorResult } from '../../src/wire/operation-error.js';
 import { formatTraceparent } from '../../src/wire/trace-context.js';
@@ -325,7 +325,7 @@ t.test('a call that isn’t answered in time ends at its deadline', async (t) =>
   ours.kv.gate = new Promise(() => undefined);
   for (const timeout of ['20m', '0S', '1u']) {
     const { headers } = await ask(session, { headers: { 'grpc-timeout': timeout }, body: [get] });
-    t.match(headers, { 'grpc-status': '4', 'grpc-message': 'Deadline%20exceeded' }, timeout);
+    t.match(headers, { 'grpc-status': '4', 'grpc-message': 'Deadline exceeded' }, timeout);
   }
   const unfinished = open(session, { 'grpc-timeout': '20m' });
   unfinished.write(get.subarray(0, 7));
@@ -359,7 +359,7 @@ t.test('a call that its client cancels is answered to nobody', async (t) => {
   release();
   const next = await ask(session, { body: [get] });
   t.equal(next.trailers['grpc-status'], '0', 'the connection goes on');
-  t.equal(timers(), before, 'nothing waits for its deadline any more');
+  t.ok(timers() <= before, 'nothing waits for its deadline any more');
   t.equal(ours.kv.operations.length, 2, 'what was cut off halfway did not run');
 });
 
@@ -494,17 +494,22 @@ t.test('bodies that never end hold no more than the bound of the process', async
       stream.write(half);
       return stream;
     });
-    const refused = await new Promise<IncomingHttpHeaders>((resolve) => {
+    const refusal = new Promise<IncomingHttpHeaders>((resolve) => {
       const told = (given: IncomingHttpHeaders): void => {
         if (given['grpc-status'] !== undefined) resolve(given);
       };
       for (const stream of streams) stream.resume().on('response', told).on('trailers', told);
     });
-    t.equal(refused['grpc-status'], '8', name);
-    t.match(decodeURI(String(refused['grpc-message'])), /the limit is 4194304: send fewer/, name);
-    t.ok(arriving.bytes <= limit, name);
-    const other = await ask(dial(t, served), { body: [get] });
-    t.equal(other.trailers['grpc-status'], '0', 'others are served');
+    while (arriving.bytes < half.length) await new Promise(setImmediate);
+    const other = await ask(session, { body: [get] });
+    t.equal(other.trailers['grpc-status'], '0', 'a short call on the same connection is served');
+    t.ok(arriving.bytes <= limit / 2, `${name}: all but the first wait`);
+    for (let second = 0; second <= silentSecondsMax; second += 1) arriving.tick();
+    t.match(
+      await refusal,
+      { 'grpc-status': '4', 'grpc-message': /no byte of it has arrived/ },
+      name,
+    );
     session.destroy();
     while (arriving.bytes > 0) await new Promise(setImmediate);
   }

@@ -15,7 +15,7 @@ import {
 import { RandomClient } from '../../tools/lab/http2/random-client.js';
 import { ServerOutput } from '../../tools/lab/http2/server-output.js';
 
-const limits = { streamsMax: 10, headerBytesMax: 4_096, headersMax: 20 };
+const limits = { streamsMax: 10, slots: 2, headerBytesMax: 4_096, headersMax: 20 };
 const head = encodedHeaders([[':status', '200']]);
 const trailers = encodedHeaders([['grpc-status', '0']]);
 const path = '/lab.Echo/Say';
@@ -25,12 +25,13 @@ class Conversation {
   readonly output = new ServerOutput();
   readonly opened: Http2Stream[] = [];
   readonly closed: number[] = [];
+  readonly pool = { freeBytes: 1 << 20 };
   isOver = false;
   wakes = 0;
   now = 0;
   readonly connection: Http2Connection;
 
-  constructor() {
+  constructor(streamsMax = limits.streamsMax) {
     const port = {
       wake: () => {
         this.wakes += 1;
@@ -47,7 +48,7 @@ class Conversation {
         };
       },
     };
-    this.connection = new Http2Connection(port, limits);
+    this.connection = new Http2Connection(port, { ...limits, streamsMax, pool: this.pool });
     this.send(preface, settings());
   }
 
@@ -169,22 +170,81 @@ t.test('trailers of a client that has not heard of a reset are no fault', async 
   t.equal(talk.output.fault, errorCode.streamClosed, 'after the end of a stream they are one');
 });
 
-t.test('requests that run on after their clients have gone count like open ones', async (t) => {
-  const talk = new Conversation();
-  const codeOf = (id: number): number | undefined => {
-    talk.call(id);
-    return talk.output.streams.get(id)?.code;
-  };
-  for (let id = 1; id < 20; id += 2) {
-    t.equal(codeOf(id), errorCode.none);
-    talk.connection.streams.abandoned += 1;
-    talk.send(frame(frameType.reset, 0, id, uint32(errorCode.cancel)));
+t.test(
+  'calls wait in order for a slot, which a cancelled call keeps while it runs on',
+  async (t) => {
+    const talk = new Conversation();
+    const { slots } = talk.connection.streams;
+    const started: number[] = [];
+    for (const id of [1, 3, 5, 7, 9]) talk.call(id);
+    for (const stream of talk.opened) slots.take(stream, () => started.push(stream.id));
+    t.same(started, [1, 3]);
+    slots.abandoned += 1;
+    talk.send(frame(frameType.reset, 0, 1, uint32(errorCode.cancel)));
+    talk.send(frame(frameType.reset, 0, 5, uint32(errorCode.cancel)));
+    t.same(started, [1, 3]);
+    slots.abandonedEnded();
+    t.same(started, [1, 3, 7]);
+    talk.opened[1]?.lasts();
+    t.same(started, [1, 3, 7, 9], 'a call that lasts needs no slot');
+  },
+);
+
+t.test('streams that last are bounded by memory, and leave room for short calls', async (t) => {
+  const talk = new Conversation(1_000);
+  const { freeBytes } = talk.pool;
+  let id = 1;
+  t.throws(() => {
+    for (; id < 1_000; id += 2) {
+      talk.call(id);
+      talk.opened.at(-1)?.lasts();
+    }
+  }, /memory of this process for open streams/);
+  t.ok(id > 400, 'about 4 KiB for each');
+  talk.call(id + 2);
+  talk.call(id + 4);
+  t.same(
+    [id + 2, id + 4].map((each) => talk.output.streams.get(each)?.code),
+    [errorCode.none, errorCode.refusedStream],
+  );
+  talk.connection.lost();
+  t.equal(talk.pool.freeBytes, freeBytes);
+});
+
+t.test('replies to our own frames are no flood, nor is the end of many old streams', async (t) => {
+  const talk = new Conversation(20_000);
+  talk.pool.freeBytes = 2 ** 30;
+  talk.call(1, [], 0);
+  const [watch] = talk.opened;
+  watch?.begin(head);
+  for (let count = 0; count < 11_000; count += 1) {
+    watch?.send(Buffer.of(1));
+    talk.send(windowUpdate(1, 1), windowUpdate(0, 1), frame(frameType.ping, 0, 0, Buffer.alloc(8)));
   }
-  t.equal(talk.closed.length, 10);
-  t.equal(codeOf(21), errorCode.refusedStream);
-  t.equal(talk.opened.length, 10, 'nobody runs the request');
-  talk.connection.streams.abandoned -= 1;
-  t.equal(codeOf(23), errorCode.none);
+  t.equal(talk.output.fault, undefined);
+  for (const [ageMs, fault] of [
+    [1_000, undefined],
+    [0, errorCode.enhanceYourCalm],
+  ] as const) {
+    const many = new Conversation(20_000);
+    many.pool.freeBytes = 2 ** 30;
+    for (let id = 1; id < 22_000; id += 2) many.call(id);
+    many.now += ageMs;
+    for (const { id } of many.opened)
+      many.send(frame(frameType.reset, 0, id, uint32(errorCode.cancel)));
+    t.equal(many.output.fault, fault, `11,000 streams are cancelled after ${ageMs} ms`);
+  }
+});
+
+t.test('a client that ignores the window of a held stream loses the stream', async (t) => {
+  const talk = new Conversation();
+  talk.call(1, [], 0);
+  talk.opened[0]?.hold(false);
+  for (let count = 0; count < 4; count += 1)
+    talk.send(frame(frameType.data, 0, 1, Buffer.alloc(16_384)));
+  t.same(talk.closed, []);
+  talk.send(frame(frameType.data, 0, 1, Buffer.of(0)));
+  t.equal(talk.output.streams.get(1)?.code, errorCode.flowControl);
 });
 
 t.test('too many headers cost a client its request, and endless ones its connection', async (t) => {

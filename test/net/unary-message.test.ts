@@ -33,8 +33,14 @@ function called(chunks: readonly Buffer[]): { request?: Buffer; trailers?: strin
   };
   const fields = [headerField('content-type', 'application/grpc')];
   const serve = serveGrpc(new Guard({ ...guardParts('echo'), methods: [method] }));
-  const head = { path, authority: '', contentLength: undefined, fields };
-  const owner = serve({ end } as unknown as Http2Stream, head, {} as Socket);
+  const head = { method: 'POST', path, authority: '', contentLength: undefined, fields, bytes: 0 };
+  const slots = { take: (_: unknown, run: () => void) => run() ?? true };
+  const stream = {
+    end,
+    allow: () => undefined,
+    connection: { slots, sender: { headerBytesMax: Infinity } },
+  };
+  const owner = serve(stream as unknown as Http2Stream, head, {} as Socket);
   for (const chunk of chunks) {
     const read = Buffer.from(chunk);
     owner.data(read);

@@ -16,7 +16,7 @@ import { SocketNetwork } from '../../src/net/dial/network.js';
 import { Certificates } from '../../src/net/tls/certificates.js';
 import { Access, type AccessOptions } from '../../src/rpc/access.js';
 import { type Method as Offered, stream, unary } from '../../src/rpc/method.js';
-import { ruleFor } from '../../src/rpc/rules.js';
+import { forClients, ruleFor } from '../../src/rpc/rules.js';
 import { listenWith } from '../../tools/lab/base/listener.js';
 import { Certified, connectorOf, type Files } from '../support/certified.js';
 
@@ -345,4 +345,15 @@ t.test('tools may ask for the services wherever clients are served', async (t) =
     }).refusal(stranger, path, ruleFor(path), 'grpc')?.reason;
   t.equal(at(false), undefined);
   t.equal(at(true), 'CERTIFICATE_NEEDED');
+});
+
+t.test('with a CA alone, the cluster decides whether a client needs a certificate', async (t) => {
+  const access = new Access({ isForProcesses: false, clientAuth: 'unset' });
+  const reasonOf = (isStrict: boolean | undefined) =>
+    access.refusal({ address: '', hasTls: true }, '/v1/keys', forClients, 'http', isStrict)?.reason;
+  t.strictSame([true, false, undefined].map(reasonOf), [
+    'CERTIFICATE_NEEDED',
+    undefined,
+    'NO_CHAIN',
+  ]);
 });

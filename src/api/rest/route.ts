@@ -82,8 +82,11 @@ export function route<Query extends TObject, Body extends TSchema>(
     const parameter = rest.slice(0, rest.length - suffix.length);
     const request = new ApiRequest(definition, context, call, { template, parameter }, query);
     if (definition.body !== undefined) return definition.run(request);
-    const { 'content-length': length = 0, 'transfer-encoding': chunked } = call.message.headers;
-    if (Number(length) <= emptyBodyBytes && (chunked === undefined || method === 'GET')) {
+    const { headers, httpVersion } = call.message;
+    const { 'content-length': length = 0, 'transfer-encoding': chunked } = headers;
+    const isUnmeasured =
+      httpVersion === '2.0' ? !('content-length' in headers) : chunked !== undefined;
+    if (Number(length) <= emptyBodyBytes && (!isUnmeasured || method === 'GET')) {
       return definition.run(request);
     }
     if (method === 'GET' && parameter === '') throw bodyOfGet();

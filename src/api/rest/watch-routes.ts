@@ -1,9 +1,9 @@
-import type { ServerResponse } from 'node:http';
 import { fromMapKey, toBase64 } from '../../base/bytes.js';
 import type { KeychainError } from '../../base/errors.js';
 import { checkWatch, type WatchedKeys, watchedKeys } from '../../data/watch.js';
 import type { KeyChange, WatchStart } from '../../gen/keychaindb/v1/kv.js';
 import { TelemetryService } from '../../gen/keychaindb/v1/telemetry.js';
+import type { HttpResponse } from '../../net/http/exchange.js';
 import {
   errorJson,
   type HttpReply,
@@ -83,7 +83,7 @@ const unsentBytesMax = 1 << 20;
 /** Bytes that may wait for all clients together, about. */
 const unsentBytesMaxOfAll = 64 << 20;
 /** Responses that wait for their clients. */
-const waiting = new Set<ServerResponse>();
+const waiting = new Set<HttpResponse>();
 
 function watch({ context, call, query, encodedQuery }: ApiRequest<typeof watchQuery>): HttpStream {
   const { watches, limits, clock } = context;
@@ -164,12 +164,12 @@ function textOf(format: Format, changes: readonly KeyChange[]): Buffer {
 }
 
 class HttpReader implements WatchReader {
-  readonly #response: ServerResponse;
+  readonly #response: HttpResponse;
   readonly #format: Format;
   /** The client was sent every change through this revision. */
   #revision = 0;
 
-  constructor(response: ServerResponse, format: Format) {
+  constructor(response: HttpResponse, format: Format) {
     this.#response = response;
     this.#format = format;
   }

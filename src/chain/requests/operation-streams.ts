@@ -1,6 +1,5 @@
 import { afterTurn, type Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
-import { messageBytesMax } from '../../base/limits.js';
 import { Portions } from '../../base/portions.js';
 import { isRead, valueBytesOf } from '../../data/lookup.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
@@ -21,7 +20,9 @@ export const streamResultBytesMax = 16 << 20;
 export const streamWaitingMax = 65_536;
 /** Results in one message, which the proxy handles in one turn, and their bytes. */
 export const resultsMax = 256;
-const resultBytesMax = messageBytesMax / 4;
+const resultBytesMax = 2 << 20;
+/** Releases before 0.4.0 take no larger message. A larger value goes alone. */
+const sharedBytesMax = 8 << 20;
 
 /** The node behind a stream. */
 export interface StreamNode {
@@ -249,7 +250,7 @@ class OperationStream {
       const more = valueBytesOf(this.#large[0]);
       // One large value goes with the small results, however large it is; others only if they fit.
       const isFirst = taken.length === count;
-      const most = isFirst ? messageBytesMax - resultBytesMax / 2 : resultBytesMax;
+      const most = isFirst ? sharedBytesMax - resultBytesMax / 2 : resultBytesMax;
       if (taken.length > 0 && bytes + more > most) break;
       bytes += more;
       taken.push(this.#large[0]);

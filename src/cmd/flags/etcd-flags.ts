@@ -29,7 +29,6 @@ const translations: ReadonlyMap<string, Translation> = new Map([
   ['listen-peer-urls', renamed('--peer-listen')],
   ['initial-advertise-peer-urls', renamed('--advertise')],
   ['initial-cluster-state', onlyWith('new', 'use --join in place of --initial-cluster')],
-  ['max-request-bytes', (value) => [`--value-bytes-max=${value}`]],
   ['auto-compaction-mode', onlyWith('periodic', 'use --log-entries-max COUNT')],
   [
     'auto-compaction-retention',

@@ -1,4 +1,4 @@
-import { keyBytesMaxDefault, valueBytesMaxDefault } from '../../base/limits.js';
+import { keyBytesMaxDefault, valueBytesCeiling, valueBytesMaxDefault } from '../../base/limits.js';
 import { memoryLimitBytes } from '../../base/process-usage.js';
 import type { Timing } from '../../base/timing.js';
 import { slowMemberMsDefault, timingDefault } from '../../base/timing.js';
@@ -86,8 +86,12 @@ export const limitFlags = {
   },
   '--value-bytes-max <bytes>': {
     help: 'largest value',
-    parse: size(1, 4 << 20),
+    parse: size(1, valueBytesCeiling),
     default: valueBytesMaxDefault,
+  },
+  '--max-request-bytes <bytes>': {
+    help: "largest request of etcd's API; also sets --value-bytes-max",
+    parse: size(1, valueBytesCeiling),
   },
   '--max-txn-ops <count>': {
     help: `comparisons of a transaction, and operations in each branch (default: ${txnOperationsMax})`,

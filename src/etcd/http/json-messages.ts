@@ -8,9 +8,11 @@ import {
   toBinary,
 } from '@bufbuild/protobuf';
 import { isReflectList, isReflectMessage, reflect } from '@bufbuild/protobuf/reflect';
+import { BinaryReader, WireType } from '@bufbuild/protobuf/wire';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { status } from '@grpc/grpc-js';
-import { toBase64 } from '../../base/bytes.js';
+import { assert } from '../../base/assert.js';
+import { noBytes, toBase64 } from '../../base/bytes.js';
 import { parseJson } from '../../base/json-input.js';
 import { descriptors } from '../../gen/etcdserverpb/descriptors.js';
 import { EtcdError } from '../errors.js';
@@ -56,24 +58,84 @@ export function decodeResponse(path: string, bytes: Uint8Array): string {
   return JSON.stringify(jsonOf(reflect(output, fromBinary(output, bytes))));
 }
 
-/**
- * A response as JSON after its opening brace, part by part.
- * @param parts the first one has all fields but the list, and each other one has items of the list
- */
-export async function* listResponse(
+/** A response of any size as JSON after its opening brace. @param parts as `Piece`s give them (encoded.ts) */
+export async function* responseInParts(
   path: string,
-  list: string,
+  bytes: number,
   parts: AsyncIterable<Uint8Array>,
 ): AsyncIterable<string> {
-  const opening = `{"${list}":[`;
-  let before: string | undefined;
-  for await (const part of parts) {
-    const json = decodeResponse(path, part);
-    if (before === undefined) yield `${json.slice(1, -1)},${opening.slice(1)}`;
-    else yield before + json.slice(opening.length, -2);
-    before = before === undefined ? '' : ',';
+  const input = { parts: parts[Symbol.asyncIterator](), rest: noBytes as Uint8Array };
+  try {
+    yield* fieldsInParts(methodAt(path).output, bytes, input);
+  } finally {
+    await input.parts.return?.();
   }
-  yield ']}';
+}
+
+interface PartedInput {
+  readonly parts: AsyncIterator<Uint8Array>;
+  /** What is unread of the present part. */
+  rest: Uint8Array;
+}
+
+/** The fields of a message with so many bytes, and its closing brace. The items of a list follow each other. */
+async function* fieldsInParts(
+  message: DescMessage,
+  bytes: number,
+  input: PartedInput,
+): AsyncIterable<string> {
+  let last: DescField | undefined;
+  const closing = (): string => (last?.fieldKind === 'list' ? ']' : '');
+  const opening = (field: DescField): string => {
+    const name = `"${field.name}":${field.fieldKind === 'list' ? '[' : ''}`;
+    const text = field === last ? ',' : `${closing()}${last === undefined ? '' : ','}${name}`;
+    last = field;
+    return text;
+  };
+  for (let left = bytes; left > 0; ) {
+    while (input.rest.length === 0) {
+      const next = await input.parts.next();
+      if (next.done === true) throw new Error('a response is shorter than its length');
+      input.rest = next.value;
+    }
+    const { number, end, nestedBytes } = runAt(input.rest.subarray(0, left));
+    const field = message.fields.find((each) => each.number === number);
+    const run = input.rest.subarray(0, end);
+    input.rest = input.rest.subarray(end);
+    left -= end + nestedBytes;
+    if (nestedBytes > 0) {
+      assert(field?.message !== undefined, 'only a message goes on in the next part');
+      yield `${opening(field)}{`;
+      yield* fieldsInParts(field.message, nestedBytes, input);
+    } else if (field !== undefined) {
+      const json = JSON.stringify(
+        jsonOf(reflect(message, fromBinary(message, run)).get(field), field),
+      );
+      yield opening(field) + (field.fieldKind === 'list' ? json.slice(1, -1) : json);
+    }
+  }
+  yield `${closing()}}`;
+}
+
+/** The whole fields with one number at the start of a part. If the first one is not whole: its head, and the bytes of its content. */
+function runAt(part: Uint8Array): { number: number; end: number; nestedBytes: number } {
+  const reader = new BinaryReader(part);
+  const [number] = new BinaryReader(part).tag();
+  let end = 0;
+  while (end < part.length) {
+    const [next, wireType] = reader.tag();
+    if (next !== number) break;
+    if (wireType === WireType.LengthDelimited) {
+      const length = reader.uint32();
+      if (reader.pos + length > part.length) {
+        if (end === 0) return { number, end: reader.pos, nestedBytes: length };
+        break;
+      }
+      reader.pos += length;
+    } else reader.skip(wireType);
+    end = reader.pos;
+  }
+  return { number, end, nestedBytes: 0 };
 }
 
 /** The library's `toJson` builds base64 character by character, in 40 times the memory of a value. etcd's messages have no maps. */

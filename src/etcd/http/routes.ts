@@ -1,31 +1,20 @@
-import type { ServerResponse } from 'node:http';
 import { status } from '@grpc/grpc-js';
 import type { Clock } from '../../base/clock.js';
 import { type OperationLimits, pageBytesMax } from '../../data/limits.js';
-import { KVService } from '../../gen/etcdserverpb/kv.js';
 import { readJsonBody, txnSlackBytes } from '../../net/http/body.js';
+import type { HttpResponse } from '../../net/http/exchange.js';
 import type { HttpCall, HttpReply, Route } from '../../net/http/route.js';
 import { beginStream, isProxied, sendHeartbeats } from '../../net/http/streamed-answer.js';
 import { bytesOf, EncodedMessage, type StreamMethod, type UnaryMethod } from '../../rpc/method.js';
 import { StreamChannel } from '../../wire/stream-channel.js';
-import { type Calls, clusterVersion, etcdVersion, storageVersion } from '../call.js';
-import { EtcdError, etcdError, toEtcdError } from '../errors.js';
-import { newestRevision } from '../revision.js';
+import { clusterVersion, etcdVersion, storageVersion } from '../call.js';
+import { EtcdError, toEtcdError } from '../errors.js';
 import { methodPath } from './paths.js';
-
-/** Bytes of a response that is put together in memory, to make JSON of it. */
-const answerBytesMax = 64 << 20;
-
-/** The responses that are sent in parts, each with its long field. */
-const listFields: Readonly<Record<string, string>> = {
-  [KVService.range.path]: 'kvs',
-  [KVService.deleteRange.path]: 'prev_kvs',
-};
 
 const version = { etcdserver: etcdVersion, etcdcluster: clusterVersion, storage: storageVersion };
 
 /** etcd's API over HTTP: JSON below /v3/, and what clients ask before they use it. */
-export function httpRoutes(calls: Calls, clock: Clock, limits: OperationLimits): readonly Route[] {
+export function httpRoutes(clock: Clock, limits: OperationLimits): readonly Route[] {
   const run: Route['run'] = (_, { call, rest }) => {
     const path = methodPath(rest);
     if (path === undefined) return refused(new EtcdError(status.NOT_FOUND, 'Not Found'));
@@ -51,10 +40,11 @@ export function httpRoutes(calls: Calls, clock: Clock, limits: OperationLimits):
     };
   };
   return [
-    { method: 'POST', path: '/v3/', run },
-    { method: 'GET', path: '/v3/', run: (_context, { rest }) => notAllowed(rest) },
+    ...['/v3/', '/v3beta/'].flatMap((path): Route[] => [
+      { method: 'POST', path, run },
+      { method: 'GET', path, run: (_context, { rest }) => notAllowed(rest) },
+    ]),
     { method: 'GET', path: '/version', run: () => json(version) },
-    { method: 'GET', path: '/health', isHealth: true, run: () => health(calls) },
   ];
 }
 
@@ -65,21 +55,17 @@ async function answer(
 ): Promise<HttpReply> {
   const { definition } = method;
   try {
-    const { encodeRequest, decodeResponse, listResponse } = await import('./json-messages.js');
+    const { encodeRequest, decodeResponse, responseInParts } = await import('./json-messages.js');
     const request = definition.requestDeserialize(
       Buffer.from(encodeRequest(definition.path, await body())),
     );
     const response = await call.guard.run(method, call, request);
     if (response instanceof EncodedMessage) {
       const { bytes, parts } = response;
-      const list = listFields[definition.path];
-      if (list !== undefined && bytes > pageBytesMax && !(parts instanceof Uint8Array)) {
-        return {
-          ...reply(200, '{'),
-          rest: listResponse(definition.path, list, fetchedBy(call, parts)),
-        };
+      if (bytes > pageBytesMax && !(parts instanceof Uint8Array)) {
+        const rest = responseInParts(definition.path, bytes, fetchedBy(call, parts));
+        return { ...reply(200, '{'), rest };
       }
-      if (bytes > answerBytesMax) throw etcdError('answerTooLarge');
     }
     return reply(200, decodeResponse(definition.path, await bytesOf(definition, response)));
   } catch (thrown) {
@@ -92,17 +78,6 @@ async function* fetchedBy<Part>(call: HttpCall, parts: AsyncIterable<Part>): Asy
   for await (const part of parts) {
     yield part;
     call.connection.budget.fetched();
-  }
-}
-
-/** The chain answers a strong read. */
-async function health(calls: Calls): Promise<HttpReply> {
-  try {
-    await newestRevision(calls.begin());
-    return json({ health: 'true', reason: '' });
-  } catch (thrown) {
-    const reason = `RANGE ERROR:${toEtcdError(thrown).message}`;
-    return { ...json({ health: 'false', reason }), status: 503 };
   }
 }
 
@@ -131,7 +106,7 @@ function reply(status: number, body: string): HttpReply {
  * on after the body.
  */
 async function serveStream(
-  response: ServerResponse,
+  response: HttpResponse,
   method: StreamMethod,
   call: HttpCall,
   body: () => Promise<string>,

@@ -53,7 +53,7 @@ class Accepted implements FrameHandler, Arrival {
   readonly #channel = new StreamChannel<unknown, unknown>();
   #stream: FramedStream<unknown, unknown> | undefined;
   heldBytes = 0;
-  begunAtTick = 0;
+  heardAtTick = 0;
 
   constructor(socket: Socket, guard: Guard) {
     this.#peer = peerOf(socket);

@@ -9,7 +9,7 @@ import { encodedHeaders, type Header } from '../hpack/header-encoder.js';
 import { errorCode } from '../http2/frames.js';
 import { headerOf, type RequestHead } from '../http2/request-head.js';
 import type { Http2Stream } from '../http2/stream.js';
-import { errorHeaders } from './errors.js';
+import { errorHeaders, escaped, fitted } from './errors.js';
 
 const firstHeaders: readonly Header[] = [
   [':status', '200'],
@@ -78,6 +78,10 @@ export class GrpcCall extends Call {
     this.#headers = [...(this.#headers ?? firstHeaders), [name, value]];
   }
 
+  override lasts(): void {
+    this.stream.lasts();
+  }
+
   /** Sends the first headers, if they have not left. */
   begin(): void {
     if (this.#hasBegun || this.#isOver) return;
@@ -132,7 +136,7 @@ export class GrpcCall extends Call {
   break(code: status, message: string): void {
     this.#fail([
       ['grpc-status', String(code)],
-      ['grpc-message', encodeURI(message.toWellFormed())],
+      ['grpc-message', escaped(message)],
     ]);
   }
 
@@ -185,7 +189,8 @@ export class GrpcCall extends Call {
     if (this.#isOver) return;
     // Headers that were added come first, as for a response.
     if (this.#headers !== undefined) this.begin();
-    this.#end(encodedHeaders(this.#hasBegun ? trailers : [...firstHeaders, ...trailers]));
+    const all = this.#hasBegun ? trailers : [...firstHeaders, ...trailers];
+    this.#end(encodedHeaders(fitted(all, this.stream.connection.sender.headerBytesMax)));
   }
 
   #end(trailers: Uint8Array): void {

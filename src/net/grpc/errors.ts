@@ -2,6 +2,7 @@ import { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
 import type { ServiceError } from '@grpc/grpc-js';
 import { noBytes } from '../../base/bytes.js';
 import { isReason, KeychainError, statusNumber } from '../../base/errors.js';
+import type { Header } from '../hpack/header-encoder.js';
 
 /** Where gRPC carries a google.rpc.Status. */
 const detailsHeader = 'grpc-status-details-bin';
@@ -15,9 +16,36 @@ export function errorHeaders(error: KeychainError): Record<string, string> {
   const code = statusNumber[error.status];
   return {
     'grpc-status': String(code),
-    'grpc-message': encodeURI(messageOf(error)),
+    'grpc-message': escaped(messageOf(error)),
     [detailsHeader]: Buffer.from(encodeStatus(code, error)).toString('base64'),
   };
+}
+
+/**
+ * The text of `grpc-message`. gRPC escapes only % and the bytes outside of printable ASCII, and some clients compare the text as it
+ * arrives. HTTP/2 allows no space at either end.
+ */
+export function escaped(message: string): string {
+  return message.toWellFormed().replace(/[^ -$&-~]+|^ | $/g, encodeURIComponent);
+}
+
+/** Bytes that HTTP/2 counts for a header besides its name and value. */
+const headerOverheadBytes = 32;
+
+/** An error for a client that takes only so many bytes of headers: the details go first, then the end of the message. */
+export function fitted(headers: readonly Header[], bytesMax: number): readonly Header[] {
+  const excessOf = (all: readonly Header[]): number =>
+    all.reduce(
+      (sum, [name, value]) => sum + name.length + value.length + headerOverheadBytes,
+      -bytesMax,
+    );
+  if (excessOf(headers) <= 0) return headers;
+  const plain = headers.filter(([name]) => name !== detailsHeader);
+  const excess = excessOf(plain);
+  if (excess <= 0) return plain;
+  // The cut may fall into an escaped character.
+  const cut = (text: string): string => text.slice(0, -excess).replace(/(%\w{0,2}| )+$/, '');
+  return plain.map(([name, value]) => [name, name === 'grpc-message' ? cut(value) : value]);
 }
 
 /**

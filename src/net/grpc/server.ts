@@ -14,7 +14,7 @@ import { encodedHeaders } from '../hpack/header-encoder.js';
 import { errorCode } from '../http2/frames.js';
 import { headerOf } from '../http2/request-head.js';
 import type { OpenStream } from '../http2/server.js';
-import type { StreamOwner } from '../http2/stream.js';
+import type { Http2Stream, StreamOwner } from '../http2/stream.js';
 import { FrameCutter } from '../socket/frame-cutter.js';
 import { peerOf } from '../tls/peer.js';
 import { GrpcCall, messageHeadBytes } from './call.js';
@@ -26,14 +26,22 @@ const answered: StreamOwner = {
   closed: () => undefined,
 };
 
+export function isGrpc(contentType: string | undefined): boolean {
+  return contentType?.startsWith('application/grpc') === true;
+}
+
+/** Serves a stream that carries no gRPC. */
+export type OpenOther = (...asked: [...Parameters<OpenStream>, Connection]) => StreamOwner;
+
+function refuseOther(stream: Http2Stream): StreamOwner {
+  stream.end(otherMedia);
+  return answered;
+}
+
 /** Serves the methods of a guard on streams of HTTP/2. Clients see no difference to grpc-js. */
-export function serveGrpc(guard: Guard): OpenStream {
+export function serveGrpc(guard: Guard, other: OpenOther = refuseOther): OpenStream {
   const connections = new WeakMap<Socket, Connection>();
   return (stream, head, socket) => {
-    if (headerOf(head, 'content-type')?.startsWith('application/grpc') !== true) {
-      stream.end(otherMedia);
-      return answered;
-    }
     let connection = connections.get(socket);
     if (connection === undefined) {
       const http2 = stream.connection;
@@ -42,6 +50,7 @@ export function serveGrpc(guard: Guard): OpenStream {
       );
       connections.set(socket, connection);
     }
+    if (!isGrpc(headerOf(head, 'content-type'))) return other(stream, head, socket, connection);
     const call = new GrpcCall(stream, head, connection);
     const method = guard.find(head.path);
     const refusal = guard.admit(call, head.path, method?.rule);
@@ -66,7 +75,7 @@ class Requests implements Arrival, StreamOwner {
   #requestBytes = 0;
   #isRunning = false;
   heldBytes = 0;
-  begunAtTick = 0;
+  heardAtTick = 0;
 
   constructor(guard: Guard, method: Method, call: GrpcCall) {
     this.#guard = guard;
@@ -97,25 +106,44 @@ class Requests implements Arrival, StreamOwner {
     }
     if (this.#call.isOver) reader.clear();
     const { requests } = this.#guard.options.memory;
-    if (this.#channel === undefined) requests.holds(this, reader.heldBytes + this.#requestBytes);
-    else requests.holdsMessage(this, reader.heldBytes, isNew);
+    if (this.#channel === undefined) {
+      requests.holds(this, reader.heldBytes + this.#requestBytes, part.length);
+    } else requests.holdsMessage(this, reader.heldBytes, isNew, part.length);
+    const { stream } = this.#call;
+    // A short request may be complete before its turn comes.
+    if (isNew && stream.isHeld) stream.allow(0);
+    if (reader.lackingBytes === 0) return;
+    requests.reserve(this, reader.begunBytes, () => stream.allow(reader.lackingBytes));
+    if (requests.isWaiting(this)) stream.hold(requests.isCrowded(this));
   }
 
   ended(): void {
+    const { requests } = this.#guard.options.memory;
+    const { stream } = this.#call;
+    if (this.#call.isOver || this.#channel !== undefined) {
+      requests.end(this);
+      if (!this.#call.isOver) this.#channel?.finished();
+    } else if (this.#request === undefined) this.#refuseCount('no');
+    else if (!stream.connection.slots.take(stream, () => this.#start())) {
+      requests.queued(this);
+      stream.hold(requests.isCrowded(this));
+    }
+  }
+
+  #start(): void {
     const method = this.#method;
-    this.#guard.options.memory.requests.end(this);
-    if (this.#call.isOver) return;
-    if (this.#channel !== undefined) this.#channel.finished();
-    else if (this.#request === undefined) this.#refuseCount('no');
-    else if (method.kind === 'unary') void this.#run(method);
+    this.#call.stream.allow(0);
+    this.#guard.options.memory.requests.runs(this);
+    if (method.kind === 'unary') void this.#run(method);
     else openChannel(this.#guard, method, this.#call).arrived(this.#request);
   }
 
   closed(): void {
-    this.#guard.options.memory.requests.end(this);
+    const { stream } = this.#call;
     this.#reader.clear();
-    // A method that runs on counts like an open stream, so that a client can't start any number of them by cancelling each.
-    if (this.#isRunning) this.#call.stream.connection.abandoned += 1;
+    // A method that runs on keeps its slot and its memory, so that a client can't start any number of them by cancelling each.
+    if (this.#isRunning) stream.connection.slots.abandoned += 1;
+    else this.#guard.options.memory.requests.end(this);
     this.#call.gone();
   }
 
@@ -134,8 +162,10 @@ class Requests implements Arrival, StreamOwner {
   }
 
   #ran(): GrpcCall {
-    if (this.#isRunning && this.#call.isGone) this.#call.stream.connection.abandoned -= 1;
+    const wasAbandoned = this.#isRunning && this.#call.isGone;
     this.#isRunning = false;
+    this.#guard.options.memory.requests.end(this);
+    if (wasAbandoned) this.#call.stream.connection.slots.abandonedEnded();
     return this.#call;
   }
 

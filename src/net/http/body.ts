@@ -12,6 +12,8 @@ export const txnSlackBytes = 64 << 10;
 const jsonBytesPerKeyByte = 6;
 /** This many bytes of a body that is too large are read and dropped, so that the client sees the answer. */
 const drainBytesMax = 64 << 20;
+/** A body without a length reserves the largest one, once it has more bytes than this. */
+const unreservedBytes = 16 << 10;
 
 /** Reads a body that is the value itself. */
 export function readValueBody(call: HttpCall, limits: OperationLimits): Promise<Uint8Array> {
@@ -34,10 +36,11 @@ export function readJsonBody(
 
 /** A body that is too large is refused after it was read to its end, so that the connection stays usable. */
 function readBody(
-  { message, guard }: HttpCall,
+  call: HttpCall,
   bytesMax: number,
   tooLarge: (bytes: number) => KeychainError | undefined,
 ): Promise<Uint8Array> {
+  const { message, guard } = call;
   const { requests } = guard.options.memory;
   const length = Number(message.headers['content-length'] ?? Number.POSITIVE_INFINITY);
   const gathered = new GatheredBytes();
@@ -55,18 +58,27 @@ function readBody(
       gathered.clear();
       reject(error);
     };
-    const arrival: Arrival = { connection: message.socket, heldBytes: 0, begunAtTick: 0, refuse };
+    const arrival: Arrival = { connection: message.socket, heldBytes: 0, heardAtTick: 0, refuse };
     requests.begin(arrival);
+    call.whenGone(() => requests.end(arrival));
     message.on('data', (chunk: Buffer) => {
       bytes += chunk.length;
       if (bytes > bytesMax) gathered.clear();
       else if (chunk.length === length) whole = chunk;
       else gathered.add(chunk, length);
-      requests.holds(arrival, gathered.heldBytes);
+      requests.holds(arrival, gathered.heldBytes, chunk.length);
       if (bytes > drainBytesMax + bytesMax) refuse(excess());
+      else if (
+        bytes < length &&
+        bytes <= bytesMax &&
+        (length < Infinity || bytes > unreservedBytes)
+      ) {
+        requests.reserve(arrival, Math.min(length, bytesMax), () => message.resume());
+        if (requests.isWaiting(arrival)) message.pause(requests.isCrowded(arrival));
+      } else if (requests.isWaiting(arrival)) message.resume();
     });
     message.on('end', () => {
-      requests.end(arrival);
+      requests.runs(arrival);
       if (bytes > bytesMax) reject(excess());
       else resolve(whole ?? gathered.bytes);
     });

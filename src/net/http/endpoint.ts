@@ -9,7 +9,7 @@ export interface Endpoint
   readonly address: string;
   /** The flag that the address came from. */
   readonly flag: string;
-  /** Absent: connections of HTTP/1.1 are closed. */
+  /** Absent: there are no routes, and connections of HTTP/1.1 are closed. */
   readonly http?: HttpEndpoint;
 }
 

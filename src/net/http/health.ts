@@ -1,4 +1,4 @@
-import { type HttpReply, json, type Route } from './route.js';
+import { type HttpReply, json, type Route, text } from './route.js';
 
 export interface HealthCheck {
   readonly name: string;
@@ -27,7 +27,11 @@ export const healthRoutes: readonly Route<HealthParts>[] = [
 
 function ready({ checks }: HealthParts, query: string): HttpReply {
   const asked = new URLSearchParams(query);
-  const all = checks(asked);
+  // etcd's charts exclude its strong read, so that a server without a majority stays ready.
+  const excluded = asked
+    .getAll('exclude')
+    .map((name) => (name === 'linearizable_read' ? 'requests' : name));
+  const all = checks(asked).filter(({ name }) => !excluded.includes(name));
   const isReady = all.every(({ failed }) => failed === '');
   if (isReady && !asked.has('verbose')) return text(200, 'ok\n');
   const lines = all.map(({ name, failed }) =>
@@ -46,8 +50,4 @@ function health({ checks }: HealthParts): HttpReply {
 async function metrics(parts: HealthParts): Promise<HttpReply> {
   const contentType = 'text/plain; version=0.0.4; charset=utf-8';
   return { status: 200, contentType, body: await parts.metrics.text() };
-}
-
-function text(status: number, body: string): HttpReply {
-  return { status, contentType: 'text/plain; charset=utf-8', body };
 }

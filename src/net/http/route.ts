@@ -1,9 +1,10 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { httpNumber, KeychainError, statusNumber } from '../../base/errors.js';
 import { deadlineMsMax } from '../../base/limits.js';
 import { durationIn } from '../../base/typed-values.js';
 import { Call, type Connection } from '../../rpc/call.js';
 import type { Guard } from '../../rpc/guard.js';
+import type { HttpMessage, HttpResponse } from './exchange.js';
+import { Http2Message } from './over-http2.js';
 import { isOfOtherSite } from './web-pages.js';
 
 /** @template Parts what the route needs of its process; `bindRoutes` supplies them */
@@ -42,16 +43,16 @@ export interface HttpReply {
 
 /** An answer that goes on until the client or the server ends it. */
 export interface HttpStream {
-  open(response: ServerResponse): void;
+  open(response: HttpResponse): void;
 }
 
-/** A call over HTTP/1.1. */
+/** A call of a route. */
 export class HttpCall extends Call {
   readonly guard: Guard;
-  readonly message: IncomingMessage;
-  readonly #response: ServerResponse;
+  readonly message: HttpMessage;
+  readonly #response: HttpResponse;
 
-  constructor(guard: Guard, connection: Connection, response: ServerResponse) {
+  constructor(guard: Guard, connection: Connection, response: HttpResponse) {
     super('http', connection);
     this.guard = guard;
     this.message = response.req;
@@ -82,6 +83,10 @@ export class HttpCall extends Call {
     return typeof value === 'string' ? value : undefined;
   }
 
+  override lasts(): void {
+    if (this.message instanceof Http2Message) this.message.stream.lasts();
+  }
+
   setHeader(name: string, value: string): void {
     this.#response.setHeader(name, value);
   }
@@ -100,6 +105,10 @@ function parseTimeout(header: string): number {
 
 export function json(body: string, headers?: HttpReply['headers']): HttpReply {
   return { status: 200, contentType: 'application/json', body, headers };
+}
+
+export function text(status: number, body: string): HttpReply {
+  return { status, contentType: 'text/plain; charset=utf-8', body };
 }
 
 export function refusal(error: KeychainError): HttpReply {

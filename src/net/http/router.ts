@@ -1,4 +1,4 @@
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { createServer, type Server } from 'node:http';
 import type { Socket } from 'node:net';
 import { pipeline } from 'node:stream/promises';
 import { afterArrivals, type Clock } from '../../base/clock.js';
@@ -7,10 +7,13 @@ import type { Connection } from '../../rpc/call.js';
 import type { Guard } from '../../rpc/guard.js';
 import { stallMsMax } from '../../rpc/response-budget.js';
 import { forAnybody, forClients, ruleFor } from '../../rpc/rules.js';
+import type { OpenOther } from '../grpc/server.js';
 import { OpenConnections } from '../socket/sockets.js';
 import { peerOf } from '../tls/peer.js';
 import type { HttpEndpoint } from './endpoint.js';
+import type { HttpMessage, HttpResponse } from './exchange.js';
 import { refuseMalformed } from './malformed.js';
+import { Http2Message } from './over-http2.js';
 import { HttpCall, type HttpReply, type Route, refusal } from './route.js';
 import {
   allowPage,
@@ -20,8 +23,8 @@ import {
   unlistedHost,
 } from './web-pages.js';
 
-/** Milliseconds that an idle connection is kept; longer than the 60 s of usual balancers. */
-const keepAliveMs = 65_000;
+/** An idle connection is kept longer than the 60 s of usual balancers. A body may take any time while it makes progress (body.ts). */
+const timeouts = { keepAliveTimeout: 65_000, headersTimeout: 60_000, requestTimeout: 0 };
 /** Bytes of a request's first line and headers, in addition to a key with every byte written as %XX. */
 const headerBytesMax = 64 << 10;
 
@@ -30,7 +33,7 @@ interface Served {
   readonly requests: Pipeline;
 }
 
-/** Serves routes on the connections of HTTP/1.1 that it is given. */
+/** Serves routes on the connections of HTTP/1.1, and on the streams of HTTP/2, that it is given. */
 export class Router {
   readonly #guard: Guard;
   readonly #endpoint: HttpEndpoint;
@@ -48,7 +51,7 @@ export class Router {
     this.#pages = pages && normalizedRules(pages);
     this.#clock = clock;
     const maxHeaderSize = headerBytesMax + 3 * keyBytesMax;
-    this.#server = createServer({ keepAliveTimeout: keepAliveMs, maxHeaderSize }, (_, response) =>
+    this.#server = createServer({ ...timeouts, maxHeaderSize }, (_, response) =>
       this.#arrived(response),
     );
     this.#server.on('clientError', (error, socket) => refuseMalformed(error, socket, clock));
@@ -63,6 +66,16 @@ export class Router {
     this.#server.emit('connection', socket);
   };
 
+  readonly open: OpenOther = (stream, head, socket, connection) => {
+    const message = new Http2Message(stream, head, socket);
+    const { response } = message;
+    const call = new HttpCall(this.#guard, connection, response);
+    response.on('close', () => call.gone());
+    // The owner hears in this turn whether the request has a body.
+    stream.connection.slots.take(stream, () => queueMicrotask(() => this.#begin(call, response)));
+    return message;
+  };
+
   /** Ends idle connections, and each of the others with its answer. A connection that takes longer is cut. */
   async close(withinMs: number): Promise<void> {
     this.#isClosing = true;
@@ -73,7 +86,7 @@ export class Router {
     cancel();
   }
 
-  #arrived(response: ServerResponse): void {
+  #arrived(response: HttpResponse): void {
     const served = this.#served.get(response.req.socket);
     if (served === undefined) return;
     const call = new HttpCall(this.#guard, served.connection, response);
@@ -85,15 +98,20 @@ export class Router {
     served.requests.add(() => this.#begin(call, response));
   }
 
-  #begin(call: HttpCall, response: ServerResponse): void {
+  #begin(call: HttpCall, response: HttpResponse): void {
+    if (response.destroyed) return;
     if (this.#pages !== undefined && allowPage(call.message, response, this.#pages)) return;
     const fail = (thrown: unknown): void =>
       this.#respond(response, refusal(KeychainError.from(thrown)));
     try {
       const reply = this.#answer(call);
-      if (reply instanceof Promise) reply.then((ready) => this.#respond(response, ready), fail);
-      else if ('open' in reply) reply.open(response);
-      else this.#respond(response, reply);
+      if (reply instanceof Promise) {
+        const answered = reply.then((ready) => this.#respond(response, ready), fail);
+        if (call.message instanceof Http2Message) call.message.runsUntil(answered);
+      } else if ('open' in reply) {
+        call.lasts();
+        reply.open(response);
+      } else this.#respond(response, reply);
     } catch (thrown) {
       fail(thrown);
     }
@@ -128,7 +146,7 @@ export class Router {
     return this.#guard.permit(call, stands).then(() => route.run(undefined, request) as HttpReply);
   }
 
-  #foreign(message: IncomingMessage): KeychainError | undefined {
+  #foreign(message: HttpMessage): KeychainError | undefined {
     if (this.#pages === undefined) return undefined;
     const isStrict = this.#guard.options.strictFlags$?.value === true;
     const unlisted = isStrict ? unlistedHost(message, this.#pages) : undefined;
@@ -136,7 +154,7 @@ export class Router {
   }
 
   /** If an answer can't be sent, e.g. because of a header that HTTP has no letters for, only this answer fails, not the process. */
-  #respond(response: ServerResponse, reply: HttpReply): void {
+  #respond(response: HttpResponse, reply: HttpReply): void {
     try {
       send(response, reply, this.#isClosing);
     } catch (thrown) {
@@ -163,7 +181,7 @@ function matches(route: Route, path: string): boolean {
   return path === route.path || (route.path !== '/' && route.path.endsWith('/'));
 }
 
-function notFound(routes: readonly Route[], { method }: IncomingMessage, path: string): HttpReply {
+function notFound(routes: readonly Route[], { method }: HttpMessage, path: string): HttpReply {
   const reply = refusal(new KeychainError('ROUTE_NOT_FOUND', `there is no ${method} ${path}`));
   const allowed = routes.filter((route) => matches(route, path)).map((route) => route.method);
   if (allowed.length === 0) return reply;
@@ -171,16 +189,16 @@ function notFound(routes: readonly Route[], { method }: IncomingMessage, path: s
 }
 
 /** @param isLast the connection closes with this answer */
-function send(response: ServerResponse, reply: HttpReply, isLast: boolean): void {
+function send(response: HttpResponse, reply: HttpReply, isLast: boolean): void {
   const { status, contentType, body, rest, headers } = reply;
   const message = response.req;
   const bytes = typeof body === 'string' ? Buffer.byteLength(body) : body.byteLength;
   // The rest of an unread body would be taken for the next request.
   const unread = !message.complete && message.readableFlowing === false;
-  const lines: (string | number)[] = ['content-type', contentType];
-  if (rest === undefined) lines.push('content-length', bytes);
-  if (headers !== undefined) for (const name in headers) lines.push(name, headers[name] ?? '');
-  if (unread || isLast) lines.push('connection', 'close');
+  const lines: Record<string, string | number> = { 'content-type': contentType };
+  if (rest === undefined) lines['content-length'] = bytes;
+  Object.assign(lines, headers);
+  if (unread || isLast) lines['connection'] = 'close';
   response.writeHead(status, lines);
   if (rest !== undefined) {
     response.setTimeout(stallMsMax, () => response.destroy()).write(body);

@@ -1,5 +1,5 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type Clock, every } from '../../base/clock.js';
+import type { HttpMessage, HttpResponse } from './exchange.js';
 
 /*
  * A reverse proxy harms an endless answer in two ways. It buffers the answer, so that events arrive late or never, and it closes
@@ -10,7 +10,7 @@ import { type Clock, every } from '../../base/clock.js';
 export const heartbeatMs = 15_000;
 
 /** Sends the headers of a stream, unless they were sent already. */
-export function beginStream(response: ServerResponse, contentType: string): void {
+export function beginStream(response: HttpResponse, contentType: string): void {
   if (response.headersSent) return;
   response.writeHead(200, {
     'content-type': contentType,
@@ -20,7 +20,7 @@ export function beginStream(response: ServerResponse, contentType: string): void
 }
 
 /** Writes a heartbeat whenever a stream that has begun was silent for a whole interval. */
-export function sendHeartbeats(response: ServerResponse, clock: Clock, text: () => string): void {
+export function sendHeartbeats(response: HttpResponse, clock: Clock, text: () => string): void {
   let bytesWritten: number | undefined;
   const stop = every(clock, heartbeatMs, () => {
     const isIdle = response.headersSent && !response.writableEnded && response.writableLength === 0;
@@ -31,7 +31,7 @@ export function sendHeartbeats(response: ServerResponse, clock: Clock, text: () 
 }
 
 /** By default nginx adds no header to a request, but it sends HTTP/1.0. */
-export function isProxied({ httpVersion, headers }: IncomingMessage): boolean {
+export function isProxied({ httpVersion, headers }: HttpMessage): boolean {
   const names = ['via', 'forwarded', 'x-forwarded-for', 'x-real-ip'];
   return httpVersion === '1.0' || names.some((name) => name in headers);
 }

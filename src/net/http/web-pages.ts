@@ -1,9 +1,9 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isIP } from 'node:net';
 import { hostname } from 'node:os';
 import { TLSSocket } from 'node:tls';
 import { addressOf } from '../../base/address.js';
 import { KeychainError } from '../../base/errors.js';
+import type { HttpMessage, HttpResponse } from './exchange.js';
 
 /*
  * A web page can make the browser of its reader send requests to any address that the reader reaches, also to localhost. The
@@ -63,7 +63,7 @@ const ownEnding = /\.(localhost|local|internal|home\.arpa|svc|test)$/;
 
 /** Why a request is refused that a page of another site may have sent. */
 export function foreignPage(
-  { headers, socket }: IncomingMessage,
+  { headers, socket }: HttpMessage,
   { origins, hosts }: PageRules,
 ): KeychainError | undefined {
   const { origin, host } = headers;
@@ -81,7 +81,7 @@ export function foreignPage(
 
 /** With strict flags, --host-whitelist is etcd's: without TLS it names all hosts that anybody may use. */
 export function unlistedHost(
-  { headers: { host }, socket }: IncomingMessage,
+  { headers: { host }, socket }: HttpMessage,
   { hosts }: PageRules,
 ): KeychainError | undefined {
   if (hosts.length === 0 || !host || socket instanceof TLSSocket) return undefined;
@@ -92,8 +92,8 @@ export function unlistedHost(
 
 /** Lets the browser show the answer to a page that is allowed. True: the request only asked whether it may come. */
 export function allowPage(
-  { headers: { origin }, method }: IncomingMessage,
-  response: ServerResponse,
+  { headers: { origin }, method }: HttpMessage,
+  response: HttpResponse,
   { origins }: PageRules,
 ): boolean {
   if (origin === undefined || !isNamed(origins, origin)) return false;
@@ -112,7 +112,7 @@ export function allowPage(
  * Does a page of another site send the request? Its browser adds the certificate of the reader, whether the reader wants it or not: such a page
  * needs a token, which it has to know.
  */
-export function isOfOtherSite({ headers: { origin, host } }: Pick<IncomingMessage, 'headers'>) {
+export function isOfOtherSite({ headers: { origin, host } }: Pick<HttpMessage, 'headers'>) {
   return origin !== undefined && !isSameSite(origin, host);
 }
 

@@ -1,4 +1,6 @@
 import { HpackError } from '../hpack/header-decoder.js';
+import { CallSlots, type StreamPool } from './call-slots.js';
+import { FloodGuard } from './flood-guard.js';
 import {
   ConnectionError,
   type ErrorCode,
@@ -8,11 +10,13 @@ import {
   frameBytesDefault,
   frameType,
   setting,
+  tinyGrant,
   tooWide,
   windowDefault,
   windowMax,
 } from './frames.js';
 import { Output } from './output.js';
+import { connectionWindow, streamWindow } from './receiver.js';
 import {
   type ArrivedHeaders,
   HeaderBlocks,
@@ -20,10 +24,13 @@ import {
   refuseCircle,
 } from './request-head.js';
 import { type Http2Stream, Sender, type StreamOwner } from './stream.js';
-import { connectionWindow, Patience, Streams, streamWindow } from './streams.js';
+import { Streams } from './streams.js';
 
 export interface ConnectionLimits {
   readonly streamsMax: number;
+  /** Short calls that run at a time. */
+  readonly slots: number;
+  readonly pool: StreamPool;
   readonly headerBytesMax: number;
   readonly headersMax: number;
 }
@@ -39,8 +46,6 @@ export interface ConnectionPort {
 }
 
 const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
-/** A client that grants fewer bytes at a time makes work without content. */
-const tinyGrant = 1 << 10;
 const settingBytes = 6;
 const frameBytesMax = 0xff_ffff;
 const lastPing = Buffer.from('goodbye!');
@@ -60,7 +65,7 @@ export class Http2Connection {
   readonly #port: ConnectionPort;
   readonly #reader = new FrameReader();
   readonly #headers: HeaderBlocks;
-  readonly #patience = new Patience();
+  readonly #flood = new FloodGuard();
   /** When the window ping came that has no reply yet. */
   #windowPingAt: number | undefined;
   #prefaceBytes = 0;
@@ -74,10 +79,11 @@ export class Http2Connection {
     this.#headers = new HeaderBlocks({ bytesMax: headerBytesMax, countMax: headersMax });
     const output = new Output(() => port.wake());
     this.#output = output;
-    this.sender = new Sender(output);
+    this.sender = new Sender(output, this.#flood);
     this.streams = new Streams({
       sender: this.sender,
-      patience: this.#patience,
+      flood: this.#flood,
+      slots: new CallSlots(limits.slots, limits.pool),
       streamsMax,
       opened: (stream, head) => port.opened(stream, head),
       closed: () => this.#endIfIdle(),
@@ -93,7 +99,7 @@ export class Http2Connection {
   /** @param now milliseconds that never go back */
   receive(chunk: Buffer, now: number): void {
     if (this.#isOver) return;
-    this.#patience.now = now;
+    this.#flood.now = now;
     const reader = this.#reader;
     try {
       reader.add(this.#prefaceBytes < preface.byteLength ? this.#greet(chunk) : chunk);
@@ -153,7 +159,8 @@ export class Http2Connection {
     else if (type === frameType.headers) this.#arrived(this.#headers.begin(frame));
     else if (type === frameType.windowUpdate) this.#windowUpdate(frame);
     else {
-      this.#patience.idle();
+      if (type === frameType.ping || type === frameType.settings) this.#flood.replied();
+      else if (type !== frameType.reset) this.#flood.idle();
       this.#control(frame);
     }
   }
@@ -204,6 +211,8 @@ export class Http2Connection {
       const value = bytes.readUInt32BE(at + 2);
       checkSetting(id, value);
       if (id === setting.initialWindowSize) window = value;
+      else if (id === setting.headerTableSize) this.#output.limitTable(value);
+      else if (id === setting.maxHeaderListSize) this.sender.headerBytesMax = value;
     }
     this.#isGreeted = true;
     this.#output.frame(frameType.settings, flag.ack, 0, 0);
@@ -213,7 +222,7 @@ export class Http2Connection {
   #pinged(payload: Buffer, isAck: boolean): void {
     if (!isAck && payload.equals(windowPing)) {
       this.#answerWindowPing();
-      this.#windowPingAt = this.#patience.now;
+      this.#windowPingAt = this.#flood.now;
     } else if (!isAck) this.#output.ping(flag.ack, payload);
     else if (this.#isDraining && !this.streams.isFinal && payload.equals(lastPing)) {
       // All requests that were sent before the client heard of the end have arrived.
@@ -234,7 +243,7 @@ export class Http2Connection {
     const { streamId, bytes, begin } = frame;
     expect(frame, 4, undefined);
     const more = bytes.readUInt32BE(begin) & windowMax;
-    if (more < tinyGrant) this.#patience.idle();
+    if (more < tinyGrant) this.#flood.replied();
     if (streamId > 0) {
       this.streams.widen(streamId, more);
       return;
@@ -271,7 +280,7 @@ function expect(frame: FrameReader, length: number, hasStream: boolean | undefin
   }
 }
 
-/** Only the window changes how a client is answered. The other settings are only checked. */
+/** The server pushes nothing, and its frames have the size that every client takes. */
 function checkSetting(id: number, value: number): void {
   if (id === setting.initialWindowSize && value > windowMax) {
     throw new ConnectionError(errorCode.flowControl, 'a window is too large');

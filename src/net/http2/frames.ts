@@ -47,6 +47,8 @@ export const frameBytesDefault = 16_384;
 /** Bytes that each end may send before the other one has set its window. */
 export const windowDefault = 65_535;
 export const windowMax = 0x7fff_ffff;
+/** A client that grants fewer bytes at a time makes work without content. */
+export const tinyGrant = 1 << 10;
 
 /** The client broke a rule that its whole connection depends on. */
 export class ConnectionError extends Error {

@@ -8,6 +8,9 @@ const largeBytes = 320 << 10;
 /** Large buffers that all connections share: a new one would cost a page fault for every 4 KiB of a list. */
 const spares: Buffer<ArrayBuffer>[] = [];
 const sparesMax = 8;
+const tableBytesDefault = 4_096;
+/** HPACK's update of the table size to 0. */
+const emptyTable = Uint8Array.of(0x20);
 
 /** Frames that leave in one write at the end of the turn. */
 export class Output {
@@ -15,6 +18,7 @@ export class Output {
   #own = Buffer.allocUnsafeSlow(firstBytes);
   #room = this.#own;
   #filled = 0;
+  #owesTableSize = false;
   readonly #begun: () => void;
 
   /** @param begun called for each frame that must leave soon */
@@ -82,8 +86,15 @@ export class Output {
     this.add32(value);
   }
 
-  /** @param block encoded headers; cut into several frames if they are long */
-  headers(streamId: number, block: Uint8Array, isLast: boolean): void {
+  /** The encoder uses no table, but must confirm a smaller one in its next headers (RFC 7541, section 4.2). */
+  limitTable(bytes: number): void {
+    this.#owesTableSize ||= bytes < tableBytesDefault;
+  }
+
+  /** @param encoded is cut into several frames if it is long */
+  headers(streamId: number, encoded: Uint8Array, isLast: boolean): void {
+    const block = this.#owesTableSize ? Buffer.concat([emptyTable, encoded]) : encoded;
+    this.#owesTableSize = false;
     let at = 0;
     do {
       const part =

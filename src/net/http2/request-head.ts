@@ -6,11 +6,14 @@ import { ConnectionError, errorCode, type FrameReader, flag, frameType } from '.
 
 /** The headers of a request. */
 export interface RequestHead {
+  readonly method: string;
   readonly path: string;
   readonly authority: string;
   /** Bytes of the body, if the client has named them. */
   readonly contentLength: number | undefined;
   readonly fields: readonly HeaderField[];
+  /** Of all names and values. */
+  readonly bytes: number;
 }
 
 /** The value of a header; of the first one if it was sent twice. */
@@ -27,7 +30,9 @@ export function requestHeadOf(fields: readonly HeaderField[]): RequestHead | und
   let authority: string | undefined;
   let contentLength: number | undefined;
   let hasPlain = false;
-  for (const { kind, value } of fields) {
+  let bytes = 0;
+  for (const { kind, name, value } of fields) {
+    bytes += name.length + value.length;
     if (kind === fieldKind.plain || (kind === fieldKind.te && value === 'trailers'))
       hasPlain = true;
     else if (kind === fieldKind.contentLength && /^\d{1,15}$/.test(value)) {
@@ -45,7 +50,7 @@ export function requestHeadOf(fields: readonly HeaderField[]): RequestHead | und
   if (method === undefined || scheme === undefined || path === undefined || path === '') {
     return undefined;
   }
-  return { path, authority: authority ?? '', contentLength, fields };
+  return { method, path, authority: authority ?? '', contentLength, fields, bytes };
 }
 
 /** Headers after a body have no colon. */

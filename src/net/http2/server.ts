@@ -1,12 +1,16 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
+import { getHeapStatistics } from 'node:v8';
 import { endGently, OpenConnections, takeOver, write } from '../socket/sockets.js';
+import type { StreamPool } from './call-slots.js';
 import { type ConnectionPort, Http2Connection } from './connection.js';
 import type { RequestHead } from './request-head.js';
 import type { Http2Stream, StreamOwner } from './stream.js';
 
-/** Streams that one connection may have open at a time, also those with an unfetched answer; clients let further requests wait. */
-const limits = { streamsMax: 4_096, headerBytesMax: 64 << 10, headersMax: 128 };
+/** Memory bounds the streams long before `streamsMax` does (call-slots.ts). Some clients assume 100 if no number is named. */
+const limits = { streamsMax: 1 << 20, slots: 4_096, headerBytesMax: 64 << 10, headersMax: 128 };
+/** All connections of the process share a quarter of its heap, and at most 1 GiB: about 250,000 streams. */
+const pool: StreamPool = { freeBytes: Math.min(getHeapStatistics().heap_size_limit / 4, 2 ** 30) };
 /** While more bytes wait in a socket, messages wait in their streams. */
 const unsentBytesMax = 64 << 10;
 /** A client that takes nothing is not read any more when so many bytes wait for it. */
@@ -65,7 +69,7 @@ class ServedSocket implements ConnectionPort {
     const socket = takeOver(given, (chunk) => this.#arrived(chunk));
     this.socket = socket;
     this.#open = open;
-    this.#connection = new Http2Connection(this, limits);
+    this.#connection = new Http2Connection(this, { ...limits, pool });
     socket.setNoDelay(true);
     socket.on('error', () => undefined);
     socket.on('end', () => socket.destroy());

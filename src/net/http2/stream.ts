@@ -1,12 +1,18 @@
 import { noBytes } from '../../base/bytes.js';
+import { KeychainError } from '../../base/errors.js';
+import type { CallSlots } from './call-slots.js';
+import type { FloodGuard } from './flood-guard.js';
 import {
   type ErrorCode,
   errorCode,
+  flag,
   frameBytesDefault,
   frameType,
+  tinyGrant,
   windowDefault,
 } from './frames.js';
 import type { Output } from './output.js';
+import type { Receiver } from './receiver.js';
 
 /** Serves a stream. Nothing is called after `closed`. */
 export interface StreamOwner {
@@ -21,12 +27,12 @@ export interface StreamOwner {
 /** The part of a connection that its streams need. */
 export interface StreamConnection {
   readonly sender: Sender;
+  readonly receiver: Receiver;
+  readonly slots: CallSlots;
   /** The server has sent everything, or gives the stream up with this error. */
   finish(stream: Http2Stream, code: ErrorCode): void;
   /** Gives up all streams, and tells the client why. */
   end(code: ErrorCode, message: string): void;
-  /** Requests that run on though their clients have cancelled them. They count like open streams. */
-  abandoned: number;
 }
 
 /** One request and its answer. */
@@ -36,8 +42,19 @@ export class Http2Stream {
   owner: StreamOwner | undefined;
   /** Bytes that the client has announced and not sent yet. */
   bodyBytes: number | undefined;
-  /** Bytes that have arrived since the last grant. */
-  ungranted = 0;
+  /** Bytes that were granted beyond the initial window, less those that have arrived. */
+  granted = 0;
+  /** Bytes that the owner has allowed, and that have not arrived yet. */
+  allowedBytes = 0;
+  /** The window does not open. */
+  isHeld = false;
+  /** When it was opened, on the clock of the flood guard. */
+  openedAt = 0;
+  /** The memory of the stream and its headers, about; and what `CallSlots` notes of it. */
+  ownBytes = 0;
+  paidBytes = 0;
+  isUnpaid = false;
+  hasSlot = false;
   /** The client has ended its side. */
   isWhole = false;
   /** Both sides are over. */
@@ -60,6 +77,26 @@ export class Http2Stream {
     return !this.isClosed && this.parts.length === 0 && this.connection.sender.hasRoom;
   }
 
+  /** Keeps the window shut until `allow` is called. @param isCrowded the first bytes of held streams take too much memory */
+  hold(isCrowded: boolean): void {
+    if (!this.isClosed) this.connection.receiver.hold(this, isCrowded);
+  }
+
+  /** Lets the client send so many bytes without a pause. */
+  allow(bytes: number): void {
+    this.allowedBytes = bytes;
+    this.connection.receiver.release(this);
+    this.connection.receiver.grant(this);
+  }
+
+  /** As `Call.lasts`. */
+  lasts(): void {
+    if (this.isClosed || this.connection.slots.lasts(this)) return;
+    const message =
+      'the memory of this process for open streams is used up: put many watches or leases on one stream, or use another server';
+    throw new KeychainError('OVERLOADED', message);
+  }
+
   /** Sends the first headers. */
   begin(headers: Uint8Array): void {
     if (!this.isClosed) this.connection.sender.output.headers(this.id, headers, false);
@@ -74,7 +111,7 @@ export class Http2Stream {
     if (!this.isClosed) this.connection.sender.send(this, head, bytes, taken);
   }
 
-  /** @param trailers the last headers; also the first ones if there is no message */
+  /** @param trailers the last headers; also the first ones if there is no message. Empty: the body ends without any. */
   end(trailers: Uint8Array): void {
     if (!this.isClosed) this.connection.sender.end(this, trailers);
   }
@@ -99,11 +136,15 @@ export class Sender {
   window = windowDefault;
   /** The socket takes nothing more for the moment. */
   isBlocked = false;
+  /** Bytes of the headers that the client takes, counted as in SETTINGS_MAX_HEADER_LIST_SIZE. */
+  headerBytesMax = Infinity;
+  readonly #flood: FloodGuard;
   readonly #ready = new Set<Http2Stream>();
   #taken: (() => void)[] = [];
 
-  constructor(output: Output) {
+  constructor(output: Output, flood: FloodGuard) {
     this.output = output;
+    this.#flood = flood;
   }
 
   get hasRoom(): boolean {
@@ -121,6 +162,7 @@ export class Sender {
     const isShort = length <= frameBytesDefault && length <= this.window && length <= stream.window;
     if (isFirst && isShort && this.hasRoom) {
       this.#frame(stream, length);
+      this.#flood.sent();
       this.output.add(head);
       this.output.add(bytes);
       this.#later(taken);
@@ -176,6 +218,8 @@ export class Sender {
     stream.offset = from + length;
     this.#frame(stream, length);
     this.output.add(bytes.subarray(from, from + length));
+    // A client can cause any number of tiny frames, by tiny windows.
+    if (length === left || length >= tinyGrant) this.#flood.sent();
     if (length < left) return;
     stream.parts.shift();
     stream.offset = 0;
@@ -191,7 +235,9 @@ export class Sender {
 
   #finish(stream: Http2Stream): void {
     if (stream.trailers === undefined) return;
-    this.output.headers(stream.id, stream.trailers, true);
+    if (stream.trailers.length === 0)
+      this.output.frame(frameType.data, flag.endStream, stream.id, 0);
+    else this.output.headers(stream.id, stream.trailers, true);
     stream.reset(errorCode.none);
   }
 

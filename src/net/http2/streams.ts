@@ -1,4 +1,6 @@
 import { copyEvery, youngMap } from '../../base/young-copy.js';
+import type { CallSlots } from './call-slots.js';
+import type { FloodGuard } from './flood-guard.js';
 import {
   ConnectionError,
   type ErrorCode,
@@ -9,6 +11,7 @@ import {
   windowDefault,
   windowMax,
 } from './frames.js';
+import { Receiver, streamWindow } from './receiver.js';
 import {
   type ArrivedHeaders,
   areTrailers,
@@ -17,14 +20,16 @@ import {
 } from './request-head.js';
 import { Http2Stream, type Sender, type StreamConnection, type StreamOwner } from './stream.js';
 
-/** Bytes that a client may send before it is granted more: on one stream, and on the connection. */
-export const streamWindow = 256 << 10;
-export const connectionWindow = 1 << 20;
+/** The memory of an open stream without its headers, about: most of it belongs to the watch or lease that it carries. */
+const streamBytes = 4 << 10;
+/** A client that cancels a stream after so many milliseconds does not flood: thousands of calls may share a deadline. */
+const patientMs = 500;
 
 /** The part of a connection that its streams depend on. */
 export interface StreamsPort {
   readonly sender: Sender;
-  readonly patience: Patience;
+  readonly flood: FloodGuard;
+  readonly slots: CallSlots;
   readonly streamsMax: number;
   opened(stream: Http2Stream, head: RequestHead): StreamOwner;
   /** A stream is over. */
@@ -36,22 +41,27 @@ export interface StreamsPort {
 /** The streams of one connection, and the frames that belong to them. */
 export class Streams implements StreamConnection {
   readonly sender: Sender;
+  readonly receiver: Receiver;
+  readonly slots: CallSlots;
   readonly #port: StreamsPort;
   #open = new Map<number, Http2Stream>();
   #opened = 0;
   readonly #closed = new ClosedStreams();
-  /** Bytes that have arrived on all streams since the last grant. */
-  #ungranted = 0;
   /** Bytes that each new stream may send at first. */
   #sends = windowDefault;
   lastId = 0;
-  abandoned = 0;
   /** New streams are refused. */
   isFinal = false;
 
   constructor(port: StreamsPort) {
     this.#port = port;
     this.sender = port.sender;
+    this.slots = port.slots;
+    this.receiver = new Receiver(
+      port.sender.output,
+      () => this.#open.values(),
+      () => port.flood.sent(),
+    );
   }
 
   get size(): number {
@@ -64,13 +74,14 @@ export class Streams implements StreamConnection {
 
   /** The connection is gone. */
   closeAll(): void {
+    this.slots.clear();
     for (const stream of [...this.#open.values()]) this.#close(stream, false);
   }
 
   finish(stream: Http2Stream, code: ErrorCode): void {
     const isCut = code !== errorCode.none || !stream.isWhole;
     if (isCut) this.sender.output.reset(stream.id, code);
-    else this.#port.patience.worked();
+    else this.#port.flood.worked();
     this.#close(stream, isCut);
   }
 
@@ -79,6 +90,7 @@ export class Streams implements StreamConnection {
     const more = window - this.#sends;
     this.#sends = window;
     if (more === 0) return;
+    this.#port.flood.visited(this.size);
     for (const stream of this.#open.values()) {
       stream.window += more;
       if (stream.window > windowMax) tooWide();
@@ -105,7 +117,7 @@ export class Streams implements StreamConnection {
     const head = fields && requestHeadOf(fields);
     if (fields === undefined) this.#refuse(streamId, errorCode.enhanceYourCalm);
     else if (head === undefined) this.#refuse(streamId, errorCode.protocol);
-    else if (this.isFinal || this.size + this.abandoned >= this.#port.streamsMax) {
+    else if (this.isFinal || this.size >= this.#port.streamsMax) {
       this.#refuse(streamId, errorCode.refusedStream);
     } else this.#begin(streamId, head, isLast);
   }
@@ -115,28 +127,37 @@ export class Streams implements StreamConnection {
     const padded = frame.end - frame.begin;
     frame.unpad();
     const length = frame.end - frame.begin;
-    this.#ungranted = this.#grant(0, this.#ungranted + padded, connectionWindow);
+    this.receiver.arrived(padded);
     const stream = this.#open.get(streamId);
     if (stream === undefined || stream.isWhole) {
       this.#late(streamId, stream);
       return;
     }
     const isLast = (flags & flag.endStream) !== 0;
-    if (length > 0) this.#port.patience.worked();
-    else if (!isLast) this.#port.patience.idle();
+    if (length > 0) this.#port.flood.worked();
+    else if (!isLast) this.#port.flood.idle();
     if (stream.bodyBytes !== undefined) stream.bodyBytes -= length;
     if ((stream.bodyBytes ?? 0) < 0) {
       stream.reset(errorCode.protocol);
       return;
     }
-    stream.ungranted = this.#grant(streamId, stream.ungranted + padded, streamWindow);
+    stream.granted -= padded;
+    stream.allowedBytes = Math.max(0, stream.allowedBytes - length);
+    // The client may not have heard of a narrower window yet.
+    if (streamWindow + stream.granted < 0) {
+      stream.reset(errorCode.flowControl);
+      return;
+    }
     if (length > 0) stream.owner?.data(frame.payload);
-    if (isLast && !stream.isClosed) this.#whole(stream);
+    if (!isLast) this.receiver.grant(stream);
+    else if (!stream.isClosed) this.#whole(stream);
   }
 
   /** The client has cancelled a stream. */
   reset(streamId: number): void {
     const stream = this.#known(streamId);
+    const { flood } = this.#port;
+    if (stream === undefined || flood.now - stream.openedAt < patientMs) flood.replied();
     if (stream !== undefined) this.#close(stream, false);
   }
 
@@ -156,7 +177,7 @@ export class Streams implements StreamConnection {
   }
 
   #refuse(streamId: number, code: ErrorCode): void {
-    this.#port.patience.idle();
+    this.#port.flood.idle();
     this.sender.output.reset(streamId, code);
     this.#closed.add(streamId, true);
   }
@@ -164,6 +185,12 @@ export class Streams implements StreamConnection {
   #begin(streamId: number, head: RequestHead, isLast: boolean): void {
     const stream = new Http2Stream(streamId, this, this.#sends);
     stream.bodyBytes = head.contentLength;
+    stream.openedAt = this.#port.flood.now;
+    stream.ownBytes = streamBytes + head.bytes;
+    if (!this.slots.open(stream)) {
+      this.#refuse(streamId, errorCode.refusedStream);
+      return;
+    }
     this.#open.set(streamId, stream);
     // A client may choose any ids, so the streams are counted.
     this.#opened += 1;
@@ -184,21 +211,11 @@ export class Streams implements StreamConnection {
 
   /** A message has arrived on a stream that its client had ended, or that never was. */
   #late(streamId: number, stream: Http2Stream | undefined): void {
-    this.#port.patience.idle();
+    this.#port.flood.idle();
     if (stream !== undefined) stream.reset(errorCode.streamClosed);
     else if (this.#known(streamId) === undefined && !this.#closed.isReset(streamId)) {
       this.sender.output.reset(streamId, errorCode.streamClosed);
     }
-  }
-
-  /**
-   * Owners take all data at once, and count the memory of incomplete requests themselves. So a window opens again when half of it is
-   * used, and no frame can exceed it. Returns the bytes that stay ungranted.
-   */
-  #grant(streamId: number, ungranted: number, window: number): number {
-    if (ungranted < window / 2) return ungranted;
-    this.sender.output.windowUpdate(streamId, ungranted);
-    return 0;
   }
 
   /** @param isReset by the server */
@@ -207,7 +224,9 @@ export class Streams implements StreamConnection {
     stream.isClosed = true;
     this.#closed.add(stream.id, isReset);
     this.sender.drop(stream);
+    this.receiver.release(stream);
     stream.owner?.closed();
+    this.slots.close(stream);
     this.#port.closed();
   }
 }
@@ -229,32 +248,5 @@ class ClosedStreams {
 
   has(id: number): boolean {
     return this.#ids.includes(id) || this.isReset(id);
-  }
-}
-
-/** Frames without content that a client may send in a row, and the milliseconds after which they are forgotten. */
-const idleFramesMax = 10_000;
-const forgottenMs = 10_000;
-
-/** Bounds the frames that cost work and carry nothing: pings, settings, resets, empty data, tiny windows. */
-export class Patience {
-  /** Milliseconds that never go back. */
-  now = 0;
-  #frames = 0;
-  #since = 0;
-
-  /** Throws ConnectionError when there are too many. */
-  idle(): void {
-    if (this.now - this.#since > forgottenMs) this.worked();
-    this.#frames += 1;
-    if (this.#frames <= idleFramesMax) return;
-    const message = `more than ${idleFramesMax} frames without content`;
-    throw new ConnectionError(errorCode.enhanceYourCalm, message);
-  }
-
-  /** A call was answered, or a part of a message has arrived. */
-  worked(): void {
-    this.#frames = 0;
-    this.#since = this.now;
   }
 }

@@ -21,6 +21,7 @@ export class FrameCutter {
   readonly #lengthAt: LengthAt;
   /** The frame that the last chunks have begun. */
   readonly #begun = new GatheredBytes();
+  #begunBytes = 0;
   #chunk = nothing;
   #at = 0;
 
@@ -37,6 +38,15 @@ export class FrameCutter {
   /** Memory for an incomplete frame. */
   get heldBytes(): number {
     return this.#begun.heldBytes;
+  }
+
+  /** The length of the incomplete frame, and the bytes that it lacks; both 0 until its head is complete. */
+  get begunBytes(): number {
+    return this.#begunBytes;
+  }
+
+  get lackingBytes(): number {
+    return Math.max(0, this.#begunBytes - this.#begun.byteLength);
   }
 
   add(chunk: Buffer): void {
@@ -57,7 +67,9 @@ export class FrameCutter {
     }
     if (at < chunk.length && this.#gather(this.#headBytes)) {
       const end = this.#headBytes + this.#lengthAt(asBuffer(begun.bytes), 0);
+      this.#begunBytes = end;
       if (this.#gather(end)) {
+        this.#begunBytes = 0;
         const whole = asBuffer(begun.bytes);
         begun.clear();
         return this.#found(whole, 0, end);
@@ -71,6 +83,7 @@ export class FrameCutter {
   /** Frees an incomplete frame, and drops the rest of the chunk. */
   clear(): void {
     this.#begun.clear();
+    this.#begunBytes = 0;
     this.#chunk = nothing;
     this.bytes = nothing;
   }

@@ -27,7 +27,8 @@ interface Sent {
   isCancelled: boolean;
 }
 
-const limits = { streamsMax: 20, headerBytesMax: 16 << 10, headersMax: 40 };
+const limits = { streamsMax: 20, slots: 4, headerBytesMax: 16 << 10, headersMax: 40 };
+const poolBytes = 1 << 20;
 const wide = 1 << 28;
 
 /** One connection with random frames. Throws if the server breaks a rule, or leaves a call without its answer. */
@@ -37,6 +38,7 @@ export class RandomClient {
   readonly #output = new ServerOutput();
   readonly #calls: Sent[] = [];
   readonly #answers: (() => void)[] = [];
+  readonly #pool = { freeBytes: poolBytes };
   #nextId = 1;
   #isOver = false;
   #now = 0;
@@ -54,7 +56,7 @@ export class RandomClient {
       },
       opened: (stream: Http2Stream, head: RequestHead) => calls(stream, head, noSocket),
     };
-    this.#connection = new Http2Connection(port, limits);
+    this.#connection = new Http2Connection(port, { ...limits, pool: this.#pool });
   }
 
   /** @returns the number of calls that were answered */
@@ -188,13 +190,18 @@ export class RandomClient {
       this.#send(windowUpdate(0, wide));
       for (const call of this.#calls) this.#complete(call);
     }
-    for (const answer of this.#answers.splice(0)) answer();
-    await settled();
+    // Each answer may give its slot to a call that waited.
+    do {
+      for (const answer of this.#answers.splice(0)) answer();
+      for (const _ of this.#calls) await settled();
+      this.#look();
+    } while (this.#answers.length > 0);
     this.#look();
     if (!this.#output.isWild) for (const call of this.#calls) check(call);
     this.#connection.lost();
-    const { size, abandoned } = this.#connection.streams;
-    if (size + abandoned !== 0) throw new Error(`${size} streams, ${abandoned} abandoned`);
+    const { size, slots } = this.#connection.streams;
+    const left = { size, abandoned: slots.abandoned, paidBytes: poolBytes - this.#pool.freeBytes };
+    if (Object.values(left).some(Boolean)) throw new Error(`left over: ${JSON.stringify(left)}`);
     return this.#calls.filter(({ seen }) => seen.status === '0').length;
   }
 

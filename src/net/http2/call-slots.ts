@@ -1,0 +1,114 @@
+import type { Http2Stream } from './stream.js';
+
+/*
+ * A client may open as many streams as the server has memory for. Two things are bounded.
+ *
+ * A connection runs a limited number of short calls at a time, and further ones wait in order. A slot is taken until the client has
+ * fetched the answer. A call that lasts, such as a watch or a lock, gives its slot back, so it never blocks a short one.
+ *
+ * A connection may always open as many streams as it has slots. Further streams, and those that last, draw on a pool that all
+ * connections share.
+ */
+
+/** The memory that is still free for streams, in bytes. */
+export interface StreamPool {
+  freeBytes: number;
+}
+
+export class CallSlots {
+  readonly #slots: number;
+  readonly #pool: StreamPool;
+  readonly #queue = new Map<Http2Stream, () => void>();
+  /** Slots of open streams. */
+  #taken = 0;
+  /** Open streams that do not draw on the pool. */
+  #unpaid = 0;
+  #isStarting = false;
+  /** Requests that run on though their clients have cancelled them. They keep their slots. */
+  abandoned = 0;
+
+  constructor(slots: number, pool: StreamPool) {
+    this.#slots = slots;
+    this.#pool = pool;
+  }
+
+  /** False: there is no memory for one more stream. */
+  open(stream: Http2Stream): boolean {
+    if (this.#unpaid >= this.#slots) return this.charge(stream, stream.ownBytes);
+    this.#unpaid += 1;
+    stream.isUnpaid = true;
+    return true;
+  }
+
+  /** Takes bytes from the pool until the stream is over. False: there are none. */
+  charge(stream: Http2Stream, bytes: number): boolean {
+    if (this.#pool.freeBytes < bytes) return false;
+    this.#pool.freeBytes -= bytes;
+    stream.paidBytes += bytes;
+    return true;
+  }
+
+  /** Calls `run` when the stream has a slot. False: that will be later. */
+  take(stream: Http2Stream, run: () => void): boolean {
+    if (this.#queue.size > 0 || !this.#hasFree) {
+      this.#queue.set(stream, run);
+      return false;
+    }
+    this.#start(stream, run);
+    return true;
+  }
+
+  /** False: there is no memory for one more stream that lasts. */
+  lasts(stream: Http2Stream): boolean {
+    if (stream.isUnpaid && !this.charge(stream, stream.ownBytes)) return false;
+    this.#free(stream);
+    return true;
+  }
+
+  close(stream: Http2Stream): void {
+    this.#pool.freeBytes += stream.paidBytes;
+    stream.paidBytes = 0;
+    if (this.#queue.size > 0) this.#queue.delete(stream);
+    this.#free(stream);
+  }
+
+  /** The connection is gone: nothing more is started. */
+  clear(): void {
+    this.#queue.clear();
+  }
+
+  abandonedEnded(): void {
+    this.abandoned -= 1;
+    this.#startQueued();
+  }
+
+  get #hasFree(): boolean {
+    return this.#taken + this.abandoned < this.#slots;
+  }
+
+  #free(stream: Http2Stream): void {
+    if (stream.isUnpaid) this.#unpaid -= 1;
+    if (stream.hasSlot) this.#taken -= 1;
+    stream.isUnpaid = false;
+    stream.hasSlot = false;
+    this.#startQueued();
+  }
+
+  #start(stream: Http2Stream, run: () => void): void {
+    this.#taken += 1;
+    stream.hasSlot = true;
+    run();
+  }
+
+  #startQueued(): void {
+    // A call that ends at once comes back here.
+    if (this.#isStarting || this.#queue.size === 0) return;
+    this.#isStarting = true;
+    for (const [stream, run] of this.#queue) {
+      if (!this.#hasFree) break;
+      this.#queue.delete(stream);
+      this.#start(stream, run);
+    }
+    this.#isStarting = false;
+  }
+}
