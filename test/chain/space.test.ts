@@ -93,8 +93,11 @@ t.test('the alarm ends by itself, but not with the first free byte', async (t) =
 t.test('the quota refuses writes until a compaction has made the data smaller', async (t) => {
   const c = chain();
   Object.assign(c.node('a').state, { bounds: { ...c.node('a').state.bounds, quotaBytes: 5_000 } });
-  measure(c, {}, 4_500);
-  t.same([put(c, 1_000), put(c)], ['committed 2', 'DISK_FULL']);
+  measure(c, {}, 3_000);
+  t.equal(put(c, 6_000), 'DISK_FULL', 'a write above the whole quota raises no alarm');
+  t.same([put(c, 1_000), put(c, 1_000), put(c)], ['committed 2', 'DISK_FULL', 'DISK_FULL']);
+  c.pass(4_000);
+  measure(c, {}, 4_100);
   t.match(spaceReport(c.node('a').state).noSpace, 'quota of 5000 bytes');
   c.write('a', { $case: 'compact', value: { revision: 2, leap: false, request: undefined } });
   measure(c, {}, 1_000);

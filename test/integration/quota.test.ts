@@ -40,8 +40,8 @@ t.test('status has the vitals of each node, and each has a reserve', async (t) =
 
 t.test('at the quota, puts and grants are refused, and all else goes on', async (t) => {
   const { ID } = await etcd('lease/grant', { TTL: 600 });
-  for (let i = 0; i < 8; i += 1) await client.put(`data/${i}`, value());
-  await t.rejects(client.put('data/more', 'x'), {
+  for (let i = 0; i < 7; i += 1) await client.put(`data/${i}`, value());
+  await t.rejects(client.put('data/more', value()), {
     reason: 'DISK_FULL',
     message: /quota of 2097152/,
   });

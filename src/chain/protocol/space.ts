@@ -72,7 +72,11 @@ export function tickSpace(turn: Turn, reading: SpaceReading, now: number): void 
   const spareBytes = Math.min(resumeBytes, (reading.disk?.totalBytes ?? Infinity) / 32);
   // After a compaction or an eviction the figures alone decide.
   const lasts = before?.historyFrom === ledger.historyFrom && before.epoch === active?.epoch;
-  if (lasts && (now - before.since < alarmMsMin || whatIsShort(state, 0, spareBytes) !== ''))
+  if (
+    lasts &&
+    (now - before.since < alarmMsMin ||
+      whatIsShort(state, 0, spareBytes, before.refusedBytes) !== '')
+  )
     return;
   space.alarm = undefined;
   raiseAlarm(state, 0, now);
@@ -85,14 +89,28 @@ export function whyNoSpace(
   record: LogRecord,
   draftBytes: number,
 ): Refusal | undefined {
-  if (state.space.alarm === undefined) raiseAlarm(state, draftBytes, state.lastTick?.now ?? 0);
-  const { alarm } = state.space;
+  const { space, bounds, lastTick } = state;
+  const { quotaBytes } = bounds;
+  const addedBytes = quotaBytes === undefined ? 0 : bytesAddedBy(record);
+  // No compaction could end an alarm for this write.
+  if (quotaBytes !== undefined && addedBytes > quotaBytes) {
+    const message = `the write has ${addedBytes} bytes, and the whole quota has ${quotaBytes}: nothing was applied. Raise --quota-bytes, or send less`;
+    return { reason: 'DISK_FULL', message };
+  }
+  if (space.alarm === undefined) raiseAlarm(state, draftBytes, lastTick?.now ?? 0, addedBytes);
+  const { alarm } = space;
   if (alarm === undefined) return undefined;
   const grows =
     record.$case === 'leaseGranted' || writesOf(record).some(({ value }) => value !== undefined);
   if (!grows) return undefined;
   const message = `${alarm.why}: nothing was applied. Delete keys and compact the history, or make room; writes then resume by themselves`;
   return { reason: 'DISK_FULL', message };
+}
+
+function bytesAddedBy(record: LogRecord): number {
+  let bytes = 0;
+  for (const { key, value } of writesOf(record)) bytes += value ? key.length + value.length : 0;
+  return bytes;
 }
 
 /** Is space so short at this node that it should free what it can after each compaction, however little? */
@@ -120,19 +138,34 @@ export function canRewrite({ space }: NodeState, bytes: number): boolean {
   return (space.reading.disk?.freeBytes ?? Infinity) > Math.min(bytes, compactionBytesMax);
 }
 
-function raiseAlarm(state: NodeState, draftBytes: number, since: number): void {
+function raiseAlarm(state: NodeState, draftBytes: number, since: number, refusedBytes = 0): void {
   const { active, self, ledger } = state;
   if (active === undefined) return;
-  const why = whatIsShort(state, draftBytes, 0);
+  const why = whatIsShort(state, draftBytes, 0, refusedBytes);
   if (why === '' || !isHead(active, self)) return;
-  state.space.alarm = { why, since, historyFrom: ledger.historyFrom, epoch: active.epoch };
+  state.space.alarm = {
+    why,
+    since,
+    refusedBytes,
+    historyFrom: ledger.historyFrom,
+    epoch: active.epoch,
+  };
 }
 
-/** '' if there is room. @param spareBytes of further writes that the disks must be able to take */
-function whatIsShort(state: NodeState, draftBytes: number, spareBytes: number): string {
+/**
+ * '' if there is room.
+ * @param spareBytes of further writes that the disks must be able to take
+ * @param addedBytes of a write that must fit into the quota
+ */
+function whatIsShort(
+  state: NodeState,
+  draftBytes: number,
+  spareBytes: number,
+  addedBytes: number,
+): string {
   const { space, ledger, active, bounds } = state;
   const bytes = ledger.bytes + draftBytes;
-  if (bytes >= space.quotaLimit) {
+  if (bytes + addedBytes >= space.quotaLimit) {
     return `the data and its history have reached the quota of ${bounds.quotaBytes} bytes (--quota-bytes)`;
   }
   if (space.reading.isHeapFull === true) {

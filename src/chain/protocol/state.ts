@@ -223,6 +223,8 @@ export interface Space {
 
 interface Alarm {
   readonly why: string;
+  /** Of the write that has raised it. The alarm lasts until such a write fits into the quota. */
+  readonly refusedBytes: number;
   readonly since: number;
   readonly historyFrom: number;
   readonly epoch: number;

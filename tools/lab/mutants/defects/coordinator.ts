@@ -245,6 +245,13 @@ export const sickMembers: readonly Mutant[] = [
     '',
   ),
   one(
+    'space: a write passes the quota',
+    'R31',
+    'chain/protocol/space.ts',
+    'bytes + addedBytes >= space.quotaLimit',
+    'bytes >= space.quotaLimit',
+  ),
+  one(
     'space: the alarm never ends',
     'R31',
     'chain/protocol/space.ts',
