@@ -51,9 +51,13 @@ export async function runServer(flags: ServerFlags): Promise<number> {
   await warnIfReadable(dataDir, log);
 
   let exitCode: number = exitCodes.ok;
-  const workers = ({ node, nodeReady$, coordinators }: WorkersPlan): ClientWorkers => {
+  const workers = ({ node, nodeReady$, coordinators, strictFlags }: WorkersPlan): ClientWorkers => {
     const server = { ...node, localAddress: dialedHere(peerListen) };
-    const all = new Workers({ flags: { ...flags, coordinators }, server }, log, host.telemetry);
+    const all = new Workers(
+      { flags: { ...flags, coordinators }, server, strictFlags },
+      log,
+      host.telemetry,
+    );
     const { cluster } = host.handshake;
     cluster.whenKnown(() => {
       all.cluster = cluster.hex;
@@ -107,7 +111,7 @@ export function runProxy(flags: ProxyFlags): Promise<void> {
 
 /** A proxy, or one of its workers. @param nearReady$ for a worker of a server: whether the node of that server is ready */
 export function proxyProcess(
-  { flags, worker, server, cluster }: WorkerPlan,
+  { flags, worker, server, cluster, strictFlags }: WorkerPlan,
   nearReady$?: BehaviorSubject<boolean>,
 ): { readonly config: ServerConfig; readonly host: Host } {
   const { id, listen, http, coordinators } = flags;
@@ -119,7 +123,7 @@ export function proxyProcess(
     checkOpenAddress({ clients, processes: {} }, flags, host.telemetry);
   }
   const near = server && { id: server.id, address: server.address };
-  const proxy = { ...proxyOf(flags), near, nearReady$ };
+  const proxy = { ...proxyOf(flags), near, nearReady$, strictFlags };
   return { config: { id, timing: timingOf(flags), coordinators, proxy }, host };
 }
 

@@ -1,3 +1,5 @@
+import type { View } from '../gen/keychaindb/v1/coordinator.js';
+
 /*
  * What the certificate of a client means.
  *
@@ -16,6 +18,10 @@ export type ClientAuth = 'required' | 'optional' | 'unset';
 
 /** `View.strictFlags`; undefined until the process has a view. */
 export type StrictFlags = boolean | undefined;
+
+export function strictFlagsOf(view: View | undefined): StrictFlags {
+  return view?.clusterId.byteLength ? view.strictFlags === true : undefined;
+}
 
 /** Undefined: it depends on a view that the process lacks. */
 export function needsCertificate(auth: ClientAuth, isStrict: StrictFlags): boolean | undefined {

@@ -22,6 +22,7 @@ import type { TelemetrySiblings } from '../telemetry/service.js';
 import type { Instance } from '../telemetry/span.js';
 import type { Traces } from '../telemetry/traces.js';
 import type { WallTime } from '../telemetry/wall-time.js';
+import type { ProxyConfig } from './config.js';
 
 /** All that a server takes from its surroundings. The command line gives it a real host, and the simulator a simulated one. */
 export interface Host {
@@ -103,7 +104,7 @@ export interface Addresses {
   readonly http: string;
 }
 
-export interface WorkersPlan {
+export interface WorkersPlan extends Pick<ProxyConfig, 'strictFlags'> {
   /** The node of the server, and host:port at which other servers reach it. */
   readonly node: NodePlace;
   readonly nodeReady$: Observable<boolean>;

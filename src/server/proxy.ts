@@ -24,7 +24,7 @@ import type { SaveBackup } from '../etcd/maintenance.js';
 import { etcdMethods } from '../etcd/methods.js';
 import { failedProposals, headOf } from '../etcd/metrics.js';
 import { type Describe, membersOf, ServerDirectory } from '../etcd/servers.js';
-import { CoordinatorService, type View } from '../gen/keychaindb/v1/coordinator.js';
+import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
 import { type DescribeResponse, ServerService } from '../gen/keychaindb/v1/server.js';
 import { Audit } from '../login/audit.js';
@@ -41,6 +41,7 @@ import {
   lenientRemedies,
   lenientWarning,
   type StrictFlags,
+  strictFlagsOf,
 } from '../rpc/client-auth.js';
 import type { Method } from '../rpc/method.js';
 import { TelemetryPeers } from '../telemetry/peers.js';
@@ -148,7 +149,8 @@ export class ProxyRole {
       notice: (text) => host.telemetry.log.warn(text),
     });
     const { view$, logins } = this.proxy;
-    view$.subscribe((view) => this.#learnStrictFlags(view));
+    this.#learnStrictFlags(plan.strictFlags);
+    view$.subscribe((view) => this.#learnStrictFlags(strictFlagsOf(view)));
     const nodes = network.dialer(KVService.watch);
     const operation = askedOf('getAuth', { local: true, summary: true });
     this.#watching = {
@@ -216,10 +218,9 @@ export class ProxyRole {
   }
 
   /** Strict flags stay strict: a coordinator of an older release sends views without the field. */
-  #learnStrictFlags(view: View | undefined): void {
+  #learnStrictFlags(isStrict: StrictFlags): void {
     const known = this.#strictFlags$.value;
-    const isStrict = view?.strictFlags === true;
-    if (!view?.clusterId.byteLength || known === true || known === isStrict) return;
+    if (isStrict === undefined || known === true || known === isStrict) return;
     this.#strictFlags$.next(isStrict);
     if (isStrict || this.#host.clientAuth !== 'unset') return;
     const warning = `${lenientWarning(this.#id)}: ${lenientRemedies.join('; ')}`;

@@ -16,7 +16,7 @@ import { LocalNetwork } from '../rpc/network.js';
 import { ResponseBudget } from '../rpc/response-budget.js';
 import type { Metrics } from '../telemetry/metrics.js';
 import { type TelemetryServiceOptions, telemetryMethods } from '../telemetry/service.js';
-import type { ServerConfig } from './config.js';
+import type { ProxyConfig, ServerConfig } from './config.js';
 import { CoordinatorRole } from './coordinator.js';
 import { repairable, replaceNodeStore, startOrReplaceStore } from './damaged-stores.js';
 import { type Addresses, type Host, hostOfRole } from './host.js';
@@ -78,6 +78,7 @@ class Server {
   #coordinator: CoordinatorRole | undefined;
   #node: NodeRole | undefined;
   #proxy: ProxyRole | undefined;
+  #strictFlags: ProxyConfig['strictFlags'];
 
   constructor(config: ServerConfig, host: Host) {
     this.#config = config;
@@ -105,6 +106,7 @@ class Server {
     const existing = found instanceof KeychainError ? undefined : found;
     const stored = existing && (await storedCluster(existing));
     if (stored !== undefined) adoptStored(host.handshake.cluster, stored.clusterId, nodeDir ?? '');
+    this.#strictFlags = stored?.strictFlags;
     if (address !== '') host.handshake.advertise(address);
 
     let spare = node?.spare ?? false;
@@ -147,7 +149,7 @@ class Server {
         describe: this.#describe,
       };
       this.#proxy = new ProxyRole(
-        { ...proxy, coordinators, here, accepts: this.#accepts },
+        { strictFlags: this.#strictFlags, ...proxy, coordinators, here, accepts: this.#accepts },
         config,
         hostOf(host, 'proxy', id),
       );
@@ -191,6 +193,7 @@ class Server {
       this.#host.workers?.({
         node: { id: node.id, address: this.#address },
         nodeReady$: node.serving$,
+        strictFlags: this.#strictFlags,
         coordinators,
       });
     const own: TelemetryServiceOptions = {

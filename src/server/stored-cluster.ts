@@ -6,6 +6,7 @@ import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import type { DataFolder } from '../log/data-folder.js';
 import { leaveDamage } from '../log/event-log.js';
 import { getChecked } from '../log/record.js';
+import { type StrictFlags, strictFlagsOf } from '../rpc/client-auth.js';
 import type { OwnCluster } from '../rpc/own-cluster.js';
 import type { Dialer } from '../wire/channel.js';
 
@@ -20,6 +21,7 @@ export interface StoredCluster {
   /** host:port of the other full members. Among servers these include the coordinators, which 0.3.0 did not store. */
   readonly members: readonly string[];
   readonly isSpare: boolean;
+  readonly strictFlags: StrictFlags;
 }
 
 /** A damaged view counts as absent: the node deals with the damage when it opens its store. */
@@ -31,6 +33,7 @@ export async function storedCluster({ engine, id, contact }: DataFolder): Promis
     coordinators: contact?.coordinators ?? [],
     members: all.flatMap((member) => (member.spare || member.id === id ? [] : member.address)),
     isSpare: all.some((member) => member.id === id && member.spare),
+    strictFlags: strictFlagsOf(seen),
   };
 }
 

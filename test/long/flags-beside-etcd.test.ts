@@ -1,0 +1,170 @@
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { get } from 'node:https';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import t, { type Test } from 'tap';
+import { freePorts } from '../../src/cmd/demo/plan.js';
+import { makeCerts } from '../../src/cmd/verbs/certs.js';
+import { EtcdClient } from '../../tools/lab/etcd-api/client.js';
+import { main } from '../../tools/lab/processes/cluster.js';
+import { startLogged } from '../../tools/lab/processes/faults.js';
+import { credentialsOf, FlaggedServers } from '../../tools/lab/programs/flagged-servers.js';
+import { Program } from '../../tools/lab/programs/program.js';
+import { filesOf, type TlsFiles } from '../../tools/lab/programs/secure-servers.js';
+import { needs, programPath } from '../support/programs.js';
+import { mainOf, needsHistory } from '../support/release-builds.js';
+
+/* etcd's flags for TLS, with and without users, against each kind of client. */
+
+const root = mkdtempSync(join(tmpdir(), 'keychaindb-flags-'));
+t.teardown(() => rmSync(root, { recursive: true }));
+await makeCerts(['client/root'], { dir: join(root, 'certs'), days: 1 });
+const login = { name: 'root', password: 'secret' };
+
+async function serverFor(t: Test): Promise<FlaggedServers> {
+  const servers = await FlaggedServers.in(mkdtempSync(join(root, 'server-')), 1);
+  t.teardown(() => servers.lab.stop());
+  return servers;
+}
+
+function clientOf(address: string, files: Partial<TlsFiles>): EtcdClient {
+  return new EtcdClient(address.replace('127.0.0.1', 'localhost'), credentialsOf(files));
+}
+
+/** The kinds of client that may write. */
+async function admitted(
+  { lab }: FlaggedServers,
+  address: string,
+  hasUsers: boolean,
+): Promise<readonly string[]> {
+  const { ca } = filesOf(lab, 'root');
+  const certificates = {
+    'no certificate': { ca },
+    'a foreign certificate of root': { ...filesOf({ dir: root }, 'root'), ca },
+    'the certificate of root': filesOf(lab, 'root'),
+    'the certificate of no user': filesOf(lab, 'app'),
+  };
+  const found: string[] = [];
+  for (const [name, files] of Object.entries(certificates)) {
+    const client = clientOf(address, files);
+    const writes = async () => !('error' in (await client.call('Put', { key: Buffer.from('a') })));
+    if (await writes()) found.push(name);
+    if (hasUsers) {
+      client.token = String((await client.call('Authenticate', login))['token'] ?? 'none');
+      if (await writes()) found.push(`${name}, and a password`);
+    }
+    client.close();
+  }
+  return found;
+}
+
+async function enableUsers({ lab }: FlaggedServers, address: string): Promise<void> {
+  const client = clientOf(address, filesOf(lab, 'app'));
+  await client.call('UserAdd', login);
+  await client.call('RoleAdd', { name: 'root' });
+  await client.call('UserGrantRole', { user: 'root', role: 'root' });
+  const { error } = await client.call('AuthEnable', {});
+  client.close();
+  if (error !== undefined) throw new Error(`${address}: ${error}`);
+}
+
+async function startEtcd(
+  t: Test,
+  { lab }: FlaggedServers,
+  flags: readonly string[],
+): Promise<string> {
+  const [address = '', peer] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+  const urls = [
+    ...[`--listen-client-urls=https://${address}`, `--advertise-client-urls=https://${address}`],
+    ...[`--listen-peer-urls=http://${peer}`, `--initial-advertise-peer-urls=http://${peer}`],
+    `--initial-cluster=default=http://${peer}`,
+  ];
+  const words = [programPath('etcd'), `--data-dir=${join(lab.dir, 'etcd')}`, ...urls, ...flags];
+  const etcd = new Program(words, join(lab.dir, 'etcd.log'));
+  t.teardown(() => etcd.stop());
+  await etcd.until('etcd serves', async () => {
+    const client = clientOf(address, filesOf(lab, 'app'));
+    const answer = await client.call('Range', { key: Buffer.from('a') });
+    client.close();
+    return !('error' in answer);
+  });
+  return address;
+}
+
+/** The flags besides --cert-file and --key-file, and how many kinds etcd admits without users and with them. */
+const rows = [
+  { flags: [], counts: [4, 4] },
+  { flags: ['--trusted-ca-file'], counts: [2, 2] },
+  { flags: ['--trusted-ca-file', '--client-cert-auth'], counts: [2, 3] },
+];
+
+for (const { flags: names, counts } of rows) {
+  t.test(
+    `both stores admit the same clients with ${names.join(' ') || 'no CA'}`,
+    { ...needs('etcd'), timeout: 200_000 },
+    async (t) => {
+      const servers = await serverFor(t);
+      const { ca, cert, key } = filesOf(servers.lab, 's1');
+      const more = names.map((name) => (name === '--trusted-ca-file' ? `${name}=${ca}` : name));
+      const flags = [`--cert-file=${cert}`, `--key-file=${key}`, ...more];
+      const [theirs] = await Promise.all([
+        startEtcd(t, servers, flags),
+        servers.start(() => flags),
+      ]);
+      const ours = servers.lab.named('s1').grpc;
+      for (const hasUsers of [false, true]) {
+        if (hasUsers)
+          await Promise.all([ours, theirs].map((address) => enableUsers(servers, address)));
+        const expected = await admitted(servers, theirs, hasUsers);
+        t.equal(expected.length, counts[Number(hasUsers)], expected.join('; '));
+        t.same(
+          await admitted(servers, ours, hasUsers),
+          expected,
+          hasUsers ? 'with users' : 'without users',
+        );
+      }
+    },
+  );
+}
+
+t.test(
+  'an upgrade from 0.3.0 locks nobody out',
+  { ...needsHistory, timeout: 300_000 },
+  async (t) => {
+    const servers = await serverFor(t);
+    const address = servers.lab.named('s1').grpc;
+    await servers.start((id) => servers.tlsFlags(id), mainOf('0.3.0'));
+    await enableUsers(servers, address);
+    const before = await admitted(servers, address, true);
+    t.equal(before.length, 5);
+    await servers.start((id) => servers.tlsFlags(id));
+    t.same(await admitted(servers, address, true), before);
+    t.match(servers.log('s1'), /INSECURE: s1 admits clients without a certificate/);
+  },
+);
+
+t.test(
+  'a server of an older cluster admits its clients without a majority, too',
+  { ...needsHistory, timeout: 300_000 },
+  async (t) => {
+    const servers = await FlaggedServers.in(mkdtempSync(join(root, 'servers-')), 2);
+    const { lab } = servers;
+    t.teardown(() => lab.stop());
+    await servers.start((id) => servers.tlsFlags(id), mainOf('0.3.0'));
+    await Promise.all(servers.ids.map((id) => lab.kill(id)));
+    const own = lab.named('s1');
+    own.argv = [...own.argv.map((word) => (word === mainOf('0.3.0') ? main : word)), '--workers=2'];
+    startLogged(lab, 's1');
+    const ca = readFileSync(filesOf(lab, 'app').ca);
+    const ask = () =>
+      new Promise<number | undefined>((resolve) => {
+        get(`https://${own.http}/version`, { ca }, (response) =>
+          resolve(response.resume().statusCode),
+        ).on('error', () => resolve(undefined));
+      });
+    let status = await ask();
+    for (; status === undefined; status = await ask()) await setTimeout(100);
+    t.equal(status, 200);
+  },
+);
