@@ -6,6 +6,7 @@
 import { parseArgs } from 'node:util';
 import table from 'text-table';
 import type { Product } from '../bench/cluster.js';
+import { etcdVersion } from '../bench/programs.js';
 import { SeededRandom } from './base/seeded-random.js';
 import { damageKinds } from './damage/files.js';
 import { type Outcome, outcomes, type Setup, Subject } from './damage/trials.js';
@@ -54,7 +55,7 @@ async function runTrials(setup: Setup, name: string, trials: number): Promise<re
   return seen;
 }
 
-print(`seed ${values.seed}`);
+print(`seed ${values.seed}${products.includes('etcd') ? `, etcd ${etcdVersion()}` : ''}`);
 const rows = [['product', 'servers', 'trials', ...outcomes]];
 let hasFailed = false;
 for (const product of products) {

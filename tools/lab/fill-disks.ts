@@ -1,5 +1,5 @@
 /*
- * Fills and empties three servers on file systems of 150 MB, again and again. Then another program fills the disks, while the servers
+ * Fills and empties three servers on file systems of 150 MB, again and again, once while one is down. Then another program fills the disks, while the servers
  * run and while they are down. No process may exit, and no acknowledged write may be lost:
  * unshare -Urm node dist/tools/lab/fill-disks.js [--rounds 10] [--writers 8]
  */
@@ -10,7 +10,7 @@ import { appendFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { Cluster, call, type Server, statusAt } from '../bench/cluster.js';
+import { Cluster, call, kill, type Server, statusAt } from '../bench/cluster.js';
 import { pause } from './processes/faults.js';
 
 const { values } = parseArgs({
@@ -74,6 +74,18 @@ function fillAsOther({ servers }: Cluster): void {
   }
 }
 
+/** No deletion reaches a member that the chain does not admit for lack of room. */
+async function emptyWithout(absent: Server, cluster: Cluster, server: Server): Promise<void> {
+  while (await put(server));
+  await kill(absent);
+  await until('the others go on', async () => (await cluster.members()).length === 2);
+  await empty(server);
+  await until('writes resume', () => put(server));
+  await cluster.launch(absent);
+  await readAll(absent);
+  print('a member that was down while the disks were emptied has returned');
+}
+
 async function run(cluster: Cluster, server: Server): Promise<void> {
   for (let round = 1; round <= Number(values.rounds); round += 1) {
     const writers = Array.from({ length: Number(values.writers) }, async () => {
@@ -92,6 +104,7 @@ async function run(cluster: Cluster, server: Server): Promise<void> {
     );
     assert.deepEqual(cluster.exited, []);
   }
+  await emptyWithout(cluster.named('s3'), cluster, server);
   for (const isDown of [false, true]) {
     for (let i = 0; i < 20; i += 1) await until('writes resume', () => put(server));
     // The reserves grow once a second.
