@@ -71,8 +71,8 @@ export class RocksEngine implements StorageEngine {
   #highWater: number | undefined;
   /** Size of the high-water file; undefined before this process has written it. */
   #highWaterBytes: number | undefined;
-  /** An iterator has failed: the binding never ends a failed iterator, and never closes a store that has one. */
-  #stuck = false;
+  /** Iterators whose last read has failed, with the start of their range. The binding ends none, and closes no store that has one. */
+  readonly #stuck = new Map<RocksIterator, Buffer>();
   /** Rejects each write that is under way. */
   readonly #writes = new Set<(error: Error) => void>();
   /** The oldest of them at the last check, and the checks that it has lasted. */
@@ -151,8 +151,9 @@ export class RocksEngine implements StorageEngine {
   async clear(keep: readonly Put[]): Promise<void> {
     this.#reserve?.releaseFor(2 * writeBufferBytes);
     await markToEmpty(this.#dir, keep);
+    await this.#endStuck();
     await this.#closeDatabase();
-    if (this.#stuck) {
+    if (this.#stuck.size > 0) {
       const message = `the store in ${this.#dir} can't be emptied while it is open: start this process again, and it empties the store`;
       throw new KeychainError('CORRUPT', message, { dir: this.#dir });
     }
@@ -248,15 +249,29 @@ export class RocksEngine implements StorageEngine {
       }
     } finally {
       // The caller need not wait for the end, but `close` does.
-      void this.#end(iterator, reading);
+      void this.#end(iterator, range, reading);
     }
   }
 
-  async #end(iterator: RocksIterator, reading: Promise<Page | Error> | undefined): Promise<void> {
-    const hasFailed = (await reading) instanceof Error;
-    iterator.end(() => (hasFailed ? undefined : this.#release()));
-    this.#stuck ||= hasFailed;
-    if (hasFailed) this.#release();
+  async #end(
+    iterator: RocksIterator,
+    { gte }: ScanRange,
+    reading: Promise<Page | Error> | undefined,
+  ): Promise<void> {
+    if ((await reading) instanceof Error && iterator.seek !== undefined) {
+      this.#stuck.set(iterator, asBuffer(gte));
+      this.#release();
+    } else iterator.end(() => this.#release());
+  }
+
+  /** A read that succeeds lets a failed iterator end. Beside damage the seek may abort the process, so only `clear` dares it. */
+  async #endStuck(): Promise<void> {
+    for (const [iterator, start] of this.#stuck) {
+      iterator.seek?.(start);
+      if ((await nextPage(iterator)) instanceof Error) return;
+      await new Promise((resolve) => iterator.end(resolve));
+      this.#stuck.delete(iterator);
+    }
   }
 
   reclaim({ gte, lt }: ScanRange): Promise<void> {
@@ -316,7 +331,7 @@ export class RocksEngine implements StorageEngine {
       closeSync(this.#highWater);
     }
     [this.#highWater, this.#highWaterBytes] = [undefined, undefined];
-    if (this.#stuck) return;
+    if (this.#stuck.size > 0) return;
     await new Promise<void>((resolve, reject) => {
       this.#db.close((error) => (error ? reject(error) : resolve()));
     });

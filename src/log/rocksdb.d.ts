@@ -7,6 +7,8 @@ declare module 'rocksdb' {
   export interface RocksIterator {
     /** No page: there are no more records. Never used beside `next`. */
     nextPage(done: Callback<[key: Buffer, value: Buffer][] | undefined>): void;
+    /** Absent for LevelDB, whose failed iterators end like any other. */
+    seek?(key: Buffer): void;
     end(done: Callback): void;
   }
 

@@ -155,6 +155,18 @@ for (const { name, prepare, table } of engines) {
   );
 }
 
+t.test('a store of RocksDB is emptied in place after a scan has failed', async (t) => {
+  const dir = await closedStore(t, engines[0].prepare);
+  const engine = await RocksEngine.open(dir);
+  t.teardown(() => engine.close());
+  const [table = ''] = await filesOf(dir, '.sst');
+  const bytes = await readFile(table);
+  await writeFile(table, bytes.fill(0xff, 20_000, 40_000));
+  await t.rejects(all(engine.scan(everything)), refusal('CORRUPT'));
+  await engine.clear([]);
+  t.same(await all(engine.scan(everything)), []);
+});
+
 t.test('damage that a compaction of RocksDB meets is named, and writes go on', async (t) => {
   const dir = await closedStore(t, engines[0].prepare);
   const engine = await RocksEngine.open(dir);
