@@ -161,6 +161,15 @@ groups:
           summary: "{{ $labels.id }} has read a damaged record"
           description: "A checksum did not match at {{ $labels.id }}."
           runbook: docs/operations.md#datacorrupt
+      - alert: CopiesTied
+        expr: "keychaindb_state_tied == 1"
+        for: 0s
+        labels:
+          severity: critical
+        annotations:
+          summary: "the data of {{ $labels.id }} differs from another copy, and nothing says which is right"
+          description: "Requests that need this data are refused. `keychaindb status` names it; keep one copy with `keychaindb chain choose ID`."
+          runbook: docs/operations.md#copiestied
       - alert: ViewChangesOften
         expr: 'changes(keychaindb_view_epoch{role="coordinator"}[10m]) > 20'
         for: 1m

@@ -190,6 +190,26 @@ tests:
       - eval_time: 15m
         alertname: DataCorrupt
         exp_alerts: []
+  - name: copies that are tied
+    interval: 5s
+    input_series:
+      - series: 'keychaindb_state_tied{role="node",id="node-1"}'
+        values: "0x6 1x20"
+    alert_rule_test:
+      - eval_time: 20s
+        alertname: CopiesTied
+        exp_alerts: []
+      - eval_time: 1m
+        alertname: CopiesTied
+        exp_alerts:
+          - exp_labels:
+              severity: critical
+              role: node
+              id: node-1
+            exp_annotations:
+              summary: the data of node-1 differs from another copy, and nothing says which is right
+              description: Requests that need this data are refused. `keychaindb status` names it; keep one copy with `keychaindb chain choose ID`.
+              runbook: docs/operations.md#copiestied
   - name: requests that fail
     interval: 5s
     input_series:

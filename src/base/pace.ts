@@ -1,7 +1,7 @@
 import type { Cancel, Clock } from './clock.js';
 
 /** Milliseconds of one rest at most. */
-const restMsMax = 1_000;
+const restMsMaxDefault = 1_000;
 /** Milliseconds of rest that each write of a client earns. */
 const restMsPerWrite = 10;
 
@@ -17,12 +17,14 @@ export function restMsAfter(workedMs: number, share: number, writes: number): nu
 export class Pace {
   readonly #clock: Clock;
   readonly #share: number;
+  readonly #restMsMax: number;
   #stopped = false;
   #wake: (() => void) | undefined;
   #began: number;
 
   /** @param share of the time, above 0, at most 1 */
-  constructor(clock: Clock, share: number) {
+  constructor(clock: Clock, share: number, restMsMax = restMsMaxDefault) {
+    this.#restMsMax = restMsMax;
     this.#clock = clock;
     this.#share = share;
     this.#began = clock.monotonic();
@@ -40,7 +42,7 @@ export class Pace {
   /** Call this after a piece of work: rests, then begins the next one. Without `writes` the work always keeps to its share. */
   async rest(writes = Infinity): Promise<void> {
     const worked = this.#clock.monotonic() - this.#began;
-    const milliseconds = Math.min(restMsMax, restMsAfter(worked, this.#share, writes));
+    const milliseconds = Math.min(this.#restMsMax, restMsAfter(worked, this.#share, writes));
     if (milliseconds > 0 && !this.#stopped) {
       let cancel: Cancel = () => undefined;
       await new Promise<void>((resolve) => {

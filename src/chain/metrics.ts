@@ -1,3 +1,4 @@
+import { Standing } from '../gen/keychaindb/v1/coordinator.js';
 import type { StorageEngine } from '../log/engine.js';
 import { type Metrics, type MetricTable, storageMetrics } from '../telemetry/metrics.js';
 import { hasReadLease } from './protocol/read-lease.js';
@@ -29,7 +30,7 @@ const ofLog = {
   log_start_index: ['The log begins after this entry.', (s) => s.kept.start.id.index],
   base_index: ['Log index of the newest checkpoint.', (s) => s.kept.base.id.index],
   state_compared_index: [
-    'The whole state was equal to the predecessor’s since this entry; 0: not yet.',
+    'The whole state was equal to a neighbour’s since this entry; 0: not yet.',
     (s) => s.comparison.through,
   ],
 } satisfies MetricTable<NodeState>;
@@ -69,9 +70,20 @@ const ofState: MetricTable<NodeState> = {
   ],
   state_differs: [
     '1 where a neighbour’s state was found to be another one.',
-    (s) => s.damage !== undefined && s.damage.outlier !== '',
+    ({ findings: { damage, disputes } }) => disputes.length > 0 || Boolean(damage?.outlier),
   ],
-  store_damaged: ['1 where a record of this store can’t be read.', (s) => s.damage?.outlier === ''],
+  state_tied: [
+    '1 where the state differs from another node’s, and an operator must choose one.',
+    (s) => s.findings.disputes.some(({ standing }) => standing === Standing.TIED),
+  ],
+  store_damaged: [
+    '1 where a record of this store can’t be read, or contradicts the log.',
+    (s) => s.findings.damage?.outlier === '',
+  ],
+  store_checked_timestamp_seconds: [
+    'When the whole store was last checked without a finding; 0: never.',
+    (s) => s.findings.checkedAt / 1_000,
+  ],
   disk_free_bytes: [
     'Free space of the file system of the data directory.',
     (s) => s.space.reading.disk?.freeBytes,

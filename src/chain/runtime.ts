@@ -40,9 +40,9 @@ import { emptyMessages } from '../wire/empty-messages.js';
 import { LinkWatch } from '../wire/link-watch.js';
 import { inspect, type Queue, queuesOf } from './inspect.js';
 import { nodePipelines } from './pipelines.js';
-import { isDamaged } from './protocol/compare.js';
 import { type ComparePace, comparePaceDefault } from './protocol/comparison.js';
 import { haveParted, step } from './protocol/core.js';
+import { isDamaged } from './protocol/disputes.js';
 import type { ChainEvent } from './protocol/events.js';
 import type { ChainEffect, ChainInput } from './protocol/inputs.js';
 import { heartbeatOf } from './protocol/report.js';
@@ -58,6 +58,7 @@ import { Compaction, type CompactionOptions, compactionDefault } from './store/c
 import { Installer } from './store/install.js';
 import { CommitChanges, NodeLog, SeenViews } from './store/node-log.js';
 import { remember } from './store/node-store.js';
+import { Scrubber } from './store/scrub.js';
 import { StoreHasher } from './store/state-hash.js';
 import { StateScan } from './store/state-scan.js';
 import { StoredState } from './store/stored-state.js';
@@ -169,6 +170,7 @@ export class NodeHandle {
   readonly #peers: Peers;
   readonly #heartbeats: Heartbeats;
   readonly #compaction: Compaction;
+  readonly #scrubber: Scrubber;
   readonly #installer: Installer;
   readonly #hops: Hops;
   readonly #hasher: StoreHasher;
@@ -220,6 +222,7 @@ export class NodeHandle {
     this.#peers = new Peers(watch.dialer(options.peers, emptyMessages.peer));
     this.links = new Links(parts, watch.dialer(options.links, emptyMessages.follow), this.#hops);
     this.#compaction = new Compaction({ ...parts, failed: this.#compactionFailed }, pace);
+    this.#scrubber = new Scrubber(parts);
     this.#installer = new Installer({
       ...parts,
       forget: () => this.#changes.forgetAll(),
@@ -387,6 +390,7 @@ export class NodeHandle {
     this.#reads.expire(now);
     this.watches.look();
     this.#compaction.look();
+    this.#scrubber.look(now);
   }
 
   #own<Out, In>(accept: Acceptor<Out, In>): Acceptor<Out, In> {
@@ -423,6 +427,7 @@ export class NodeHandle {
     const { clockCorrection } = this.#options;
     if (clockCorrection !== undefined)
       clockCorrection.ms = push.clockCorrectionMs ?? clockCorrection.ms;
+    if (push.chosen === true) this.#loop.give({ type: 'CopyChosen', now: this.#now() });
     if (push.gone) {
       const why = 'the coordinators have given this incarnation up';
       const removal = { wipe: false, why, above: push.newestIncarnation };
@@ -516,7 +521,7 @@ export class NodeHandle {
     for (const channel of this.#accepted) channel.close('this incarnation is over');
     this.#synced.unsubscribe();
     this.#changes.store();
-    await Promise.all([this.#compaction.close(), this.#installer.close()]);
+    await Promise.all([this.#compaction.close(), this.#installer.close(), this.#scrubber.close()]);
     await this.#options.log.settled();
   }
 }

@@ -310,6 +310,8 @@ export interface KeychainClient {
    * `id`. `lostIds`: every serving member that is given up.
    */
   recoverChain(id: string, lostIds: readonly string[], options?: ChangeOptions): Promise<void>;
+  /** Ends a tie between copies that differ: the nodes that differ from `id` are resynced. */
+  chooseCopy(id: string, options?: ChangeOptions): Promise<void>;
   /**
    * Collects a trace from the processes of the cluster: by its 32 hexadecimal digits, or by the revision of a write.
    * `silent`: the processes that could not be asked.

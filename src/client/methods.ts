@@ -207,7 +207,12 @@ function rangeOf({ key, ...keys }: PermittedKeys): Range {
 }
 
 type MemberMethod = 'members' | 'addMember' | 'removeMember' | 'drainMember';
-type ChainMethod = 'chainStatus' | 'reorderChain' | 'recoverChain' | 'setChainLength';
+type ChainMethod =
+  | 'chainStatus'
+  | 'reorderChain'
+  | 'recoverChain'
+  | 'chooseCopy'
+  | 'setChainLength';
 
 export function chainMethods(
   operations: Operations,
@@ -237,6 +242,7 @@ export function chainMethods(
     drainMember: (id, options) => change(service.drainMember, { id }, options),
     reorderChain: (ids, options) => change(service.reorderChain, { ids }, options),
     recoverChain: (id, lostIds, options) => change(service.recoverChain, { id, lostIds }, options),
+    chooseCopy: (id, options) => change(service.chooseCopy, { id }, options),
     setChainLength: (length, options) => change(service.setChainLength, { length }, options),
   };
 }

@@ -5,6 +5,7 @@ import { isReason, KeychainError } from '../base/errors.js';
 import type { Timing } from '../base/timing.js';
 import {
   type AddMemberRequest,
+  type ChooseCopyRequest,
   type DrainMemberRequest,
   MemberState,
   type RecoverChainRequest,
@@ -15,6 +16,7 @@ import {
   type SetChainLengthRequest,
 } from '../gen/keychaindb/v1/coordinator.js';
 import type { ProposeOutcome, RaftMember } from '../raft/raft.js';
+import { isTied, whyNotChosen } from './detector/evidence.js';
 import { isMember } from './detector/notices.js';
 import { type DetectorState, hasJustStarted, isHeard, patientTiming } from './detector/state.js';
 import { whyNotRecovered } from './detector/status.js';
@@ -33,6 +35,8 @@ export interface OperatorOptions {
   readonly timing: Timing;
   /** Does this coordinator know which entries are committed? */
   readonly isInformed: () => boolean;
+  /** Notifies a node that its state is chosen. */
+  readonly choose: (id: string) => void;
 }
 
 /**
@@ -91,6 +95,34 @@ export class Operator {
     const { expectedEpoch } = request;
     const value = { ...request, expectedEpoch: expectedEpoch === 0 ? view.epoch : expectedEpoch };
     await this.#command({ $case: 'recoverChain', value }, timeoutMs);
+  }
+
+  /** The chosen node stores the choice, and notifies its rivals (R18). So this waits for its heartbeat, not for the log. */
+  async chooseCopy({ id, expectedEpoch }: ChooseCopyRequest, timeoutMs: number): Promise<void> {
+    const { registry, detector, awake, timing, choose } = this.#options;
+    const until = this.#clock.monotonic() + timeoutMs;
+    await this.#learns(expectedEpoch, timeoutMs);
+    const { view } = registry.state;
+    checkNamed('id', [id], view);
+    if (expectedEpoch !== 0 && expectedEpoch !== view.epoch) {
+      const message = `the view is of epoch ${view.epoch}, not ${expectedEpoch}`;
+      throw new KeychainError('STALE_EPOCH', message);
+    }
+    const now = awake.monotonic();
+    if (hasJustStarted(detector, timing, now)) throw this.#tooEarly();
+    const patient = patientTiming(view, detector, timing, now);
+    const refusal = whyNotChosen(view, id, (m) =>
+      isHeard(detector, m, patient, now) ? detector.heard.get(m.id)?.beat : undefined,
+    );
+    if (refusal !== undefined) throw refusal;
+    while (isTied(detector.heard.get(id)?.beat)) {
+      if (this.#clock.monotonic() + timing.heartbeatMs >= until) {
+        const message = `${id} has not confirmed the choice: see \`keychaindb status\``;
+        throw new KeychainError('OUTCOME_UNKNOWN', message);
+      }
+      choose(id);
+      await pause(this.#clock, timing.heartbeatMs);
+    }
   }
 
   async setChainLength(request: SetChainLengthRequest, timeoutMs: number): Promise<void> {

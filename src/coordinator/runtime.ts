@@ -112,7 +112,8 @@ export class CoordinatorHandle {
     this.#state = startState(timing, this.#awake.monotonic());
     const { detector } = this.#state;
     const isInformed = (): boolean => this.#isInformed();
-    this.operator = new Operator({ ...options, detector, awake: this.#awake, isInformed });
+    const choose = (id: string): void => this.#give({ type: 'CopyChosen', id });
+    this.operator = new Operator({ ...options, detector, awake: this.#awake, isInformed, choose });
     this.#loop = new Loop({
       step: (input) => step(this.#state, this.#known(), input, this.#now),
       effects: this.#effects(),

@@ -318,6 +318,13 @@ export class EventLog {
     return block !== undefined && block.previous.index < index ? block : undefined;
   }
 
+  /** The next blocks after an entry, through an index, as the disk has them; none if there are none. Throws CORRUPT and BlocksDropped. */
+  async readFromDisk(after: EntryId, through: number, limit = readBlocksMax): Promise<LogBlock[]> {
+    const blocks = await this.#readBlocks(after.index, () => through, limit);
+    refuseDropped(this, after);
+    return blocks;
+  }
+
   /** A checked record; undefined if there is none. Throws CORRUPT. Doesn't see the collecting batch. */
   get(key: Uint8Array): Promise<Uint8Array | undefined> {
     return getChecked(this.#engine, key);

@@ -66,6 +66,7 @@ export function retriedVerbs(options: ClusterVerbsOptions) {
     drainMember: change(service.drainMember),
     reorderChain: change(service.reorderChain),
     recoverChain: change(service.recoverChain),
+    chooseCopy: change(service.chooseCopy),
     setChainLength: change(service.setChainLength),
     /** Adds a coordinator. It has no vote until it has caught up. */
     joinCluster: (id: string, address: string, timeoutMs: number) =>

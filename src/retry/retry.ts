@@ -115,6 +115,7 @@ export const meanings: Readonly<Record<Reason, Meaning>> = {
   DEADLINE: again,
   OUTCOME_UNKNOWN: doubtful,
   DISK_FULL: final,
+  COPIES_DIFFER: final,
   CORRUPT: doubtful,
   INTERNAL: doubtful,
 };

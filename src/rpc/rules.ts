@@ -123,6 +123,7 @@ const rules: ReadonlyMap<string, Rule> = new Map([
   rule(CoordinatorService.drainMember, { ...forOperators, ofNode: ({ id }) => id }),
   rule(CoordinatorService.reorderChain, forOperators),
   rule(CoordinatorService.recoverChain, forOperators),
+  rule(CoordinatorService.chooseCopy, forOperators),
   rule(CoordinatorService.setChainLength, forOperators),
   rule(CoordinatorService.joinCluster, forOperators),
   rule(CoordinatorService.removeFromCluster, forOperators),

@@ -7,6 +7,7 @@ import { version } from '../base/version.js';
 import { describeNode } from '../chain/inspect.js';
 import { nodeMetrics } from '../chain/metrics.js';
 import type { ChainEvent } from '../chain/protocol/events.js';
+import { describeDispute } from '../chain/protocol/findings.js';
 import type { NodeState } from '../chain/protocol/state.js';
 import { everyoneIn, sameName, servesIn } from '../chain/protocol/views.js';
 import type { NodeHandle, NodeOptions, Removal } from '../chain/runtime.js';
@@ -185,7 +186,7 @@ export class NodeRole {
       const state = this.#current?.state;
       // A part of a snapshot is of no use to anybody.
       if (!removal.isOutdated && !state?.incomplete)
-        await this.#setAside(state?.damage?.outlier === '');
+        await this.#setAside(state?.findings.damage?.outlier === '');
       log = await emptyStore(this.#store);
     }
     for (const stop of [stopWatching, ...stopFreeing]) stop();
@@ -209,9 +210,10 @@ export class NodeRole {
     let lineage: number | undefined;
     // After `chain recover` the copy may hold writes that no member has.
     const isWhole = (): boolean => {
-      const { seen, damage } = state() ?? {};
+      const { seen, findings } = state() ?? {};
       lineage ??= seen?.lineage;
-      return this.isReady && damage === undefined && seen?.lineage === lineage;
+      const isSound = findings?.damage === undefined && findings?.disputes.length === 0;
+      return this.isReady && isSound && seen?.lineage === lineage;
     };
     return [
       dropCopiesWhenWhole(dir, isWhole, this.#host),
@@ -357,6 +359,10 @@ export class NodeRole {
     if (event.type === 'DamageFound') {
       const { what, outlier } = event.damage;
       log.error({ outlier }, outlier === '' ? `damaged: ${what}` : what);
+    }
+    if (event.type === 'DisputesChanged' && event.isNews) {
+      const disputes = event.disputes.map(describeDispute);
+      log.warn(disputes.join('; ') || 'this store no longer differs from another');
     }
     if (rareEvents.has(event.type) && log.isLevelEnabled('debug')) log.debug({ event }, event.type);
   }

@@ -80,13 +80,16 @@ export function makeRoomWhenOut(node: CrampedNode, host: Host): Cancel {
   });
 }
 
-function hasCheckedItself({ damage }: NodeStatus): boolean {
-  return damage === '';
+/** Every start checks a store. A later doubt is open until a self-check or an operator has settled it (R18). */
+function hasCheckedItself({ damage, store }: NodeStatus): boolean {
+  return damage === '' && !store?.suspicion && !store?.disputes.length;
 }
 
 function isOutForRoom(state: NodeState | undefined): state is NodeState {
   if (state?.seen === undefined || state.replica.isCurrent) return false;
-  const { seen, self, space } = state;
+  const { seen, self, space, findings } = state;
+  // One side of a tie is never deleted.
+  if (findings.disputes.length > 0) return false;
   // Also under a former incarnation: that store may have to go on alone (R10).
   if (seen.members.some((member) => member.id === self.id && countsIn(seen, member))) return false;
   const freeBytes = space.reading.disk?.freeBytes ?? 0;

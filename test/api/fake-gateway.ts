@@ -282,6 +282,10 @@ function changesOf({ changes }: Backend) {
       changes.push(`recover ${id} without ${lostIds.join()}${at(expectedEpoch)}`);
       return Promise.resolve();
     },
+    chooseCopy({ id, expectedEpoch }) {
+      changes.push(`choose ${id}${at(expectedEpoch)}`);
+      return Promise.resolve();
+    },
     setChainLength({ length, expectedEpoch }) {
       changes.push(`length ${length}${at(expectedEpoch)}`);
       return Promise.resolve();

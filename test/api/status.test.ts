@@ -11,6 +11,7 @@ import {
   NodeVitals,
   type ProcessHealth,
   type RefusedProcess,
+  Standing,
 } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { memberOf, viewOf } from '../support/views.js';
 
@@ -342,4 +343,23 @@ t.test('advice about length and zones leaves a cluster healthy', async (t) => {
     [serving('a'), serving('b'), spare('r')].map((m, at) => ({ ...m, zone: zones[at] }));
   t.same(adviceOf(inZones('xxy'), 2), ['zone-shared: keychaindb chain remove b']);
   for (const zones of ['xxx', 'xyz', 'xx', '']) t.same(adviceOf(inZones(zones), 2), [], zones);
+});
+
+t.test('a tie is one problem, with a command for each copy', async (t) => {
+  const disputing = (id: string, rival: string, standing: Standing): NodeStatus => {
+    const disputes = [{ part: 'key k', standing, allies: [], rivals: [rival] }];
+    return node(id, { store: { checkedAt: 86_400_000, suspicion: '', disputes } });
+  };
+  const members = [serving('a'), serving('b')];
+  const b = disputing('b', 'a', Standing.TIED);
+  const tie = reportOf(members, [disputing('a', 'b', Standing.TIED), b]);
+  t.same(problemsOf(tie), ['state-tied']);
+  t.match(tie.problems[0], { passing: false, message: /a differs from that of b in key k/ });
+  t.same(
+    tie.problems[0]?.steps.map(({ command }) => command),
+    ['keychaindb chain choose a', 'keychaindb chain choose b'],
+  );
+  t.equal(tie.nodes[0]?.checkedAt, '1970-01-02T00:00:00.000Z');
+  const chosen = reportOf(members, [disputing('a', 'b', Standing.UPHELD), b]);
+  t.match(chosen.problems, [{ kind: 'state-differs', id: 'b', passing: true }]);
 });

@@ -3,10 +3,10 @@ import t from 'tap';
 import { decideChange, recordOf } from '../../src/auth/change.js';
 import { afterChange, noUsers } from '../../src/auth/users.js';
 import { assert } from '../../src/base/assert.js';
-import { noBytes } from '../../src/base/bytes.js';
+import { noBytes, toMapKey } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { commitThrough, cutSuffix, emptyLedger, stageBlock } from '../../src/chain/ledger/fold.js';
-import { comparePaceDefault } from '../../src/chain/protocol/comparison.js';
+import { comparePaceDefault, stateEnd } from '../../src/chain/protocol/comparison.js';
 import type { ChainInput } from '../../src/chain/protocol/inputs.js';
 import { CommitChanges } from '../../src/chain/store/node-log.js';
 import { rememberLedger } from '../../src/chain/store/node-store.js';
@@ -14,10 +14,10 @@ import { Replay } from '../../src/chain/store/replay.js';
 import { BaseTally } from '../../src/chain/store/state-hash.js';
 import {
   hashChunk,
+  middleOf,
   readChunk,
   type StateChunk,
   StateScan,
-  stateEnd,
 } from '../../src/chain/store/state-scan.js';
 import { StoredState } from '../../src/chain/store/stored-state.js';
 import { encodeVersion, versionRecordsOf } from '../../src/chain/store/version-record.js';
@@ -31,7 +31,14 @@ import {
 } from '../../src/gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../src/log/block.js';
 import type { EventLog, LogBlock } from '../../src/log/event-log.js';
-import { objectPrefix, sessionPrefix, usersKey, versionKey } from '../../src/log/keys.js';
+import {
+  afterKey,
+  objectKey,
+  objectPrefix,
+  sessionPrefix,
+  usersKey,
+  versionKey,
+} from '../../src/log/keys.js';
 import { openLog } from '../../src/log/open-log.js';
 import { seal } from '../../src/log/record.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
@@ -262,7 +269,7 @@ t.test('R18: a node hashes its own part at the entry that its neighbour names', 
     (input) => inputs.next(input),
   );
   for (const { end } of blocks.slice(0, 5)) store.commit(end);
-  effects.readRange({ type: 'readRange', nonce: 1, from: objectPrefix });
+  effects.readRange({ type: 'readRange', nonce: 1, from: objectPrefix, to: stateEnd });
   await firstValueFrom(inputs);
   store.commit(store.ledger.last);
   await store.log.settled();
@@ -363,4 +370,20 @@ t.test('a damaged record is named; a log that lost its beginning gives no hash',
   await t.rejects(hashChunk(store.log, chunk, store.ledger.watermark), { name: 'BlocksDropped' });
   store.engine.flipByte(store.anObject(), 1);
   await t.rejects(store.read(), refusal('CORRUPT'));
+});
+
+t.test('halving a part ends at one key, without the gaps beside it', async (t) => {
+  const store = await new Store().open();
+  await store.append(history(new SeededRandom(1), 40));
+  store.commit(store.ledger.last);
+  await store.log.settled();
+  const key = objectKey(store.anObject().subarray(versionKey(0, noBytes, false).length));
+  let [from, to]: [Uint8Array, Uint8Array] = [objectPrefix, stateEnd];
+  for (;;) {
+    const middle = middleOf(await store.read(from, 1_000, to), to);
+    if (middle === undefined) break;
+    if (Buffer.compare(key, middle) < 0) to = middle;
+    else from = middle;
+  }
+  t.same([from, to].map(toMapKey), [key, afterKey(key)].map(toMapKey));
 });

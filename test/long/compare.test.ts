@@ -13,6 +13,7 @@ import { differencesFromReplay } from '../../tools/lab/processes/inspect.js';
 import { Load } from '../../tools/lab/processes/load.js';
 import { Recorder } from '../../tools/lab/processes/recorder.js';
 import { newestRecordOf } from '../log-tools/support.js';
+import { refusal } from '../support/refusal.js';
 
 /* R18 with real processes and stores. */
 
@@ -63,6 +64,7 @@ const alter: Change = (record, stored) => {
   const object = KeyValue.decode(unseal(record, stored));
   return seal(record, KeyValue.encode({ ...object, value: Buffer.from('altered') }).finish());
 };
+const often = ['--compare-interval', '500ms'];
 const flip: Change = (_, stored) => stored.map((byte, i) => (i === 3 ? byte ^ 0xff : byte));
 
 /** Changes what is stored under a key at a node that doesn't run. */
@@ -119,10 +121,8 @@ t.test('amid steady writes every pass finds equal states', async (t) => {
   const wrong: unknown[] = [];
   await statusUntil(lab, ({ nodes, problems }) => {
     wrong.push(...problems.filter(({ kind }) => /differs|damaged/.test(kind)));
-    for (const { id, comparedIndex, role } of nodes) {
-      if (role !== 'head') seen.add(`${id} ${comparedIndex}`);
-    }
-    return seen.size >= 10;
+    for (const { id, comparedIndex } of nodes) seen.add(`${id} ${comparedIndex}`);
+    return seen.size >= 20 && nodes.every(({ checkedAt }) => checkedAt !== null);
   });
   t.same((await load.stop()).staleReads, []);
   t.same(wrong, []);
@@ -136,21 +136,14 @@ t.test('what is wrong in a store is found, shown, and mended', async (t) => {
   const at2 = async (key: string): Promise<string> =>
     Buffer.from((await client.get(key, { node: 'node-2' }))?.value ?? []).toString();
 
-  t.test('an object that was altered, with a right checksum', async (t) => {
-    const before = storeIn(await lab.serving(all), 'node-2');
-    await restartWith(lab, 'node-2', 'key-7', alter, '--compare-interval', '20s');
-    t.equal(await at2('key-7'), 'altered', 'no checksum sees it');
-    // Without a majority no node is taken out, so the difference stays in the status.
-    lab.signal('coordinator-2', 'SIGSTOP');
-    const { problems } = await statusUntil(lab, (report) =>
-      report.problems.some(({ kind }) => kind === 'state-differs'),
-    );
-    const found = problems.find(({ kind }) => kind === 'state-differs');
-    t.match(found, { id: 'node-2', message: /differs from that of node-1/ });
-    t.match(found?.command, /evicted and resynced/);
-    lab.signal('coordinator-2', 'SIGCONT');
-    await servesAnother(lab, before);
-    t.not(storeIn(await lab.serving(all), 'node-2'), before, 'it is no copy of the old store');
+  t.test('a head whose value contradicts its log is resynced, and the tail is not', async (t) => {
+    const view = await lab.serving(all);
+    await restartWith(lab, 'node-2', 'key-7', alter);
+    await client.reorderChain(['node-2', 'node-1']);
+    // No scrub is due at node-2: only the comparison of node-1 makes it check itself.
+    await restartWith(lab, 'node-1', 'key-7', (_, stored) => stored, ...often);
+    await servesAnother(lab, storeIn(view, 'node-2'));
+    t.equal(storeIn(await lab.serving(all), 'node-1'), storeIn(view, 'node-1'));
     t.equal(await at2('key-7'), 'value-7');
     t.same(await differencesFromReplay(lab), []);
   });
@@ -194,4 +187,31 @@ t.test('what is wrong in a store is found, shown, and mended', async (t) => {
     await lab.serving(all);
     t.equal(await at2('key-9'), 'value-9');
   });
+});
+
+t.test('a tie refuses one key, and lasts until an operator chooses', async (t) => {
+  const lab = await started('500ms');
+  const client = lab.client({ timeoutMs: 20_000 });
+  for (let i = 0; i < 100; i += 1) await client.put(`key-${i}`, `value-${i}`);
+  await client.compact((await client.put('last', 'v')).revision);
+  // Without its log, no store can tell that the value is wrong.
+  const defragment = `http://${lab.of('proxy')[0]?.http}/v3/maintenance/defragment`;
+  t.equal((await fetch(defragment, { method: 'POST', body: '{}' })).status, 200);
+  const view = await lab.serving(all);
+  await restartWith(lab, 'node-2', 'key-7', alter);
+  await client.reorderChain(['node-2', 'node-1']);
+  const isTie = ({ kind }: { kind: string }): boolean => kind === 'state-tied';
+  const { problems } = await statusUntil(lab, (report) => report.problems.some(isTie));
+  t.match(problems.find(isTie), { message: /in key key-7,/, command: /chain choose node-1/ });
+  const tied = refusal('COPIES_DIFFER');
+  for (const node of all) await t.rejects(client.get('key-7', { node }), tied);
+  await t.rejects(client.txn({ compare: [{ key: 'key-7', value: 'altered' }] }), tied);
+  await t.rejects(client.auth.save(), tied, 'a backup');
+  await client.put('key-70', 'new');
+  t.ok(await client.get('key-70'), 'its neighbour is served');
+  await client.chooseCopy('node-1');
+  await servesAnother(lab, storeIn(view, 'node-2'));
+  t.equal(storeIn(await lab.serving(all), 'node-1'), storeIn(view, 'node-1'));
+  t.equal(String((await client.get('key-7', { node: 'node-2' }))?.value), 'value-7');
+  await statusUntil(lab, ({ healthy }) => healthy);
 });

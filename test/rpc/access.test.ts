@@ -167,6 +167,7 @@ const callersOf: Readonly<Record<string, string>> = {
   'Coordinator/DrainMember': forOperators,
   'Coordinator/ReorderChain': forOperators,
   'Coordinator/RecoverChain': forOperators,
+  'Coordinator/ChooseCopy': forOperators,
   'Coordinator/SetChainLength': forOperators,
   'Coordinator/JoinCluster': forOperators,
   'Coordinator/RemoveFromCluster': forOperators,
@@ -239,7 +240,7 @@ const named: ReadonlyMap<string, (id: string) => unknown> = new Map([
 
 t.test('the guard of an address for clients sees all that is left to it', async (t) => {
   const guarded = methods.filter(({ path }) => ruleFor(path)?.isForOperators === true);
-  t.equal(guarded.length, 12);
+  t.equal(guarded.length, 13);
   // The guard asks the chain only about unary calls.
   t.same(
     guarded.filter(({ requestStream, responseStream }) => requestStream || responseStream),

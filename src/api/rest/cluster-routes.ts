@@ -103,6 +103,17 @@ export const clusterRoutes: readonly ApiRoute[] = [
       return done;
     },
   }),
+  route('POST', '/v1/chain/choose', {
+    says: 'End a tie: resync the nodes that differ from this one',
+    call: verbs.chooseCopy,
+    body: closed({ id: text, ...expected }),
+    answer: nothing,
+    async run(request) {
+      const body = await request.body();
+      await request.cluster.chooseCopy({ ...body, ...epochIn(body) }, request.timeoutMs);
+      return done;
+    },
+  }),
   route('PUT', '/v1/chain/length', {
     says: 'Keep so many nodes in the chain, with spares',
     call: verbs.setChainLength,

@@ -51,6 +51,7 @@ export const problemKinds = [
   'clock-differs',
   'descriptors-low',
   'heap-low',
+  'state-tied',
   // Only in advice.
   'chain-long',
   'length-unset',
@@ -166,7 +167,12 @@ export function lasting(
   return { kind, id, message, command: lines.join('; '), steps, passing: false };
 }
 
-function passing(kind: Problem['kind'], id: string, message: string, text = 'wait'): Problem {
+export function passing(
+  kind: Problem['kind'],
+  id: string,
+  message: string,
+  text = 'wait',
+): Problem {
   return { ...lasting(kind, id, message, [step(text)]), passing: true };
 }
 
@@ -178,7 +184,7 @@ function restart(id: string): Step {
   return step(`start ${id} again, with its usual command and its data directory`);
 }
 
-function irreversible(text: string, command: string): Step {
+export function irreversible(text: string, command: string): Step {
   return { text, command, irreversible: true };
 }
 
@@ -392,14 +398,19 @@ function servingProblem(heard: NodeStatus, { participants }: Situation): Problem
 /** The problem passes if another copy serves. */
 function damageProblem(
   { member }: Participant,
-  { id, damage, outlier }: NodeStatus,
+  { id, damage, outlier, store }: NodeStatus,
   situation: Situation,
 ): Problem {
+  const serving = situation.participants.filter((p) => isServing(p.member));
+  if (outlier !== '' && store === undefined && serving.length === 2) {
+    const text = 'upgrade both nodes: a release before 0.4.0 can not check which is right';
+    return lasting('state-differs', outlier, `${id} found: ${damage}`, [step(text)]);
+  }
   if (outlier !== '') {
     const text = `wait: ${outlier} is evicted and resynced; if it happens again, compare the logs with \`keychaindb log diff\``;
     return passing('state-differs', outlier, `${id} found: ${damage}`, text);
   }
-  const isCopied = situation.participants.some((p) => p.member !== member && isServing(p.member));
+  const isCopied = serving.some((p) => p.member !== member);
   if (isCopied || !isServing(member)) {
     const text = 'wait: it is evicted and resynced';
     return passing('store-damaged', id, `${id} has a damaged store: ${damage}`, text);

@@ -19,6 +19,7 @@ import {
 import { adviceIn, type Problem, problemsIn } from './problems.js';
 import { processProblems, withoutRemovals } from './processes.js';
 import { securityProblems } from './security-problems.js';
+import { disputeProblems } from './store-problems.js';
 import { strangerAdvice, strangerProblems } from './strangers.js';
 
 /** The overview for an operator: `keychaindb status -o json` and GET /v1/status (docs/cli.md). */
@@ -79,7 +80,9 @@ export interface NodeRow {
   readonly damage: string;
   /** The member with a state that differs from all others; '' if `damage` is about the node's own store. */
   readonly outlier: string;
-  /** The whole state was equal to the predecessor's at this log index or later ones; '0': not compared yet. */
+  /** When the whole store was last checked without a finding: ISO 8601, UTC; `null`: never, or not known. */
+  readonly checkedAt: string | null;
+  /** The whole state was equal to a neighbour's at this log index or later ones; '0': not compared yet. */
   readonly comparedIndex: string | null;
   /** The deprecated name of `comparedIndex`. */
   readonly comparedRevision: string | null;
@@ -140,6 +143,7 @@ export function statusReport(
   const participants = participantsOf(chain, cluster);
   const situation = { chain, cluster, participants, connection };
   const problems = withoutRemovals([
+    ...disputeProblems(situation),
     ...processProblems(situation),
     ...problemsIn(situation),
     ...strangerProblems(situation),
@@ -209,12 +213,18 @@ function nodeRow({ member, heard }: Participant, chain: ChainStatusResponse): No
     silentPeers: heard?.silentPeers ?? [],
     damage: heard?.damage ?? '',
     outlier: heard?.outlier ?? '',
+    checkedAt: timeText(heard?.store?.checkedAt),
     comparedIndex: heard === undefined ? null : String(heard.comparedIndex),
     comparedRevision: heard === undefined ? null : String(heard.comparedIndex),
     ...vitalsRow(heard?.vitals),
     slow: chain.nodes.find((node) => node.id === id)?.slow ?? null,
     version: heard?.version ?? '',
   };
+}
+
+/** The time comes from another machine's clock, and may be no date. */
+function timeText(wallMs = 0): string | null {
+  return wallMs === 0 ? null : new Date(wallMs).toJSON();
 }
 
 function vitalsRow(vitals: NodeVitals | undefined) {

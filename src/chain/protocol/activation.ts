@@ -2,7 +2,7 @@ import { equalBytes } from '../../base/bytes.js';
 import { recordLevelKnown } from '../../base/record-level.js';
 import type { PeerMessage } from '../../gen/keychaindb/v1/chain.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
-import { isDamaged } from './compare.js';
+import { isDamaged, renewDisputes } from './disputes.js';
 import { closeHellos, reconcileFollowers } from './downstream.js';
 import { closeDown, closeUp, dropSpares, startOver } from './give-up.js';
 import { markLoss } from './history.js';
@@ -130,6 +130,7 @@ function activate(turn: Turn, view: View, now: number): void {
   turn.emit({ type: 'Activated', view, now });
   if (wasCurrent && !state.replica.isCurrent) turn.effect({ type: 'releaseReads' });
   dropQueries(state);
+  renewDisputes(turn, view);
   closeHellos(turn);
   askForPromises(turn, now);
   dialPredecessor(turn);

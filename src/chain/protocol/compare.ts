@@ -1,25 +1,46 @@
-import { equalBytes } from '../../base/bytes.js';
-import type { PeerMessage, StateAnswer, StateQuery } from '../../gen/keychaindb/v1/chain.js';
+import { equalBytes, fromMapKey } from '../../base/bytes.js';
+import {
+  type PeerMessage,
+  SelfCheck,
+  type StateAnswer,
+  type StateQuery,
+} from '../../gen/keychaindb/v1/chain.js';
+import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
-import { nameOf } from '../../log/record.js';
 import { holds } from '../ledger/epoch-ranges.js';
 import {
   type AskedRange,
-  endingAt,
+  beyond,
+  type PeerHash,
   type RangeHash,
   type Round,
   type StateRange,
+  stateEnd,
+  type Vote,
 } from './comparison.js';
+import { disputesMax, judge, openDispute, postponePoll, selfCheckOf } from './disputes.js';
+import { partOf } from './findings.js';
 import type { Input } from './inputs.js';
 import type { NodeState } from './state.js';
 import type { Turn } from './turn.js';
-import { memberOf, type Name, predecessorOf, sameName, servesIn, servingOf } from './views.js';
+import {
+  type Name,
+  nearestFirst,
+  processIn,
+  sameName,
+  servesIn,
+  servingOf,
+  sparesOf,
+} from './views.js';
 
 /*
  * Neighbours compare their states (R18) one part after the other, each as of one entry that both have committed. A part is read
  * while commits go on, so it mixes the states of several entries. The log then brings the part to the agreed entry, and no commit
  * waits for a comparison. A round has no verdict if the answer doesn't come, the epoch changes, or a log doesn't reach back far
  * enough: the part is then compared again.
+ *
+ * A part that differs is halved until one record is left, so that only the requests for that record are refused. disputes.ts decides
+ * which side is right.
  */
 
 /** Milliseconds that a round may take before it ends without a verdict. */
@@ -29,21 +50,56 @@ const pauseMsMin = 20;
 
 /** Begins the next round if it is due; ends a round that takes too long. */
 export function compareOnTick(turn: Turn, now: number): void {
+  const { round } = turn.state.comparison;
+  if (round === undefined) beginRound(turn, now);
+  else if (now - round.since > roundMsMax) endRound(turn, round, now);
+  else if (round.early !== undefined && mayHash(turn.state, round.early.at)) {
+    turn.emit({ type: 'AnswerKept', early: undefined });
+    turn.effect({ type: 'rollRange', nonce: round.nonce, theirs: round.early });
+  }
+}
+
+/** Begins what has been due for the longest time: the poll of a dispute, or the next round of the pass. */
+function beginRound(turn: Turn, now: number): void {
   const { state } = turn;
-  const { comparison, active } = state;
-  const { round, pace } = comparison;
-  if (round !== undefined) {
-    if (now - round.since > roundMsMax) endRound(turn, now);
+  const { comparison, active, self, findings } = state;
+  if (active === undefined || state.removed || findings.damage !== undefined) return;
+  if (!servesIn(active, self) && !state.replica.isCurrent) return;
+  const neighbour = neighbourOf(state, active);
+  const passAt = neighbour && comparison.pace.share > 0 ? comparison.nextAt : Infinity;
+  const [polled] = findings.disputes
+    .filter(({ pollAt }) => pollAt <= Math.min(now, passAt))
+    .sort((a, b) => a.pollAt - b.pollAt);
+  if (polled === undefined && now < passAt) return;
+  const asked = polled === undefined ? neighbour : nextVoter(state, []);
+  if (asked === undefined) {
+    if (polled !== undefined) judge(turn, polled, [], now);
     return;
   }
-  if (pace.share <= 0 || now < comparison.nextAt || state.damage !== undefined) return;
-  if (active === undefined || state.removed || !servesIn(active, state.self)) return;
-  const predecessor = predecessorOf(active, state.self);
-  if (predecessor === undefined || state.up?.reconciled !== true) return;
   const nonce = state.nextNonce;
   state.nextNonce += 1;
-  turn.emit({ type: 'RoundBegan', nonce, epoch: active.epoch, predecessor, now });
-  turn.effect({ type: 'readRange', nonce, from: comparison.from });
+  turn.emit({ type: 'RoundBegan', nonce, epoch: active.epoch, asked, disputed: polled, now });
+  const [from, to] =
+    polled === undefined
+      ? [comparison.from, comparison.ends.at(-1) ?? stateEnd]
+      : [fromMapKey(polled.pollFrom), fromMapKey(polled.to)];
+  turn.effect({ type: 'readRange', nonce, from, to });
+}
+
+/**
+ * The serving members form a ring, so that a head also learns of a difference that a successor of an older release keeps to itself.
+ * A replica asks its source, or else the nearest member.
+ */
+function neighbourOf({ self, up }: NodeState, active: View): Name | undefined {
+  const serving = servingOf(active);
+  const place = serving.findIndex((m) => sameName(m, self));
+  if (place >= 0) return serving.length > 1 ? serving.at(place - 1) : undefined;
+  return up !== undefined && servesIn(active, up.to) ? up.to : nearestFirst(serving, self.zone)[0];
+}
+
+function nextVoter({ active, self }: NodeState, votes: readonly Vote[]): Name | undefined {
+  const heard = [self, ...votes.map(({ by }) => by)];
+  return active && servingOf(active).find((m) => !heard.some((name) => sameName(name, m)));
 }
 
 /** The present round, if it has this nonce and its epoch is still active. */
@@ -58,11 +114,11 @@ export function onRangeRead(turn: Turn, { nonce, range, now }: Input<'RangeRead'
   const round = roundOf(turn, nonce);
   if (round === undefined) return;
   if (range === undefined) {
-    endRound(turn, now);
+    endRound(turn, round, now);
     return;
   }
   turn.emit({ type: 'RangeRead', range, now });
-  ask(turn, round.predecessor, nonce, range);
+  ask(turn, round.asked, nonce, range);
 }
 
 function ask(turn: Turn, of: Name, nonce: number, { from, to, through }: StateRange): void {
@@ -72,15 +128,15 @@ function ask(turn: Turn, of: Name, nonce: number, { from, to, through }: StateRa
 }
 
 function sayTo(turn: Turn, to: Name, message: PeerMessage['message']): void {
-  const member = turn.state.active && memberOf(turn.state.active, to);
+  const member = turn.state.active && processIn(turn.state.active, to);
   if (member !== undefined) turn.say(member, message);
 }
 
-/** A neighbour asks for the hash of a part. Both nodes serve in one epoch, so this log has the neighbour's committed entries (R11). */
+/** A node of this epoch asks for the hash of a part. This node serves, so its log has the asker's committed entries (R11). */
 export function onStateQuery(turn: Turn, by: Name, epoch: number, query: StateQuery): void {
   const { state } = turn;
   const { active } = state;
-  if (active?.epoch !== epoch || !servesIn(active, state.self) || !servesIn(active, by)) return;
+  if (active?.epoch !== epoch || !servesIn(active, state.self) || !processIn(active, by)) return;
   const { nonce, from, to, atLeast } = query;
   if (atLeast === undefined || !mayHash(state, atLeast)) return;
   turn.effect({ type: 'hashRange', asked: { by, epoch, nonce, from, to, atLeast } });
@@ -95,116 +151,92 @@ function mayHash({ ledger }: NodeState, at: EntryId): boolean {
 export function onRangeHashed(turn: Turn, asked: AskedRange, hash: RangeHash | undefined): void {
   const { state } = turn;
   if (hash === undefined || state.removed || state.active?.epoch !== asked.epoch) return;
-  sayTo(turn, asked.by, { $case: 'stateAnswer', value: { nonce: asked.nonce, ...hash } });
+  const value = { nonce: asked.nonce, ...hash, ...selfCheckOf(state, partOf(asked)) };
+  sayTo(turn, asked.by, { $case: 'stateAnswer', value });
 }
 
 export function onStateAnswer(
   turn: Turn,
   from: Name,
   epoch: number,
-  { nonce, at, to, hash }: StateAnswer,
+  { nonce, at, ...answer }: StateAnswer,
   now: number,
 ): void {
+  const { state } = turn;
   const round = roundOf(turn, nonce);
   if (round?.range === undefined || round.epoch !== epoch || !sameName(round.asked, from)) return;
-  const isOfLog = at !== undefined && at.index >= round.range.through.index;
-  if (!isOfLog || !mayHash(turn.state, at) || !isWithin(round, to)) {
-    endRound(turn, now);
-    return;
-  }
-  turn.effect({ type: 'rollRange', nonce, theirs: { at, to, hash } });
-}
-
-/** The first answer may cover less than the asked range; later answers must cover the same part as the first. */
-function isWithin({ range, differ }: Round, to: Uint8Array): boolean {
-  if (range === undefined || Buffer.compare(to, range.from) <= 0) return false;
-  return differ.length > 0 ? equalBytes(to, range.to) : Buffer.compare(to, range.to) <= 0;
+  const { range } = round;
+  // An answer may cover less than the asked range.
+  const isWithin =
+    Buffer.compare(answer.to, range.from) > 0 && Buffer.compare(answer.to, range.to) <= 0;
+  if (at === undefined || at.index < range.through.index || !isWithin) endRound(turn, round, now);
+  else if (mayHash(state, at)) turn.effect({ type: 'rollRange', nonce, theirs: { at, ...answer } });
+  else if (state.replica.isCurrent) turn.emit({ type: 'AnswerKept', early: { at, ...answer } });
+  else endRound(turn, round, now);
 }
 
 /** The own part as of the same entry; `own` undefined: the log doesn't reach back that far. */
-export function onRangeRolled(turn: Turn, { nonce, theirs, own, now }: Input<'RangeRolled'>): void {
+export function onRangeRolled(turn: Turn, input: Input<'RangeRolled'>): void {
+  const { nonce, theirs, own, middle, now } = input;
   const round = roundOf(turn, nonce);
-  if (round === undefined) return;
+  if (round?.range === undefined) return;
   if (own === undefined) {
-    endRound(turn, now);
+    endRound(turn, round, now);
     return;
   }
   const isEqual = own.hash === theirs.hash;
-  const { asked, predecessor, range } = round;
-  if (isEqual && sameName(asked, predecessor)) {
-    const { pace } = turn.state.comparison;
-    const pause = Math.max(pauseMsMin, round.tookMs * (1 / pace.share - 1));
-    const isLast = range !== undefined && endingAt(range, own.to).isLast;
-    const nextAt = now + (isLast ? Math.max(pause, pace.intervalMs) : pause);
-    turn.emit({ type: 'RoundEqual', at: own.at, to: own.to, nextAt });
-    return;
-  }
-  if (isEqual) turn.emit({ type: 'RangeAgreed', from: asked });
-  else turn.emit({ type: 'RangeDiffered', from: asked, to: own.to });
-  askNextOrJudge(turn, own.at, now);
+  if (round.disputed !== undefined) poll(turn, round, { ...theirs, by: round.asked, isEqual }, now);
+  else if (isEqual) {
+    turn.emit({ type: 'RoundEqual', at: own.at, to: own.to, nextAt: nextRoundAt(turn, own, now) });
+  } else narrow(turn, round, theirs, middle, now);
+  if (turn.state.comparison.round === undefined) beginRound(turn, now);
 }
 
-/** The own part differs from the predecessor's: the other members tell which of the two is wrong. */
-function askNextOrJudge(turn: Turn, at: EntryId, now: number): void {
-  const { state } = turn;
-  const { active, self, comparison } = state;
-  const { round } = comparison;
-  if (active === undefined || round?.range === undefined) return;
-  const { agree, differ, predecessor, nonce, range } = round;
-  const heard = [...agree, ...differ];
-  const next = servingOf(active).find(
-    (m) => !sameName(m, self) && !heard.some((name) => sameName(name, m)),
-  );
-  if (next !== undefined) {
+/** The pass keeps to half of the share. All spares together ask a member for no more than that. */
+function nextRoundAt({ state }: Turn, { to }: RangeHash, now: number): number {
+  const { comparison, active, replica } = state;
+  const { pace, round, ends } = comparison;
+  if (beyond(ends, to).length > 0) return now;
+  const askers = replica.isCurrent && active ? Math.max(1, sparesOf(active).length) : 1;
+  const pause = Math.max(pauseMsMin, (round?.tookMs ?? 0) * ((2 * askers) / pace.share - 1));
+  return now + (equalBytes(to, stateEnd) ? Math.max(pause, pace.intervalMs) : pause);
+}
+
+/** The part differs from the neighbour's. @param middle undefined: the own part is one record, or the gap between two */
+function narrow(
+  turn: Turn,
+  { asked }: Round,
+  theirs: PeerHash,
+  middle: Uint8Array | undefined,
+  now: number,
+): void {
+  const { comparison, findings } = turn.state;
+  const { to } = theirs;
+  const isExplained = theirs.selfCheck === SelfCheck.FAILED;
+  if (!isExplained && middle !== undefined && findings.disputes.length < disputesMax) {
+    turn.emit({ type: 'RangeHalved', middle, to });
+    return;
+  }
+  turn.emit({ type: 'RoundDiffered', to, nextAt: nextRoundAt(turn, theirs, now) });
+  if (!isExplained) openDispute(turn, partOf({ from: comparison.from, to }), asked);
+}
+
+function poll(turn: Turn, round: Round, vote: Vote, now: number): void {
+  const { nonce, range, disputed } = round;
+  if (range === undefined || disputed === undefined) return;
+  const votes = [...round.votes, vote];
+  const next = nextVoter(turn.state, votes);
+  if (next === undefined) {
+    turn.emit({ type: 'RoundEnded', nextAt: turn.state.comparison.nextAt });
+    judge(turn, disputed, votes, now);
+  } else {
+    turn.emit({ type: 'VoteTaken', vote });
     ask(turn, next, nonce, range);
-    return;
   }
-  const isMost = agree.length + 1 > differ.length;
-  const outlier = isMost ? predecessor.id : self.id;
-  endRound(turn, now);
-  if (isMost && memberOf(active, predecessor)?.spare === true) {
-    // If this message is lost, the next round finds the same.
-    sayTo(turn, predecessor, { $case: 'outlierFound', value: { index: at.index } });
-    return;
-  }
-  turn.emit({ type: 'DamageFound', damage: { what: differenceOf(round, range, at), outlier } });
-  turn.effect({ type: 'beat' });
 }
 
-/**
- * A serving spare names itself as the outlier, and so empties its store when it is evicted. Another spare may take its place for good:
- * then it would never be compared again, and would answer reads from a wrong state.
- */
-export function onOutlierFound(turn: Turn, by: Name, epoch: number, index: number): void {
-  const { active, self, damage } = turn.state;
-  if (active?.epoch !== epoch || damage?.outlier === '' || servingOf(active).length < 3) return;
-  const accused = servesIn(active, by) ? predecessorOf(active, by) : undefined;
-  if (accused?.spare !== true || !sameName(accused, self)) return;
-  const what = `its state at entry ${index} differs from that of most members, as ${by.id} has found`;
-  turn.emit({ type: 'DamageFound', damage: { what, outlier: self.id } });
-  turn.effect({ type: 'beat' });
-}
-
-function differenceOf({ agree, differ }: Round, { from, to }: StateRange, at: EntryId): string {
-  const ids = (names: readonly Name[]): string => names.map(({ id }) => id).join(' and ');
-  const like = agree.length > 0 ? `, and is that of ${ids(agree)}` : '';
-  const where = `between the records ${nameOf(from)} and ${nameOf(to)}`;
-  return `its state at entry ${at.index} differs from that of ${ids(differ)}${like}, ${where}`;
-}
-
-function endRound(turn: Turn, now: number): void {
-  turn.emit({ type: 'RoundEnded', nextAt: now + turn.state.comparison.pace.intervalMs });
-}
-
-/** A record of the own store can't be read, now or later: the coordinators take this member out, if they may. */
-export function onDamageFound(turn: Turn, what: string): void {
-  const { state } = turn;
-  if (state.removed || state.damage?.outlier === '') return;
-  turn.emit({ type: 'DamageFound', damage: { what, outlier: '' } });
-  turn.effect({ type: 'beat' });
-}
-
-/** Must this store be emptied once the node is out of the chain? Other members then have every committed entry. */
-export function isDamaged({ damage, self }: NodeState): boolean {
-  return damage !== undefined && (damage.outlier === '' || damage.outlier === self.id);
+function endRound(turn: Turn, { disputed }: Round, now: number): void {
+  const { nextAt, pace } = turn.state.comparison;
+  turn.emit({ type: 'RoundEnded', nextAt: disputed ? nextAt : now + pace.intervalMs });
+  if (disputed !== undefined) postponePoll(turn, disputed, now);
 }

@@ -1,19 +1,24 @@
 import { equalBytes } from '../../base/bytes.js';
-import type { Kinds, OfKind, Rules } from '../../flow/subscribers.js';
+import type { Kinds, Rules } from '../../flow/subscribers.js';
+import type { SelfCheck } from '../../gen/keychaindb/v1/chain.js';
+import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
-import { objectPrefix } from '../../log/keys.js';
-import type { Name } from './views.js';
+import { endOfPrefix, objectPrefix, sessionPrefix } from '../../log/keys.js';
+import type { Dispute } from './findings.js';
+import { everyoneIn, type Name, servesIn } from './views.js';
 
 /*
  * How far a node has compared its state with its neighbours' (R18). A comparison belongs to one incarnation, a round to one
  * epoch. Never changed in place.
  */
 
-/** How much of a node's time goes into comparisons. */
+/** How much of a node's time goes into comparisons and scrubs. */
 export interface ComparePace {
   /** Milliseconds from the end of one pass over the state to the begin of the next. */
   readonly intervalMs: number;
-  /** Share of the time, between 0 and 1; 0: nothing is compared. */
+  /** The same for scrubs; absent: `intervalMs`. */
+  readonly scrubIntervalMs?: number;
+  /** Share of the time, between 0 and 1, half of it for each of the two; 0: neither runs unless another node finds a difference. */
   readonly share: number;
   /** Records and bytes that one round reads at most. */
   readonly records: number;
@@ -26,6 +31,10 @@ export const comparePaceDefault: ComparePace = {
   records: 1_024,
   bytes: 1 << 20,
 };
+
+/** The keys that hold a node's state: objects, then users, tokens, leases and sessions. */
+const stateBegin = objectPrefix;
+export const stateEnd = endOfPrefix(sessionPrefix);
 
 /** A part of the state, as keys of the store. */
 export interface StateRange {
@@ -47,7 +56,20 @@ export interface RangeHash {
   readonly hash: string;
 }
 
-/** Compares one range with the predecessor and, if the two differ, with the other members. */
+/** What a member has answered. */
+export interface PeerHash extends RangeHash {
+  /** Undefined: its release does not check itself. */
+  readonly selfCheck?: SelfCheck | undefined;
+  readonly abstains?: boolean | undefined;
+}
+
+/** The answer of a member, compared with the own part. */
+export interface Vote extends PeerHash {
+  readonly by: Name;
+  readonly isEqual: boolean;
+}
+
+/** Compares one range with a neighbour. The poll of a dispute compares it with every serving member. */
 export interface Round {
   readonly nonce: number;
   readonly epoch: number;
@@ -55,82 +77,99 @@ export interface Round {
   readonly since: number;
   /** How long the own part took to read, in milliseconds. */
   readonly tookMs: number;
-  readonly predecessor: Name;
+  /** As it was when the round began; undefined: the round is no poll. */
+  readonly disputed: Dispute | undefined;
   /** The member that owes an answer. */
   readonly asked: Name;
   /** Undefined until the own part has been read. */
   readonly range: StateRange | undefined;
-  /** Members that have answered, by the result of the comparison. */
-  readonly agree: readonly Name[];
-  readonly differ: readonly Name[];
-}
-
-/** What is wrong with a store. */
-export interface StoreDamage {
-  readonly what: string;
-  /** Id of the member with the odd state; empty: a record of the own store can't be read. */
-  readonly outlier: string;
+  /** An answer that names an entry which this replica has not synced yet. */
+  readonly early: PeerHash | undefined;
+  readonly votes: readonly Vote[];
 }
 
 export interface Comparison {
   readonly pace: ComparePace;
   /** The first key of the next round. */
   readonly from: Uint8Array;
-  /** Monotonic milliseconds before which no round begins. */
+  /** While a difference is narrowed down: where the next rounds end, the nearest end last. */
+  readonly ends: readonly Uint8Array[];
+  /** Monotonic milliseconds before which the pass does not go on. */
   readonly nextAt: number;
   readonly round: Round | undefined;
-  /** The revision of the first round of this pass; undefined before that round. */
+  /** The log index of the first round of this pass; undefined before that round; 0: a part has differed. */
   readonly passFrom: number | undefined;
-  /** Every part of the state was equal to the predecessor's at this revision or later; 0: not known yet. */
+  /** Every part of the state was equal to the neighbour's at this log index or later; 0: not known. */
   readonly through: number;
+  /** Passes until a store that came by a state transfer has a vote. By then the members have compared its source. */
+  readonly passesUntilVote: number;
 }
 
 export type ComparisonEvent = Kinds<{
-  RoundBegan: { nonce: number; epoch: number; predecessor: Name; now: number };
+  RoundBegan: Pick<Round, 'nonce' | 'epoch' | 'asked' | 'disputed'> & { now: number };
   RangeRead: { range: StateRange; now: number };
-  /** `to`: the end of the part that differs. */
-  RangeDiffered: { from: Name; to: Uint8Array };
-  RangeAgreed: { from: Name };
   RangeAsked: { of: Name };
-  /** The part equals the predecessor's: the next round goes on after it. */
+  AnswerKept: { early: PeerHash | undefined };
+  VoteTaken: { vote: Vote };
+  /** The part differs: the next rounds compare its halves. */
+  RangeHalved: { middle: Uint8Array; to: Uint8Array };
+  /** The part equals the neighbour's: the next round goes on after it. */
   RoundEqual: { at: EntryId; to: Uint8Array; nextAt: number };
-  /** The round ended without a verdict: the range is compared again. */
+  /** The part differs, and is not narrowed down further: the next round goes on after it. */
+  RoundDiffered: { to: Uint8Array; nextAt: number };
+  /** A poll is over, or a round ended without a verdict. */
   RoundEnded: { nextAt: number };
 }>;
 
-const stateBegin = objectPrefix;
-
-export function emptyComparison(pace: ComparePace, now: number): Comparison {
+export function emptyComparison(pace: ComparePace, now: number, isCopy = false): Comparison {
   return {
     pace,
     from: stateBegin,
+    ends: [],
     nextAt: now + pace.intervalMs,
     round: undefined,
     passFrom: undefined,
     through: 0,
+    passesUntilVote: isCopy ? passesOfCopy : 0,
   };
 }
 
+/** Two passes of a node span a whole pass of each other member. */
+export const passesOfCopy = 2;
+
+/** A state transfer replaces the content of the store. */
+export function afterCopy(comparison: Comparison): Comparison {
+  const begun = { from: stateBegin, ends: [], round: undefined, passFrom: undefined, through: 0 };
+  return { ...comparison, ...begun, passesUntilVote: passesOfCopy };
+}
+
 interface Comparing {
+  readonly active: View | undefined;
   comparison: Comparison;
 }
 
 export const comparisonRules: Rules<Comparing, ComparisonEvent> = {
-  RoundBegan: (node, { nonce, epoch, predecessor, now: since }) => {
-    const answers = { asked: predecessor, range: undefined, agree: [], differ: [] };
-    const round = { nonce, epoch, predecessor, since, tookMs: 0, ...answers };
+  RoundBegan: (node, { nonce, epoch, asked, disputed, now: since }) => {
+    const answers = { range: undefined, early: undefined, votes: [] };
+    const round = { nonce, epoch, asked, disputed, since, tookMs: 0, ...answers };
     node.comparison = { ...node.comparison, round };
   },
   RangeRead: (node, { range, now }) =>
     change(node, ({ since }) => ({ range, tookMs: now - since })),
-  RangeDiffered: (node, { from, to }) =>
-    change(node, ({ range, differ }) => ({
-      range: range && endingAt(range, to),
-      differ: [...differ, from],
-    })),
-  RangeAgreed: (node, { from }) => change(node, ({ agree }) => ({ agree: [...agree, from] })),
   RangeAsked: (node, { of }) => change(node, () => ({ asked: of })),
-  RoundEqual: (node, event) => (node.comparison = afterEqual(node.comparison, event)),
+  AnswerKept: (node, { early }) => change(node, () => ({ early })),
+  VoteTaken: (node, { vote }) => change(node, ({ votes }) => ({ votes: [...votes, vote] })),
+  RangeHalved: (node, { middle, to }) => {
+    const ends = [...beyond(node.comparison.ends, to), to, middle];
+    node.comparison = { ...node.comparison, round: undefined, ends };
+  },
+  RoundEqual: (node, { at, to, nextAt }) => {
+    const { passFrom = at.index } = node.comparison;
+    node.comparison = after({ ...node.comparison, passFrom, nextAt }, to, node.active);
+  },
+  RoundDiffered: (node, { to, nextAt }) => {
+    node.comparison = after({ ...node.comparison, passFrom: 0, nextAt }, to, node.active);
+  },
   RoundEnded: (node, { nextAt }) => {
     node.comparison = { ...node.comparison, round: undefined, nextAt };
   },
@@ -141,23 +180,24 @@ function change(node: Comparing, changed: (round: Round) => Partial<Round>): voi
   if (round) node.comparison = { ...node.comparison, round: { ...round, ...changed(round) } };
 }
 
-/** The range, cut off at `to`. */
-export function endingAt(range: StateRange, to: Uint8Array): StateRange {
-  return { ...range, to, isLast: range.isLast && equalBytes(range.to, to) };
+export function beyond(ends: readonly Uint8Array[], key: Uint8Array): readonly Uint8Array[] {
+  return ends.filter((end) => Buffer.compare(end, key) > 0);
 }
 
-function afterEqual(
-  comparison: Comparison,
-  { at, to, nextAt }: OfKind<ComparisonEvent, 'RoundEqual'>,
-): Comparison {
-  const { round } = comparison;
-  if (round?.range === undefined) return comparison;
-  const range = endingAt(round.range, to);
-  const passFrom = comparison.passFrom ?? at.index;
-  const over = { ...comparison, round: undefined, nextAt };
-  return range.isLast
-    ? { ...over, from: stateBegin, passFrom: undefined, through: passFrom }
-    : { ...over, from: range.to, passFrom };
+/** The pass has come to this key. */
+function after(comparison: Comparison, to: Uint8Array, view: View | undefined): Comparison {
+  const { ends, passFrom = 0, passesUntilVote } = comparison;
+  const over = { ...comparison, round: undefined, from: to, ends: beyond(ends, to) };
+  if (!equalBytes(to, stateEnd)) return over;
+  // A member that is away has not been compared with the source of a copy.
+  const isFull = view !== undefined && everyoneIn(view).every((m) => m.spare || servesIn(view, m));
+  return {
+    ...over,
+    from: stateBegin,
+    passFrom: undefined,
+    through: passFrom,
+    passesUntilVote: Math.max(0, passesUntilVote - Number(isFull)),
+  };
 }
 
 /** The range that a neighbour asked about. */

@@ -6,6 +6,7 @@ import { origin } from '../../log/event-log.js';
 import type { StoreChanges } from '../ledger/fold.js';
 import { onViewPersisted, sayToNamed, showView, tryActivate } from './activation.js';
 import * as compare from './compare.js';
+import * as disputes from './disputes.js';
 import * as downstream from './downstream.js';
 import type { ChainEvent } from './events.js';
 import { expireSessions } from './expiry.js';
@@ -75,7 +76,9 @@ const rules: Rules<Turn, ChainInput> = {
   RangeRead: compare.onRangeRead,
   RangeHashed: (turn, { asked, hash }) => compare.onRangeHashed(turn, asked, hash),
   RangeRolled: compare.onRangeRolled,
-  DamageFound: (turn, { what }) => compare.onDamageFound(turn, what),
+  DamageFound: disputes.onDamageFound,
+  StoreChecked: (turn, { check, wall }) => turn.emit({ type: 'StoreChecked', check, wall }),
+  CopyChosen: disputes.onChosen,
 };
 
 function onTick(turn: Turn, now: number, wall: number): void {
@@ -176,7 +179,10 @@ function onPeerMessage(
       compare.onStateAnswer(turn, from, epoch, value, now);
       return;
     case 'outlierFound':
-      compare.onOutlierFound(turn, from, epoch, value.index);
+      disputes.onOutlierFound(turn, from, epoch, value);
+      return;
+    case 'disputed':
+      disputes.onDisputed(turn, from, epoch, value);
       return;
     case 'tokensUsed':
       prolongTokens(turn, value.uses);

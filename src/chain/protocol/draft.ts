@@ -2,7 +2,7 @@ import { assert } from '../../base/assert.js';
 import { toMapKey } from '../../base/bytes.js';
 import { encoded } from '../../base/message-writer.js';
 import { type NameRange, namesOf } from '../../data/key-range.js';
-import type { FoundLeases } from '../../data/key-state.js';
+import type { Found, FoundLeases } from '../../data/key-state.js';
 import { ChangedState, type Written } from '../../data/key-state.js';
 import type { KeyValue } from '../../data/key-value.js';
 import type { OperationLimits } from '../../data/limits.js';
@@ -25,6 +25,7 @@ import { encodeBlock, payloadChecksum } from '../../log/block.js';
 import { objectOf } from '../ledger/fold.js';
 import { foundLeases } from '../ledger/leases.js';
 import { type Ledger, stagedVersionsOf } from '../ledger/ledger.js';
+import { hasDoubts, reportingState, whyWriteInDoubt } from './doubts.js';
 import { historyFromAfter } from './history.js';
 import { whyNoRoom } from './leases.js';
 import type { Evaluated, Refusal, WriteRequest } from './messages.js';
@@ -104,8 +105,11 @@ export class Draft {
     // While a member has program 0.1.0, revisions are log indexes.
     const isOld = active.records === 0;
     const next = isOld ? index : this.#revision + 1;
-    const { record, results } = operationOf(asked).decide(asked.value, next, found, this.#limits);
+    const doubts: Refusal[] = [];
+    const read = hasDoubts(this.#state) ? this.#doubting(found, write, doubts) : found;
+    const { record, results } = operationOf(asked).decide(asked.value, next, read, this.#limits);
     if (stored.lacksValues) return undefined;
+    if (doubts.length > 0) return doubts[0];
     if (levelOf(record) > active.records) return tooNew;
     const full = whyNoRoom(ledger, record) ?? whyNoSpace(this.#state, record, this.bytes);
     if (full !== undefined) return full;
@@ -131,6 +135,14 @@ export class Draft {
     this.#waiting.push(drafted);
     this.#apply(record, keys, { revision, index });
     return undefined;
+  }
+
+  /** The same state, which notes the first doubt that a decision meets (R18). */
+  #doubting(found: Found, { asked }: WriteRequest, doubts: Refusal[]): Found {
+    return reportingState(found, asked, (part) => {
+      const doubt = doubts.length === 0 ? whyWriteInDoubt(this.#state, part) : undefined;
+      if (doubt !== undefined) doubts.push(doubt);
+    });
   }
 
   #apply(record: LogRecord, keys: ChangedState, { revision, index }: Version): void {

@@ -4,7 +4,8 @@ import type { EntryId, SnapshotBase } from '../../gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../log/event-log.js';
 import type { Ledger, StagedEntry } from '../ledger/ledger.js';
 import type { LogMark } from '../ledger/log-range.js';
-import type { ComparisonEvent, StoreDamage } from './comparison.js';
+import type { ComparisonEvent } from './comparison.js';
+import type { FindingsEvent } from './findings.js';
 import type { Name } from './views.js';
 
 /** The follower gets the log after the entry `after`, and before that a base that ends there if it needs one. */
@@ -14,7 +15,7 @@ type Reconciled = { link: number; dial: number; from: Name; after: EntryId };
  * Facts about a node, in the past tense. The state changes only through events, except for requests that wait for an answer. The
  * first four are in the log and replayable; the others are lost when the process ends.
  */
-export type ChainEvent = ComparisonEvent | NodeEvent;
+export type ChainEvent = ComparisonEvent | FindingsEvent | NodeEvent;
 
 export type NodeEvent = Kinds<{
   /** `stored`: the block came from the log, so the shell doesn't append it. */
@@ -69,6 +70,4 @@ export type NodeEvent = Kinds<{
   /** The tail has the token of its epoch, and takes authority once it has committed through `through` (R7). */
   TokenReceived: { through: number };
   AuthorityTaken: unknown;
-  /** Something is wrong with a store (R18). */
-  DamageFound: { damage: StoreDamage };
 }>;

@@ -9,8 +9,9 @@ import {
   stageBlock,
 } from '../ledger/fold.js';
 import { everythingKept, keptFrom } from '../ledger/log-range.js';
-import { comparisonRules } from './comparison.js';
+import { afterCopy, comparisonRules } from './comparison.js';
 import type { ChainEvent } from './events.js';
+import { findingsRules } from './findings.js';
 import { neededBy, readLeaseEnd } from './read-lease.js';
 import type { DownLink, NodeState, UpLink } from './state.js';
 import { countsIn, everyoneIn, isHead, isTail, nameKey, sameName, servesIn } from './views.js';
@@ -24,6 +25,7 @@ export function evolve(state: NodeState, event: ChainEvent, changes?: StoreChang
 
 const rules: Rules<NodeState, Exclude<ChainEvent, { readonly type: 'Committed' }>> = {
   ...comparisonRules,
+  ...findingsRules,
   BlockAppended: ({ ledger }, { block, entries }) => stageBlock(ledger, block, entries),
   SuffixCut: ({ ledger }, { after }) => cutSuffix(ledger, after),
   Synced: ({ ledger }, event) => {
@@ -50,6 +52,7 @@ const rules: Rules<NodeState, Exclude<ChainEvent, { readonly type: 'Committed' }
     state.replica.queries = [];
     state.ledger = emptyLedger();
     state.kept = everythingKept;
+    state.comparison = afterCopy(state.comparison);
     upOf(state).install = { at, chunks: base.chunks, taken: 0, stored: 0 };
   },
   ChunkTaken: (state, { isLast }) => {
@@ -141,7 +144,6 @@ const rules: Rules<NodeState, Exclude<ChainEvent, { readonly type: 'Committed' }
   ReplicaFellBehind: ({ replica }) => (replica.isCurrent = false),
   TokenReceived: (state, { through }) => (state.authorityAt = through),
   AuthorityTaken: (state) => (state.authority = true),
-  DamageFound: (state, { damage }) => (state.damage = damage),
 };
 
 function upOf({ up }: NodeState): UpLink {
@@ -192,7 +194,6 @@ function activate(state: NodeState, { view, now }: OfKind<ChainEvent, 'Activated
   state.authorityAt = undefined;
   // R18: the answers of neighbours belong to the epoch before.
   state.comparison = { ...state.comparison, round: undefined };
-  if (state.damage !== undefined && state.damage.outlier !== '') state.damage = undefined;
   // R8: a tail with authority that stays the tail goes on answering.
   state.authority = state.authority && isTail(view, state.self);
   renewNeeded(state, now);

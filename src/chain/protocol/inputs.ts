@@ -7,7 +7,8 @@ import type { LogBlock } from '../../log/event-log.js';
 import type { ToldOutcome } from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';
 import type { LogMark } from '../ledger/log-range.js';
-import type { AskedRange, RangeHash, StateRange } from './comparison.js';
+import type { AskedRange, PeerHash, RangeHash, StateRange } from './comparison.js';
+import type { StatePart } from './findings.js';
 import type {
   Evaluated,
   LeaseRequest,
@@ -59,10 +60,19 @@ export type ChainInput = { readonly now: number } & Kinds<{
   RangeRead: { nonce: number; range: StateRange | undefined };
   /** The hash of the part that a neighbour asked about. */
   RangeHashed: { asked: AskedRange; hash: RangeHash | undefined };
-  /** The hash of the own part, as of the entry that the neighbour's answer names. */
-  RangeRolled: { nonce: number; theirs: RangeHash; own: RangeHash | undefined };
-  /** A record of the own store is damaged. */
-  DamageFound: { what: string };
+  /** The hash of the own part, as of the entry that the neighbour's answer names. `middle` halves a part that differs. */
+  RangeRolled: {
+    nonce: number;
+    theirs: PeerHash;
+    own: RangeHash | undefined;
+    middle?: Uint8Array | undefined;
+  };
+  /** A record of the own store is damaged, or these parts contradict the log. */
+  DamageFound: { what: string; parts?: readonly StatePart[] };
+  /** A scrub (0), or the self-check with this number, has found nothing wrong. */
+  StoreChecked: { check: number; wall: number };
+  /** An operator has chosen the state of this node. */
+  CopyChosen: unknown;
 }>;
 
 export type Input<Type extends ChainInput['type']> = OfKind<ChainInput, Type>;
@@ -106,11 +116,11 @@ export type ChainEffect = Kinds<{
   /** A ticket is confirmed, or this node is no current replica any more: the reads that it holds go on. */
   releaseReads: unknown;
   /** Read the next part of the state for a round. */
-  readRange: { nonce: number; from: Uint8Array };
+  readRange: { nonce: number; from: Uint8Array; to: Uint8Array };
   /** Hash a part of the state for a neighbour. */
   hashRange: { asked: AskedRange };
   /** Hash the own part as of the entry that the neighbour's answer names. */
-  rollRange: { nonce: number; theirs: RangeHash };
+  rollRange: { nonce: number; theirs: PeerHash };
   /** Send a heartbeat now: it has news that the coordinators wait for. */
   beat: unknown;
   /** This incarnation is over; `wipe`: its store can't be reconciled with the chain, and is emptied. */

@@ -5,6 +5,7 @@ import type { LeaseStatus } from '../../gen/keychaindb/v1/kv.js';
 import type { LeaseCheckpoint } from '../../gen/keychaindb/v1/log.js';
 import { deletionsOf } from '../ledger/leases.js';
 import type { Lease, Ledger } from '../ledger/ledger.js';
+import { hasDoubts, partOfLease, whyInDoubt } from './doubts.js';
 import {
   blockBytesMax,
   checkpointMsMax,
@@ -65,7 +66,9 @@ function isAnswered(turn: Turn, request: LeaseRequest, now: number): boolean {
   const { token, read, claim } = request;
   const isHead = viewAsHead(state) !== undefined;
   if (isHead && !knowsLeases(state, now)) return false;
-  const refusal = isHead ? whyNotPermitted(state, claim) : notHead(state);
+  const refusal = isHead
+    ? (whyNotPermitted(state, claim) ?? whyLeaseInDoubt(state, read.id))
+    : notHead(state);
   if (refusal !== undefined) {
     turn.refuse(token, refusal);
     return true;
@@ -94,6 +97,11 @@ function isAnswered(turn: Turn, request: LeaseRequest, now: number): boolean {
   const keys = read.withKeys ? Array.from(lease.keys, fromMapKey) : [];
   turn.effect({ type: 'showLeases', request, leases: [statusOf(state, id, lease, now)], keys });
   return true;
+}
+
+/** @param id undefined: all leases */
+function whyLeaseInDoubt(state: NodeState, id: string | undefined): Refusal | undefined {
+  return hasDoubts(state) ? whyInDoubt(state, partOfLease(id)) : undefined;
 }
 
 /**
@@ -199,6 +207,11 @@ function findDue(
     const { since, end, checkpointAt } =
       leaseTimes.ends.get(lease) ?? count(state, lease, now, 'seen');
     if (Math.min(end, checkpointAt) > served || staged.has(id)) continue;
+    if (whyLeaseInDoubt(state, id) !== undefined) {
+      // Its keepalives are refused, and the list of its keys may be wrong (R18).
+      count(state, lease, now, 'renewed');
+      continue;
+    }
     if (end > served) {
       if (checkpoints.length >= checkpointsInEntryMax) continue;
       checkpoints.push({ id, leftMs: Math.ceil(end - served) });

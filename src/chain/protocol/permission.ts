@@ -2,6 +2,7 @@ import { type Claim, whyRefused } from '../../auth/claim.js';
 import { keyAlone, type Range } from '../../auth/need.js';
 import { fromMapKey } from '../../base/bytes.js';
 import type { Ledger } from '../ledger/ledger.js';
+import { whyUsersInDoubt } from './doubts.js';
 import type { Refusal } from './messages.js';
 import type { NodeState } from './state.js';
 
@@ -12,10 +13,10 @@ import type { NodeState } from './state.js';
  */
 
 /** Why a request is refused; undefined: it is permitted. */
-export function whyNotPermitted(
-  { ledger }: NodeState,
-  claim: Claim | undefined,
-): Refusal | undefined {
+export function whyNotPermitted(state: NodeState, claim: Claim | undefined): Refusal | undefined {
+  const { ledger } = state;
+  const doubt = whyUsersInDoubt(state, claim);
+  if (doubt !== undefined) return doubt;
   if (!ledger.users.enabled) return undefined;
   if (claim === undefined) return justEnabled;
   const error = whyRefused(ledger.users, claim, keysOfLease(ledger));

@@ -5,6 +5,7 @@ import {
   MemberState,
   type NodeHeartbeat,
 } from '../../gen/keychaindb/v1/coordinator.js';
+import { healthOf } from './findings.js';
 import { joinLagEntriesMax } from './limits.js';
 import { isReplica } from './replica-reads.js';
 import type { NodeState } from './state.js';
@@ -45,8 +46,9 @@ export function heartbeatOf(
     records: 0,
     servedEpoch: state.servedEpoch,
     lateMs,
-    damage: state.damage?.what ?? '',
-    outlier: state.damage?.outlier ?? '',
+    damage: state.findings.damage?.what ?? '',
+    outlier: state.findings.damage?.outlier ?? '',
+    store: healthOf(state.findings),
     comparedIndex: state.comparison.through,
     revision: ledger.committedRevision,
     zone: self.zone,

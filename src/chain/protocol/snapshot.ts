@@ -3,6 +3,7 @@ import type { SnapshotBase, SnapshotChunk } from '../../gen/keychaindb/v1/log.js
 import { sameEntry } from '../../log/event-log.js';
 import type { Ledger } from '../ledger/ledger.js';
 import type { LogMark } from '../ledger/log-range.js';
+import { abstain, isDisputedCopy } from './disputes.js';
 import { closeUp, dropSpares, startOver } from './give-up.js';
 import { fallBehind } from './replica-reads.js';
 import { droppable } from './retention.js';
@@ -33,6 +34,11 @@ export function beginInstall(turn: Turn, base: SnapshotBase): void {
     startOver(turn, `the chain's log begins after this store's end (${ledger.last.index})`);
     return;
   }
+  if (isDisputedCopy(state)) {
+    startOver(turn, 'a state transfer would overwrite this store, which differs from another');
+    return;
+  }
+  abstain(turn);
   if (state.replica.isCurrent) fallBehind(turn);
   dropSpares(turn, () => true, 'this node takes a snapshot');
   turn.emit({ type: 'SnapshotBegun', base, at });

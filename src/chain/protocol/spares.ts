@@ -1,6 +1,6 @@
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import { origin } from '../../log/event-log.js';
-import { isDamaged } from './compare.js';
+import { isDamaged } from './disputes.js';
 import { feed } from './downstream.js';
 import { closeUp, startOver } from './give-up.js';
 import { hasReadLease } from './read-lease.js';

@@ -1,10 +1,12 @@
 import { promiseMs } from '../../base/timing.js';
 import { type OperationLimits, operationLimitsDefault } from '../../data/limits.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
+import type { StoredFindings } from '../../gen/keychaindb/v1/store.js';
 import { emptyLedger } from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';
 import { everythingKept, type Kept, type LogBounds } from '../ledger/log-range.js';
 import { type ComparePace, comparePaceDefault, emptyComparison } from './comparison.js';
+import { findingsFrom } from './findings.js';
 import { logBoundsDefault, sessionSilenceMs } from './limits.js';
 import { newReplica } from './replica-reads.js';
 import { unknownSpace } from './space.js';
@@ -18,6 +20,7 @@ export interface Remembered {
   readonly seen?: View | undefined;
   readonly readLeaseMaxMs?: number;
   readonly servedEpoch?: number;
+  readonly findings?: StoredFindings | undefined;
 }
 
 export interface StartOptions {
@@ -78,8 +81,8 @@ export function startState(
     authorityAt: undefined,
     waiting: noRequests(),
     nextNonce: 1,
-    comparison: emptyComparison(pace, now),
-    damage: undefined,
+    comparison: emptyComparison(pace, now, remembered.findings?.isCopy),
+    findings: findingsFrom(remembered.findings),
     counters: { queriesAnswered: 0, queriesSent: 0, leasesExpired: 0 },
     readLeasesDroppedAt: Number.NEGATIVE_INFINITY,
     lastTick: undefined,

@@ -3,7 +3,8 @@ import type { Member, View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import type { Lease, Ledger } from '../ledger/ledger.js';
 import type { Kept, LogBounds } from '../ledger/log-range.js';
-import type { Comparison, StoreDamage } from './comparison.js';
+import type { Comparison } from './comparison.js';
+import type { Findings } from './findings.js';
 import type { Evaluated, LeaseRequest, ReadRequest, Token } from './messages.js';
 import type { Name } from './views.js';
 
@@ -316,8 +317,8 @@ export interface NodeState {
   nextNonce: number;
   /** R18: comparing the state with the neighbours'. */
   comparison: Comparison;
-  /** Damage that this node has found in its own store or in another member's. */
-  damage: StoreDamage | undefined;
+  /** R18: damage of the own store, and differences from others. Stored at each change. */
+  findings: Findings;
   readonly counters: Counters;
   /** When a suspension was last noticed: promises that were asked for before it don't count. */
   readLeasesDroppedAt: number;

@@ -44,6 +44,11 @@ export function memberOf(view: View, name: Name): Member | undefined {
   return undefined;
 }
 
+/** This process among the members or the others. */
+export function processIn(view: View | undefined, name: Name): Member | undefined {
+  return view && everyoneIn(view).find((member) => sameName(member, name));
+}
+
 /** Does this process count for promises in the view? SERVING and JOINING members do. */
 export function countsIn(view: View, name: Name): boolean {
   const member = memberOf(view, name);

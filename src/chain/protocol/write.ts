@@ -8,6 +8,7 @@ import { origin } from '../../log/event-log.js';
 import { holds } from '../ledger/epoch-ranges.js';
 import { outcomeOf } from '../ledger/fold.js';
 import type { Ledger, Session } from '../ledger/ledger.js';
+import { whySessionInDoubt } from './doubts.js';
 import { Draft } from './draft.js';
 import {
   blockBytesMax,
@@ -46,7 +47,7 @@ export function onWritesReceived(
   const { alarm } = state.space;
   for (const write of writes) {
     if (now >= write.deadline) continue;
-    const refusal = whyNotPermitted(state, write.claim);
+    const refusal = whyNotPermitted(state, write.claim) ?? whySessionInDoubt(state, write.request);
     if (refusal === undefined) admit(turn, draft, write);
     else turn.refuse(write.token, hasReadLease(state, now) ? refusal : uncertain);
   }

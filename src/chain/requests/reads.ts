@@ -7,6 +7,7 @@ import type { Answer, AskedRead, KeyRead, StateRead } from '../../data/operation
 import type { StateView } from '../../data/state-read.js';
 import type { Served } from '../../gen/keychaindb/v1/kv.js';
 import { objectOf } from '../ledger/fold.js';
+import { hasDoubts, partOfBackup } from '../protocol/doubts.js';
 import type { Effect } from '../protocol/inputs.js';
 import { parkedReadsMax } from '../protocol/limits.js';
 import type { LeaseRequest, ReadRequest, Token } from '../protocol/messages.js';
@@ -15,6 +16,7 @@ import { isConfirmed, nextTicket } from '../protocol/replica-reads.js';
 import { noRow } from '../store/key-index.js';
 import { DecisionState, StoredState } from '../store/stored-state.js';
 import { replaced } from '../store/version-store.js';
+import { doubtAbout, doubtAboutKey, refusingDoubts } from './doubted-reads.js';
 import type { Pending, PendingRequests, RequestParts } from './pending.js';
 
 /** Reads of one key that wait for their value from the disk. */
@@ -93,7 +95,7 @@ export class Reads {
     const leases: LeaseRequest[] = [];
     for (const { token, deadline, request } of taken) {
       const asked = request.operation as AskedRead;
-      const claim = tickets.claimOf(request.token, () => needsOf(asked));
+      const claim = tickets.claimOf(request.token, () => needsOf(asked)) ?? this.#openClaim(asked);
       const plan = operationOf(asked).plan(asked.value);
       if (plan.type === 'leases') {
         leases.push({ token, deadline, claim, read: plan });
@@ -119,6 +121,12 @@ export class Reads {
     for (const pending of taken) pending.handedAt = now;
     if (reads.length > 0) give({ type: 'ReadsReceived', reads, now });
     if (leases.length > 0) give({ type: 'LeasesAsked', asked: leases, now });
+  }
+
+  /** While the users are in doubt, a node that needs none still tells a proxy so: an operator's commands depend on it. */
+  #openClaim({ $case }: AskedRead): Claim | undefined {
+    const isOpen = $case === 'getAuth' && hasDoubts(this.#parts.state);
+    return isOpen ? { needs: 'perhaps a user', ticket: undefined } : undefined;
   }
 
   /** False: the read of a state is queued, or refused. */
@@ -163,12 +171,27 @@ export class Reads {
     const newest = plan.revision > 0 ? state.ledger.committedRevision : revision;
     const named = isLocal ? revision : withRevision ? newest : undefined;
     const served = this.#pending.served(named, askedTail);
-    const unreadable = plan.revision > 0 ? versions.whyUnreadable(revision) : undefined;
+    const unreadable =
+      (plan.revision > 0 ? versions.whyUnreadable(revision) : undefined) ??
+      (hasDoubts(state) ? this.#doubtAbout(shown.read as PlannedRead) : undefined);
     if (unreadable !== undefined) {
       this.forget(token);
       this.#pending.settle(token, unreadable);
     } else if (plan.type === 'key') this.#showKey(shown, plan, served);
-    else void this.#showState(token, plan, this.#viewOf(revision, claim), served);
+    else {
+      const view = this.#viewOf(revision, claim);
+      const guarded = hasDoubts(state) ? refusingDoubts(state, view, isLocal) : view;
+      void this.#showState(token, plan, guarded, served);
+    }
+  }
+
+  /** R18. A backup begins with the users, and learns of any doubt at once. */
+  #doubtAbout({ token, plan, isLocal }: PlannedRead): KeychainError | undefined {
+    const { state } = this.#parts;
+    if (plan.type === 'key') return doubtAboutKey(state, plan.key, isLocal);
+    const asked = this.#pending.get(token)?.request.operation;
+    const isBackup = asked?.$case === 'getAuth' && asked.value.save === true;
+    return isBackup ? doubtAbout(state, partOfBackup) : undefined;
   }
 
   /** A version never changes, so its value may be loaded after the core has chosen it. */

@@ -12,16 +12,19 @@ import {
   StoredLease,
   Version,
 } from '../../gen/keychaindb/v1/log.js';
+import { StoredFindings } from '../../gen/keychaindb/v1/store.js';
 import { del, put, type WriteOp } from '../../log/engine.js';
 import type { EventLog } from '../../log/event-log.js';
 import { leaseKey, outcomeKey, sessionPrefix, tokenRecordKey, usersKey } from '../../log/keys.js';
 import { beginsAt } from '../ledger/epoch-ranges.js';
 import type { Ledger, StagedDeletion, StagedVersion, StoreChanges } from '../ledger/ledger.js';
 import type { ChainEvent } from '../protocol/events.js';
+import { storedOf } from '../protocol/findings.js';
 import type { ChainEffect } from '../protocol/inputs.js';
 import type { NodeState } from '../protocol/state.js';
 import { servesIn } from '../protocol/views.js';
 import {
+  findingsKey,
   readLeaseMaxKey,
   recordEpochRanges,
   recordSeen,
@@ -69,9 +72,21 @@ export class NodeLog implements EventStore<ChainEvent, ChainEffect> {
       case 'ReadLeaseLimitRaised':
         this.#log.record([putNumber(readLeaseMaxKey, event.readLeaseMs)], { sync: true });
         return true;
+      case 'DamageFound':
+      case 'DisputesChanged':
+      case 'StoreChecked':
+      case 'SnapshotInstalled':
+        if (event.type !== 'DisputesChanged' || event.isNews) this.#storeFindings();
+        return false;
       default:
         return false;
     }
+  }
+
+  #storeFindings(): void {
+    const { findings, comparison } = this.#state;
+    const stored = storedOf(findings, comparison.passesUntilVote > 0);
+    this.#log.record([put(findingsKey, encoded(StoredFindings, stored))], { sync: true });
   }
 
   settled(): Promise<void> {

@@ -16,6 +16,7 @@ import {
   StoredWatermark,
   Version,
 } from '../../gen/keychaindb/v1/log.js';
+import { StoredFindings } from '../../gen/keychaindb/v1/store.js';
 import { put, type WriteOp } from '../../log/engine.js';
 import { type EventLog, leaveDamage } from '../../log/event-log.js';
 import {
@@ -51,6 +52,8 @@ export const seenKey = metaKey('seen');
 export const readLeaseMaxKey = metaKey('lease-max');
 /** The newest epoch in which this store serves: it reveals an older copy of the folder (R10). */
 export const servedKey = metaKey('served');
+/** Damage and disputes, which a restart must not forget (R18). */
+export const findingsKey = metaKey('findings');
 /** The name under which 0.1.0 stores the epoch ranges. */
 const spansKey = metaKey('spans');
 
@@ -65,7 +68,18 @@ export async function remember(log: EventLog): Promise<Remembered> {
   const kept = await rememberKept(log, ledger);
   // The base was made after history had begun later, and perhaps before the store had the entry that says so.
   ledger.historyFrom = Math.max(ledger.historyFrom, kept.base.revision);
-  return { ledger, kept, seen: await rememberSeen(log), readLeaseMaxMs, servedEpoch };
+  const findings = await rememberFindings(log);
+  return { ledger, kept, seen: await rememberSeen(log), readLeaseMaxMs, servedEpoch, findings };
+}
+
+/** The data does not depend on this record, so its damage is a finding, and no reason to give the store up. */
+async function rememberFindings(log: EventLog): Promise<StoredFindings> {
+  try {
+    return StoredFindings.decode((await log.get(findingsKey)) ?? noBytes);
+  } catch (error) {
+    leaveDamage(error);
+    return { ...StoredFindings.decode(noBytes), damage: KeychainError.from(error).message };
+  }
 }
 
 /** 0 if there is no record. */

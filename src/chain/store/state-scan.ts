@@ -6,28 +6,35 @@ import type { OfKind, Subscribers } from '../../flow/subscribers.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { type EventLog, isDamage, type LogBlock, sameEntry } from '../../log/event-log.js';
 import {
+  afterKey,
   endOfPrefix,
   leaseKey,
+  leasePrefix,
   objectKey,
   objectPrefix,
   ownerOf,
   sessionKey,
   sessionPrefix,
+  tokenPrefix,
   tokenRecordKey,
   usersKey,
 } from '../../log/keys.js';
 import { revisionBefore } from '../ledger/fold.js';
-import type { AskedRange, ComparePace, RangeHash, StateRange } from '../protocol/comparison.js';
+import {
+  type AskedRange,
+  type ComparePace,
+  type PeerHash,
+  type RangeHash,
+  type StateRange,
+  stateEnd,
+} from '../protocol/comparison.js';
 import type { ChainEffect, ChainInput } from '../protocol/inputs.js';
 import { readWatermark, rememberRecord } from './node-store.js';
 import { Replay } from './replay.js';
 import type { StoredState } from './stored-state.js';
 
-/** The end of the keys that hold a node's state: objects, then users, leases and sessions. */
-export const stateEnd = endOfPrefix(sessionPrefix);
-
-/** Parts of the state that are read for neighbours at a time; further requests are not answered. */
-const hashedMax = 2;
+/** Requests of other nodes that wait; further ones are not answered. In a dispute all nodes ask at once. */
+const hashedMax = 16;
 
 /** What is committed at a node. */
 interface Committed {
@@ -49,8 +56,10 @@ export class StateScan {
   /** The own part of the present round. */
   #own: { readonly nonce: number; readonly chunk: StateChunk } | undefined;
   #hashing = 0;
+  /** One part is read at a time. */
+  #hashed: Promise<unknown> = Promise.resolve();
   readonly effects: Subscribers<OfKind<ChainEffect, 'readRange' | 'hashRange' | 'rollRange'>> = {
-    readRange: ({ nonce, from }) => void this.#read(nonce, from),
+    readRange: ({ nonce, from, to }) => void this.#read(nonce, from, to),
     hashRange: ({ asked }) => void this.#hash(asked),
     rollRange: ({ nonce, theirs }) => void this.#roll(nonce, theirs),
   };
@@ -69,9 +78,9 @@ export class StateScan {
     this.#give = give;
   }
 
-  async #read(nonce: number, from: Uint8Array): Promise<void> {
+  async #read(nonce: number, from: Uint8Array, to: Uint8Array): Promise<void> {
     this.#own = undefined;
-    const chunk = await this.#unlessDamaged(() => this.#chunk(from, stateEnd));
+    const chunk = await this.#unlessDamaged(() => this.#chunk(from, to));
     if (chunk !== undefined) this.#own = { nonce, chunk };
     this.#give({ type: 'RangeRead', nonce, range: chunk?.range, now: this.#clock.monotonic() });
   }
@@ -81,22 +90,27 @@ export class StateScan {
     const isState = Buffer.compare(from, objectPrefix) >= 0 && Buffer.compare(to, stateEnd) <= 0;
     if (!isState || Buffer.compare(from, to) >= 0 || this.#hashing >= hashedMax) return;
     this.#hashing += 1;
-    const hash = await this.#unlessDamaged(async () => {
+    const work = async (): Promise<RangeHash | undefined> => {
       const chunk = await this.#chunk(from, to);
       const { through } = chunk.range;
       return hashChunk(this.#log, chunk, through.index > atLeast.index ? through : atLeast);
-    });
+    };
+    const hashed = this.#hashed.then(() => this.#unlessDamaged(work));
+    this.#hashed = hashed;
+    const hash = await hashed;
     this.#hashing -= 1;
     this.#give({ type: 'RangeHashed', asked, hash, now: this.#clock.monotonic() });
   }
 
-  async #roll(nonce: number, theirs: RangeHash): Promise<void> {
+  async #roll(nonce: number, theirs: PeerHash): Promise<void> {
     const own = this.#own;
     const hash =
       own?.nonce === nonce
         ? await this.#unlessDamaged(() => hashChunk(this.#log, own.chunk, theirs.at, theirs.to))
         : undefined;
-    this.#give({ type: 'RangeRolled', nonce, theirs, own: hash, now: this.#clock.monotonic() });
+    const middle = own && hash?.hash !== theirs.hash ? middleOf(own.chunk, theirs.to) : undefined;
+    const now = this.#clock.monotonic();
+    this.#give({ type: 'RangeRolled', nonce, theirs, own: hash, middle, now });
   }
 
   async #chunk(from: Uint8Array, to: Uint8Array): Promise<StateChunk> {
@@ -206,6 +220,25 @@ export async function hashChunk(
   keepCovered(ledger.tokens, tokenRecordKey);
   if (!covers(usersKey)) ledger.committedUsers = noUsers;
   return { at, to, hash: replay.hash };
+}
+
+/**
+ * A key that halves a part up to `to`. Undefined: the part is one object, lease or session, or the gap between two, or lies within the users
+ * or the tokens.
+ */
+export function middleOf({ part, range }: StateChunk, to: Uint8Array): Uint8Array | undefined {
+  const { leases, sessions } = part.ledger;
+  const objects = [...part.objects.keys()].map((name) => objectKey(fromMapKey(name)));
+  const owners = [
+    ...[...leases.granted.keys()].map((id) => leaseKey(id)),
+    ...[...sessions.keys()].map((client) => sessionKey(fromMapKey(client))),
+  ];
+  const bounds = [
+    ...objects.flatMap((key) => [key, afterKey(key)]),
+    ...owners.flatMap((key) => [key, endOfPrefix(key)]),
+    ...[usersKey, tokenPrefix, leasePrefix, sessionPrefix],
+  ].filter((key) => Buffer.compare(key, range.from) > 0 && Buffer.compare(key, to) < 0);
+  return bounds.sort(Buffer.compare)[bounds.length >> 1];
 }
 
 /** The durable blocks after one entry through another; undefined if some of them are missing. */

@@ -148,12 +148,12 @@ export const compactionFlags = {
 
 const compareFlags = {
   '--compare-interval <time>': {
-    help: 'interval between two comparisons with the predecessor’s data',
+    help: 'interval between two scrubs of the store, and between two comparisons with a neighbour',
     parse: durationTo(86_400_000, '24h'),
     default: comparePaceDefault.intervalMs,
   },
   '--compare-share <part>': {
-    help: 'share of the time spent on comparing data; 0: never',
+    help: 'share of the time spent on scrubbing and comparing data; 0: never',
     parse: part(0, 1),
     default: comparePaceDefault.share,
   },

@@ -90,6 +90,16 @@ export const chain = group('chain', 'the members of the chain', [
       sayDone(flags, `the chain goes on with what ${id} has`);
     },
   }),
+  clientCommand('choose', {
+    help: 'end a tie between copies that differ: keep the data of this node, and resync the others',
+    args: { '<id>': {} },
+    flags: { ...changeFlags, ...yesFlags },
+    async run(client, { id }, flags) {
+      await confirm(`The nodes that differ from ${id} will give up their data.`, flags);
+      await client.chooseCopy(id, epochOf(flags));
+      sayDone(flags, `the data of ${id} is kept: the nodes that differ from it are resynced`);
+    },
+  }),
   clientCommand('length', {
     help: 'keep this many nodes in the chain; further ones join as spares; 0: no spare steps in',
     args: { '<count>': { help: 'of nodes', parse: wholeNumber(0, 64) } },

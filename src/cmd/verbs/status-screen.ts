@@ -12,6 +12,7 @@ export function statusScreen(report: StatusReport, details?: string): string {
   const blocks = [
     wrap(headline(report), ''),
     details ?? overview(report),
+    ...checks(report),
     ...report.problems.map((problem) => problemText(problem, report.nodes)),
     ...report.advice.map((advice) => problemText(advice, [], 'Advice')),
   ];
@@ -30,6 +31,15 @@ function headline({ servers, nodes, problems }: StatusReport): string {
   const more =
     replicas.length > 0 ? `; ${current.length} of ${replicas.length} replicas are current` : '';
   return `${state}: ${serving.length} of ${all.length - replicas.length} ${what} serve${more}.`;
+}
+
+/** Nothing before the first scrub has ended. */
+function checks({ nodes }: StatusReport): readonly string[] {
+  if (nodes.every(({ checkedAt }) => !checkedAt)) return [];
+  const times = nodes.map(({ id, checkedAt }) => {
+    return `${plain(id)} ${checkedAt ? `${plain(checkedAt.slice(0, 16))}Z` : 'not yet'}`;
+  });
+  return [wrap(`Stores last checked whole: ${times.join(', ')}.`, '')];
 }
 
 /** One row for each process. */

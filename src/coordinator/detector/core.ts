@@ -63,6 +63,8 @@ export type CoordinatorInput =
   | { readonly type: 'ViewApplied'; readonly view: View }
   /** An operator has added this member, perhaps one that was a member already. */
   | { readonly type: 'MemberAdded'; readonly id: string }
+  /** An operator has chosen the state of this node (R18). */
+  | { readonly type: 'CopyChosen'; readonly id: string }
   | { readonly type: 'GroupChanged' }
   | { readonly type: 'LeadershipChanged' }
   | {
@@ -193,6 +195,9 @@ function decide(turn: Turn, input: CoordinatorInput): void {
       return;
     case 'MemberAdded':
       state.detector.slow.pardon(input.id);
+      return;
+    case 'CopyChosen':
+      notifyChosen(turn, input.id);
       return;
     case 'GroupChanged':
       for (const stream of state.streams.keys()) show(turn, stream);
@@ -373,6 +378,12 @@ function closed({ state }: Turn, stream: number): void {
   if (isLast) state.detector.probes.ended(last);
 }
 
+function notifyChosen(turn: Turn, id: string): void {
+  for (const [stream, { beat }] of turn.state.streams) {
+    if (beat?.id === id) push(turn, stream, { chosen: true });
+  }
+}
+
 function show(turn: Turn, stream: number): void {
   const { view, streams } = turn.state;
   const shown = streams.get(stream);
@@ -386,15 +397,16 @@ function push(
   said: {
     readonly view?: View | undefined;
     readonly notice?: string;
+    readonly chosen?: true;
     /** The node's process has lost its place for ever, and the next one must have a higher incarnation than this. */
     readonly newestIncarnation?: number;
   },
 ): void {
-  const { view, notice = '', newestIncarnation = 0 } = said;
+  const { view, notice = '', newestIncarnation = 0, chosen } = said;
   const clusterId = view?.clusterId ?? noBytes;
   // None before this coordinator belongs to a cluster.
   const coordinators = clusterId.byteLength === 0 ? [] : known.addresses;
   const gone = newestIncarnation > 0;
-  const push = { view, clusterId, notice, gone, newestIncarnation, coordinators };
+  const push = { view, clusterId, notice, gone, newestIncarnation, coordinators, chosen };
   effects.push({ type: 'push', stream, push });
 }

@@ -10,8 +10,9 @@ import {
 } from '../../gen/keychaindb/v1/coordinator.js';
 import { isChainFull, whyFull } from '../registry/member-name.js';
 import { highestIncarnation, type RegistryState } from '../registry/registry-state.js';
+import { isSound, isUnreadable, memberToResync } from './evidence.js';
 import { heldForMs } from './flapping.js';
-import { freeingMs, servingMin, stuckMsMax } from './limits.js';
+import { freeingMs, servingMin, soundStoreDetections, stuckMsMax } from './limits.js';
 import { surplusSpare, wantedSpares } from './standby.js';
 import { type DetectorState, isHeard, patientTiming } from './state.js';
 import {
@@ -69,8 +70,8 @@ export function isSteady(view: View, state: DetectorState, timing: Timing, now: 
     const { incarnation, activeEpoch, silentPeers, stuckMs, damage, outlier } = heard.beat;
     const serves = member.state === MemberState.SERVING && incarnation === member.incarnation;
     const isConnected = silentPeers.length === 0 && !state.probes.hasEnded(member);
-    const isSound = stuckMs < timing.heartbeatMs && damage === '' && outlier === '';
-    const isWell = serves && activeEpoch === view.epoch && isConnected && isSound;
+    const isQuiet = stuckMs < timing.heartbeatMs && damage === '' && outlier === '';
+    const isWell = serves && activeEpoch === view.epoch && isConnected && isQuiet;
     if (!isWell || isFilling(state, member)) return false;
   }
   return true;
@@ -150,7 +151,7 @@ class Look {
     return undefined;
   }
 
-  /** R10: no serving member is heard. The returned store with the longest log goes on alone. */
+  /** R10: no serving member is heard. Of the returned stores without damage, the one with the longest log goes on alone. */
   survivor(): RegistryCommand | undefined {
     const { view } = this.#registry;
     if (this.#isServed) {
@@ -187,8 +188,10 @@ class Look {
       this.#now - this.#state.startedAt,
       this.#now - this.#state.leaderSince,
     );
-    if (!isAll && waited < detectionMs) return undefined;
-    const longest = isFirst ? first : this.#longest(back);
+    const sound = back.filter((m) => isSound(this.#beatOf(m)));
+    const detections = sound.length > 0 ? 1 : soundStoreDetections;
+    if (!isAll && waited < detections * detectionMs) return undefined;
+    const longest = isFirst ? first : this.#longest(sound.length > 0 ? sound : back);
     return longest && this.#change('reinstate', longest);
   }
 
@@ -363,28 +366,10 @@ class Look {
     return this.#serving.filter((m) => m !== member && this.#hears(m)).length >= servingMin;
   }
 
-  /**
-   * R18: evicts a member with a damaged store, or with a state that differs from the others, so that it is synced anew. Never
-   * evicts the last serving member with readable records.
-   */
+  /** R18: evicts a member that there is evidence against, so that it is resynced. */
   damagedMember(): RegistryCommand | undefined {
-    const { view } = this.#registry;
-    const isUnreadable = (m: Member): boolean => {
-      const beat = this.#beatOf(m);
-      return beat !== undefined && beat.damage !== '' && beat.outlier === '';
-    };
-    const outliers = view.members.flatMap((m) => {
-      const beat = this.#beatOf(m);
-      if (beat?.activeEpoch !== view.epoch || beat.outlier === '') return [];
-      // A member finds another one wrong only if a third agrees with it.
-      return beat.outlier === m.id || this.#serving.length > 2 ? [beat.outlier] : [];
-    });
-    const damaged =
-      view.members.findLast(isUnreadable) ??
-      view.members.findLast(({ id }) => outliers.includes(id));
-    if (damaged === undefined) return undefined;
-    const isCopied = this.#serving.some((m) => m !== damaged && this.#hears(m) && !isUnreadable(m));
-    return isCopied ? this.#evict(damaged) : undefined;
+    const damaged = memberToResync(this.#registry.view, (m) => this.#beatOf(m));
+    return damaged && this.#evict(damaged);
   }
 
   /** R9: follows the tail's report if it is of exactly this epoch. */
@@ -459,8 +444,9 @@ class Look {
   #candidates(): readonly Member[] {
     const { others, length } = this.#registry.view;
     const ready = others.filter((m) => this.#isReady(m));
+    // A damaged member that can't be evicted, because it is the last one, needs a spare to resync from.
     const spares = wantedSpares(
-      this.#serving,
+      this.#serving.filter((m) => !isUnreadable(this.#beatOf(m))),
       length,
       ready.filter((m) => m.spare),
       {

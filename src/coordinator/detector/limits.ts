@@ -18,3 +18,5 @@ export const mistakeMs = 30_000;
 export const mistakesMax = 4;
 /** Milliseconds between two times that the coordinators are asked to prepare for a higher level of records. */
 export const prepareAgainMs = 1_000;
+/** Detection times for which a damaged store waits for a sound one before it goes on alone (R10). */
+export const soundStoreDetections = 10;

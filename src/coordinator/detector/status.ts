@@ -150,6 +150,7 @@ export function nodesHeard(state: DetectorState, view: View, now: number): reado
     version: releaseOf(beat),
     damage: beat.damage,
     outlier: beat.outlier,
+    store: beat.store,
     comparedIndex: beat.comparedIndex,
     stuckMs: beat.stuckMs,
     idleMs: isIdle(beat) ? idleMs : 0,

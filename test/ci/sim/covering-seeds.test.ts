@@ -38,7 +38,7 @@ tap.test('the simulator damages no coordinator before enough others are admitted
   await allHold(t, [27150272]);
 });
 
-tap.test('the simulator alters no object while a disk is failing', async (t) => {
+tap.test('an object that is altered beside a failing disk costs no right copy', async (t) => {
   await allHold(t, [27190248]);
 });
 

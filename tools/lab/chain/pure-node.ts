@@ -4,6 +4,7 @@ import type { RangeHash } from '../../../src/chain/protocol/comparison.js';
 import { step } from '../../../src/chain/protocol/core.js';
 import { downMessage, feedEnd } from '../../../src/chain/protocol/downstream.js';
 import type { ChainEvent } from '../../../src/chain/protocol/events.js';
+import { storedOf } from '../../../src/chain/protocol/findings.js';
 import type { ChainEffect, ChainInput } from '../../../src/chain/protocol/inputs.js';
 import type { Refusal } from '../../../src/chain/protocol/messages.js';
 import { stagedAt } from '../../../src/chain/protocol/read.js';
@@ -13,7 +14,6 @@ import type { NodeIdentity, NodeState } from '../../../src/chain/protocol/state.
 import { upMessage } from '../../../src/chain/protocol/upstream.js';
 import { isSpareIn, type Name, sameName, syncsFrom } from '../../../src/chain/protocol/views.js';
 import { revisionOfBase } from '../../../src/chain/store/base.js';
-import { stateEnd } from '../../../src/chain/store/state-scan.js';
 import type { KeyValue } from '../../../src/data/key-value.js';
 import type { Kinds } from '../../../src/flow/subscribers.js';
 import type { FollowDown } from '../../../src/gen/keychaindb/v1/chain.js';
@@ -136,7 +136,8 @@ export class PureNode {
     if (ledger.synced.index < ledger.last.index) cutSuffix(ledger, ledger.synced);
     const disk = this.disk.copy();
     disk.cutAfter(ledger.synced.index);
-    const remembered = { ledger, seen, readLeaseMaxMs };
+    const findings = storedOf(this.state.findings, comparison.passesUntilVote > 0);
+    const remembered = { ledger, seen, readLeaseMaxMs, findings };
     const { pace } = comparison;
     return new PureNode(startState(next, chainId, timing, now, remembered, { pace }), disk);
   }
@@ -449,8 +450,8 @@ export class PureNode {
     };
     switch (effect.type) {
       case 'readRange': {
-        const { nonce, from } = effect;
-        const range = { from, to: stateEnd, isLast: true, through: watermark };
+        const { nonce, from, to } = effect;
+        const range = { from, to, isLast: true, through: watermark };
         this.#later(around, 'range', (_, now) => ({ type: 'RangeRead', nonce, range, now }));
         break;
       }

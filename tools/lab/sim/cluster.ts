@@ -20,7 +20,7 @@ import type { ServerConfig } from '../../../src/server/config.js';
 import type { Directories, Host } from '../../../src/server/host.js';
 import { startServer } from '../../../src/server/server.js';
 import type { Acceptor } from '../../../src/wire/channel.js';
-import { CheckFailure, check } from '../base/check.js';
+import { CheckFailure } from '../base/check.js';
 import { MemoryEngine, type MemoryEngineOptions } from '../base/memory-engine.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { Answers } from './answers.js';
@@ -33,6 +33,7 @@ import { addressOf, clientAddressOf, type Place, type PlaceKind } from './place.
 import { SimProcess } from './process.js';
 import { Programs } from './programs.js';
 import { RaftWatch } from './raft-watch.js';
+import { type Alteration, checkFinding, holdsAltered } from './right-findings.js';
 import { Schedule } from './schedule.js';
 import { slowReaders } from './slow-reader.js';
 import { Spans } from './spans.js';
@@ -119,6 +120,8 @@ export class SimCluster {
   readonly #usurped: SimProcess[] = [];
   /** The error that ended a process; the first one ends the run. */
   failure: unknown;
+  /** The record that was altered after the faults. */
+  altered: Alteration | undefined;
   /** Of root, for all clients, if the cluster needs users. */
   token: string | undefined;
   readonly #options: ClusterOptions;
@@ -135,7 +138,15 @@ export class SimCluster {
     this.#ignoreSync = options.ignoreSync ?? false;
     const { compareMs = comparePaceDefault.intervalMs } = options;
     const records = compareMs < comparePaceDefault.intervalMs ? 2 : comparePaceDefault.records;
-    this.#compare = { ...comparePaceDefault, intervalMs: compareMs, records, share: 0.2 };
+    // A scrub reads the whole log, and so takes more of the simulator's time than a pass over a few keys.
+    const scrubIntervalMs = 12 * compareMs;
+    this.#compare = {
+      ...comparePaceDefault,
+      intervalMs: compareMs,
+      scrubIntervalMs,
+      records,
+      share: 0.4,
+    };
     this.drift = options.drift ?? this.timing.drift * 0.99;
     this.#programs = new Programs(this.random.fork(), this.coverage, servers === undefined);
     this.network = new Network(this.schedule, this.random.fork());
@@ -291,11 +302,12 @@ export class SimCluster {
           }
           const held: LogBlock[] = [];
           // A block gets its long values from their records, and a start reads only the blocks that are not committed.
-          const after = node.rotten === true ? await readWatermark(log) : log.start;
+          const isWrong = node.rotten === true || holdsAltered(this, node);
+          const after = isWrong ? await readWatermark(log) : log.start;
           const read = async (): Promise<void> => {
             for await (const block of log.read(after)) held.push(block);
           };
-          await (node.rotten === true ? read().catch(leaveDamage) : read());
+          await (isWrong ? read().catch(leaveDamage) : read());
           return (handle) => {
             if (process.isDead) return;
             const { unsaved, index } = handle.versions;
@@ -447,6 +459,7 @@ export class SimCluster {
   #keepRemains({ kind, id, disk, hurt, rotten, lost }: Place): void {
     const isWhole = kind !== 'proxy' && hurt === undefined && rotten !== true && lost !== true;
     if (disk === undefined || !isWhole || this.remains.length >= remainsMax) return;
+    if (holdsAltered(this, { disk })) return;
     this.remains.push({ id, disk: disk.copy() });
   }
 
@@ -610,34 +623,12 @@ export class SimCluster {
     node.events$.subscribe((event) => {
       const text = textOf(event);
       if (text !== undefined) this.trace(id, text);
-      this.#compared(place, process, event);
+      try {
+        checkFinding(this, place, node.state, event);
+      } catch (error) {
+        this.#failed(place, process, error);
+      }
     });
-  }
-
-  /** R18: a difference is found only where an object was altered. */
-  #compared(place: Place, process: SimProcess, event: ChainEvent): void {
-    if (event.type === 'RoundEqual') {
-      this.coverage.count('states compared');
-      const { ledger } = place.node?.state ?? {};
-      if (ledger !== undefined && ledger.last.index > event.at.index) {
-        this.coverage.count('states compared amid writes');
-      }
-    }
-    if (event.type !== 'DamageFound') return;
-    const { what, outlier } = event.damage;
-    this.trace(place.id, `finds damage: ${what}`);
-    try {
-      if (outlier === '') {
-        const isHurt = place.rotten === true || place.hurt !== undefined;
-        check(isHurt, 'comparison', 'a whole store is not found damaged', { id: place.id, what });
-        return;
-      }
-      const isAltered = this.of('node').some(({ altered }) => altered !== undefined);
-      check(isAltered, 'comparison', 'equal states are not found different', { what });
-      this.coverage.count('difference found');
-    } catch (error) {
-      this.#failed(place, process, error);
-    }
   }
 }
 

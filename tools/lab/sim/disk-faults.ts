@@ -1,17 +1,7 @@
-import { fromMapKey } from '../../../src/base/bytes.js';
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
-import { KeyValue } from '../../../src/gen/mvccpb/kv.js';
-import {
-  blockKey,
-  blockPrefix,
-  endOfPrefix,
-  versionKey,
-  versionPrefix,
-} from '../../../src/log/keys.js';
-import { seal, unseal } from '../../../src/log/record.js';
-import { foldVersion } from '../../log/folder.js';
-import type { MemoryEngine } from '../base/memory-engine.js';
+import { blockKey, blockPrefix, endOfPrefix } from '../../../src/log/keys.js';
 import type { SeededRandom } from '../base/seeded-random.js';
+import { objectKeys } from './alterations.js';
 import { canForget, canSpare } from './bearable-losses.js';
 import type { SimCluster } from './cluster.js';
 import type { Place } from './place.js';
@@ -179,34 +169,6 @@ export function damageBlock(weather: Weather, random: SeededRandom, place: Place
     if (isHole) disk.lose(key);
     else disk.flipByte(key, random.int(20));
   }
-}
-
-/** The records of the newest versions of the keys that exist. */
-function objectKeys(disk: MemoryEngine): readonly Uint8Array[] {
-  const entries = new Map<string, number>();
-  for (const key of disk.durableKeys.filter(([first]) => first === versionPrefix[0])) {
-    // The deletion of a record may not be durable yet.
-    const sealed = disk.peek(key);
-    if (sealed !== undefined) foldVersion(entries, key, sealed);
-  }
-  return [...entries].map(([name, entry]) => versionKey(entry, fromMapKey(name), false));
-}
-
-/** Changes an object's value under a running node, with a right checksum. */
-export function alterObject(cluster: SimCluster, place: Place, random: SeededRandom): void {
-  const { disk } = place;
-  const keys = disk === undefined ? [] : objectKeys(disk);
-  if (disk === undefined || keys.length === 0) return;
-  const key = random.pick(keys);
-  const sealed = disk.peek(key);
-  if (sealed === undefined) return;
-  const object = KeyValue.decode(unseal(key, sealed));
-  const other = { ...object, value: Buffer.concat([object.value, Buffer.from('?')]) };
-  const value = seal(key, KeyValue.encode(other).finish());
-  disk.replace(key, value);
-  place.altered = { key, value };
-  cluster.coverage.count('fault: object altered');
-  cluster.trace(place.id, 'an object is another one on its disk');
 }
 
 /** An object's record changes under a running node: the node may refuse it, and must never serve it. */

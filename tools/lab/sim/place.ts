@@ -36,8 +36,6 @@ export interface Place {
   hurt?: number | undefined;
   /** An object record was changed under a running node: the node may refuse to read it, and nothing else. */
   rotten?: boolean;
-  /** An object that was changed, with a right checksum: the key of its record, and the changed record. */
-  altered?: { readonly key: Uint8Array; readonly value: Uint8Array } | undefined;
   /** A coordinator that has synced an entry. Until then its admission may need all the others (decision 16). */
   hasTakenPart?: boolean;
   /** A coordinator that was refused with its disk: it takes part in nothing any more. */

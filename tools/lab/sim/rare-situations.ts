@@ -35,6 +35,13 @@ const ofSpares: Partial<Record<Met, readonly FaultKind[]>> = {
   'spare makes room': ['member stays away'],
 };
 
+/** Situations that need frequent comparisons, with the length of the chain for each. */
+const ofAlterations: Partial<Record<Met, number>> = {
+  'difference found': 3,
+  'store outvoted': 3,
+  'tie ended by an operator': 2,
+};
+
 /** Situations that need many clients at few keys. */
 const ofContention: ReadonlySet<Met> = new Set([
   'dirty read',
@@ -51,9 +58,14 @@ export function* promisingSeeds(situation: Met): Iterable<number> {
     const plan = mixedPlanOf(seed, 8_000);
     if ((plan.spares !== undefined) !== situation in ofSpares) continue;
     const { servers, nodes, coordinators, clients, keys, pauseMs, faults } = plan;
+    if (
+      situation in ofAlterations &&
+      (plan.compareMs >= 60_000 || nodes !== ofAlterations[situation])
+    )
+      continue;
     const hasThree =
       servers === undefined
-        ? nodes === 3 && coordinators === 3
+        ? nodes === (ofAlterations[situation] ?? 3) && coordinators === 3
         : mayBeServers && servers.count === 3;
     const isCheap =
       plan.leaseHolders + plan.watchers <= 1 && plan.compareMs > 100 && plan.ending === 'all heal';

@@ -1,14 +1,13 @@
 import { crc32 } from 'node:zlib';
 import { comparePaceDefault } from '../../../src/chain/protocol/comparison.js';
-import { servingOf } from '../../../src/chain/protocol/views.js';
 import { heldMsMax } from '../../../src/coordinator/detector/limits.js';
 import { CheckFailure, check } from '../base/check.js';
 import { SeededRandom } from '../base/seeded-random.js';
 import type { RevisionOperation } from '../revisions/operation.js';
+import { alterRecord, endTie, isRepaired } from './alterations.js';
 import { enableUsers } from './client.js';
 import { SimCluster } from './cluster.js';
 import { Core } from './core.js';
-import { alterObject } from './disk-faults.js';
 import { inject } from './fault-plan.js';
 import { LeaseHolders } from './lease-holders.js';
 import { mixedPlanOf, type Plan } from './plan.js';
@@ -141,7 +140,7 @@ class Run {
     await this.#endLeases();
     await this.#writeAlone(new SeededRandom(plan.coreSeed));
     await this.#endWatches();
-    // A stream that broke then may cost a member its place later. `#alter` needs a settled chain, to know the later one of two members.
+    // A stream that broke then may cost a member its place later.
     await this.#heal(core);
     await this.#alter(core, new SeededRandom(plan.coreSeed));
     await this.#done(workload.readAll(core.nodes), 'every key is read at every node');
@@ -232,27 +231,23 @@ class Run {
     watchers.close();
   }
 
-  /** Changes one object at one member of a quiet chain: the difference must be found, and the member mended (R18). */
+  /** Alters one record on one disk: the cluster must find it, and resync only the stores that have it (R18). */
   async #alter(core: Core, random: SeededRandom): Promise<void> {
     const cluster = this.#cluster;
-    const serving = servingOf(cluster.ghost.decided ?? { members: [] }).flatMap((m) => {
-      const place = cluster.of('node').find(({ id }) => id === m.id);
-      return place === undefined ? [] : [place];
-    });
-    const isOften = this.#plan.compareMs < comparePaceDefault.intervalMs;
-    if (!isOften || serving.length < 2 || serving.some(({ rotten }) => rotten === true)) return;
-    // A failing disk ends its process at the next sync, and the members that are left may have no majority (R18).
-    if (cluster.places.some(({ disk }) => disk?.isFailing === true)) return;
-    // Of two members, the later one is synced anew.
-    const place = random.pick(serving.length > 2 ? serving : serving.slice(1));
-    alterObject(cluster, place, random);
-    const isMended = (): boolean => {
-      const { altered, disk } = place;
-      return altered === undefined || disk?.peek(altered.key) !== altered.value;
+    if (this.#plan.compareMs >= comparePaceDefault.intervalMs) return;
+    alterRecord(cluster, random);
+    if (cluster.altered === undefined) return;
+    const isOpen = (): boolean => {
+      endTie(cluster);
+      return !isRepaired(cluster, core.nodes) || !core.isWhole;
     };
-    await this.#while(() => !isMended() || !core.isWhole, 'an altered object is found and mended');
-    if (place.altered !== undefined) cluster.coverage.count('altered object mended');
-    place.altered = undefined;
+    await this.#while(isOpen, 'an altered object is found and repaired');
+    cluster.coverage.count('altered object mended');
+    // A failing disk may not have synced since.
+    for (const place of cluster.of('node')) {
+      if (place.disk?.isFailing === true) cluster.crash(place, false);
+    }
+    await this.#heal(core);
   }
 
   async #until(time: number): Promise<void> {
@@ -329,6 +324,7 @@ function situation(cluster: SimCluster): Readonly<Record<string, unknown>> {
       replica: node?.state.replica,
       fedSpares: node && [...node.state.spares.values()].map(({ from }) => from.id),
       parked: node?.state.hellos.length,
+      findings: node?.state.findings,
     })),
     streams: cluster.network.describe(),
     coordinators: cluster.of('coordinator').map(({ id, raft, lost }) => ({

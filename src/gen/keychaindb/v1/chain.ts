@@ -24,6 +24,25 @@ import { EntryId, SnapshotBase, SnapshotChunk } from "./log.js";
 
 /** Between chain nodes. */
 
+/** The check of a store against its own log and checksums (R18). */
+export const SelfCheck = {
+  UNSPECIFIED: 0,
+  /** PENDING - No check has ended since the node learned of a difference in this part. */
+  PENDING: 1,
+  PASSED: 2,
+  /** FAILED - The node has evidence against its own store. */
+  FAILED: 3,
+} as const;
+
+export type SelfCheck = typeof SelfCheck[keyof typeof SelfCheck];
+
+export namespace SelfCheck {
+  export type UNSPECIFIED = typeof SelfCheck.UNSPECIFIED;
+  export type PENDING = typeof SelfCheck.PENDING;
+  export type PASSED = typeof SelfCheck.PASSED;
+  export type FAILED = typeof SelfCheck.FAILED;
+}
+
 export interface NodeName {
   readonly id: string;
   readonly incarnation: number;
@@ -130,6 +149,7 @@ export interface PeerMessage {
     | { readonly $case: "replicaAnswer"; readonly value: WatermarkAnswer }
     | { readonly $case: "feedOffer"; readonly value: FeedOffer }
     | { readonly $case: "outlierFound"; readonly value: OutlierFound }
+    | { readonly $case: "disputed"; readonly value: Disputed }
     | undefined;
 }
 
@@ -170,7 +190,7 @@ export interface WatermarkAnswer {
   readonly watermark: EntryId | undefined;
 }
 
-/** Asks a serving member of the same epoch for the hash of a part of its state (R18). */
+/** A member or a replica asks a serving member of the same epoch for the hash of a part of its state (R18). */
 export interface StateQuery {
   readonly nonce: number;
   /** Keys as they stand in the store, objects and sessions: from the first one, up to and without the second. */
@@ -190,16 +210,40 @@ export interface StateAnswer {
   readonly to: Uint8Array;
   /** Hex. */
   readonly hash: string;
+  /** Absent: a release before 0.4.0, which does not check itself. */
+  readonly selfCheck?:
+    | SelfCheck
+    | undefined;
+  /** The store is a recent copy of another one: its answer counts for no majority. */
+  readonly abstains?: boolean | undefined;
+}
+
+/** To every node: stores differ in a part of the state (R18). A store is named by its node's id, a slash, and its id in hex. */
+export interface Disputed {
+  /** As StateQuery's. */
+  readonly from: Uint8Array;
+  readonly to: Uint8Array;
+  /** In which the difference was found. */
+  readonly epoch: number;
+  /** The stores that count for a majority. */
+  readonly voters: readonly string[];
+  /** The stores that equal the sender's, and those that differ from it. No rivals: the dispute is over for the sender. */
+  readonly allies: readonly string[];
+  readonly rivals: readonly string[];
+  /** An operator has chosen the sender's side. */
+  readonly chosen: boolean;
 }
 
 /** To a spare that should follow the sender, and does not (R32). */
 export interface FeedOffer {
 }
 
-/** From the successor to a serving spare whose state differs from that of most members (R18). */
+/** From a serving member to a node whose state differs from that of a majority, or from the one that an operator chose (R18). */
 export interface OutlierFound {
   /** The entry as of which the states were compared. */
   readonly index: number;
+  /** Absent: a release before 0.4.0, which sends this only to its predecessor, and only if that is a spare. */
+  readonly dispute?: Disputed | undefined;
 }
 
 export interface ViewRequest {
@@ -845,6 +889,9 @@ export const PeerMessage: MessageFns<PeerMessage> = {
       case "outlierFound":
         OutlierFound.encode(message.message.value, writer.uint32(178).fork()).join();
         break;
+      case "disputed":
+        Disputed.encode(message.message.value, writer.uint32(186).fork()).join();
+        break;
     }
     return writer;
   },
@@ -980,6 +1027,14 @@ export const PeerMessage: MessageFns<PeerMessage> = {
             }
 
             message.message = { $case: "outlierFound", value: OutlierFound.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 23: {
+            if (tag !== 186) {
+              break;
+            }
+
+            message.message = { $case: "disputed", value: Disputed.decode(reader, reader.uint32()) };
             continue;
           }
         }
@@ -1406,7 +1461,7 @@ export const StateQuery: MessageFns<StateQuery> = {
 };
 
 function createBaseStateAnswer(): StateAnswer {
-  return { nonce: 0, at: undefined, to: noBytes, hash: "" };
+  return { nonce: 0, at: undefined, to: noBytes, hash: "", selfCheck: undefined, abstains: undefined };
 }
 
 export const StateAnswer: MessageFns<StateAnswer> = {
@@ -1422,6 +1477,12 @@ export const StateAnswer: MessageFns<StateAnswer> = {
     }
     if (message.hash !== "") {
       writer.uint32(34).string(message.hash);
+    }
+    if (message.selfCheck !== undefined) {
+      writer.uint32(40).int32(message.selfCheck);
+    }
+    if (message.abstains !== undefined) {
+      writer.uint32(48).bool(message.abstains);
     }
     return writer;
   },
@@ -1469,6 +1530,142 @@ export const StateAnswer: MessageFns<StateAnswer> = {
             }
 
             message.hash = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.selfCheck = reader.int32() as any;
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.abstains = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDisputed(): Disputed {
+  return {
+    from: noBytes,
+    to: noBytes,
+    epoch: 0,
+    voters: [],
+    allies: [],
+    rivals: [],
+    chosen: false,
+  };
+}
+
+export const Disputed: MessageFns<Disputed> = {
+  encode(message: Disputed, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.from.length !== 0) {
+      writer.uint32(10).bytes(message.from);
+    }
+    if (message.to.length !== 0) {
+      writer.uint32(18).bytes(message.to);
+    }
+    if (message.epoch !== 0) {
+      writer.uint32(24).uint64(message.epoch);
+    }
+    for (const v of message.voters) {
+      writer.uint32(34).string(v!);
+    }
+    for (const v of message.allies) {
+      writer.uint32(42).string(v!);
+    }
+    for (const v of message.rivals) {
+      writer.uint32(50).string(v!);
+    }
+    if (message.chosen !== false) {
+      writer.uint32(56).bool(message.chosen);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Disputed {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDisputed() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.from = reader.bytes();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.to = reader.bytes();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.epoch = reader.uint64Number();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.voters.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.allies.push(reader.string());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.rivals.push(reader.string());
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.chosen = reader.bool();
             continue;
           }
         }
@@ -1520,13 +1717,16 @@ export const FeedOffer: MessageFns<FeedOffer> = {
 };
 
 function createBaseOutlierFound(): OutlierFound {
-  return { index: 0 };
+  return { index: 0, dispute: undefined };
 }
 
 export const OutlierFound: MessageFns<OutlierFound> = {
   encode(message: OutlierFound, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.index !== 0) {
       writer.uint32(8).uint64(message.index);
+    }
+    if (message.dispute !== undefined) {
+      Disputed.encode(message.dispute, writer.uint32(18).fork()).join();
     }
     return writer;
   },
@@ -1550,6 +1750,14 @@ export const OutlierFound: MessageFns<OutlierFound> = {
             }
 
             message.index = reader.uint64Number();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.dispute = Disputed.decode(reader, reader.uint32());
             continue;
           }
         }

@@ -53,6 +53,25 @@ export namespace MemberState {
   export type LASTSRV = typeof MemberState.LASTSRV;
 }
 
+export const Standing = {
+  UNSPECIFIED: 0,
+  /** CHECKING - The nodes check their stores. This node refuses the requests that depend on the part. */
+  CHECKING: 1,
+  /** TIED - All have passed, and this side has no majority. It refuses these requests until an operator chooses. */
+  TIED: 2,
+  /** UPHELD - This side has the majority, or was chosen. It serves the part, and its rivals are resynced. */
+  UPHELD: 3,
+} as const;
+
+export type Standing = typeof Standing[keyof typeof Standing];
+
+export namespace Standing {
+  export type UNSPECIFIED = typeof Standing.UNSPECIFIED;
+  export type CHECKING = typeof Standing.CHECKING;
+  export type TIED = typeof Standing.TIED;
+  export type UPHELD = typeof Standing.UPHELD;
+}
+
 export interface Member {
   readonly id: string;
   /** One value per process start; 0: never seen. */
@@ -160,6 +179,17 @@ export interface RecoverChainRequest {
 }
 
 export interface RecoverChainResponse {
+}
+
+/** Ends a tie between stores that differ (R18). The nodes that differ from this one are resynced. */
+export interface ChooseCopyRequest {
+  /** A serving member. */
+  readonly id: string;
+  /** As AddMemberRequest's. */
+  readonly expectedEpoch: number;
+}
+
+export interface ChooseCopyResponse {
 }
 
 export interface SetChainLengthRequest {
@@ -277,6 +307,10 @@ export interface NodeStatus {
   /** As NodeHeartbeat's. */
   readonly replica?:
     | ReplicaStatus
+    | undefined;
+  /** As NodeHeartbeat's. */
+  readonly store?:
+    | StoreHealth
     | undefined;
   /** As NodeHeartbeat's. */
   readonly health?:
@@ -514,7 +548,11 @@ export interface NodeHeartbeat {
     | undefined;
   /** Its wall clock in milliseconds since 1970, and what it adds to that for tokens (R29). Releases before 0.4.0 send neither. */
   readonly wallMs?: number | undefined;
-  readonly clockCorrectionMs?: number | undefined;
+  readonly clockCorrectionMs?:
+    | number
+    | undefined;
+  /** Absent: a release before 0.4.0, which does not check its store. */
+  readonly store?: StoreHealth | undefined;
 }
 
 export interface JoinReport {
@@ -540,7 +578,11 @@ export interface CoordinatorPush {
   /** host:port of every coordinator, where it is not empty. */
   readonly coordinators: readonly string[];
   /** Milliseconds that the node adds to its wall clock for tokens from now on (R29). */
-  readonly clockCorrectionMs?: number | undefined;
+  readonly clockCorrectionMs?:
+    | number
+    | undefined;
+  /** An operator has chosen the state of this node, wherever it is tied with another (R18). */
+  readonly chosen?: boolean | undefined;
 }
 
 /** The payload of a Raft entry. */
@@ -662,6 +704,25 @@ export interface RegistryResult {
   readonly reason: string;
   readonly message: string;
   readonly view: View | undefined;
+}
+
+/** What a node knows about its own store, besides damage (R18). */
+export interface StoreHealth {
+  /** When a check of the whole store last ended without a finding: the node's wall clock, in milliseconds; 0: never. */
+  readonly checkedAt: number;
+  /** The damage that an earlier incarnation has found, while the node checks its store again. */
+  readonly suspicion: string;
+  readonly disputes: readonly DisputeStatus[];
+}
+
+/** A part of the state in which the store differs from others. */
+export interface DisputeStatus {
+  /** For people. */
+  readonly part: string;
+  readonly standing: Standing;
+  /** Ids of the serving members that are equal to this node in the part, and of the nodes that differ. */
+  readonly allies: readonly string[];
+  readonly rivals: readonly string[];
 }
 
 function createBaseMember(): Member {
@@ -1561,6 +1622,98 @@ export const RecoverChainResponse: MessageFns<RecoverChainResponse> = {
   },
 };
 
+function createBaseChooseCopyRequest(): ChooseCopyRequest {
+  return { id: "", expectedEpoch: 0 };
+}
+
+export const ChooseCopyRequest: MessageFns<ChooseCopyRequest> = {
+  encode(message: ChooseCopyRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.expectedEpoch !== 0) {
+      writer.uint32(16).uint64(message.expectedEpoch);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ChooseCopyRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChooseCopyRequest() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.expectedEpoch = reader.uint64Number();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseChooseCopyResponse(): ChooseCopyResponse {
+  return {};
+}
+
+export const ChooseCopyResponse: MessageFns<ChooseCopyResponse> = {
+  encode(_: ChooseCopyResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ChooseCopyResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChooseCopyResponse() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseSetChainLengthRequest(): SetChainLengthRequest {
   return { length: 0, expectedEpoch: 0 };
 }
@@ -2213,6 +2366,7 @@ function createBaseNodeStatus(): NodeStatus {
     vitals: undefined,
     slow: undefined,
     replica: undefined,
+    store: undefined,
     health: undefined,
     wallMs: undefined,
     clockAheadMs: undefined,
@@ -2283,6 +2437,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     if (message.replica !== undefined) {
       ReplicaStatus.encode(message.replica, writer.uint32(202).fork()).join();
+    }
+    if (message.store !== undefined) {
+      StoreHealth.encode(message.store, writer.uint32(242).fork()).join();
     }
     if (message.health !== undefined) {
       ProcessHealth.encode(message.health, writer.uint32(322).fork()).join();
@@ -2475,6 +2632,14 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             }
 
             message.replica = ReplicaStatus.decode(reader, reader.uint32());
+            continue;
+          }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.store = StoreHealth.decode(reader, reader.uint32());
             continue;
           }
           case 40: {
@@ -3750,6 +3915,7 @@ function createBaseNodeHeartbeat(): NodeHeartbeat {
     health: undefined,
     wallMs: undefined,
     clockCorrectionMs: undefined,
+    store: undefined,
   };
 }
 
@@ -3859,6 +4025,9 @@ export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
     }
     if (message.clockCorrectionMs !== undefined) {
       writer.uint32(417).double(message.clockCorrectionMs);
+    }
+    if (message.store !== undefined) {
+      StoreHealth.encode(message.store, writer.uint32(322).fork()).join();
     }
     return writer;
   },
@@ -4156,6 +4325,14 @@ export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
             message.clockCorrectionMs = reader.double();
             continue;
           }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.store = StoreHealth.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4257,6 +4434,7 @@ function createBaseCoordinatorPush(): CoordinatorPush {
     newestIncarnation: 0,
     coordinators: [],
     clockCorrectionMs: undefined,
+    chosen: undefined,
   };
 }
 
@@ -4282,6 +4460,9 @@ export const CoordinatorPush: MessageFns<CoordinatorPush> = {
     }
     if (message.clockCorrectionMs !== undefined) {
       writer.uint32(161).double(message.clockCorrectionMs);
+    }
+    if (message.chosen !== undefined) {
+      writer.uint32(80).bool(message.chosen);
     }
     return writer;
   },
@@ -4353,6 +4534,14 @@ export const CoordinatorPush: MessageFns<CoordinatorPush> = {
             }
 
             message.clockCorrectionMs = reader.double();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.chosen = reader.bool();
             continue;
           }
         }
@@ -5337,6 +5526,153 @@ export const RegistryResult: MessageFns<RegistryResult> = {
   },
 };
 
+function createBaseStoreHealth(): StoreHealth {
+  return { checkedAt: 0, suspicion: "", disputes: [] };
+}
+
+export const StoreHealth: MessageFns<StoreHealth> = {
+  encode(message: StoreHealth, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.checkedAt !== 0) {
+      writer.uint32(8).uint64(message.checkedAt);
+    }
+    if (message.suspicion !== "") {
+      writer.uint32(18).string(message.suspicion);
+    }
+    for (const v of message.disputes) {
+      DisputeStatus.encode(v!, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StoreHealth {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStoreHealth() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.checkedAt = reader.uint64Number();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.suspicion = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.disputes.push(DisputeStatus.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDisputeStatus(): DisputeStatus {
+  return { part: "", standing: 0, allies: [], rivals: [] };
+}
+
+export const DisputeStatus: MessageFns<DisputeStatus> = {
+  encode(message: DisputeStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.part !== "") {
+      writer.uint32(10).string(message.part);
+    }
+    if (message.standing !== 0) {
+      writer.uint32(16).int32(message.standing);
+    }
+    for (const v of message.allies) {
+      writer.uint32(26).string(v!);
+    }
+    for (const v of message.rivals) {
+      writer.uint32(34).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DisputeStatus {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDisputeStatus() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.part = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.standing = reader.int32() as any;
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.allies.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.rivals.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 export type CoordinatorService = typeof CoordinatorService;
 export const CoordinatorService = {
   getMembers: {
@@ -5395,6 +5731,15 @@ export const CoordinatorService = {
     responseSerialize: (value: RecoverChainResponse): Buffer =>
       encoded(RecoverChainResponse, value),
     responseDeserialize: (value: Buffer): RecoverChainResponse => RecoverChainResponse.decode(value),
+  },
+  chooseCopy: {
+    path: "/keychaindb.v1.Coordinator/ChooseCopy" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ChooseCopyRequest): Buffer => encoded(ChooseCopyRequest, value),
+    requestDeserialize: (value: Buffer): ChooseCopyRequest => ChooseCopyRequest.decode(value),
+    responseSerialize: (value: ChooseCopyResponse): Buffer => encoded(ChooseCopyResponse, value),
+    responseDeserialize: (value: Buffer): ChooseCopyResponse => ChooseCopyResponse.decode(value),
   },
   setChainLength: {
     path: "/keychaindb.v1.Coordinator/SetChainLength" as const,
@@ -5497,6 +5842,7 @@ export interface CoordinatorServer extends UntypedServiceImplementation {
   drainMember: handleUnaryCall<DrainMemberRequest, DrainMemberResponse>;
   reorderChain: handleUnaryCall<ReorderChainRequest, ReorderChainResponse>;
   recoverChain: handleUnaryCall<RecoverChainRequest, RecoverChainResponse>;
+  chooseCopy: handleUnaryCall<ChooseCopyRequest, ChooseCopyResponse>;
   setChainLength: handleUnaryCall<SetChainLengthRequest, SetChainLengthResponse>;
   joinCluster: handleUnaryCall<JoinClusterRequest, JoinClusterResponse>;
   removeFromCluster: handleUnaryCall<RemoveFromClusterRequest, RemoveFromClusterResponse>;
@@ -5600,6 +5946,21 @@ export interface CoordinatorClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RecoverChainResponse) => void,
+  ): ClientUnaryCall;
+  chooseCopy(
+    request: ChooseCopyRequest,
+    callback: (error: ServiceError | null, response: ChooseCopyResponse) => void,
+  ): ClientUnaryCall;
+  chooseCopy(
+    request: ChooseCopyRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ChooseCopyResponse) => void,
+  ): ClientUnaryCall;
+  chooseCopy(
+    request: ChooseCopyRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ChooseCopyResponse) => void,
   ): ClientUnaryCall;
   setChainLength(
     request: SetChainLengthRequest,

@@ -5,6 +5,7 @@
 import { noBytes } from "../../../base/bytes.js";
 import { MessageReader as BinaryReader } from "../../../base/message-reader.js";
 import { MessageWriter as BinaryWriter } from "../../../base/message-writer.js";
+import { Disputed } from "./chain.js";
 import { EntryId } from "./log.js";
 
 /** Records that never leave a node's store. */
@@ -58,6 +59,24 @@ export interface IndexedVersion {
   readonly lease?: string | undefined;
   readonly recordBytes: number;
   readonly valueBytes: number;
+}
+
+/** What a node has found out about its own store (R18). */
+export interface StoredFindings {
+  /** Evidence against the store, for people; empty: there is none. */
+  readonly damage: string;
+  readonly damagedParts: readonly StoredPart[];
+  readonly disputes: readonly Disputed[];
+  /** As StoreHealth's. */
+  readonly checkedAt: number;
+  /** The store came by a state transfer, and has no vote in a dispute yet. */
+  readonly isCopy: boolean;
+}
+
+/** Keys of the store: from the first one up to, and without, the second. */
+export interface StoredPart {
+  readonly from: Uint8Array;
+  readonly to: Uint8Array;
 }
 
 function createBaseSplitBlock(): SplitBlock {
@@ -471,6 +490,153 @@ export const IndexedVersion: MessageFns<IndexedVersion> = {
             }
 
             message.valueBytes = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseStoredFindings(): StoredFindings {
+  return { damage: "", damagedParts: [], disputes: [], checkedAt: 0, isCopy: false };
+}
+
+export const StoredFindings: MessageFns<StoredFindings> = {
+  encode(message: StoredFindings, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.damage !== "") {
+      writer.uint32(10).string(message.damage);
+    }
+    for (const v of message.damagedParts) {
+      StoredPart.encode(v!, writer.uint32(18).fork()).join();
+    }
+    for (const v of message.disputes) {
+      Disputed.encode(v!, writer.uint32(26).fork()).join();
+    }
+    if (message.checkedAt !== 0) {
+      writer.uint32(32).uint64(message.checkedAt);
+    }
+    if (message.isCopy !== false) {
+      writer.uint32(40).bool(message.isCopy);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StoredFindings {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStoredFindings() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.damage = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.damagedParts.push(StoredPart.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.disputes.push(Disputed.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.checkedAt = reader.uint64Number();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isCopy = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseStoredPart(): StoredPart {
+  return { from: noBytes, to: noBytes };
+}
+
+export const StoredPart: MessageFns<StoredPart> = {
+  encode(message: StoredPart, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.from.length !== 0) {
+      writer.uint32(10).bytes(message.from);
+    }
+    if (message.to.length !== 0) {
+      writer.uint32(18).bytes(message.to);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StoredPart {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStoredPart() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.from = reader.bytes();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.to = reader.bytes();
             continue;
           }
         }

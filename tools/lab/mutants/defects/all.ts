@@ -1,5 +1,6 @@
 import { chain } from './chain.js';
 import { coordinator, sickMembers } from './coordinator.js';
+import { evidence } from './evidence.js';
 import { type Mutant, one } from './mutant.js';
 import { ownCluster } from './own-cluster.js';
 import { raft } from './raft.js';
@@ -11,6 +12,7 @@ export const mutants: readonly Mutant[] = [
   ...raft,
   ...coordinator,
   ...chain,
+  ...evidence,
   ...streams,
   ...wire,
   ...log,

@@ -25,10 +25,10 @@ const comparison: readonly Mutant[] = [
   one(
     'a store that is found damaged is emptied at once, be it the last one',
     'R18',
-    'chain/protocol/compare.ts',
-    "  turn.emit({ type: 'DamageFound', damage: { what, outlier: '' } });",
+    'chain/protocol/disputes.ts',
+    "  turn.emit({ type: 'DamageFound', damage });",
     `  turn.emit({ type: 'Removed' });
-  turn.effect({ type: 'stop', wipe: true, why: what });`,
+  turn.effect({ type: 'stop', wipe: true, why: damage.what });`,
   ),
   one(
     'a damaged member that was taken out keeps its store',

@@ -140,8 +140,8 @@ export const users: readonly Mutant[] = [
     'a write is decided by the rights that its sender had when it came',
     'R28',
     'chain/protocol/write.ts',
-    'const refusal = whyNotPermitted(state, write.claim);',
-    'const refusal = draft.size > 0 ? undefined : whyNotPermitted(state, write.claim);',
+    'whyNotPermitted(state, write.claim) ??',
+    '(draft.size > 0 ? undefined : whyNotPermitted(state, write.claim)) ??',
   ),
   one(
     'a head refuses users although it may lack the newest ones',
