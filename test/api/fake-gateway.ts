@@ -22,6 +22,7 @@ import { RequestMemory } from '../../src/rpc/request-memory.js';
 import { ResponseMemory } from '../../src/rpc/response-budget.js';
 import { SpanKind, spanOf } from '../../src/telemetry/span.js';
 import { errorResult } from '../../src/wire/operation-error.js';
+import { WatchMemory } from '../../src/wire/send-window.js';
 import { guardParts } from '../../tools/lab/base/listener.js';
 import { ManualClock } from '../support/manual-clock.js';
 import { memberOf, viewOf } from '../support/views.js';
@@ -76,7 +77,11 @@ export async function startFake(
   const rest = restRoutes({
     clock,
     proxy,
-    watches: { open: (start, reader) => backend.watches.open(start, reader), list: () => [] },
+    watches: {
+      open: (start, reader) => backend.watches.open(start, reader),
+      list: () => [],
+      memory: new WatchMemory(),
+    },
     cluster: coordinatorsOf(backend),
     limits,
     traces: tracesOf(backend),

@@ -14,7 +14,7 @@ import { readJsonBody } from '../../net/http/body.js';
 import type { HealthParts } from '../../net/http/health.js';
 import type { HttpCall, HttpReply, Route } from '../../net/http/route.js';
 import type { ClusterVerbs } from '../../retry/cluster-verbs.js';
-import type { ListedWatch, Watching } from '../../retry/watches.js';
+import type { ClientWatches, ListedWatch } from '../../retry/watches.js';
 import { traceAskedHeader } from '../../rpc/guard.js';
 import { type Executor, execute, failureOf } from '../../rpc/operations.js';
 import type { Span } from '../../telemetry/span.js';
@@ -26,7 +26,7 @@ import { closed, Put, Value } from '../json/schemas.js';
 /** The parts of a proxy that the routes of our API use. */
 export interface RouteContext extends HealthParts {
   readonly proxy: Executor;
-  readonly watches: Watching & { list(): Iterable<ListedWatch> };
+  readonly watches: ClientWatches & { list(): Iterable<ListedWatch> };
   readonly cluster: ClusterVerbs;
   readonly clock: Clock;
   readonly limits: OperationLimits;

@@ -11,8 +11,9 @@ import {
   httpStatusOf,
   json,
 } from '../../net/http/route.js';
-import { beginStream, sendHeartbeats } from '../../net/http/streamed-answer.js';
+import { beginStream, outletOf, sendHeartbeats } from '../../net/http/streamed-answer.js';
 import type { WatchReader } from '../../retry/watches.js';
+import { SendWindow } from '../../wire/send-window.js';
 import { byRevision } from '../../wire/watch-parts.js';
 import { keyIn, keysIn, wholeOf } from '../json/fields.js';
 import { changesJson } from '../json/json.js';
@@ -78,13 +79,6 @@ function listWatches({ context }: ApiRequest): HttpReply {
   return json(JSON.stringify({ watched, more: sorted.length - watched.length }));
 }
 
-/** Bytes that may wait for one client. */
-const unsentBytesMax = 1 << 20;
-/** Bytes that may wait for all clients together, about. */
-const unsentBytesMaxOfAll = 64 << 20;
-/** Responses that wait for their clients. */
-const waiting = new Set<HttpResponse>();
-
 function watch({ context, call, query, encodedQuery }: ApiRequest<typeof watchQuery>): HttpStream {
   const { watches, limits, clock } = context;
   // A browser that connects again names the last revision that it has.
@@ -110,17 +104,11 @@ function watch({ context, call, query, encodedQuery }: ApiRequest<typeof watchQu
         response.end();
         return;
       }
-      const reader = new HttpReader(response, isEvents ? events : lines);
+      const window = new SendWindow(outletOf(response), watches.memory, () => open.resume());
+      const reader = new HttpReader(response, isEvents ? events : lines, window);
       const open = watches.open(start, reader);
       sendHeartbeats(response, clock, () => reader.progress());
-      response.on('drain', () => {
-        waiting.delete(response);
-        open.resume();
-      });
-      response.on('close', () => {
-        waiting.delete(response);
-        open.close();
-      });
+      response.on('close', () => open.close());
     },
   };
 }
@@ -166,19 +154,18 @@ function textOf(format: Format, changes: readonly KeyChange[]): Buffer {
 class HttpReader implements WatchReader {
   readonly #response: HttpResponse;
   readonly #format: Format;
+  readonly #window: SendWindow;
   /** The client was sent every change through this revision. */
   #revision = 0;
 
-  constructor(response: HttpResponse, format: Format) {
+  constructor(response: HttpResponse, format: Format, window: SendWindow) {
+    this.#window = window;
     this.#response = response;
     this.#format = format;
   }
 
   isFull(): boolean {
-    const { writableLength, writableNeedDrain } = this.#response;
-    // Without a "drain" to come the watch would never go on.
-    if (!writableNeedDrain) return false;
-    return writableLength > Math.min(unsentBytesMax, unsentBytesMaxOfAll / waiting.size);
+    return this.#window.isFull;
   }
 
   tell(changes: readonly KeyChange[], revision: number): void {
@@ -187,7 +174,7 @@ class HttpReader implements WatchReader {
     beginStream(response, format.contentType);
     this.#revision = revision;
     const text = changes.length === 0 ? this.progress() : textOf(format, changes);
-    if (!response.write(text)) waiting.add(response);
+    if (!response.write(text)) this.#window.sent(text.length);
   }
 
   progress(): string {

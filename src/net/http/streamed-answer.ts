@@ -1,4 +1,5 @@
 import { type Clock, every } from '../../base/clock.js';
+import type { Outlet } from '../../wire/send-window.js';
 import type { HttpMessage, HttpResponse } from './exchange.js';
 
 /*
@@ -17,6 +18,29 @@ export function beginStream(response: HttpResponse, contentType: string): void {
     'cache-control': 'no-store',
     'x-accel-buffering': 'no',
   });
+}
+
+/** All that waits in a response counts as one message. */
+export function outletOf(response: HttpResponse): Outlet {
+  let [isClosed, wake] = [false, (): void => undefined];
+  response.on('drain', () => wake());
+  response.on('close', () => {
+    isClosed = true;
+    wake();
+  });
+  return {
+    get queued() {
+      return Number(response.writableNeedDrain);
+    },
+    get isClosed() {
+      return isClosed;
+    },
+    drained: () =>
+      new Promise((resolve) => {
+        wake = resolve;
+        if (isClosed || !response.writableNeedDrain) resolve();
+      }),
+  };
 }
 
 /** Writes a heartbeat whenever a stream that has begun was silent for a whole interval. */
