@@ -15,7 +15,7 @@ import {
 import { RandomClient } from '../../tools/lab/http2/random-client.js';
 import { ServerOutput } from '../../tools/lab/http2/server-output.js';
 
-const limits = { streamsMax: 10, slots: 2, headerBytesMax: 4_096, headersMax: 20 };
+const limits = { slots: 2, headerBytesMax: 4_096, headersMax: 20 };
 const head = encodedHeaders([[':status', '200']]);
 const trailers = encodedHeaders([['grpc-status', '0']]);
 const path = '/lab.Echo/Say';
@@ -31,7 +31,7 @@ class Conversation {
   now = 0;
   readonly connection: Http2Connection;
 
-  constructor(streamsMax = limits.streamsMax) {
+  constructor() {
     const port = {
       wake: () => {
         this.wakes += 1;
@@ -48,7 +48,7 @@ class Conversation {
         };
       },
     };
-    this.connection = new Http2Connection(port, { ...limits, streamsMax, pool: this.pool });
+    this.connection = new Http2Connection(port, { ...limits, pool: this.pool });
     this.send(preface, settings());
   }
 
@@ -191,7 +191,7 @@ t.test(
 );
 
 t.test('streams that last are bounded by memory, and leave room for short calls', async (t) => {
-  const talk = new Conversation(1_000);
+  const talk = new Conversation();
   const { freeBytes } = talk.pool;
   let id = 1;
   t.throws(() => {
@@ -212,7 +212,7 @@ t.test('streams that last are bounded by memory, and leave room for short calls'
 });
 
 t.test('replies to our own frames are no flood, nor is the end of many old streams', async (t) => {
-  const talk = new Conversation(20_000);
+  const talk = new Conversation();
   talk.pool.freeBytes = 2 ** 30;
   talk.call(1, [], 0);
   const [watch] = talk.opened;
@@ -226,7 +226,7 @@ t.test('replies to our own frames are no flood, nor is the end of many old strea
     [1_000, undefined],
     [0, errorCode.enhanceYourCalm],
   ] as const) {
-    const many = new Conversation(20_000);
+    const many = new Conversation();
     many.pool.freeBytes = 2 ** 30;
     for (let id = 1; id < 22_000; id += 2) many.call(id);
     many.now += ageMs;

@@ -1,5 +1,3 @@
-import type { Http2Stream } from './stream.js';
-
 /*
  * A client may open as many streams as the server has memory for. Two things are bounded.
  *
@@ -15,10 +13,21 @@ export interface StreamPool {
   freeBytes: number;
 }
 
+/** The part of a stream that `CallSlots` keeps. */
+export interface CountedStream {
+  /** The memory of the stream and its headers, about. */
+  readonly ownBytes: number;
+  /** Taken from the pool. */
+  paidBytes: number;
+  /** It is one of the streams that a connection may always open. */
+  isUnpaid: boolean;
+  hasSlot: boolean;
+}
+
 export class CallSlots {
   readonly #slots: number;
   readonly #pool: StreamPool;
-  readonly #queue = new Map<Http2Stream, () => void>();
+  readonly #queue = new Map<CountedStream, () => void>();
   /** Slots of open streams. */
   #taken = 0;
   /** Open streams that do not draw on the pool. */
@@ -33,7 +42,7 @@ export class CallSlots {
   }
 
   /** False: there is no memory for one more stream. */
-  open(stream: Http2Stream): boolean {
+  open(stream: CountedStream): boolean {
     if (this.#unpaid >= this.#slots) return this.charge(stream, stream.ownBytes);
     this.#unpaid += 1;
     stream.isUnpaid = true;
@@ -41,7 +50,7 @@ export class CallSlots {
   }
 
   /** Takes bytes from the pool until the stream is over. False: there are none. */
-  charge(stream: Http2Stream, bytes: number): boolean {
+  charge(stream: CountedStream, bytes: number): boolean {
     if (this.#pool.freeBytes < bytes) return false;
     this.#pool.freeBytes -= bytes;
     stream.paidBytes += bytes;
@@ -49,7 +58,7 @@ export class CallSlots {
   }
 
   /** Calls `run` when the stream has a slot. False: that will be later. */
-  take(stream: Http2Stream, run: () => void): boolean {
+  take(stream: CountedStream, run: () => void): boolean {
     if (this.#queue.size > 0 || !this.#hasFree) {
       this.#queue.set(stream, run);
       return false;
@@ -59,13 +68,13 @@ export class CallSlots {
   }
 
   /** False: there is no memory for one more stream that lasts. */
-  lasts(stream: Http2Stream): boolean {
+  lasts(stream: CountedStream): boolean {
     if (stream.isUnpaid && !this.charge(stream, stream.ownBytes)) return false;
     this.#free(stream);
     return true;
   }
 
-  close(stream: Http2Stream): void {
+  close(stream: CountedStream): void {
     this.#pool.freeBytes += stream.paidBytes;
     stream.paidBytes = 0;
     if (this.#queue.size > 0) this.#queue.delete(stream);
@@ -86,7 +95,7 @@ export class CallSlots {
     return this.#taken + this.abandoned < this.#slots;
   }
 
-  #free(stream: Http2Stream): void {
+  #free(stream: CountedStream): void {
     if (stream.isUnpaid) this.#unpaid -= 1;
     if (stream.hasSlot) this.#taken -= 1;
     stream.isUnpaid = false;
@@ -94,7 +103,7 @@ export class CallSlots {
     this.#startQueued();
   }
 
-  #start(stream: Http2Stream, run: () => void): void {
+  #start(stream: CountedStream, run: () => void): void {
     this.#taken += 1;
     stream.hasSlot = true;
     run();

@@ -27,7 +27,6 @@ import { type Http2Stream, Sender, type StreamOwner } from './stream.js';
 import { Streams } from './streams.js';
 
 export interface ConnectionLimits {
-  readonly streamsMax: number;
   /** Short calls that run at a time. */
   readonly slots: number;
   readonly pool: StreamPool;
@@ -75,7 +74,7 @@ export class Http2Connection {
 
   constructor(port: ConnectionPort, limits: ConnectionLimits) {
     this.#port = port;
-    const { streamsMax, headerBytesMax, headersMax } = limits;
+    const { headerBytesMax, headersMax } = limits;
     this.#headers = new HeaderBlocks({ bytesMax: headerBytesMax, countMax: headersMax });
     const output = new Output(() => port.wake());
     this.#output = output;
@@ -84,13 +83,11 @@ export class Http2Connection {
       sender: this.sender,
       flood: this.#flood,
       slots: new CallSlots(limits.slots, limits.pool),
-      streamsMax,
       opened: (stream, head) => port.opened(stream, head),
       closed: () => this.#endIfIdle(),
       end: (code, message) => this.end(code, message),
     });
-    output.frame(frameType.settings, 0, 0, 18);
-    output.setting(setting.maxConcurrentStreams, streamsMax);
+    output.frame(frameType.settings, 0, 0, 12);
     output.setting(setting.initialWindowSize, streamWindow);
     output.setting(setting.maxHeaderListSize, headerBytesMax);
     output.windowUpdate(0, connectionWindow - windowDefault);

@@ -1,6 +1,5 @@
 import { frameType, setting } from './frames.js';
 import type { Output } from './output.js';
-import type { Http2Stream } from './stream.js';
 
 /*
  * The windows that the server grants.
@@ -20,16 +19,29 @@ const narrowWindow = 1 << 10;
 export const connectionWindow = 3 << 20;
 const connectionGrant = 1 << 20;
 
+/** The part of a stream that its window depends on. */
+export interface ReceivingStream {
+  readonly id: number;
+  readonly isWhole: boolean;
+  readonly isClosed: boolean;
+  /** Bytes that the owner has allowed, and that have not arrived yet. */
+  readonly allowedBytes: number;
+  /** Bytes that were granted beyond the initial window, less those that have arrived. */
+  granted: number;
+  /** The window does not open. */
+  isHeld: boolean;
+}
+
 export class Receiver {
   readonly #output: Output;
-  readonly #streams: () => Iterable<Http2Stream>;
+  readonly #streams: () => Iterable<ReceivingStream>;
   readonly #sentSettings: () => void;
   #initial = streamWindow;
   /** Bytes that have arrived on all streams since the last grant. */
   #ungranted = 0;
   #held = 0;
 
-  constructor(output: Output, streams: () => Iterable<Http2Stream>, sentSettings: () => void) {
+  constructor(output: Output, streams: () => Iterable<ReceivingStream>, sentSettings: () => void) {
     this.#output = output;
     this.#streams = streams;
     this.#sentSettings = sentSettings;
@@ -44,7 +56,7 @@ export class Receiver {
   }
 
   /** Opens the window of a stream as far as its owner allows; if the owner has said nothing, when half of it is used. */
-  grant(stream: Http2Stream): void {
+  grant(stream: ReceivingStream): void {
     if (stream.isHeld || stream.isWhole || stream.isClosed) return;
     const window = this.#initial + stream.granted;
     if (window >= (stream.allowedBytes || this.#initial / 2)) return;
@@ -53,7 +65,7 @@ export class Receiver {
     this.#output.windowUpdate(stream.id, more);
   }
 
-  hold(stream: Http2Stream, isCrowded: boolean): void {
+  hold(stream: ReceivingStream, isCrowded: boolean): void {
     if (!stream.isHeld) this.#held += 1;
     stream.isHeld = true;
     if (!isCrowded || this.#initial === narrowWindow) return;
@@ -62,7 +74,7 @@ export class Receiver {
     for (const each of this.#streams()) this.grant(each);
   }
 
-  release(stream: Http2Stream): void {
+  release(stream: ReceivingStream): void {
     if (!stream.isHeld) return;
     stream.isHeld = false;
     this.#held -= 1;

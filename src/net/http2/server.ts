@@ -7,8 +7,8 @@ import { type ConnectionPort, Http2Connection } from './connection.js';
 import type { RequestHead } from './request-head.js';
 import type { Http2Stream, StreamOwner } from './stream.js';
 
-/** Memory bounds the streams long before `streamsMax` does (call-slots.ts). Some clients assume 100 if no number is named. */
-const limits = { streamsMax: 1 << 20, slots: 4_096, headerBytesMax: 64 << 10, headersMax: 128 };
+/** Like etcd, the server names no limit of streams: memory bounds them (call-slots.ts). */
+const limits = { slots: 4_096, headerBytesMax: 64 << 10, headersMax: 128 };
 /** All connections of the process share a quarter of its heap, and at most 1 GiB: about 250,000 streams. */
 const pool: StreamPool = { freeBytes: Math.min(getHeapStatistics().heap_size_limit / 4, 2 ** 30) };
 /** While more bytes wait in a socket, messages wait in their streams. */

@@ -1,6 +1,6 @@
 import { noBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
-import type { CallSlots } from './call-slots.js';
+import type { CallSlots, CountedStream } from './call-slots.js';
 import type { FloodGuard } from './flood-guard.js';
 import {
   type ErrorCode,
@@ -12,7 +12,7 @@ import {
   windowDefault,
 } from './frames.js';
 import type { Output } from './output.js';
-import type { Receiver } from './receiver.js';
+import type { Receiver, ReceivingStream } from './receiver.js';
 
 /** Serves a stream. Nothing is called after `closed`. */
 export interface StreamOwner {
@@ -36,21 +36,17 @@ export interface StreamConnection {
 }
 
 /** One request and its answer. */
-export class Http2Stream {
+export class Http2Stream implements CountedStream, ReceivingStream {
   readonly id: number;
   readonly connection: StreamConnection;
   owner: StreamOwner | undefined;
   /** Bytes that the client has announced and not sent yet. */
   bodyBytes: number | undefined;
-  /** Bytes that were granted beyond the initial window, less those that have arrived. */
   granted = 0;
-  /** Bytes that the owner has allowed, and that have not arrived yet. */
   allowedBytes = 0;
-  /** The window does not open. */
   isHeld = false;
   /** When it was opened, on the clock of the flood guard. */
   openedAt = 0;
-  /** The memory of the stream and its headers, about; and what `CallSlots` notes of it. */
   ownBytes = 0;
   paidBytes = 0;
   isUnpaid = false;

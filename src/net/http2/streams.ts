@@ -30,7 +30,6 @@ export interface StreamsPort {
   readonly sender: Sender;
   readonly flood: FloodGuard;
   readonly slots: CallSlots;
-  readonly streamsMax: number;
   opened(stream: Http2Stream, head: RequestHead): StreamOwner;
   /** A stream is over. */
   closed(): void;
@@ -117,7 +116,7 @@ export class Streams implements StreamConnection {
     const head = fields && requestHeadOf(fields);
     if (fields === undefined) this.#refuse(streamId, errorCode.enhanceYourCalm);
     else if (head === undefined) this.#refuse(streamId, errorCode.protocol);
-    else if (this.isFinal || this.size >= this.#port.streamsMax) {
+    else if (this.isFinal) {
       this.#refuse(streamId, errorCode.refusedStream);
     } else this.#begin(streamId, head, isLast);
   }

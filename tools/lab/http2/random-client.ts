@@ -27,8 +27,9 @@ interface Sent {
   isCancelled: boolean;
 }
 
-const limits = { streamsMax: 20, slots: 4, headerBytesMax: 16 << 10, headersMax: 40 };
+const limits = { slots: 4, headerBytesMax: 16 << 10, headersMax: 40 };
 const poolBytes = 1 << 20;
+const openCallsMax = 10;
 const wide = 1 << 28;
 
 /** One connection with random frames. Throws if the server breaks a rule, or leaves a call without its answer. */
@@ -86,10 +87,7 @@ export class RandomClient {
 
   #open(): void {
     const random = this.#random;
-    if (
-      this.#calls.filter(({ seen }) => !seen.isEnded && !seen.isReset).length >=
-      limits.streamsMax / 2
-    )
+    if (this.#calls.filter(({ seen }) => !seen.isEnded && !seen.isReset).length >= openCallsMax)
       return;
     const id = this.#nextId;
     this.#nextId += 2 * (1 + random.int(2));
