@@ -167,6 +167,21 @@ t.test('a state transfer does not overwrite one side of a tie', async (t) => {
   t.match(c.node('b').stopped, { wipe: true, why: /would overwrite/ }, 'it is set aside first');
 });
 
+t.test('nor does a transfer from a damaged store overwrite one that has served', async (t) => {
+  for (const isDamaged of [false, true]) {
+    const c = differing(view(1, 'a b'));
+    c.crash('b');
+    c.show(view(2, 'a', 'b'), 'a');
+    c.pass(pollsMs);
+    c.put('a', 'other', 'v');
+    c.base('a');
+    if (isDamaged) c.give('a', { type: 'DamageFound', what: 'record a/1/k', now: c.now });
+    c.restart('b').state.servedEpoch = 1;
+    c.show(view(3, 'a b2~sync'), 'a', 'b');
+    t.equal(c.node('b').stopped?.wipe, isDamaged || undefined);
+  }
+});
+
 t.test('a dispute ends when the part becomes equal', async (t) => {
   const c = differing(view(1, 'a b', 's~spare'), 'a');
   check(c);

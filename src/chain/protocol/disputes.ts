@@ -341,9 +341,8 @@ export function renewDisputes(turn: Turn, view: View): void {
   }
 }
 
-/** A state transfer replaces the content of this store. Must the store be set aside first, because it is one side of a dispute? */
-export function isDisputedCopy(state: NodeState): boolean {
-  return state.servedEpoch > 0 && state.findings.disputes.some((each) => isVoter(state, each));
+export function votesInDispute(state: NodeState): boolean {
+  return state.findings.disputes.some((dispute) => isVoter(state, dispute));
 }
 
 /** This store becomes a copy of another one, and so has no vote. */
@@ -364,6 +363,11 @@ export function onDamageFound(turn: Turn, { what, parts }: Input<'DamageFound'>)
 /** Must this store be emptied once the node is out of the chain? Other members then have every committed entry. */
 export function isDamaged({ findings }: NodeState): boolean {
   return findings.damage !== undefined;
+}
+
+/** Is there evidence against this store, also from an earlier incarnation? */
+export function isSuspect({ findings }: NodeState): boolean {
+  return (findings.damage ?? findings.suspicion) !== undefined;
 }
 
 function isIn(view: View | undefined, store: StoreName): boolean {

@@ -3,6 +3,7 @@ import type { FollowDown, FollowUp } from '../../gen/keychaindb/v1/chain.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { origin } from '../../log/event-log.js';
 import { holds } from '../ledger/epoch-ranges.js';
+import { isSuspect } from './disputes.js';
 import { dropSpares } from './give-up.js';
 import { feedFrom } from './retention.js';
 import type { NodeState, ParkedHello } from './state.js';
@@ -148,7 +149,12 @@ export function feed(turn: Turn, hello: ParkedHello): void {
   const first = downMessage(state, link);
   turn.effect(
     isSnapshot
-      ? { type: 'feedSnapshot', link, dial, first }
+      ? {
+          type: 'feedSnapshot',
+          link,
+          dial,
+          first: isSuspect(state) ? { ...first, damaged: true } : first,
+        }
       : { type: 'feed', link, dial, common: after, first: { ...first, common: after } },
   );
 }

@@ -3,7 +3,7 @@ import type { SnapshotBase, SnapshotChunk } from '../../gen/keychaindb/v1/log.js
 import { sameEntry } from '../../log/event-log.js';
 import type { Ledger } from '../ledger/ledger.js';
 import type { LogMark } from '../ledger/log-range.js';
-import { abstain, isDisputedCopy } from './disputes.js';
+import { abstain, votesInDispute } from './disputes.js';
 import { closeUp, dropSpares, startOver } from './give-up.js';
 import { fallBehind } from './replica-reads.js';
 import { droppable } from './retention.js';
@@ -16,7 +16,7 @@ import { countsIn, servesIn } from './views.js';
  */
 
 /** The predecessor sends a snapshot, which replaces everything in this store. */
-export function beginInstall(turn: Turn, base: SnapshotBase): void {
+export function beginInstall(turn: Turn, base: SnapshotBase, isSourceDamaged = false): void {
   const { state } = turn;
   const { active, up, ledger } = state;
   assert(active !== undefined && up !== undefined, 'a snapshot comes on a link of this epoch');
@@ -34,8 +34,11 @@ export function beginInstall(turn: Turn, base: SnapshotBase): void {
     startOver(turn, `the chain's log begins after this store's end (${ledger.last.index})`);
     return;
   }
-  if (isDisputedCopy(state)) {
-    startOver(turn, 'a state transfer would overwrite this store, which differs from another');
+  // R18: the store may have the only good copy of a record. Starting over sets it aside.
+  const hasServed = state.servedEpoch > 0 && ledger.watermark.index > 0;
+  if (hasServed && (isSourceDamaged || votesInDispute(state))) {
+    const source = isSourceDamaged ? 'a damaged store' : 'one side of a dispute';
+    startOver(turn, `a state transfer from ${source} would overwrite this store`);
     return;
   }
   abstain(turn);

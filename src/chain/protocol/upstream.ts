@@ -86,7 +86,8 @@ export function onPredecessorSaid(turn: Turn, input: Input<'PredecessorSaid'>): 
   const before = syncedThrough(state).index;
   if (!up.reconciled) {
     const { snapshot } = message;
-    if (snapshot !== undefined && up.install === undefined) beginInstall(turn, snapshot);
+    if (snapshot !== undefined && up.install === undefined)
+      beginInstall(turn, snapshot, message.damaged);
     if (up.install !== undefined) {
       takeChunks(turn, chunks);
       return;

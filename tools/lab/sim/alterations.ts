@@ -60,6 +60,7 @@ export function alterRecord(cluster: SimCluster, random: SeededRandom): void {
   if (all.length === 1 || !random.chance(0.4)) return;
   const other = random.pick(all.filter((each) => each !== place));
   cluster.trace(other.id, 'its disk fails to sync');
+  cluster.coverage.count('record altered beside a failing disk');
   other.disk?.failSyncs(new Error('input/output error'));
 }
 

@@ -51,6 +51,7 @@ export const mustMeet = [
   'altered object mended',
   'store checked whole',
   'store outvoted',
+  'record altered beside a failing disk',
   'tie ended by an operator',
   'damaged record read, synced anew',
   'written alone while streams broke',

@@ -39,6 +39,7 @@ const ofSpares: Partial<Record<Met, readonly FaultKind[]>> = {
 const ofAlterations: Partial<Record<Met, number>> = {
   'difference found': 3,
   'store outvoted': 3,
+  'record altered beside a failing disk': 3,
   'tie ended by an operator': 2,
 };
 

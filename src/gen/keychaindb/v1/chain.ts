@@ -116,7 +116,11 @@ export interface FollowDown {
    * Set on the first message instead of `common`: the successor's log ends before the one of the sender begins.
    * Items are the chunks of this base, and blocks after it (R17).
    */
-  readonly snapshot: SnapshotBase | undefined;
+  readonly snapshot:
+    | SnapshotBase
+    | undefined;
+  /** With `snapshot`: there is evidence against the sender's store, so the transfer may never end (R18). */
+  readonly damaged?: boolean | undefined;
 }
 
 export interface CatchUp {
@@ -667,6 +671,7 @@ function createBaseFollowDown(): FollowDown {
     watermark: undefined,
     items: [],
     snapshot: undefined,
+    damaged: undefined,
   };
 }
 
@@ -692,6 +697,9 @@ export const FollowDown: MessageFns<FollowDown> = {
     }
     if (message.snapshot !== undefined) {
       SnapshotBase.encode(message.snapshot, writer.uint32(58).fork()).join();
+    }
+    if (message.damaged !== undefined) {
+      writer.uint32(64).bool(message.damaged);
     }
     return writer;
   },
@@ -763,6 +771,14 @@ export const FollowDown: MessageFns<FollowDown> = {
             }
 
             message.snapshot = SnapshotBase.decode(reader, reader.uint32());
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.damaged = reader.bool();
             continue;
           }
         }

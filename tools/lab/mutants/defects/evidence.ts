@@ -69,8 +69,15 @@ export const evidence: readonly Mutant[] = [
     'a state transfer overwrites one side of a tie',
     'R18',
     'chain/protocol/snapshot.ts',
-    'if (isDisputedCopy(state)) {',
-    'if (isDisputedCopy(state) && state.removed) {',
+    'isSourceDamaged || votesInDispute(state)',
+    'isSourceDamaged',
+  ),
+  one(
+    'a state transfer from a damaged store overwrites a whole one',
+    'R18',
+    'chain/protocol/snapshot.ts',
+    'isSourceDamaged || votesInDispute(state)',
+    'votesInDispute(state)',
   ),
   one(
     'a tied key is served',
