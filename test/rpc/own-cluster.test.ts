@@ -57,7 +57,7 @@ t.test('processes of two clusters exchange nothing, and each names the other', a
   for (const way of ['stream', 'call']) {
     const { dialer, answerer, address, heard, open, call } = await pair(t, ours, theirs);
     const message = /server b belongs to cluster 02, and server a to cluster 01/;
-    if (way === 'stream') t.match(await open().closed, message);
+    if (way === 'stream') t.match(await Promise.race(Object.values(open())), message);
     else await t.rejects(call(), { reason: 'NO_LEADER', message });
     t.same(heard, []);
     t.same(dialer.cluster.strangers, [{ process: 'server b', address, cluster: '02' }]);
