@@ -82,7 +82,8 @@ export function makeRoomWhenOut(node: CrampedNode, host: Host): Cancel {
 
 /** Every start checks a store. A later doubt is open until a self-check or an operator has settled it (R18). */
 function hasCheckedItself({ damage, store }: NodeStatus): boolean {
-  return damage === '' && !store?.suspicion && !store?.disputes.length;
+  if (damage !== '' || store === undefined) return false;
+  return store.checkedAt > 0 && store.suspicion === '' && store.disputes.length === 0;
 }
 
 function isOutForRoom(state: NodeState | undefined): state is NodeState {

@@ -16,5 +16,6 @@ t.test('servers outlive full disks, and lose no write', { skip, timeout: 300_000
   );
   t.equal(stored.length, 3);
   t.ok(Math.min(...stored) >= 20, `each round stores a fair part of the disk: ${stored} MiB`);
+  t.match(stdout, /while the disks were emptied has returned/);
   t.equal(stdout.match(/reads and deletions went on/g)?.length, 2);
 });

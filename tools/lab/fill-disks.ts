@@ -132,7 +132,7 @@ for (const mount of mounts) {
   mkdirSync(mount);
   execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=150m,mode=700', 'tmpfs', mount]);
 }
-const cluster = await Cluster.start({ dir });
+const cluster = await Cluster.start({ dir, flags: ['--compare-interval=5s'] });
 try {
   assert(cluster.servers[0] !== undefined);
   await run(cluster, cluster.servers[0]);

@@ -138,8 +138,9 @@ export class SimCluster {
     this.#ignoreSync = options.ignoreSync ?? false;
     const { compareMs = comparePaceDefault.intervalMs } = options;
     const records = compareMs < comparePaceDefault.intervalMs ? 2 : comparePaceDefault.records;
-    // A scrub reads the whole log, and so takes more of the simulator's time than a pass over a few keys.
-    const scrubIntervalMs = 12 * compareMs;
+    // A scrub reads the whole log, and so takes more of the simulator's time than a pass over a few keys. A node without
+    // room waits for the first scrub of a peer (R31).
+    const scrubIntervalMs = Math.min(12 * compareMs, 25_000);
     this.#compare = {
       ...comparePaceDefault,
       intervalMs: compareMs,

@@ -44,6 +44,13 @@ export const log: readonly Mutant[] = [
     'if (first <= catalogue.lastSequence + 1e9) return true;',
   ),
   one(
+    'a copy is deleted for a peer that has never checked its store',
+    'R31',
+    'server/old-copies.ts',
+    'store.checkedAt > 0 &&',
+    'store.checkedAt >= 0 &&',
+  ),
+  one(
     'a checksum is not looked at',
     'log',
     'log/record.ts',

@@ -1,0 +1,95 @@
+import t from 'tap';
+import { noBytes } from '../../src/base/bytes.js';
+import { timingDefault } from '../../src/base/timing.js';
+import { startState } from '../../src/chain/protocol/start.js';
+import {
+  MemberState,
+  NodeStatus,
+  NodeVitals,
+  StoreHealth,
+} from '../../src/gen/keychaindb/v1/coordinator.js';
+import type { ClusterVerbs } from '../../src/retry/cluster-verbs.js';
+import type { Host } from '../../src/server/host.js';
+import { dropCopiesWhenWhole, makeRoomWhenOut } from '../../src/server/old-copies.js';
+import { ManualClock } from '../support/manual-clock.js';
+import { view } from '../support/views.js';
+
+const minuteMs = 60_000;
+const mebibyte = 2 ** 20;
+
+/** A host with one damaged copy. `done` lists what was deleted. */
+function hostWithCopy() {
+  const [clock, done] = [new ManualClock(), [] as string[]];
+  const dropDamagedCopies = async (): Promise<readonly string[]> =>
+    done.includes('copy') ? [] : [String(done.push('copy'))];
+  const directories = { dropDamagedCopies, storeBytes: () => 0 };
+  const host = { clock, directories, telemetry: { log: { warn: () => undefined } } };
+  return { host: host as unknown as Host, clock, done };
+}
+
+/** What node c deletes within a minute. It has 80 MiB of data on a disk without room, and a serves. */
+async function deleted(
+  peer: { checkedAt: number; dataMebibytes: number; damage?: string },
+  drained = false,
+) {
+  const { host, clock, done } = hostWithCopy();
+  const {
+    members: [a, c],
+    ...rest
+  } = view(1, 'a c');
+  if (a === undefined || c === undefined) throw new Error('the view has two members');
+  const seen = { ...rest, members: [a], others: [{ ...c, state: MemberState.WAITING, drained }] };
+  const state = startState({ ...c, process: 1 }, 1, timingDefault, 0, { seen });
+  const disk = { totalBytes: 200 * mebibyte, freeBytes: 100 * mebibyte };
+  Object.assign(state.space, { diskRoomBytes: 0, reading: { disk, dataBytes: 80 * mebibyte } });
+  const node = {
+    ...NodeStatus.decode(noBytes),
+    ...{ id: 'a', damage: peer.damage ?? '' },
+    store: { ...StoreHealth.decode(noBytes), checkedAt: peer.checkedAt },
+    vitals: { ...NodeVitals.decode(noBytes), dataBytes: peer.dataMebibytes * mebibyte },
+  };
+  const verbs = { chainStatus: async () => ({ view: seen, nodes: [node] }) };
+  makeRoomWhenOut(
+    {
+      dir: 'c',
+      state: () => state,
+      isReady: () => false,
+      verbs: () => verbs as unknown as ClusterVerbs,
+      discard: () => done.push('store'),
+    },
+    host,
+  );
+  await clock.pass(minuteMs);
+  return done;
+}
+
+t.test(
+  'a node without room deletes its damaged copy, then its store, and that only once',
+  async (t) => {
+    t.same(await deleted({ checkedAt: 1, dataMebibytes: 10 }), ['copy', 'store']);
+  },
+);
+
+t.test('it keeps its store if the data of the chain would not fit', async (t) => {
+  t.same(await deleted({ checkedAt: 1, dataMebibytes: 80 }), ['copy']);
+});
+
+t.test(
+  'it deletes nothing without a peer that has checked its store, or if it is drained',
+  async (t) => {
+    t.same(await deleted({ checkedAt: 0, dataMebibytes: 10 }), []);
+    t.same(await deleted({ checkedAt: 1, dataMebibytes: 10, damage: 'a table' }), []);
+    t.same(await deleted({ checkedAt: 1, dataMebibytes: 10 }, true), []);
+  },
+);
+
+t.test('a damaged copy stays until its replacement is whole', async (t) => {
+  const { host, clock, done } = hostWithCopy();
+  let isWhole = false;
+  dropCopiesWhenWhole('c', () => isWhole, host);
+  await clock.pass(minuteMs);
+  t.same(done, []);
+  isWhole = true;
+  await clock.pass(minuteMs);
+  t.same(done, ['copy']);
+});
