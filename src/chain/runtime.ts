@@ -342,7 +342,10 @@ export class NodeHandle {
 
   /** Frees the disk space of all that history does not need. Resolves when the disk has it back. */
   reclaim(): Promise<void> {
-    return this.#compaction.reclaim();
+    return this.#compaction.reclaim().catch((error: unknown) => {
+      this.#compactionFailed(error);
+      throw error;
+    });
   }
 
   get queues(): readonly Queue[] {

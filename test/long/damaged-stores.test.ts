@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import {
   existsSync,
   readdirSync,
@@ -19,12 +20,16 @@ import { main } from '../../tools/lab/processes/cluster.js';
 
 const nothingAmiss = { wrong: [], refused: [] };
 
-/** The data of s1 is in a table. */
-async function filled(t: Test, members: number) {
+/** The data of s1 is in a table. @param largeValues of 100 KB each, beside the keys of the model */
+async function filled(t: Test, members: number, largeValues = 0) {
   const cluster = await Cluster.start({ members, dir: t.testdir() });
   t.teardown(() => cluster.stop());
   const [model, s1] = [new Model(), cluster.named('s1')];
   await model.change(s1, new SeededRandom(1), 40);
+  for (let count = 0; count < largeValues; count += 1) {
+    const value = randomBytes(100_000).toString('base64');
+    await call(s1, 'kv/put', { key: btoa(`large/${count}`), value });
+  }
   await kill(s1);
   await cluster.launch(s1);
   await kill(s1);
@@ -46,10 +51,10 @@ function cutManifest(server: Server, role: string): void {
   truncateSync(file, statSync(file).size - 3);
 }
 
-function flipInTable(server: Server): void {
+function flipInTable(server: Server, at = 2_000): void {
   const file = fileOf(server, 'node', '.sst');
   const bytes = readFileSync(file);
-  bytes.writeUInt8(bytes.readUInt8(2_000) ^ 1, 2_000);
+  bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
   writeFileSync(file, bytes);
 }
 
@@ -82,15 +87,16 @@ for (const [members, id] of [
 }
 
 t.test('a server whose compaction meets damage heals without a restart', async (t) => {
-  const { cluster, model, s1 } = await filled(t, 2);
+  // A compaction reads through RocksDB's cache of 1 MiB, which may hold a block as it was before the damage.
+  const { cluster, model, s1 } = await filled(t, 2, 30);
   await cluster.launch(s1);
-  flipInTable(s1);
+  for (let at = 50_000; at < 3_000_000; at += 300_000) flipInTable(s1, at);
   const log = (): string => readFileSync(`${s1.dataDir}.log`, 'utf8');
   await call(s1, 'maintenance/defragment', {}).catch(() => undefined);
   await until('the store is set aside', async () =>
     log().includes('until its replacement is whole'),
   );
-  t.match(log(), /is damaged: store\/\d+\.sst has a wrong checksum/);
+  t.match(log(), /damaged: .*checksum/);
   await until('it serves again', async () => (await statusAt(s1)).healthy);
   t.same(await model.compare(s1), nothingAmiss);
   t.same(cluster.exited, []);
