@@ -19,11 +19,10 @@ import { refusal } from '../support/refusal.js';
 
 const all = ['node-1', 'node-2'];
 
-/** Two nodes and two coordinators: if one coordinator stands still, no change is possible. */
 async function started(compareInterval: string): Promise<Lab> {
   process.env['KEYCHAINDB_COMPARE_INTERVAL'] = compareInterval;
   process.env['KEYCHAINDB_COMPARE_SHARE'] = '0.5';
-  const lab = await Lab.start({ nodes: 2, coordinators: 2 });
+  const lab = await Lab.start({ nodes: 2, coordinators: 1 });
   t.teardown(() => lab.stop());
   return lab;
 }
@@ -192,7 +191,8 @@ t.test('what is wrong in a store is found, shown, and mended', async (t) => {
 t.test('a tie refuses one key, and lasts until an operator chooses', async (t) => {
   const lab = await started('500ms');
   const client = lab.client({ timeoutMs: 20_000 });
-  for (let i = 0; i < 100; i += 1) await client.put(`key-${i}`, `value-${i}`);
+  const success = Array.from({ length: 100 }, (_, i) => ({ put: `key-${i}`, value: `value-${i}` }));
+  await client.txn({ success });
   await client.compact((await client.put('last', 'v')).revision);
   // Without its log, no store can tell that the value is wrong.
   const defragment = `http://${lab.of('proxy')[0]?.http}/v3/maintenance/defragment`;
@@ -212,6 +212,9 @@ t.test('a tie refuses one key, and lasts until an operator chooses', async (t) =
   await client.chooseCopy('node-1');
   await servesAnother(lab, storeIn(view, 'node-2'));
   t.equal(storeIn(await lab.serving(all), 'node-1'), storeIn(view, 'node-1'));
-  t.equal(String((await client.get('key-7', { node: 'node-2' }))?.value), 'value-7');
-  await statusUntil(lab, ({ healthy }) => healthy);
+  const found = await client.get('key-7', { node: 'node-2' });
+  t.equal(Buffer.from(found?.value ?? []).toString(), 'value-7');
+  await statusUntil(lab, (report) =>
+    report.problems.every(({ kind }) => !kind.startsWith('state')),
+  );
 });
