@@ -41,8 +41,6 @@ export interface StateRange {
   readonly from: Uint8Array;
   /** Exclusive. */
   readonly to: Uint8Array;
-  /** The range ends where the state ends. */
-  readonly isLast: boolean;
   /** The part contains no write that was committed after this entry. */
   readonly through: EntryId;
 }

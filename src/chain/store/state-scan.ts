@@ -183,8 +183,7 @@ export async function readChunk(
     records += 1;
     bytes += key.length + value.length;
   }
-  const isLast = end === undefined && Buffer.compare(to, stateEnd) === 0;
-  return { part, range: { from, to: end ?? to, isLast, through: committed.watermark() } };
+  return { part, range: { from, to: end ?? to, through: committed.watermark() } };
 }
 
 /**

@@ -451,7 +451,7 @@ export class PureNode {
     switch (effect.type) {
       case 'readRange': {
         const { nonce, from, to } = effect;
-        const range = { from, to, isLast: true, through: watermark };
+        const range = { from, to, through: watermark };
         this.#later(around, 'range', (_, now) => ({ type: 'RangeRead', nonce, range, now }));
         break;
       }

@@ -518,9 +518,9 @@ export interface NodeHeartbeat {
   readonly stuckMs: number;
   /** What is wrong with a store (R18); empty: nothing that is known. */
   readonly damage: string;
-  /** The member whose state differs from the others', as this one found; empty: the damage is in its own store. */
+  /** Its own id if it is outvoted; a release before 0.4.0 may name another member. Empty: its own store has failed a check. */
   readonly outlier: string;
-  /** The whole state was compared with the predecessor's, and was equal, at this log index or later ones; 0: not yet. */
+  /** The whole state was compared with a neighbour's, and was equal, at this log index or later ones; 0: not yet. */
   readonly comparedIndex: number;
   /** The newest level of records that this process reads; 0.1.0 says none. */
   readonly records: number;
