@@ -57,6 +57,7 @@ function verbsOf(addresses: readonly string[], { clock, network, handshake }: Ho
   return retriedVerbs({ addresses, clock, network, cluster: () => handshake.cluster.id });
 }
 
+/** Asks the leader for the other serving members, from which the node `id` could be resynced. Never rejects. */
 export async function askForPeer(
   id: string,
   coordinators: readonly string[],
@@ -131,7 +132,10 @@ async function replaceCoordinatorStore(
       return;
     } catch (thrown) {
       const error = KeychainError.from(thrown);
-      if (error.reason === 'MEMBER_NOT_FOUND' || clock.monotonic() > deadline) {
+      if (
+        ['MEMBER_NOT_FOUND', 'MEMBER_EXISTS'].includes(error.reason) ||
+        clock.monotonic() > deadline
+      ) {
         throw lastCoordinatorError(own, message, error.message);
       }
     }
@@ -161,14 +165,17 @@ async function newPlace(
   );
   // Only a leader answers this, so a group that can decide nothing is left as it is.
   await verbs.members(askMs);
-  const { members } = await verbs.status(askMs, true);
-  const [former] = Object.entries(members).find(([, at]) => at === address) ?? [];
+  const { coordinators } = await verbs.status(askMs);
+  const former = coordinators.find((each) => each.address === address);
+  if (former?.answered === true) {
+    throw new KeychainError('MEMBER_EXISTS', `another process runs as ${former.id} at ${address}`);
+  }
   // The copy shows that an earlier try has removed this coordinator, and not an operator.
   if (former === undefined && (await directories.copiesIn(dir)).length === 0) {
     throw new KeychainError('MEMBER_NOT_FOUND', `the group has no member at ${address}`);
   }
   await directories.setAside(dir, true);
-  if (former !== undefined) await verbs.removeFromCluster(former, askMs);
+  if (former !== undefined) await verbs.removeFromCluster(former.id, askMs);
   return [identityOf(await joinUnderFreeName(id, address, verbs, askMs))];
 }
 
