@@ -384,13 +384,14 @@ class Pass {
   /** No iterator stays open during a rest: it would keep deleted tables on the disk. */
   async #checkSums({ gte, lt }: ScanRange): Promise<void> {
     for (let from: Uint8Array | undefined = gte; from !== undefined; await this.#rest()) {
-      const range: ScanRange = { gte: from, lt };
+      const range: ScanRange = { gte: from, lt, limit: batchEntries };
+      let bytes = 0;
       from = undefined;
       for await (const page of this.#parts.log.sealedPages(range)) {
-        for (const [key, sealed] of page) unseal(key, sealed);
+        for (const [key, sealed] of page) bytes += unseal(key, sealed).length;
         const [last] = page.at(-1) ?? [];
         from = last && afterKey(last);
-        break;
+        if (bytes >= batchBytes) break;
       }
     }
   }
