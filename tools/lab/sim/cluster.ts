@@ -204,6 +204,7 @@ export class SimCluster {
   }
 
   start(place: Place): void {
+    place.freeAddress?.();
     if (place.lost === true) return;
     const process = new SimProcess(place.id, this.schedule, this.random.fork(), this.drift);
     const roles = this.rolesOf(place);

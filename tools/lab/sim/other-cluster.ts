@@ -38,6 +38,7 @@ export const addressRecycled: Fault = (weather, random) => {
     weather.did('address recycled', lost.id, 'loses its address to another cluster');
     cluster.crash(lost, false);
     other.start(addressOf(lost.id));
+    for (const role of cluster.rolesOf(lost)) role.freeAddress = () => other.kill();
     // A server that restarts has no view yet, and the other cluster may be the first to show one.
     weather.later(random.between(0, foundingMs), () => {
       const restarted = pickUp(weather, random, cluster.of('node'));

@@ -30,6 +30,8 @@ export interface Place {
   isStopping?: boolean;
   /** A server that has lost its disk starts with --replace. */
   replaces?: boolean;
+  /** Ends the process of another cluster that has this address: two processes can't listen on one. */
+  freeAddress?: (() => void) | undefined;
   /** The stores that were set aside on its disk. */
   copies?: readonly { readonly bytes: number; readonly isDamaged: boolean }[];
   /** The incarnation under which its disk lost or changed synced data; -1 outside of the chain, and for a coordinator. */
