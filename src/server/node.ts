@@ -1,5 +1,5 @@
 import { BehaviorSubject } from 'rxjs';
-import { equalBytes, toHex } from '../base/bytes.js';
+import { equalBytes, noBytes, toHex } from '../base/bytes.js';
 import { type Cancel, pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { recordLevelKnown } from '../base/record-level.js';
@@ -208,12 +208,16 @@ export class NodeRole {
       retriedVerbs({ addresses: this.#coordinators, clock, network, cluster });
     const discard = (why: string): void => this.#current?.discardOutdated(why);
     let lineage: number | undefined;
+    let polledStore: Uint8Array = noBytes;
     // After `chain recover` the copy may hold writes that no member has.
     const isWhole = (): boolean => {
-      const { seen, findings } = state() ?? {};
+      const { seen, findings, self } = state() ?? {};
+      // A whole resync may lie between two polls.
+      const isSameStore = equalBytes(polledStore, self?.storeId ?? noBytes);
+      polledStore = self?.storeId ?? noBytes;
       lineage ??= seen?.lineage;
       const isSound = findings?.damage === undefined && findings?.disputes.length === 0;
-      return this.isReady && isSound && seen?.lineage === lineage;
+      return this.isReady && isSameStore && isSound && seen?.lineage === lineage;
     };
     return [
       dropCopiesWhenWhole(dir, isWhole, this.#host),
