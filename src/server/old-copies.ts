@@ -24,7 +24,10 @@ export function dropCopiesWhenWhole(dir: string, isWhole: () => boolean, host: H
   let polls = 0;
   return every(host.clock, pollMs, () => {
     polls = isWhole() ? polls + 1 : 0;
-    if (polls === wholePolls) void dropCopies(dir, 'its replacement is whole', host);
+    if (polls < wholePolls) return;
+    // A store may be set aside and replaced between two polls.
+    polls = 0;
+    void dropCopies(dir, 'its replacement is whole', host);
   });
 }
 

@@ -91,5 +91,7 @@ t.test('a damaged copy stays until its replacement is whole', async (t) => {
   t.same(done, []);
   isWhole = true;
   await clock.pass(minuteMs);
-  t.same(done, ['copy']);
+  t.same(done.splice(0), ['copy']);
+  await clock.pass(minuteMs);
+  t.same(done, ['copy'], 'also one that is set aside and replaced between two polls');
 });

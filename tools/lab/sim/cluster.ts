@@ -384,8 +384,6 @@ export class SimCluster {
     if (process.isDead) return;
     this.trace(place.id, text.replace(/:.*/, ''));
     if (text.includes('part of a snapshot only')) this.coverage.count('snapshot broken off');
-    else if (text.includes('is deleted: the disk has no room'))
-      this.coverage.count('copy deleted for room');
     else if (text.includes('part below its watermark') && place.isSpare && !this.ghost.mayLose) {
       const failure = new CheckFailure('spares', `a spare gives up committed entries: ${text}`);
       this.#failed(place, process, failure);

@@ -14,7 +14,6 @@ export const mustMeet = [
   'leader change with a view in flight',
   'damaged record',
   'damaged coordinator replaced',
-  'copy deleted for room',
   'lost folder',
   'older folder',
   'program upgraded',

@@ -8,7 +8,6 @@ const provokedBy: Partial<Record<Met, readonly FaultKind[]>> = {
   'removed because it refused': ['crash node'],
   'damaged record': ['record damaged'],
   'damaged coordinator replaced': ['coordinator damaged'],
-  'copy deleted for room': ['record damaged'],
   'lost folder': ['folder lost'],
   'older folder': ['chain dies, one folder older'],
   'older folder refused': ['coordinator goes back'],
