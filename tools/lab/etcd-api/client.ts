@@ -139,7 +139,8 @@ export class EtcdStream {
     call.on('end', () => add('end'));
     call.on('error', (error: ServiceError) => {
       call.removeAllListeners('end');
-      if (error.code !== status.CANCELLED) add(failure(error));
+      // A balancer cancels a stream when its server dies.
+      if (error.code !== status.CANCELLED || !/on client/.test(error.details)) add(failure(error));
     });
   }
 
