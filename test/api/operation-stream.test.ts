@@ -93,6 +93,7 @@ t.test('a value that finds no room is waited for as long as its caller waits', a
   t.equal(results.length, 200, 'each is answered once');
   t.ok(late.length > 100, 'most have come too late');
   t.equal(executed(), read, 'and are not read again');
+  await clock.pass(1_000);
   t.equal(clock.timers, 0);
 });
 

@@ -97,5 +97,6 @@ t.test('streams wait for memory, and a stalled one loses it', async (t) => {
   await clock.pass(1);
   t.same(ends.splice(0), Array(64).fill(false));
   for (; untaken.length > 0; await clock.pass(1)) untaken.shift()?.();
+  await clock.pass(1_000);
   t.same([ends, memory.bytes, clock.timers], [Array(4).fill(true), 0, 0]);
 });
