@@ -82,7 +82,10 @@ t.test('a key that there is not is refused, with the one that was meant', async 
 t.test('what a flag would not take a file may not say', async (t) => {
   await t.rejects(valuesOf('node', { ...node, 'heartbeat-ms': 'often' }), /a duration is wanted/);
   await t.rejects(valuesOf('node', { ...node, listen: 'nowhere' }), /HOST:PORT/);
-  await t.rejects(valuesOf('node', { ...node, join: 'maybe' }), /true, false, 1, 0, yes or no/);
+  await t.rejects(
+    valuesOf('node', { ...node, join: 'maybe' }),
+    /true, false, 1, 0, yes, no, on or off/,
+  );
   await t.rejects(
     valuesOf('node', { ...node, id: { name: 'n1' } }),
     /id: it is not a string or a number or a list/,
