@@ -10,9 +10,7 @@ import { allHold } from '../../sim/all-hold.js';
  * These seeds meet every situation of coverage.ts. When a change gives them another meaning, the test looks for seeds that meet what is
  * missing, and names them: put these here, so that it need not look again. new-seeds.test.ts tries others.
  */
-const covering = [
-  26, 308, 336, 368, 3009, 9806, 35192, 59500, 80299, 94142, 118073, 282037, 309295, 502022,
-];
+const covering = [308, 336, 3009, 8653, 35192, 59500, 94142, 108034, 118480, 213653, 282037];
 const triesMax = 40;
 
 tap.test('clusters keep their promises in every situation', async (t) => {
@@ -40,6 +38,10 @@ tap.test('the simulator damages no coordinator before enough others are admitted
 
 tap.test('an object that is altered beside a failing disk costs no right copy', async (t) => {
   await allHold(t, [27190248]);
+});
+
+tap.test('a second damaged copy is deleted after a quick resync', async (t) => {
+  await allHold(t, [42397]);
 });
 
 tap.test('the same seed gives the same run', async (t) => {
