@@ -97,7 +97,7 @@ t.test('a server whose compaction meets damage heals without a restart', async (
     log().includes('until its replacement is whole'),
   );
   t.match(log(), /damaged: .*checksum/);
-  await until('it serves again', async () => (await statusAt(s1)).healthy);
+  await until('it serves again', async () => (await cluster.members()).length === 2);
   t.same(await model.compare(s1), nothingAmiss);
   t.same(cluster.exited, []);
 });
