@@ -177,21 +177,36 @@ function chanceOf(file: string, source: string): number {
 
 const cleanRuns = new Map<string, ReturnType<typeof run>>();
 
-/** A test that fails without any defect would seem to catch all of them. */
+/** A test that fails in a copy without any defect would seem to catch all of them. */
 async function refuseBroken(file: string): Promise<void> {
-  const clean = cleanRuns.get(file) ?? run(root, [join('dist/test', file)], 120_000);
+  const clean = cleanRuns.get(file) ?? run(cleanBuild, [join('dist/test', file)], 120_000);
   cleanRuns.set(file, clean);
   if ((await clean).code !== 0) throw new Error(`${file} fails without a defect`);
 }
 
-/** The example-based tests of a defect, the likeliest first: those in the folders of its code. */
-function testsOf(mutant: Mutant): readonly string[] {
-  const source = mutant.edits[0]?.file ?? '';
-  const folders = mutant.edits.map(({ file }) => `${file.split('/')[0]}/`);
-  const files = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
-    .filter((file) => file.endsWith('.test.ts') && folders.some((own) => file.startsWith(own)))
-    .map((file) => file.replace(/\.ts$/, '.js'));
+const allTests = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
+  .filter((file) => file.endsWith('.test.ts'))
+  .map((file) => file.replace(/\.ts$/, '.js'));
+
+function testsIn(folders: readonly string[], { edits }: Mutant): readonly string[] {
+  const source = edits[0]?.file ?? '';
+  const files = allTests.filter((file) => folders.includes(file.split('/')[0] ?? ''));
   return files.sort((a, b) => chanceOf(b, source) - chanceOf(a, source));
+}
+
+function foldersOf({ edits }: Mutant): readonly string[] {
+  return edits.map(({ file }) => file.split('/')[0] ?? '');
+}
+
+/** The tests in the folders of a defect's code, the likeliest first. */
+function testsOf(mutant: Mutant): readonly string[] {
+  return testsIn(foldersOf(mutant), mutant);
+}
+
+/** The tests of the other folders of `src`, for a defect that only the users of its code notice. */
+function otherTestsOf(mutant: Mutant): readonly string[] {
+  const others = readdirSync(join(root, 'src')).filter((name) => !foldersOf(mutant).includes(name));
+  return testsIn(others, mutant);
 }
 
 /** The first test that fails, or ''. */
@@ -299,6 +314,8 @@ function lineOf({ mutant, types: fault, test, on, off }: Row): string {
 }
 
 const types = new Types();
+const cleanBuild = build(new Map(), types.options);
+process.once('exit', () => rmSync(cleanBuild, { recursive: true }));
 const rooms = values.rooms?.split(',');
 const chosen = mutants.filter(
   (mutant) =>
@@ -312,9 +329,10 @@ async function work(index: number, mutant: Mutant): Promise<void> {
   const fault = types.faults(texts);
   const dir = build(texts, types.options);
   try {
-    const { test, on } = values.quick
+    const { test: own, on } = values.quick
       ? await firstCatch(dir, mutant)
       : { test: await failingTest(dir, mutant, testsOf(mutant)), on: await hunt(dir, mutant, {}) };
+    const test = own || (isCaught(on) ? '' : await failingTest(dir, mutant, otherTestsOf(mutant)));
     if (!values.quick) compile(dir, patched(assertionsOff), types.options);
     const off = values.quick ? {} : await hunt(dir, mutant, { HUNT_ONCE: '1' });
     const row = { mutant, types: fault, test, on, off };
