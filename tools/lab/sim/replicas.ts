@@ -14,6 +14,7 @@ import { KeptOutput } from '../base/kept-output.js';
 import { replay } from '../chain/replay.js';
 import type { SimCluster } from './cluster.js';
 import type { Place } from './place.js';
+import { holdsAltered } from './right-findings.js';
 
 /** Checks that the state of every live node and coordinator is the fold of its log, and that serving nodes and spares are equal. */
 export async function compareWithReplay(cluster: SimCluster): Promise<void> {
@@ -45,8 +46,11 @@ export async function compareWithReplay(cluster: SimCluster): Promise<void> {
 /** `keychaindb log verify` finds nothing wrong in the folder of a process, however the process ended. */
 async function verifyDisks(cluster: SimCluster): Promise<void> {
   const places = [...cluster.of('node'), ...cluster.of('coordinator')];
-  const left = places.flatMap(({ id, disk, hurt, rotten, lost }) => {
-    const isWhole = hurt === undefined && rotten !== true && lost !== true;
+  const left = places.flatMap((place) => {
+    const { id, disk, hurt, rotten, lost } = place;
+    // A spare that stays dead keeps the wrong value that the simulator has written on its disk.
+    const isAltered = cluster.isDown(place) && holdsAltered(cluster, place);
+    const isWhole = hurt === undefined && rotten !== true && lost !== true && !isAltered;
     return disk === undefined || !isWhole ? [] : [{ id, disk: disk.copy() }];
   });
   for (const { id, disk } of [...left, ...cluster.remains]) {
