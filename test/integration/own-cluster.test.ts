@@ -41,7 +41,10 @@ t.test('a replica starts from what it has stored', async (t) => {
   servers.start('r1');
   await t.resolves(servers.ready('r1'), 'the server of its --join is gone');
 
-  for (const id of ['s2', 's3', 'r1']) await servers.lab.kill(id);
+  // A node stores its watermark a moment after the commit, or when it stops in order.
+  servers.lab.signal('r1', 'SIGTERM');
+  await servers.lab.gone('r1');
+  for (const id of ['s2', 's3']) await servers.lab.kill(id);
   servers.start('r1');
   const client = servers.client('r1');
   const read = await eventually('a local read', () => client.get('key', { local: true }));
