@@ -41,8 +41,8 @@ const { values, positionals: names } = parseArgs({
 const allowedSkips = (values['allow-skips'] ?? process.env['ALLOW_SKIPS'])
   ?.split(',')
   .filter((text) => text !== '');
-/** On a busy machine the longest files take several times their usual time. */
-const fileMs = 900_000;
+/** On a busy machine the longest files take several times their usual time. Simulations get only the time that clusters leave. */
+const limitMsOf = (file: string): number => (isSimulated(file) ? 1_800_000 : 900_000);
 /**
  * Simulations have no real clock, and run at the lowest priority, like `log dump --follow`. Other files have real deadlines:
  * at that priority a busy cluster would stop them for half a second at a time.
@@ -55,6 +55,7 @@ const print = (line: string): boolean => process.stdout.write(`${line}\n`);
 
 async function runFile(file: string): Promise<Cases> {
   const started = performance.now();
+  const fileMs = limitMsOf(file);
   const batch = batches.get(file);
   const built = fileURLToPath(new URL(batch ? 'batch.js' : `${file}.test.js`, import.meta.url));
   const child = spawn(process.execPath, [...nodeFlags, built, ...(batch ?? [])], {
