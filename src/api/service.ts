@@ -1,18 +1,26 @@
 import type { Clock } from '../base/clock.js';
 import type { OperationLimits } from '../data/limits.js';
+import { isRead, showsValues } from '../data/lookup.js';
 import {
   CoordinatorService,
   type View,
   type WatchViewsRequest,
 } from '../gen/keychaindb/v1/coordinator.js';
-import { KVService } from '../gen/keychaindb/v1/kv.js';
+import {
+  KVService,
+  type Operation,
+  type OperationResult,
+  type SessionResponse,
+} from '../gen/keychaindb/v1/kv.js';
 import type { ProxyHandle } from '../proxy/runtime.js';
 import type { ProxyWatches } from '../proxy/watches.js';
 import type { ClusterVerbs } from '../retry/cluster-verbs.js';
+import { callerWaits } from '../rpc/call.js';
 import { type Definition, type Method, stream, unary } from '../rpc/method.js';
+import { OperationStream, proxyPolicy } from '../rpc/operation-stream.js';
 import { operationMethods } from '../rpc/operations.js';
+import type { ResponseBudget } from '../rpc/response-budget.js';
 import type { Channel, ChannelHandler } from '../wire/channel.js';
-import { OperationStream } from './operation-stream.js';
 
 export interface ApiParts {
   readonly proxy: ProxyHandle;
@@ -28,12 +36,41 @@ export interface ApiParts {
 export function kvMethods({ proxy, watches, clock, limits }: ApiParts): readonly Method[] {
   return [
     ...operationMethods(proxy, limits),
-    stream(
-      KVService.session,
-      (call, channel) => new OperationStream(proxy, clock, call.connection.budget, channel),
+    stream(KVService.session, (call, channel) =>
+      acceptSession(proxy, clock, call.connection.budget, channel),
     ),
     stream(KVService.watch, (_call, channel) => watches.accept(channel)),
   ];
+}
+
+/** KV.Session for one client. */
+export function acceptSession(
+  proxy: ProxyHandle,
+  clock: Clock,
+  budget: ResponseBudget,
+  channel: Channel<SessionResponse>,
+): OperationStream {
+  const run = (given: Operation): Promise<OperationResult> => {
+    // Clients that open the stream with a token need not repeat it.
+    const { id, trace, operation, token = channel.token } = given;
+    if (!showsValues(operation))
+      return proxy.execute(token === given.token ? given : { ...given, token });
+    const until = clock.monotonic() + callerWaits(given);
+    const leftMs = (): number => Math.max(1, Math.ceil(until - clock.monotonic()));
+    const ask = (valueBytesMax: number | undefined): Promise<OperationResult> =>
+      channel.isClosed
+        ? Promise.resolve({ id, result: undefined })
+        : proxy.execute({ id, timeoutMs: leftMs(), trace, operation, valueBytesMax, token });
+    return budget.read({ id, isWrite: !isRead(operation), ask, leftMs });
+  };
+  return new OperationStream(channel, proxyPolicy, {
+    clock,
+    view: () => proxy.view,
+    execute: (operations, answer) => {
+      for (const operation of operations) void run(operation).then(answer);
+    },
+    release: (result) => budget.give(result),
+  });
 }
 
 /** The Coordinator service, relayed: unary calls go to a coordinator, and the views are the proxy's own. */

@@ -15,3 +15,5 @@ export const deadlineMsDefault = 5_000;
 export const deadlineMsMax = 60_000;
 /** Bytes of objects that a node keeps in memory. */
 export const objectCacheBytesDefault = 64 << 20;
+/** Operations on one stream of a client that wait for their answer. A proxy refuses further ones; our client holds them back. */
+export const streamOperationsMax = 4_096;

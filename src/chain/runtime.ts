@@ -35,6 +35,7 @@ import type {
   WatchResponse,
 } from '../gen/keychaindb/v1/kv.js';
 import type { DurableBatch, EventLog } from '../log/event-log.js';
+import { nodePolicy, OperationStream } from '../rpc/operation-stream.js';
 import type { Acceptor, Channel, ChannelHandler, Dialer } from '../wire/channel.js';
 import { emptyMessages } from '../wire/empty-messages.js';
 import { LinkWatch } from '../wire/link-watch.js';
@@ -50,7 +51,6 @@ import { spaceReport } from './protocol/space.js';
 import { type Remembered, startState } from './protocol/start.js';
 import type { NodeIdentity, NodeState } from './protocol/state.js';
 import { mayPeerShow } from './protocol/views.js';
-import { acceptOperationStream } from './requests/operation-streams.js';
 import { type Pending, PendingRequests } from './requests/pending.js';
 import { Reads } from './requests/reads.js';
 import { Writes } from './requests/writes.js';
@@ -472,7 +472,7 @@ export class NodeHandle {
   }
 
   #acceptOperations(channel: Channel<SessionResponse>): ChannelHandler<SessionRequest> {
-    return acceptOperationStream(channel, {
+    return new OperationStream(channel, nodePolicy, {
       clock: this.#options.clock,
       view: () => this.view,
       execute: (operations, answer) => this.#execute(operations, answer, channel),

@@ -2,9 +2,10 @@ import type { Cancel, Clock } from '../base/clock.js';
 import type { KeychainError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import type { SessionRequest, SessionResponse } from '../gen/keychaindb/v1/kv.js';
+import { Backoff } from '../retry/backoff.js';
 import type { Channel, ChannelHandler } from '../wire/channel.js';
 import { ConnectionCheck } from './connection-check.js';
-import { connectMs, idleMs, redialMsFirst, redialMsLongest, retiredMax } from './limits.js';
+import { connectMs, idleMs, retiredMax } from './limits.js';
 import { OperationStream, refusedWith, type SessionCall, unsent } from './operation-stream.js';
 
 /** The connection to one proxy. */
@@ -45,7 +46,7 @@ export class Endpoint {
   #isClosed = false;
   /** Earliest time to dial again, after a stream closed without a message. */
   #dialAfter = Number.NEGATIVE_INFINITY;
-  #redialMs = redialMsFirst;
+  readonly #backoff = new Backoff();
   /** Was the stream used since the last check for idleness? */
   #wasUsed = false;
   #cancelIdle: Cancel = () => undefined;
@@ -171,13 +172,9 @@ export class Endpoint {
 
   #lost(stream: OperationStream): void {
     this.#retired.delete(stream);
-    if (stream.hasHeard) {
-      this.#redialMs = redialMsFirst;
-    } else {
-      const { clock, random } = this.#options;
-      this.#dialAfter = clock.monotonic() + this.#redialMs * (0.5 + random.float() / 2);
-      this.#redialMs = Math.min(this.#redialMs * 2, redialMsLongest);
-    }
+    const { clock, random } = this.#options;
+    if (stream.hasHeard) this.#backoff.reset();
+    else this.#dialAfter = clock.monotonic() + this.#backoff.next(random);
     if (stream !== this.#stream) return;
     this.#stream = undefined;
     this.#cancelIdle();

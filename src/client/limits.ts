@@ -1,13 +1,5 @@
-/** Distance from the lowest unanswered seq of a client id to the newest: half of the outcomes that a node keeps for a client. */
-export const laneSpanMax = 2_048;
-/** Client ids of one client: a write that waits long holds up the ids of its own lane only. */
-export const lanesMax = 4;
-/** Writes that may wait for their answer. */
-export const writesMax = 4_096;
 /** Operations that may wait for their answer, reads and writes. */
 export const operationsMax = 65_536;
-/** Operations that may wait on one stream: the limit of a proxy for each stream. Further operations wait in the client. */
-export const streamOperationsMax = 4_096;
 /**
  * Bytes and operations of one message to a proxy; one operation may be larger. With all operations in one message, client and proxy
  * would work in turns.
@@ -19,9 +11,6 @@ export const operationOverheadBytes = 128;
 export const utf8BytesMax = 3;
 /** Milliseconds that one endpoint may take to connect before the next is tried. */
 export const connectMs = 1_000;
-/** Milliseconds before a proxy is dialed again after a stream closed without a message; doubles up to the longest. */
-export const redialMsFirst = 50;
-export const redialMsLongest = 1_000;
 /** Milliseconds without a message after which a stream is in doubt, if operations wait for it. */
 export const silenceMs = 400;
 /** How a watch notices that its proxy is silent: a proxy sends a message each second, or each third of a longer detection time. */
@@ -39,8 +28,6 @@ export const deadLooks = 3;
 /** The same for a proxy with a connection that was found dead in the last `patientMs` milliseconds. */
 export const patientLooks = 8;
 export const patientMs = 30_000;
-/** Times that a write may get a new client id because the old one was expired. */
-export const renewalsMax = 2;
 /** A client spreads its reads after it has read so often, and for so many milliseconds. */
 export const spreadAfter = { reads: 100, ms: 2_000 } as const;
 /** A run of reads at one server ends after so many reads, or milliseconds. */

@@ -1,5 +1,6 @@
 import type { Clock } from '../base/clock.js';
 import type { KeychainError, Reason } from '../base/errors.js';
+import { streamOperationsMax } from '../base/limits.js';
 import { copyEvery, youngMap } from '../base/young-copy.js';
 import type { Asked } from '../data/operation.js';
 import type { OperationResult, SessionRequest, SessionResponse } from '../gen/keychaindb/v1/kv.js';
@@ -7,7 +8,7 @@ import { answerWithinMs } from '../rpc/call.js';
 import { BatchSender } from '../wire/batch-sender.js';
 import type { Channel, ChannelHandler } from '../wire/channel.js';
 import { toOperationError } from '../wire/operation-error.js';
-import { messageLimits, silenceMs, streamOperationsMax } from './limits.js';
+import { messageLimits, silenceMs } from './limits.js';
 
 /** How an attempt on a stream ended. */
 export type CallEnd =

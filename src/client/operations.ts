@@ -15,6 +15,7 @@ import {
 import type { Asked, RequestOf, ResponseOf, Verb } from '../data/operation.js';
 import type { GetRequest, GetResponse, OperationResult } from '../gen/keychaindb/v1/kv.js';
 import type { SecureConnector } from '../net/tls/secure-connector.js';
+import { WriteIds } from '../retry/request-ids.js';
 import { fromOperationError } from '../wire/operation-error.js';
 import { parseTraceparent } from '../wire/trace-context.js';
 import { type AttemptResult, isFailed, runOperation } from './attempts.js';
@@ -27,7 +28,6 @@ import { lost, SessionCall } from './operation-stream.js';
 import { ProxyConnection } from './proxy-connection.js';
 import { ReadServers, type Target } from './read-servers.js';
 import { Rotation } from './rotation.js';
-import { WriteIds } from './write-ids.js';
 
 export interface OperationsParts {
   readonly addresses: readonly string[];
@@ -190,9 +190,9 @@ export class Operations {
         newest.target.endpoint.doubt(newest.call);
       },
       renew: () => {
-        const renewed = id && this.#writeIds.renew(id);
-        id = renewed ?? id;
-        return renewed !== undefined;
+        if (id === undefined || !this.#writeIds.canRenew(id)) return false;
+        id = this.#writeIds.renew(id);
+        return true;
       },
       settled: () => {
         for (const score of scores) score.ended();

@@ -1,9 +1,9 @@
-import { filter, finalize, mergeMap, Observable, retry, takeUntil } from 'rxjs';
+import { filter, finalize, mergeMap, Observable, retry, takeUntil, tap } from 'rxjs';
 import type { Clock } from '../base/clock.js';
 import type { Random } from '../base/random.js';
 import type { View, WatchViewsRequest } from '../gen/keychaindb/v1/coordinator.js';
+import { Backoff } from '../retry/backoff.js';
 import type { Dialer } from '../wire/channel.js';
-import { redialMsFirst, redialMsLongest } from './routing/limits.js';
 
 /** Every coordinator is dialed; the newest view counts, no matter which one sent it. */
 export interface ViewSources {
@@ -45,14 +45,10 @@ function views$(
     channel.send({});
     return () => channel.close('no more views are wanted');
   });
+  const backoff = new Backoff();
   return once$.pipe(
-    retry({
-      resetOnSuccess: true,
-      delay: (_error, attempt) => {
-        const longest = Math.min(redialMsFirst * 2 ** Math.min(attempt - 1, 10), redialMsLongest);
-        return after$(clock, longest * (0.5 + random.float() / 2));
-      },
-    }),
+    tap(() => backoff.reset()),
+    retry({ delay: () => after$(clock, backoff.next(random)) }),
   );
 }
 

@@ -1,3 +1,4 @@
+import { writesMax } from '../retry/request-ids.js';
 import { type Metrics, type MetricTable, membersByState } from '../telemetry/metrics.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
 import * as limits from './routing/limits.js';
@@ -43,6 +44,6 @@ export function proxyMetrics(
   metrics.queues(() => [
     { name: 'operations', length: state.pendings.size, limit: limits.operationsMax },
     { name: 'operation_bytes', length: state.pendingBytes, limit: limits.operationBytesMax },
-    { name: 'own_writes', length: state.ownWrites, limit: limits.writesMax },
+    { name: 'own_writes', length: state.writeIds.inUse, limit: writesMax },
   ]);
 }

@@ -3,15 +3,10 @@ import type { Random } from '../base/random.js';
 import { isRead } from '../data/lookup.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import type { Operation, SessionRequest, SessionResponse } from '../gen/keychaindb/v1/kv.js';
+import { Backoff } from '../retry/backoff.js';
 import { BatchSender } from '../wire/batch-sender.js';
 import type { Channel, Dialer } from '../wire/channel.js';
-import {
-  connectedAfterMs,
-  messageLimits,
-  messagePace,
-  redialMsFirst,
-  redialMsLongest,
-} from './routing/limits.js';
+import { connectedAfterMs, messageLimits, messagePace } from './routing/limits.js';
 
 export interface NodeLinkOptions {
   readonly address: string;
@@ -40,7 +35,7 @@ export class NodeLink {
   #open: OpenLink | undefined;
   #isConnected = false;
   #isClosed = false;
-  #redialMs = redialMsFirst;
+  readonly #backoff = new Backoff();
   #cancelTimer: Cancel = () => undefined;
   /** Reads that nobody waits for any more, and that the node has not been told of yet. */
   #cancelled: number[] = [];
@@ -119,7 +114,7 @@ export class NodeLink {
     if (this.#isConnected || this.#isClosed) return;
     this.#isConnected = true;
     this.#cancelTimer();
-    this.#redialMs = redialMsFirst;
+    this.#backoff.reset();
     this.#options.connected();
   }
 
@@ -131,9 +126,7 @@ export class NodeLink {
     this.#isConnected = false;
     this.#cancelTimer();
     const { clock, random } = this.#options;
-    const pause = this.#redialMs * (0.5 + random.float() / 2);
-    this.#redialMs = Math.min(this.#redialMs * 2, redialMsLongest);
-    this.#cancelTimer = clock.after(pause, () => this.#dial());
+    this.#cancelTimer = clock.after(this.#backoff.next(random), () => this.#dial());
     this.#options.lost(unsent);
   }
 }

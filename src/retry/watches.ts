@@ -6,6 +6,7 @@ import type { Channel, ChannelHandler } from '../wire/channel.js';
 import { fromOperationError } from '../wire/operation-error.js';
 import type { WatchMemory } from '../wire/send-window.js';
 import { type WatchPart, WholeRevisions } from '../wire/watch-parts.js';
+import { Backoff } from './backoff.js';
 
 /** What one watch tells its reader. */
 export interface WatchReader {
@@ -79,9 +80,6 @@ type Told = (revision: number) => void;
 
 /** Watches that begin with one message, and watches that end. Requests for progress all go in one, so that they get one answer. */
 const askedMax = 256;
-/** Milliseconds before a lost stream is dialed again, at most; doubles up to the longest. */
-const redialMsFirst = 50;
-const redialMsLongest = 1_000;
 /** Milliseconds between two uses of the tokens of paused watches. */
 const useTokensMs = 1_000;
 
@@ -105,7 +103,7 @@ export class LastingWatches implements Watching {
   #channel: Channel<WatchRequest> | undefined;
   /** The stream that `#ask` waits for. */
   #busy: Channel<WatchRequest> | undefined;
-  #redialMs = redialMsFirst;
+  readonly #backoff = new Backoff();
   #cancelTimer: Cancel | undefined;
   #cancelTokenUse: Cancel | undefined;
   /** Set when this end is closed: why later watches are refused. */
@@ -313,7 +311,7 @@ export class LastingWatches implements Watching {
   #tell(watch: Watch, part: WatchPart): void {
     const { reader, parts } = watch;
     const next = part.revision + 1;
-    this.#redialMs = redialMsFirst;
+    this.#backoff.reset();
     watch.isAccepted = true;
     if (reader.isFull(part.changes)) {
       // The watch lacks nothing before these changes, so a compaction up to there does not end it.
@@ -367,9 +365,7 @@ export class LastingWatches implements Watching {
     this.#forget();
     this.#options.lost();
     const { clock, random } = this.#options;
-    const pauseMs = this.#redialMs * random.float();
-    this.#redialMs = Math.min(2 * this.#redialMs, redialMsLongest);
-    this.#cancelTimer = clock.after(pauseMs, () => {
+    this.#cancelTimer = clock.after(this.#backoff.next(random), () => {
       this.#cancelTimer = undefined;
       this.connect();
     });

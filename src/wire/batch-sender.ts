@@ -30,13 +30,11 @@ export class BatchSender<Item, Message> {
   readonly #wrap: (items: readonly Item[]) => Message;
   readonly #clock: Pick<Clock, 'soon' | 'after'>;
   readonly #pace: Pace | undefined;
-  readonly #sent: ((items: readonly Item[]) => void) | undefined;
   #isUnanswered = false;
   /** Set while items are held. */
   #cancelHold: Cancel | undefined;
   readonly #items: Item[] = [];
   readonly #bytes: number[] = [];
-  #waitingBytes = 0;
   #flushing = false;
 
   constructor(
@@ -45,10 +43,7 @@ export class BatchSender<Item, Message> {
     wrap: (items: readonly Item[]) => Message,
     clock: Pick<Clock, 'soon' | 'after'>,
     pace?: Pace,
-    /** Told when the channel has taken a message. */
-    sent?: (items: readonly Item[]) => void,
   ) {
-    this.#sent = sent;
     this.#clock = clock;
     this.#pace = pace;
     this.#channel = channel;
@@ -65,7 +60,6 @@ export class BatchSender<Item, Message> {
   add(item: Item, bytes: number): void {
     this.#items.push(item);
     this.#bytes.push(bytes);
-    this.#waitingBytes += bytes;
     if (!this.#isHeld) this.#release();
     if (this.#flushing) return;
     this.#flushing = true;
@@ -78,18 +72,12 @@ export class BatchSender<Item, Message> {
     this.#release();
   }
 
-  /** Approximate size of the waiting items. */
-  get waitingBytes(): number {
-    return this.#waitingBytes;
-  }
-
   /** Takes a waiting item back. False: the item isn't waiting, the channel has it. */
   remove(item: Item): boolean {
     const index = this.#items.indexOf(item);
     if (index < 0) return false;
     this.#items.splice(index, 1);
-    const [bytes = 0] = this.#bytes.splice(index, 1);
-    this.#waitingBytes -= bytes;
+    this.#bytes.splice(index, 1);
     return true;
   }
 
@@ -118,8 +106,7 @@ export class BatchSender<Item, Message> {
       }
       this.#isUnanswered = true;
       this.#items.splice(0, items.length);
-      for (const bytes of this.#bytes.splice(0, items.length)) this.#waitingBytes -= bytes;
-      this.#sent?.(items);
+      this.#bytes.splice(0, items.length);
     }
     this.#flushing = false;
   };

@@ -1,7 +1,7 @@
 import t from 'tap';
-import { OperationStream } from '../../src/api/operation-stream.js';
+import { acceptSession } from '../../src/api/service.js';
+import { streamOperationsMax } from '../../src/base/limits.js';
 import type { OperationResult, SessionResponse } from '../../src/gen/keychaindb/v1/kv.js';
-import { streamOperationsMax } from '../../src/proxy/routing/limits.js';
 import type { ProxyHandle } from '../../src/proxy/runtime.js';
 import { ResponseBudget, ResponseMemory } from '../../src/rpc/response-budget.js';
 import { FakeChannel } from '../support/fake-channel.js';
@@ -27,7 +27,7 @@ function session(valueBytes: number) {
   return {
     channel,
     clock,
-    handler: new OperationStream(
+    handler: acceptSession(
       proxy,
       clock,
       new ResponseBudget(new ResponseMemory(clock), (error) => channel.close(error.message)),

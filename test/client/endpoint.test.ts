@@ -1,17 +1,11 @@
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
+import { streamOperationsMax } from '../../src/base/limits.js';
 import { Endpoint } from '../../src/client/endpoint.js';
-import {
-  aliveMs,
-  checkLookMs,
-  deadLooks,
-  idleMs,
-  patientLooks,
-  redialMsFirst,
-  streamOperationsMax,
-} from '../../src/client/limits.js';
+import { aliveMs, checkLookMs, deadLooks, idleMs, patientLooks } from '../../src/client/limits.js';
 import { type CallEnd, SessionCall } from '../../src/client/operation-stream.js';
 import type { SessionRequest, SessionResponse } from '../../src/gen/keychaindb/v1/kv.js';
+import { redialMsFirst } from '../../src/retry/backoff.js';
 import { type FakeChannel, FakeDialer } from '../support/fake-channel.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
 

@@ -5,8 +5,6 @@ import { allReasons } from '../../src/base/errors.js';
 import type { Operation, OperationResult } from '../../src/gen/keychaindb/v1/kv.js';
 import { step } from '../../src/proxy/routing/core.js';
 import {
-  laneSpanMax,
-  lanesMax,
   operationsMax,
   retriesPerSecond,
   retriesSavedMax,
@@ -18,6 +16,7 @@ import {
   type ProxyInput,
   type ProxyState,
 } from '../../src/proxy/routing/state.js';
+import { laneSpanMax, lanesMax } from '../../src/retry/request-ids.js';
 import { meanings } from '../../src/retry/retry.js';
 import {
   getOf,

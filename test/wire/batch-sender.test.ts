@@ -33,7 +33,6 @@ t.test('what is added together travels together, in messages within their bounds
   sender.add(7, 995);
   await settled();
   t.same(sent, [[1, 2, 3, 4], [5, 6], [7]]);
-  t.equal(sender.waitingBytes, 0);
 });
 
 t.test('with a pace an item that is alone leaves at once', async (t) => {

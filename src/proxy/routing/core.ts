@@ -14,7 +14,7 @@ import {
 import { applyRule, type OfKind, type Rules } from '../../flow/subscribers.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { Operation, OperationResult } from '../../gen/keychaindb/v1/kv.js';
-import { isFull, nextId, type RequestIds } from '../../retry/request-ids.js';
+import { writesMax } from '../../retry/request-ids.js';
 import {
   type AttemptOutcome,
   attemptHistory,
@@ -87,9 +87,8 @@ function receive(turn: Step, input: OfKind<ProxyInput, 'OperationReceived'>): vo
   const kind = isRead(asked) ? 'read' : 'write';
   const bytes = operationOverheadBytes + contentBytesOf(asked);
   const request = requestIdOf(asked);
-  const own = kind === 'write' && request === undefined;
-  const lane = own ? openLane(state) : undefined;
-  const refusal = overload(state, bytes, own, lane);
+  const needsId = kind === 'write' && request === undefined;
+  const refusal = overload(state, bytes, needsId);
   if (refusal !== undefined) {
     turn.effects.push({ type: 'answer', token, result: errorResult(operation.id, refusal) });
     return;
@@ -101,24 +100,18 @@ function receive(turn: Step, input: OfKind<ProxyInput, 'OperationReceived'>): vo
     bytes,
     deadline: now + timeoutMs,
     history: attemptHistory(kind, isLongRead(asked)),
-    lane,
-    request: lane === undefined ? request : nextId(lane),
+    ownId: undefined,
+    request,
     open: [],
     current: undefined,
     due: onChange,
     avoid: undefined,
-    renewals: 0,
   };
-  turn.emit({ type: 'OperationTaken', pending });
+  turn.emit({ type: 'OperationTaken', pending, needsId });
   attempt(turn, pending, now);
 }
 
-function overload(
-  state: ProxyState,
-  bytes: number,
-  own: boolean,
-  lane: RequestIds | undefined,
-): KeychainError | undefined {
+function overload(state: ProxyState, bytes: number, needsId: boolean): KeychainError | undefined {
   const count = state.pendings.size;
   if (count >= limits.operationsMax) {
     return overloaded('operations', count, limits.operationsMax);
@@ -127,9 +120,8 @@ function overload(
   if (total > limits.operationBytesMax) {
     return overloaded('bytes of operations', total, limits.operationBytesMax);
   }
-  if (own && (lane === undefined || state.ownWrites >= limits.writesMax)) {
-    return overloaded('writes', state.ownWrites, limits.writesMax);
-  }
+  const { writeIds } = state;
+  if (needsId && !writeIds.canTake) return overloaded('writes', writeIds.inUse, writesMax);
   return undefined;
 }
 
@@ -139,10 +131,6 @@ function overloaded(what: string, actual: number, limit: number): KeychainError 
     `${actual} ${what} wait for their answer at this proxy and the limit is ${limit}: send fewer at once`,
     { limit: String(limit), actual: String(actual) },
   );
-}
-
-function openLane(state: ProxyState): RequestIds | undefined {
-  return state.lanes.find((lane) => !isFull(lane));
 }
 
 /** Sends the operation to the right node, or parks it until something changes. */
@@ -297,19 +285,12 @@ function mayRetry(turn: Step, now: number): boolean {
 
 /** Gives a write a new request id if its session, one of the proxy's own, was expired after silence. The caller sees nothing of this. */
 function renew(turn: Step, pending: Pending, result: OperationResult, now: number): void {
-  const { state } = turn;
-  const index = pending.lane === undefined ? -1 : state.lanes.indexOf(pending.lane);
-  if (pending.lane === undefined || pending.renewals >= limits.renewalsMax) {
+  const expired = pending.ownId;
+  if (expired === undefined || !turn.state.writeIds.canRenew(expired)) {
     settle(turn, pending, result);
     return;
   }
-  if (index >= 0) turn.emit({ type: 'LaneReplaced', lane: index });
-  const lane = openLane(state);
-  if (lane === undefined) {
-    settle(turn, pending, result);
-    return;
-  }
-  turn.emit({ type: 'OperationRenamed', pending, lane });
+  turn.emit({ type: 'OperationRenamed', pending, expired });
   if (pending.current === undefined) attempt(turn, pending, now);
 }
 

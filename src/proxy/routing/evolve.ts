@@ -1,16 +1,9 @@
 import { assert } from '../../base/assert.js';
 import { applyRule, type Rules } from '../../flow/subscribers.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
-import {
-  clientIdOf,
-  confirm,
-  nextId,
-  type RequestIds,
-  requestIds,
-  take,
-} from '../../retry/request-ids.js';
+import type { WriteId } from '../../retry/request-ids.js';
 import { attemptTimeoutMs, begin, end } from '../../retry/retry.js';
-import { laneSpanMax, retriesPerSecond, retriesSavedMax, retryPart } from './limits.js';
+import { retriesPerSecond, retriesSavedMax, retryPart } from './limits.js';
 import { replicasFor, servingOf } from './route.js';
 import type {
   Attempt,
@@ -44,7 +37,7 @@ export function evolve(state: ProxyState, event: ProxyEvent): ProxyState {
 }
 
 const rules: Rules<ProxyState, ProxyEvent> = {
-  OperationTaken: (state, { pending }) => taken(state, pending),
+  OperationTaken: (state, { pending, needsId }) => taken(state, pending, needsId),
   AttemptBegun: (state, { pending, node, now }) => begun(state, pending, node, now),
   AttemptEnded: (state, { attempt, outcome }) => {
     end(attempt.pending.history, outcome);
@@ -68,11 +61,7 @@ const rules: Rules<ProxyState, ProxyEvent> = {
     assert(pending.current === undefined, 'a parked operation waits for no attempt');
     pending.due = due;
   },
-  LaneReplaced: (state, { lane }) => {
-    state.lanes[lane] = requestIds(clientIdOf(state.seed, state.idsMade), laneSpanMax);
-    state.idsMade += 1;
-  },
-  OperationRenamed: (_, { pending, lane }) => rename(pending, lane),
+  OperationRenamed: (state, { pending, expired }) => assign(pending, state.writeIds.renew(expired)),
   OperationSettled: (state, { pending }) => settled(state, pending),
   ViewSeen: (state, { view }) => viewSeen(state, view),
   OthersWanted: ({ nodes }, { others }) => {
@@ -92,14 +81,11 @@ const rules: Rules<ProxyState, ProxyEvent> = {
   NodeSuspected: (_, { node }) => (node.suspected = true),
 };
 
-function taken(state: ProxyState, pending: Pending): void {
+function taken(state: ProxyState, pending: Pending, needsId: boolean): void {
   state.pendings.add(pending);
   state.pendingBytes += pending.bytes;
   state.savedRetries = Math.min(state.savedRetries + retryPart, retriesSavedMax);
-  if (pending.lane !== undefined) {
-    take(pending.lane);
-    state.ownWrites += 1;
-  }
+  if (needsId) assign(pending, state.writeIds.take());
 }
 
 function begun(state: ProxyState, pending: Pending, node: ProxyNode, now: number): void {
@@ -132,13 +118,9 @@ function forget(state: ProxyState, attempt: Attempt): void {
   if (index >= 0) open.splice(index, 1);
 }
 
-/** Gives a write a new request id, from this lane. */
-function rename(pending: Pending, lane: RequestIds): void {
-  if (pending.lane !== undefined) confirm(pending.lane, seqOf(pending));
-  pending.request = nextId(lane);
-  pending.lane = lane;
-  pending.renewals += 1;
-  take(lane);
+function assign(pending: Pending, id: WriteId): void {
+  pending.ownId = id;
+  pending.request = id.request;
 }
 
 function settled(state: ProxyState, pending: Pending): void {
@@ -151,10 +133,7 @@ function settled(state: ProxyState, pending: Pending): void {
   }
   pending.open.length = 0;
   pending.current = undefined;
-  if (pending.lane !== undefined) {
-    confirm(pending.lane, seqOf(pending));
-    state.ownWrites -= 1;
-  }
+  if (pending.ownId !== undefined) state.writeIds.done(pending.ownId);
 }
 
 /** When the next free retry becomes available. Unused ones are kept for a second. */
@@ -168,11 +147,6 @@ function forgetLate(state: ProxyState, isGone: (node: ProxyNode) => boolean): vo
     state.late.delete(id);
     node.inFlight -= 1;
   }
-}
-
-function seqOf(pending: Pending): number {
-  assert(pending.request !== undefined, 'a write with a lane has an id');
-  return pending.request.seq;
 }
 
 function newNode({ id, address }: NodePlace): ProxyNode {

@@ -2,9 +2,9 @@ import type { Kinds } from '../../flow/subscribers.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { Operation, OperationResult } from '../../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
-import { clientIdOf, type RequestIds, requestIds } from '../../retry/request-ids.js';
+import { type WriteId, WriteIds } from '../../retry/request-ids.js';
 import type { AttemptHistory, AttemptOutcome, OperationKind } from '../../retry/retry.js';
-import { laneSpanMax, lanesMax, retriesSavedMax } from './limits.js';
+import { retriesSavedMax } from './limits.js';
 import type { NodeHealth } from './route.js';
 
 export interface NodePlace {
@@ -44,8 +44,9 @@ export interface Pending {
   /** Monotonic milliseconds. */
   readonly deadline: number;
   readonly history: AttemptHistory;
-  /** The source of the request id, if this proxy made it; undefined for reads and for ids of the caller. */
-  lane: RequestIds | undefined;
+  /** The request id, if this proxy made it; undefined for reads and for ids of the caller. */
+  ownId: WriteId | undefined;
+  /** The request id that goes to the head: the caller's, or that of `ownId`. */
   request: RequestId | undefined;
   /** Attempts that may still be answered, including abandoned ones. */
   readonly open: Attempt[];
@@ -55,22 +56,16 @@ export interface Pending {
   due: number;
   /** The node that the last attempt failed at. */
   avoid: string | undefined;
-  renewals: number;
 }
 
 /** Everything that the proxy knows. All of it is lost with the process, and nothing depends on it. */
 export interface ProxyState {
-  /** 16 random bytes that the client ids are made of. */
-  readonly seed: Uint8Array;
   /** The node in the same process, which answers reads while it serves; its id is '' if there is none. */
   readonly near: NodePlace;
   /** That node serves, or is a spare that is current. */
   isNearReady: boolean;
-  /** Client ids made so far. */
-  idsMade: number;
-  readonly lanes: RequestIds[];
-  /** Writes with a request id made by this proxy that wait for their answer. */
-  ownWrites: number;
+  /** For writes that come without a request id. */
+  readonly writeIds: WriteIds;
   /** The newest view that any process has sent. */
   view: View | undefined;
   /** Says that a process at one of our addresses belongs to another cluster; '' if no such process answered under this view. */
@@ -112,7 +107,7 @@ export type ProxyInput = { readonly now: number } & Kinds<{
 }>;
 
 export type ProxyEvent = Kinds<{
-  OperationTaken: { pending: Pending };
+  OperationTaken: { pending: Pending; needsId: boolean };
   AttemptBegun: { pending: Pending; node: ProxyNode; now: number };
   /** The attempt was answered or lost, and can't be answered again. */
   AttemptEnded: { attempt: Attempt; outcome: AttemptOutcome };
@@ -124,8 +119,7 @@ export type ProxyEvent = Kinds<{
   SavedRetrySpent: unknown;
   AttemptExtended: { pending: Pending; due: number };
   OperationParked: { pending: Pending; due: number };
-  LaneReplaced: { lane: number };
-  OperationRenamed: { pending: Pending; lane: RequestIds };
+  OperationRenamed: { pending: Pending; expired: WriteId };
   OperationSettled: { pending: Pending };
   ViewSeen: { view: View };
   /** A read needs the nodes outside of the chain. */
@@ -152,12 +146,9 @@ export type ProxyEffect = Kinds<{
 /** @param seed 16 random bytes, new for every process start */
 export function initialState(seed: Uint8Array, near = { id: '', address: '' }): ProxyState {
   return {
-    seed,
     near,
     isNearReady: false,
-    idsMade: lanesMax,
-    lanes: Array.from({ length: lanesMax }, (_, n) => requestIds(clientIdOf(seed, n), laneSpanMax)),
-    ownWrites: 0,
+    writeIds: new WriteIds(seed),
     view: undefined,
     stranger: '',
     nodes: new Map(),

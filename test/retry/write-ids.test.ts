@@ -1,6 +1,11 @@
 import t from 'tap';
-import { laneSpanMax, lanesMax, renewalsMax, writesMax } from '../../src/client/limits.js';
-import { WriteIds } from '../../src/client/write-ids.js';
+import {
+  laneSpanMax,
+  lanesMax,
+  renewalsMax,
+  WriteIds,
+  writesMax,
+} from '../../src/retry/request-ids.js';
 import { refusal } from '../support/refusal.js';
 
 t.test('more writes than the limit are refused, and taken again when one is done', async (t) => {
@@ -28,10 +33,10 @@ t.test('a write gets another client id a few times only', async (t) => {
   let id = ids.take();
   const clients = new Set([id.request.clientId]);
   for (let i = 0; i < renewalsMax; i += 1) {
-    id = ids.renew(id) ?? id;
+    id = ids.renew(id);
     clients.add(id.request.clientId);
   }
   t.equal(clients.size, renewalsMax + 1);
-  t.equal(ids.renew(id), undefined);
+  t.notOk(ids.canRenew(id));
   ids.done(id);
 });

@@ -1,19 +1,19 @@
 import type { Clock } from './clock.js';
 
-/** Items of a portion. One turn of the event loop takes one portion, and the few items that came before. */
-const portionMax = 256;
+/** Items of a slice. One turn of the event loop takes one slice, and the few items that came before. */
+const sliceMax = 256;
 /** Up to this many items of several turns are counted as if they came in one turn. */
 const sharedMax = 128;
 /** Milliseconds after which a turn takes no further items: in a process that has just started, each item takes many times as long. */
-const portionMs = 4;
+const sliceMs = 4;
 /** Items that are taken between two looks at the clock. */
 const stepItems = 16;
 
 /**
- * Hands items on in portions and in order, so that a large batch of work delays nothing else: between two portions the
+ * Hands items on in slices and in order, so that a large batch of work delays nothing else: between two slices the
  * process receives messages and renews its promises. The caller limits the number of waiting items.
  */
-export class Portions<Item> {
+export class TimeSlices<Item> {
   readonly #clock: Pick<Clock, 'soon' | 'monotonic'>;
   readonly #take: (items: readonly Item[]) => void;
   #waiting: readonly Item[] = [];
@@ -50,8 +50,8 @@ export class Portions<Item> {
   }
 
   #takeSteps(): void {
-    const until = this.#clock.monotonic() + portionMs;
-    for (let taken = 0; taken < portionMax && this.#waiting.length > 0; taken += stepItems) {
+    const until = this.#clock.monotonic() + sliceMs;
+    for (let taken = 0; taken < sliceMax && this.#waiting.length > 0; taken += stepItems) {
       const some = this.#waiting.slice(0, stepItems);
       this.#waiting = this.#waiting.slice(stepItems);
       this.#taken += some.length;

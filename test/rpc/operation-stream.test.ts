@@ -1,15 +1,11 @@
 import t from 'tap';
-import {
-  acceptOperationStream,
-  streamReadsMax,
-  streamResultBytesMax,
-} from '../../src/chain/requests/operation-streams.js';
 import type { View } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type {
   Operation,
   OperationResult,
   SessionResponse,
 } from '../../src/gen/keychaindb/v1/kv.js';
+import { nodePolicy, OperationStream } from '../../src/rpc/operation-stream.js';
 import type { Channel } from '../../src/wire/channel.js';
 import { Turns } from '../support/turns.js';
 import { viewOf } from '../support/views.js';
@@ -68,7 +64,7 @@ function session(view: () => View | undefined = () => undefined) {
   };
   let ended = false;
   const turns = new Turns();
-  const handler = acceptOperationStream(channel, {
+  const handler = new OperationStream(channel, nodePolicy, {
     view,
     clock: turns,
     execute: (operations, answer) => {
@@ -102,18 +98,22 @@ function session(view: () => View | undefined = () => undefined) {
 
 t.test('while too many reads are under way further ones wait, and writes do not', async (t) => {
   const { take, begun, answer } = session();
-  take(Array.from({ length: streamReadsMax + 10 }, (_, i) => get(i)));
-  t.equal(begun.length, streamReadsMax);
+  take(Array.from({ length: nodePolicy.readsMax + 10 }, (_, i) => get(i)));
+  t.equal(begun.length, nodePolicy.readsMax);
   take([put(5_000), get(5_001)]);
   t.equal(begun.at(-1), 5_000, 'the write has begun');
-  t.equal(begun.length, streamReadsMax + 1);
+  t.equal(begun.length, nodePolicy.readsMax + 1);
   for (let id = 0; id < 3; id += 1) answer(id, 10);
-  t.same(begun.slice(-3), [streamReadsMax, streamReadsMax + 1, streamReadsMax + 2], 'in order');
+  t.same(
+    begun.slice(-3),
+    [nodePolicy.readsMax, nodePolicy.readsMax + 1, nodePolicy.readsMax + 2],
+    'in order',
+  );
 });
 
 t.test('reads wait while nobody fetches the values of those before', async (t) => {
   const { take, begun, answer, fetch, sent } = session();
-  const large = streamResultBytesMax / 8;
+  const large = nodePolicy.unfetchedBytesMax / 8;
   take(Array.from({ length: 20 }, (_, i) => get(i)));
   for (let id = 0; id < 20; id += 1) answer(id, large);
   await Promise.resolve();
@@ -193,7 +193,7 @@ t.test('a small value does not wait for the large ones before it', async (t) => 
 
 t.test('a read that nobody waits for is answered without its value, wherever it is', async (t) => {
   const { take, begun, answer, cancel, fetch, sent, turns } = session();
-  const large = streamResultBytesMax / 2;
+  const large = nodePolicy.unfetchedBytesMax / 2;
   take([get(1), get(2), get(3), get(4), get(8)]);
   for (const id of [1, 2, 3, 8]) answer(id, large);
   await Promise.resolve();
@@ -219,5 +219,20 @@ t.test('many operations of one message are not begun in one turn', async (t) => 
   t.same(
     begun,
     Array.from({ length: 1_001 }, (_, i) => i),
+  );
+});
+
+t.test('a value too large to share a message takes turns with the small ones', async (t) => {
+  const { take, answer, fetch, sent } = session();
+  take([get(1), get(2), get(3)]);
+  answer(1, 4 << 20);
+  answer(2, 10);
+  await Promise.resolve();
+  answer(3, 10);
+  await fetch();
+  await fetch();
+  t.same(
+    sent.map(({ results }) => results.map(({ id }) => id)),
+    [[2], [1], [3]],
   );
 });
