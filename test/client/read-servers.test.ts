@@ -11,7 +11,6 @@ import { KeychainError } from '../../src/base/errors.js';
 import { type ConnectOptions, connect, type KeychainClient } from '../../src/client/client.js';
 import { discoveryMs, readsPerTrial, trialMsLongest } from '../../src/client/limits.js';
 import { newAddresses } from '../../src/client/read-servers.js';
-import { freePorts } from '../../src/cmd/demo/plan.js';
 import {
   ClusterService,
   Member,
@@ -31,6 +30,7 @@ import {
   type SessionRequest,
   type SessionResponse,
 } from '../../src/gen/keychaindb/v1/kv.js';
+import { freePorts } from '../../src/net/socket/free-ports.js';
 import { toOperationError } from '../../src/wire/operation-error.js';
 import { readers, readUntilAt, SkippingClock } from '../support/read-until.js';
 

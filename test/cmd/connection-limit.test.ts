@@ -7,8 +7,8 @@ import { ConnectionLimit } from '../../src/cmd/host/connection-limit.js';
 import { Certificates } from '../../src/net/tls/certificates.js';
 import { Access } from '../../src/rpc/access.js';
 import { listenWith } from '../../tools/lab/base/listener.js';
+import { until } from '../../tools/lab/base/until.js';
 import { Certified, connectorOf } from '../support/certified.js';
-import { eventually } from '../support/servers.js';
 
 const beginnings = {
   'HTTP/2': 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n',
@@ -40,7 +40,7 @@ t.test('a connection counts for as long as it is open, whatever it speaks', asyn
       await new Promise((resolve) => setImmediate(resolve));
       t.equal(limit.open, 1, `${protocol} over ${way}`);
       socket.destroy();
-      await eventually('the connection is not counted', async () => limit.open === 0);
+      await until('the connection is not counted', async () => limit.open === 0);
     }
   }
 });

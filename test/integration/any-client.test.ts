@@ -17,22 +17,24 @@ import { KVService, PutRequest } from '../../src/gen/etcdserverpb/kv.js';
 import { MaintenanceService, SnapshotResponse } from '../../src/gen/etcdserverpb/maintenance.js';
 import { WatchService } from '../../src/gen/etcdserverpb/watch.js';
 import { grpcFrame } from '../../tools/lab/http2/client-frames.js';
-import { FlaggedServers } from '../../tools/lab/programs/flagged-servers.js';
-import { filesOf } from '../../tools/lab/programs/secure-servers.js';
+import { Lab } from '../../tools/lab/processes/cluster.js';
+import { filesOf } from '../../tools/lab/processes/command-lines.js';
+import { restartWith } from '../../tools/lab/programs/secure-servers.js';
 
 /* What clients and proxies other than etcd's Go client do. One server serves all tests, with and without TLS. */
 
 const dir = mkdtempSync(join(tmpdir(), 'keychaindb-any-client-'));
-const servers = await FlaggedServers.in(dir, 1);
-t.teardown(() => servers.lab.stop().then(() => rmSync(dir, { recursive: true })));
-const { ca: caFile, cert, key } = filesOf(servers.lab, 's1');
-await servers.start(() => [
+const lab = await Lab.plan({ dir, count: 1 });
+await lab.certify();
+t.teardown(() => lab.stop().then(() => rmSync(dir, { recursive: true })));
+const { ca: caFile, cert, key } = filesOf(lab, 's1');
+await restartWith(lab, () => [
   `--cert-file=${cert}`,
   `--key-file=${key}`,
   '--accept-plain',
   '--max-request-bytes=10MiB',
 ]);
-const address = servers.lab.named('s1').grpc;
+const address = lab.named('s1').grpc;
 const port = Number(address.split(':')[1]);
 const ca = readFileSync(caFile);
 const base64 = (text: string): string => Buffer.from(text).toString('base64');

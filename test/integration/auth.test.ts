@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import t from 'tap';
 import { connect, type KeychainClient } from '../../src/client/client.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
-import { startLogged } from '../../tools/lab/processes/faults.js';
 import { refusal } from '../support/refusal.js';
 
 /* Users at real servers: their rights hold at every server, also after servers have died. */
@@ -63,7 +62,7 @@ t.test('a client logs in again when its token counts no more', async (t) => {
 t.test('users are there after every server has died', async (t) => {
   for (const { id } of lab.processes) {
     await lab.kill(id);
-    startLogged(lab, id);
+    lab.start(id);
     await lab.serving(lab.processes.map((each) => each.id));
   }
   await t.rejects(lab.client().get('app/1'), refusal('LOGIN_NEEDED'));

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { connect } from '../../src/client/client.js';
-import { freePorts } from '../../src/cmd/demo/plan.js';
+import { freePorts } from '../../src/net/socket/free-ports.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
 
 /* The commands of the pages on backup and upgrade, with ports and directories of this machine in place of other machines. */

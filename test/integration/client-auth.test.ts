@@ -6,9 +6,10 @@ import t, { type Test } from 'tap';
 import type { StatusReport } from '../../src/api/status/report.js';
 import { readSnapshot, statusOf, writeSnapshot } from '../../src/backup/snapshot-file.js';
 import { connect, KeychainError } from '../../src/client/client.js';
+import { Lab } from '../../tools/lab/processes/cluster.js';
+import { filesOf, tlsFlags } from '../../tools/lab/processes/command-lines.js';
 import { runVerb } from '../../tools/lab/processes/restored.js';
-import { FlaggedServers } from '../../tools/lab/programs/flagged-servers.js';
-import { filesOf } from '../../tools/lab/programs/secure-servers.js';
+import { restartWith } from '../../tools/lab/programs/secure-servers.js';
 
 /* --trusted-ca-file without --client-cert-auth (src/rpc/client-auth.ts). */
 
@@ -16,14 +17,15 @@ const dir = mkdtempSync(join(tmpdir(), 'keychaindb-client-auth-'));
 t.teardown(() => rmSync(dir, { recursive: true }));
 const backup = join(dir, 'new.backup');
 
-async function serverIn(t: Test, name: string): Promise<FlaggedServers> {
-  const servers = await FlaggedServers.in(join(dir, name), 1);
-  t.teardown(() => servers.lab.stop());
-  return servers;
+async function serverIn(t: Test, name: string): Promise<Lab> {
+  const lab = await Lab.plan({ dir: join(dir, name), count: 1 });
+  await lab.certify();
+  t.teardown(() => lab.stop());
+  return lab;
 }
 
 /** The refusal of a read by each kind of client; '' if it is served. */
-async function refusals({ lab }: FlaggedServers): Promise<Record<string, string>> {
+async function refusals(lab: Lab): Promise<Record<string, string>> {
   const root = filesOf(lab, 'root');
   const login = { user: 'root', password: 'secret' };
   const clients = {
@@ -43,21 +45,21 @@ async function refusals({ lab }: FlaggedServers): Promise<Record<string, string>
   return found;
 }
 
-function asRoot({ lab }: FlaggedServers, ...words: readonly string[]) {
+function asRoot(lab: Lab, ...words: readonly string[]) {
   const { ca, cert, key } = filesOf(lab, 'admin');
   const tls = [`--cacert=${ca}`, `--cert=${cert}`, `--key=${key}`];
   const login = ['--user=root', `--password-file=${join(dir, 'password')}`];
   return runVerb(...words, `--endpoints=${lab.named('s1').grpc}`, ...tls, ...login);
 }
 
-async function problems(servers: FlaggedServers): Promise<readonly string[]> {
-  const { stdout } = await asRoot(servers, 'wait', '--for', 'healthy', '-o', 'json');
+async function problems(lab: Lab): Promise<readonly string[]> {
+  const { stdout } = await asRoot(lab, 'wait', '--for', 'healthy', '-o', 'json');
   return (JSON.parse(stdout) as StatusReport).problems.map(({ kind, id }) => `${kind} ${id}`);
 }
 
-async function restored(t: Test, name: string, file: string): Promise<FlaggedServers> {
-  const servers = await serverIn(t, name);
-  const { dataDir, peer } = servers.lab.named('s1');
+async function restored(t: Test, name: string, file: string): Promise<Lab> {
+  const lab = await serverIn(t, name);
+  const { dataDir, peer } = lab.named('s1');
   await runVerb(
     'snapshot',
     'restore',
@@ -66,32 +68,32 @@ async function restored(t: Test, name: string, file: string): Promise<FlaggedSer
     '--id=s1',
     `--peer-listen=${peer}`,
   );
-  await servers.start((id) => servers.tlsFlags(id));
-  return servers;
+  await restartWith(lab, (id) => tlsFlags(lab, id));
+  return lab;
 }
 
 const asEtcd = { password: 'CERTIFICATE_NEEDED', certificate: 'LOGIN_NEEDED', both: '' };
 const lenient = { password: '', certificate: '', both: '' };
 
 t.test('a new cluster needs a certificate, and takes it for no login', async (t) => {
-  const servers = await serverIn(t, 'new');
-  await servers.start((id) => servers.tlsFlags(id));
-  const { auth } = servers.lab.client({ timeoutMs: 30_000 });
+  const lab = await serverIn(t, 'new');
+  await restartWith(lab, (id) => tlsFlags(lab, id));
+  const { auth } = lab.client({ timeoutMs: 30_000 });
   await auth.addUser('root', 'secret');
   await auth.grantRole('root', 'root');
   await auth.enable();
   writeFileSync(join(dir, 'password'), 'secret');
-  t.same(await refusals(servers), asEtcd);
-  t.same(await problems(servers), []);
-  await asRoot(servers, 'snapshot', 'save', backup);
+  t.same(await refusals(lab), asEtcd);
+  t.same(await problems(lab), []);
+  await asRoot(lab, 'snapshot', 'save', backup);
   t.same(
     await refusals(await restored(t, 'restored', backup)),
     asEtcd,
     'and so does its restored backup',
   );
 
-  await servers.start((id) => [...servers.tlsFlags(id), '--client-cert-optional']);
-  t.same(await refusals(servers), lenient, 'unless certificates are optional');
+  await restartWith(lab, (id) => [...tlsFlags(lab, id), '--client-cert-optional']);
+  t.same(await refusals(lab), lenient, 'unless certificates are optional');
 });
 
 t.test(
@@ -107,32 +109,28 @@ t.test(
         );
       }
     });
-    const servers = await restored(t, 'older', older);
-    t.same(await refusals(servers), lenient);
-    t.same(
-      await problems(servers),
-      ['client-auth-unset s1'],
-      'the cluster is healthy nevertheless',
-    );
+    const lab = await restored(t, 'older', older);
+    t.same(await refusals(lab), lenient);
+    t.same(await problems(lab), ['client-auth-unset s1'], 'the cluster is healthy nevertheless');
     t.match(
-      servers.log('s1'),
+      lab.log('s1'),
       /INSECURE: s1 admits clients without a certificate.*--client-cert-optional/,
     );
-    await asRoot(servers, 'snapshot', 'save', older);
+    await asRoot(lab, 'snapshot', 'save', older);
     t.notOk((await statusOf(older)).strictFlags, 'its own backups keep the meaning');
 
-    await servers.start((id) => [...servers.tlsFlags(id), '--client-cert-auth']);
-    t.same(await refusals(servers), { ...lenient, password: 'CERTIFICATE_NEEDED' });
-    t.same(await problems(servers), []);
+    await restartWith(lab, (id) => [...tlsFlags(lab, id), '--client-cert-auth']);
+    t.same(await refusals(lab), { ...lenient, password: 'CERTIFICATE_NEEDED' });
+    t.same(await problems(lab), []);
   },
 );
 
 t.test('--host-whitelist names all hosts of a new cluster, for programs too', async (t) => {
-  const servers = await serverIn(t, 'hosts');
-  await servers.start(() => ['--host-whitelist=db.example.com']);
+  const lab = await serverIn(t, 'hosts');
+  await restartWith(lab, () => ['--host-whitelist=db.example.com']);
   const status = (host: string, path = '/v1/keys') =>
     new Promise((resolve, reject) => {
-      const url = `http://${servers.lab.named('s1').http}${path}`;
+      const url = `http://${lab.named('s1').http}${path}`;
       get(url, { headers: { host } }, (response) => resolve(response.resume().statusCode)).on(
         'error',
         reject,

@@ -1,6 +1,5 @@
 import t from 'tap';
 import { Lab } from '../../tools/lab/processes/cluster.js';
-import { startLogged } from '../../tools/lab/processes/faults.js';
 import { refusal } from '../support/refusal.js';
 
 /* Leases of clients at real servers: the heads count the time, also while one head follows the other. */
@@ -42,7 +41,7 @@ t.test('keys go with their client, and not before, also while heads die', async 
     if ((await client.get('living')) === undefined) early.push(`living in round ${round}`);
     await t.rejects(client.leases.keepAlive(id), refusal('LEASE_NOT_FOUND'));
     if (round > 0 && head !== undefined) {
-      startLogged(lab, head.id);
+      lab.start(head.id);
       await lab.serving(lab.processes.map((each) => each.id));
     }
   }

@@ -3,7 +3,6 @@ import { from, lastValueFrom, map, take, toArray } from 'rxjs';
 import t from 'tap';
 import { KeychainError } from '../../src/client/client.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
-import { startLogged } from '../../tools/lab/processes/faults.js';
 import { refusal } from '../support/refusal.js';
 
 /* Reads in an outage, and the versions of a key. The tests go on where the ones before them end. */
@@ -128,7 +127,7 @@ t.test('a server that is started alone answers from its disk', async (t) => {
   // At SIGINT a node stores all commits that it knows of, and keeps its place.
   for (const { id } of group.processes) group.signal(id, 'SIGINT');
   await Promise.all(group.processes.map(({ id }) => group.gone(id)));
-  startLogged(group, 'server-2');
+  group.start('server-2');
   const alone = group.client({ endpoints: [group.named('server-2').grpc], timeoutMs: 30_000 });
   t.equal(text((await alone.get('key', { local: true }))?.value), 'value');
   const all = { prefix: 'key', local: true };

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
-import { freePorts } from '../../src/cmd/demo/plan.js';
+import { freePorts } from '../../src/net/socket/free-ports.js';
 import { main } from '../../tools/lab/processes/cluster.js';
 
 /* The guide to a secured cluster, with three addresses of this machine in place of three machines. */

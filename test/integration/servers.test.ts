@@ -3,10 +3,8 @@ import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
-import { freePorts } from '../../src/cmd/demo/plan.js';
 import { memberIdOf } from '../../src/etcd/call.js';
-import { Lab, type LabProcess, main } from '../../tools/lab/processes/cluster.js';
-import { startLogged } from '../../tools/lab/processes/faults.js';
+import { Lab, main } from '../../tools/lab/processes/cluster.js';
 import { Load } from '../../tools/lab/processes/load.js';
 import { Recorder } from '../../tools/lab/processes/recorder.js';
 import { endsAllRight } from '../support/all-right.js';
@@ -24,26 +22,11 @@ const load = new Load({
 await load.prepare();
 load.start();
 
-async function joining(id: string): Promise<LabProcess> {
-  const [client, peer] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
-  const dataDir = join(lab.dir, id);
-  const addresses = ['--listen', client ?? '', '--peer-listen', peer ?? ''];
-  const argv = [process.execPath, main, 'server', '--id', id, ...addresses, '--join', first];
-  return {
-    ...{ role: 'server', id, grpc: client ?? '', http: client ?? '', peer: peer ?? '' },
-    ...{ dataDir, argv: [...argv, '--data-dir', dataDir], pid: 0 },
-  };
-}
-
-function serverIds(): readonly string[] {
-  return lab.processes.map(({ id }) => id);
-}
-
 t.test('servers join a running cluster; the sixth one runs no coordinator', async (t) => {
   for (const id of ['server-4', 'server-5', 'server-6']) {
-    lab.add(await joining(id));
-    startLogged(lab, id);
-    await lab.serving(serverIds());
+    await lab.addServer(id, { group: ['--join', first] });
+    lab.start(id);
+    await lab.serving(lab.ids);
   }
   const { members } = await lab.client().status();
   t.same(Object.keys(members).sort(), ['server-1', 'server-2', 'server-3', 'server-4', 'server-5']);
@@ -67,11 +50,11 @@ t.test('servers join a running cluster; the sixth one runs no coordinator', asyn
 t.test('a server that lost its disk takes its place again', async (t) => {
   const { dataDir } = lab.named('server-2');
   await lab.kill('server-2');
-  await lab.serving(serverIds().filter((id) => id !== 'server-2'));
+  await lab.serving(lab.ids.filter((id) => id !== 'server-2'));
   await rm(dataDir, { recursive: true });
   lab.replaces('server-2');
-  startLogged(lab, 'server-2');
-  await lab.serving(serverIds());
+  lab.start('server-2');
+  await lab.serving(lab.ids);
   const { members } = await lab.client().status();
   t.same(
     Object.keys(members).sort(),
@@ -86,16 +69,16 @@ t.test('a server that stops ends its watches, and says why', async (t) => {
   lab.signal(id, 'SIGTERM');
   t.match(await watch.text(), '"reason":"SHUTTING_DOWN"');
   await lab.gone(id);
-  startLogged(lab, id);
-  await lab.serving(serverIds());
+  lab.start(id);
+  await lab.serving(lab.ids);
 });
 
 t.test('the death of the server with the leading coordinator fails no request', async (t) => {
   const { leader } = await lab.client().status();
   await lab.kill(leader);
-  await lab.serving(serverIds().filter((id) => id !== leader));
-  startLogged(lab, leader);
-  await lab.serving(serverIds());
+  await lab.serving(lab.ids.filter((id) => id !== leader));
+  lab.start(leader);
+  await lab.serving(lab.ids);
   await endsAllRight(t, lab, load, recorder);
 });
 

@@ -1,9 +1,6 @@
-import { join } from 'node:path';
 import t from 'tap';
 import { connect } from '../../src/client/client.js';
-import { freePorts } from '../../src/cmd/demo/plan.js';
-import { Lab, main } from '../../tools/lab/processes/cluster.js';
-import { startLogged } from '../../tools/lab/processes/faults.js';
+import { Lab } from '../../tools/lab/processes/cluster.js';
 import { readers, readUntilAt, SkippingClock } from '../support/read-until.js';
 
 /* A user with the right to read one key names one server, and reads at all of them. */
@@ -30,12 +27,8 @@ t.test('reads reach all servers, also one that joins later', async () => {
   const ids = lab.processes.map(({ id }) => id);
   await readUntilAt(client, clock, ids);
   const id = 'server-4';
-  const [grpc = '', peer = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
-  const dataDir = join(lab.dir, id);
-  const flags = ['--listen', grpc, '--peer-listen', peer, '--join', first.peer ?? ''];
-  const argv = [process.execPath, main, 'server', '--id', id, '--data-dir', dataDir, ...flags];
-  lab.add({ role: 'server', id, grpc, http: grpc, peer, dataDir, argv, pid: 0 });
-  startLogged(lab, id);
+  await lab.addServer(id);
+  lab.start(id);
   await lab.serving([...ids, id]);
   await readUntilAt(client, clock, [id]);
 });

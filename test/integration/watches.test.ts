@@ -3,7 +3,6 @@ import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import type { Changes, KeychainClient, WatchOptions } from '../../src/client/client.js';
 import { Lab, main, servingIds } from '../../tools/lab/processes/cluster.js';
-import { startLogged } from '../../tools/lab/processes/faults.js';
 
 /*
  * R24: while clients write, the head, a middle node and the tail are killed. Watches at each node and at the proxy must tell exactly
@@ -93,7 +92,7 @@ t.test('watches tell every change once while nodes die', async (t) => {
     const id = servingIds(await lab.serving(ids))[place] ?? '';
     await lab.kill(id);
     await lab.serving(ids.filter((other) => other !== id));
-    startLogged(lab, id);
+    lab.start(id);
     await lab.serving(ids);
   }
   isOver = true;

@@ -7,11 +7,10 @@ import { setImmediate } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import type { Problem, Step } from '../../src/api/status/problems.js';
 import type { StatusReport } from '../../src/api/status/report.js';
-import { freePorts } from '../../src/cmd/demo/plan.js';
 import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
+import { freeAddresses, freePorts } from '../../src/net/socket/free-ports.js';
 import { Lab, type LabOptions, main } from '../../tools/lab/processes/cluster.js';
-import { startLogged } from '../../tools/lab/processes/faults.js';
 import { restoredLab } from '../../tools/lab/processes/restored.js';
 import { newestRecordOf } from '../log-tools/support.js';
 import { needs } from '../support/programs.js';
@@ -84,7 +83,7 @@ class Operator {
     const process = this.lab.named(id);
     await rm(process.dataDir, { recursive: true });
     process.argv = [...process.argv, ...(step?.command.split(' ').slice(2, -1) ?? [])];
-    startLogged(this.lab, id);
+    this.lab.start(id);
   }
 
   /** Follows the step for a quorum of servers that is lost for good. */
@@ -97,19 +96,19 @@ class Operator {
     this.shell(command.replace('OLD', old).replace('DIR', survivor.dataDir));
     const founders = /--initial-cluster (\S+),/.exec(text)?.[1] ?? '';
     survivor.argv = survivor.argv.with(survivor.argv.indexOf('--initial-cluster') + 1, founders);
-    startLogged(this.lab, id);
+    this.lab.start(id);
   }
 
   /** Starts the command of a step, with a new id, new ports and an empty directory. */
   async startAnother(id: string, { command }: Step): Promise<void> {
     const [role, ...flags] = command.split(' ').slice(1, -1) as ['server', ...string[]];
-    const [grpc = '', peer = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+    const [grpc = '', peer = ''] = await freeAddresses(2);
     const dataDir = join(this.lab.dir, id);
     const own = ['--id', id, '--data-dir', dataDir, '--listen', grpc];
     if (role === 'server') own.push('--peer-listen', peer);
     const argv = [process.execPath, main, role, ...flags, ...own];
     this.lab.add({ role, id, grpc, http: grpc, peer, dataDir, argv, pid: 0 });
-    startLogged(this.lab, id);
+    this.lab.start(id);
   }
 }
 
@@ -121,7 +120,7 @@ t.test('servers that die', { timeout }, async (t) => {
   await lab.kill('server-2');
   const again = await operator.step('node-silent', /^start server-2 again/);
   t.notOk(again.irreversible);
-  startLogged(lab, 'server-2');
+  lab.start('server-2');
   operator.sees('server-1 server-2 server-3', 'one is started again');
 
   await lab.kill('server-2');
@@ -140,7 +139,7 @@ t.test('servers that die', { timeout }, async (t) => {
   const others = ['server-3', 'server-4'];
   await Promise.all(others.map((id) => lab.kill(id)));
   await operator.step('no-leader', /start the servers that are down/);
-  for (const id of others) startLogged(lab, id);
+  for (const id of others) lab.start(id);
   operator.sees('server-1 server-3 server-4', 'a lost quorum returns');
 
   await Promise.all(others.map((id) => lab.kill(id)));
@@ -173,7 +172,7 @@ t.test('separate processes that die', { timeout }, async (t) => {
 
   await lab.kill('coordinator-3');
   await operator.step('coordinator-silent', /start coordinator-3 again/);
-  startLogged(lab, 'coordinator-3');
+  lab.start('coordinator-3');
   operator.sees(both, 'a coordinator is started again');
 
   await lab.kill('coordinator-3');
@@ -187,26 +186,26 @@ t.test('separate processes that die', { timeout }, async (t) => {
 
   await loseBoth();
   await operator.step('last-serving', /start node-1 again/);
-  for (const id of ['node-1', 'node-2']) startLogged(lab, id);
+  for (const id of ['node-1', 'node-2']) lab.start(id);
   operator.sees(both, 'the node that served last is started again');
 
   await loseBoth();
   const { dataDir } = lab.named('node-1');
   await rename(dataDir, `${dataDir}-disk`);
-  startLogged(lab, 'node-1');
+  lab.start('node-1');
   await operator.step('last-serving', /mount its disk/);
   await lab.kill('node-1');
   await rm(dataDir, { recursive: true });
   await rename(`${dataDir}-disk`, dataDir);
-  for (const id of ['node-1', 'node-2']) startLogged(lab, id);
+  for (const id of ['node-1', 'node-2']) lab.start(id);
   operator.sees(both, 'its disk is mounted');
 
   await loseBoth();
   await damage(lab, 'node-1', 'greeting');
-  startLogged(lab, 'node-1');
+  lab.start('node-1');
   operator.shell(`keychaindb get greeting --endpoints ${operator.address} || true`);
   await operator.step('store-damaged', /start node-2 again/);
-  startLogged(lab, 'node-2');
+  lab.start('node-2');
   operator.sees(both, 'a damaged last copy is replaced');
 
   await loseBoth();
@@ -214,7 +213,7 @@ t.test('separate processes that die', { timeout }, async (t) => {
   await operator.startEmpty('node-1');
   await operator.step('last-serving', /start node-2, whose copy may be newer/);
   await lab.kill('node-1');
-  startLogged(lab, 'node-2');
+  lab.start('node-2');
   operator.shell((await operator.step('last-serving', /with the copy of node-2/)).command);
   operator.shell((await operator.step('node-silent', /no longer need node-1/)).command);
   operator.sees('node-2', 'the chain goes on with an older copy');
@@ -233,11 +232,11 @@ t.test('a server that the others cannot reach', { timeout }, async (t) => {
   await lab.kill('server-3');
   // It can call the others, as behind a firewall that lets nothing in.
   server.argv = argv.with(argv.indexOf('--peer-listen') + 1, `127.0.0.1:${await freePorts(1)}`);
-  startLogged(lab, 'server-3');
+  lab.start('server-3');
   await operator.step('coordinator-silent', /can reach .* then restart server-3/);
   await lab.kill('server-3');
   server.argv = argv;
-  startLogged(lab, 'server-3');
+  lab.start('server-3');
   operator.sees('server-1 server-2 server-3', 'it is restarted where they reach it');
 });
 
@@ -251,7 +250,7 @@ t.test('a new cluster of separate processes', { timeout }, async (t) => {
     const argv = [process.execPath, main, 'coordinator', '--data-dir', dataDir, '--listen', grpc];
     argv.push(...flags);
     lab.add({ role: 'coordinator', id, grpc, http: grpc, dataDir, argv, pid: 0 }, [id]);
-    startLogged(lab, id);
+    lab.start(id);
   };
   const founder = ['--id', 'c1', '--initial-cluster', `c1=${address}`];
   start('c1', address, ...founder);
@@ -260,7 +259,7 @@ t.test('a new cluster of separate processes', { timeout }, async (t) => {
 
   await lab.kill('c1');
   await cp(join(lab.dir, 'c1'), join(lab.dir, 'copy'), { recursive: true });
-  startLogged(lab, 'c1');
+  lab.start('c1');
   start('copy', `127.0.0.1:${otherPort}`, ...founder);
   await operator.step('coordinator-copied', /stop the copy.* another --id.* empty --data-dir/);
   await lab.kill('copy');
@@ -287,7 +286,7 @@ t.test('the last copy is lost', { timeout }, async (t) => {
 
   await lab.kill('node-1');
   await damage(lab, 'node-1', 'greeting');
-  startLogged(lab, 'node-1');
+  lab.start('node-1');
   operator.shell(`keychaindb get greeting --endpoints ${operator.address} || true`);
   await operator.step('store-damaged', /^restore a backup/);
   await lab.kill('node-1');
@@ -344,7 +343,7 @@ t.test('only a slow node survives', { ...needs('strace'), timeout }, async (t) =
   await Promise.all(lost.map((id) => lab.kill(id)));
   await operator.step('last-serving', /restart node-3/);
   await lab.kill('node-3');
-  startLogged(lab, 'node-3');
+  lab.start('node-3');
   operator.shell((await operator.step('last-serving', /with the copy of node-3/)).command);
   for (const id of lost) await operator.startEmpty(id);
   operator.sees('node-1 node-2 node-3', 'the chain goes on with its copy');
@@ -375,7 +374,7 @@ t.test('a single server', { ...needs('strace'), timeout }, async (t) => {
   const restart = async (quota: string): Promise<void> => {
     await lab.kill('server-1');
     lab.named('server-1').argv = [...lab.named('server-1').argv, '--quota-bytes', quota];
-    startLogged(lab, 'server-1');
+    lab.start('server-1');
   };
   const fill = async (): Promise<void> => {
     const client = lab.client();

@@ -8,11 +8,13 @@ import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { statusOf } from '../../src/backup/snapshot-file.js';
-import { freePorts } from '../../src/cmd/demo/plan.js';
 import { Authority, lifetimeOf } from '../../src/cmd/verbs/certs.js';
+import { freePorts } from '../../src/net/socket/free-ports.js';
 import { EtcdClient, type Fields } from '../../tools/lab/etcd-api/client.js';
-import { credentialsOf, FlaggedServers } from '../../tools/lab/programs/flagged-servers.js';
+import { Lab } from '../../tools/lab/processes/cluster.js';
+import { tlsFlags } from '../../tools/lab/processes/command-lines.js';
 import { Program } from '../../tools/lab/programs/program.js';
+import { credentialsOf, restartWith } from '../../tools/lab/programs/secure-servers.js';
 import { needs, programPath } from '../support/programs.js';
 
 /* HAProxy and nginx run the configurations of docs/deploy.md. */
@@ -240,10 +242,10 @@ for (const hasTls of [true, false]) {
     options,
     async (t) => {
       const root = mkdtempSync(join(tmpdir(), 'keychaindb-balancers-'));
-      const servers = await FlaggedServers.in(root, 3);
-      const { lab } = servers;
+      const lab = await Lab.plan({ dir: root, count: 3 });
+      await lab.certify();
       t.teardown(() => lab.stop().then(() => rmSync(root, { recursive: true })));
-      await servers.start((id) => (hasTls ? [...servers.tlsFlags(id), '--client-cert-auth'] : []));
+      await restartWith(lab, (id) => (hasTls ? [...tlsFlags(lab, id), '--client-cert-auth'] : []));
       const dir = join(root, 'certs');
       await certifyBalancer(dir);
       const ports = await freePorts(3);
@@ -268,11 +270,12 @@ for (const hasTls of [true, false]) {
       const progress = () =>
         Promise.all(all.map(({ balancer, workload }) => workload.progress(balancer)));
       await Promise.all(all.map(({ workload }) => workload.begin()));
-      for (const id of servers.ids) {
+      for (const id of lab.ids) {
         await progress();
         await lab.kill(id);
         await progress();
-        await servers.restart(id);
+        await lab.launch(id);
+        await lab.serving(lab.ids, 90_000);
       }
       await Promise.all(all.map(({ balancer, workload }) => workload.finish(t, balancer)));
     },

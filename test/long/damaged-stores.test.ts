@@ -10,11 +10,12 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { Cluster, call, kill, type Server, statusAt, until } from '../../tools/bench/cluster.js';
 import { run } from '../../tools/bench/programs.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
+import { until } from '../../tools/lab/base/until.js';
 import { Model } from '../../tools/lab/damage/model.js';
-import { main } from '../../tools/lab/processes/cluster.js';
+import { Lab, type LabProcess, main } from '../../tools/lab/processes/cluster.js';
+import { call, membersOf } from '../../tools/lab/processes/members.js';
 
 /* Real servers with damaged files. `node dist/tools/lab/damage.js` tries random damage. */
 
@@ -22,7 +23,7 @@ const nothingAmiss = { wrong: [], refused: [] };
 
 /** The data of s1 is in a table. @param largeValues of 100 KB each, beside the keys of the model */
 async function filled(t: Test, members: number, largeValues = 0) {
-  const cluster = await Cluster.start({ members, dir: t.testdir() });
+  const cluster = await Lab.found({ count: members, dir: t.testdir() });
   t.teardown(() => cluster.stop());
   const [model, s1] = [new Model(), cluster.named('s1')];
   await model.change(s1, new SeededRandom(1), 40);
@@ -30,13 +31,13 @@ async function filled(t: Test, members: number, largeValues = 0) {
     const value = randomBytes(100_000).toString('base64');
     await call(s1, 'kv/put', { key: btoa(`large/${count}`), value });
   }
-  await kill(s1);
-  await cluster.launch(s1);
-  await kill(s1);
+  await cluster.kill(s1.id);
+  await cluster.launch(s1.id);
+  await cluster.kill(s1.id);
   return { cluster, model, s1 };
 }
 
-function fileOf({ dataDir }: Server, role: string, part: string): string {
+function fileOf({ dataDir }: LabProcess, role: string, part: string): string {
   const store = join(dataDir, role, 'store');
   return join(
     store,
@@ -46,12 +47,12 @@ function fileOf({ dataDir }: Server, role: string, part: string): string {
   );
 }
 
-function cutManifest(server: Server, role: string): void {
+function cutManifest(server: LabProcess, role: string): void {
   const file = fileOf(server, role, 'MANIFEST');
   truncateSync(file, statSync(file).size - 3);
 }
 
-function flipInTable(server: Server, at = 2_000): void {
+function flipInTable(server: LabProcess, at = 2_000): void {
   const file = fileOf(server, 'node', '.sst');
   const bytes = readFileSync(file);
   bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
@@ -67,21 +68,21 @@ for (const [members, id] of [
     cutManifest(s1, 'coordinator');
     if (members === 2) cutManifest(s1, 'node');
     else flipInTable(s1);
-    await cluster.launch(s1);
+    await cluster.launch(s1.id);
     const copies = ['node', 'coordinator'].map((role) => join(s1.dataDir, role, 'set-aside'));
     t.ok(existsSync(copies[0] ?? ''));
     t.same(await model.compare(s1), nothingAmiss);
     await until('the copies are deleted', async () => !copies.some((copy) => existsSync(copy)));
     await until('the cluster is whole', async () => {
-      const { coordinators } = await statusAt(s1);
+      const { coordinators } = await cluster.status(s1.id);
       return coordinators.filter((each) => each.answered && !each.learner).length === members;
     });
     t.match(
-      (await statusAt(s1)).coordinators.find((it) => it.address === s1.peerAddress),
+      (await cluster.status(s1.id)).coordinators.find((it) => it.address === cluster.peer(s1.id)),
       { id },
     );
-    await kill(s1);
-    await cluster.launch(s1);
+    await cluster.kill(s1.id);
+    await cluster.launch(s1.id);
     t.same(await model.compare(s1), nothingAmiss);
   });
 }
@@ -89,7 +90,7 @@ for (const [members, id] of [
 t.test('a server whose compaction meets damage heals without a restart', async (t) => {
   // A compaction reads through RocksDB's cache of 1 MiB, which may hold a block as it was before the damage.
   const { cluster, model, s1 } = await filled(t, 2, 30);
-  await cluster.launch(s1);
+  await cluster.launch(s1.id);
   for (let at = 50_000; at < 3_000_000; at += 300_000) flipInTable(s1, at);
   const log = (): string => readFileSync(`${s1.dataDir}.log`, 'utf8');
   await call(s1, 'maintenance/defragment', {}).catch(() => undefined);
@@ -97,7 +98,7 @@ t.test('a server whose compaction meets damage heals without a restart', async (
     log().includes('until its replacement is whole'),
   );
   t.match(log(), /damaged: .*checksum/);
-  await until('it serves again', async () => (await cluster.members()).length === 2);
+  await until('it serves again', async () => (await membersOf(cluster)).length === 2);
   t.same(await model.compare(s1), nothingAmiss);
   t.same(cluster.exited, []);
 });
@@ -105,14 +106,14 @@ t.test('a server whose compaction meets damage heals without a restart', async (
 t.test('a sole server with a damaged table serves the newest state, and no past one', async (t) => {
   const { cluster, model, s1 } = await filled(t, 1);
   flipInTable(s1);
-  await cluster.launch(s1);
+  await cluster.launch(s1.id);
   const { wrong, refused } = await model.compare(s1);
   t.same(wrong, []);
   t.match(refused[0], /^the keys at revision.*corrupt/);
   t.ok(refused.every((what) => what.startsWith('the keys at revision')));
   await call(s1, 'kv/put', { key: btoa('new') });
   await until('status names the damage', async () =>
-    (await statusAt(s1)).problems.some(({ kind }) => kind === 'store-damaged'),
+    (await cluster.status(s1.id)).problems.some(({ kind }) => kind === 'store-damaged'),
   );
 });
 
@@ -120,15 +121,15 @@ t.test('a sole server says how to go on after damage, and changes nothing', asyn
   const { cluster, model, s1 } = await filled(t, 1);
   const [node, coordinator] = [join(s1.dataDir, 'node'), join(s1.dataDir, 'coordinator')];
   cutManifest(s1, 'coordinator');
-  await t.rejects(cluster.launch(s1), /MANIFEST-\d+ is cut.*no key is lost.*cluster restore/);
+  await t.rejects(cluster.launch(s1.id), /MANIFEST-\d+ is cut.*no key is lost.*cluster restore/);
   renameSync(coordinator, `${s1.dataDir}-damaged`);
-  const place = ['--data-dir', coordinator, '--id', 's1', '--listen', s1.peerAddress];
+  const place = ['--data-dir', coordinator, '--id', 's1', '--listen', cluster.peer(s1.id)];
   await run([process.execPath, main, 'cluster', 'restore', '--from', node, ...place, '--lossy']);
-  await cluster.launch(s1);
+  await cluster.launch(s1.id);
   t.same(await model.compare(s1), nothingAmiss);
-  await kill(s1);
+  await cluster.kill(s1.id);
   cutManifest(s1, 'node');
   const files = readdirSync(node, { recursive: true });
-  await t.rejects(cluster.launch(s1), /MANIFEST-\d+ is cut.*last that served.*snapshot restore/);
+  await t.rejects(cluster.launch(s1.id), /MANIFEST-\d+ is cut.*last that served.*snapshot restore/);
   t.same(readdirSync(node, { recursive: true }), files);
 });

@@ -2,12 +2,12 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
-import { freePorts } from '../../src/cmd/demo/plan.js';
 import { tlsArgs } from '../../src/cmd/demo/tls.js';
+import { freeAddresses } from '../../src/net/socket/free-ports.js';
 import { type Lab, main } from '../../tools/lab/processes/cluster.js';
-import { startLogged } from '../../tools/lab/processes/faults.js';
+import { filesOf } from '../../tools/lab/processes/command-lines.js';
 import { Program } from '../../tools/lab/programs/program.js';
-import { filesOf, startSecureServers, urlsOf } from '../../tools/lab/programs/secure-servers.js';
+import { startSecureServers, urlsOf } from '../../tools/lab/programs/secure-servers.js';
 import { until } from '../support/asking.js';
 import { needs, programPath } from '../support/programs.js';
 import { mainOf, needsHistory } from '../support/release-builds.js';
@@ -33,7 +33,7 @@ function etcdctlOf(lab: Lab): Etcdctl {
 
 /** Starts a new cluster of one server from a file of `etcdctl snapshot save`, and returns its URL. */
 async function restore(t: Test, lab: Lab, file: string): Promise<string> {
-  const [listen = '', peer = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+  const [listen = '', peer = ''] = await freeAddresses(2);
   const id = 'server-1';
   const place = ['--id', id, '--data-dir', join(lab.dir, 'restored'), '--peer-listen', peer];
   await run(process.execPath, [main, 'snapshot', 'restore', file, ...place]);
@@ -116,7 +116,7 @@ t.test('etcdctl operates a cluster whose other servers run 0.2.0', needsBoth, as
   await etcdctl('put a b');
   await lab.kill('server-1');
   await lab.serving(['server-2', 'server-3']);
-  startLogged(lab, 'server-1');
+  lab.start('server-1');
   await lab.serving(['server-1', 'server-2', 'server-3']);
 
   const members = await etcdctl('member list');

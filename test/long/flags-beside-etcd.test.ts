@@ -4,14 +4,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import t, { type Test } from 'tap';
-import { freePorts } from '../../src/cmd/demo/plan.js';
 import { makeCerts } from '../../src/cmd/verbs/certs.js';
+import { freeAddresses } from '../../src/net/socket/free-ports.js';
 import { EtcdClient } from '../../tools/lab/etcd-api/client.js';
-import { main } from '../../tools/lab/processes/cluster.js';
-import { startLogged } from '../../tools/lab/processes/faults.js';
-import { credentialsOf, FlaggedServers } from '../../tools/lab/programs/flagged-servers.js';
+import { Lab, main } from '../../tools/lab/processes/cluster.js';
+import { filesOf, type TlsFiles, tlsFlags } from '../../tools/lab/processes/command-lines.js';
 import { Program } from '../../tools/lab/programs/program.js';
-import { filesOf, type TlsFiles } from '../../tools/lab/programs/secure-servers.js';
+import { credentialsOf, restartWith } from '../../tools/lab/programs/secure-servers.js';
 import { needs, programPath } from '../support/programs.js';
 import { mainOf, needsHistory } from '../support/release-builds.js';
 
@@ -22,10 +21,11 @@ t.teardown(() => rmSync(root, { recursive: true }));
 await makeCerts(['client/root'], { dir: join(root, 'certs'), days: 1 });
 const login = { name: 'root', password: 'secret' };
 
-async function serverFor(t: Test): Promise<FlaggedServers> {
-  const servers = await FlaggedServers.in(mkdtempSync(join(root, 'server-')), 1);
-  t.teardown(() => servers.lab.stop());
-  return servers;
+async function serverFor(t: Test): Promise<Lab> {
+  const lab = await Lab.plan({ dir: mkdtempSync(join(root, 'server-')), count: 1 });
+  await lab.certify();
+  t.teardown(() => lab.stop());
+  return lab;
 }
 
 function clientOf(address: string, files: Partial<TlsFiles>): EtcdClient {
@@ -33,11 +33,7 @@ function clientOf(address: string, files: Partial<TlsFiles>): EtcdClient {
 }
 
 /** The kinds of client that may write. */
-async function admitted(
-  { lab }: FlaggedServers,
-  address: string,
-  hasUsers: boolean,
-): Promise<readonly string[]> {
+async function admitted(lab: Lab, address: string, hasUsers: boolean): Promise<readonly string[]> {
   const { ca } = filesOf(lab, 'root');
   const certificates = {
     'no certificate': { ca },
@@ -59,7 +55,7 @@ async function admitted(
   return found;
 }
 
-async function enableUsers({ lab }: FlaggedServers, address: string): Promise<void> {
+async function enableUsers(lab: Lab, address: string): Promise<void> {
   const client = clientOf(address, filesOf(lab, 'app'));
   await client.call('UserAdd', login);
   await client.call('RoleAdd', { name: 'root' });
@@ -69,12 +65,8 @@ async function enableUsers({ lab }: FlaggedServers, address: string): Promise<vo
   if (error !== undefined) throw new Error(`${address}: ${error}`);
 }
 
-async function startEtcd(
-  t: Test,
-  { lab }: FlaggedServers,
-  flags: readonly string[],
-): Promise<string> {
-  const [address = '', peer] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+async function startEtcd(t: Test, lab: Lab, flags: readonly string[]): Promise<string> {
+  const [address = '', peer] = await freeAddresses(2);
   const urls = [
     ...[`--listen-client-urls=https://${address}`, `--advertise-client-urls=https://${address}`],
     ...[`--listen-peer-urls=http://${peer}`, `--initial-advertise-peer-urls=http://${peer}`],
@@ -104,22 +96,18 @@ for (const { flags: names, counts } of rows) {
     `both stores admit the same clients with ${names.join(' ') || 'no CA'}`,
     { ...needs('etcd'), timeout: 200_000 },
     async (t) => {
-      const servers = await serverFor(t);
-      const { ca, cert, key } = filesOf(servers.lab, 's1');
+      const lab = await serverFor(t);
+      const { ca, cert, key } = filesOf(lab, 's1');
       const more = names.map((name) => (name === '--trusted-ca-file' ? `${name}=${ca}` : name));
       const flags = [`--cert-file=${cert}`, `--key-file=${key}`, ...more];
-      const [theirs] = await Promise.all([
-        startEtcd(t, servers, flags),
-        servers.start(() => flags),
-      ]);
-      const ours = servers.lab.named('s1').grpc;
+      const [theirs] = await Promise.all([startEtcd(t, lab, flags), restartWith(lab, () => flags)]);
+      const ours = lab.named('s1').grpc;
       for (const hasUsers of [false, true]) {
-        if (hasUsers)
-          await Promise.all([ours, theirs].map((address) => enableUsers(servers, address)));
-        const expected = await admitted(servers, theirs, hasUsers);
+        if (hasUsers) await Promise.all([ours, theirs].map((address) => enableUsers(lab, address)));
+        const expected = await admitted(lab, theirs, hasUsers);
         t.equal(expected.length, counts[Number(hasUsers)], expected.join('; '));
         t.same(
-          await admitted(servers, ours, hasUsers),
+          await admitted(lab, ours, hasUsers),
           expected,
           hasUsers ? 'with users' : 'without users',
         );
@@ -132,15 +120,15 @@ t.test(
   'an upgrade from 0.3.0 locks nobody out',
   { ...needsHistory, timeout: 300_000 },
   async (t) => {
-    const servers = await serverFor(t);
-    const address = servers.lab.named('s1').grpc;
-    await servers.start((id) => servers.tlsFlags(id), mainOf('0.3.0'));
-    await enableUsers(servers, address);
-    const before = await admitted(servers, address, true);
+    const lab = await serverFor(t);
+    const address = lab.named('s1').grpc;
+    await restartWith(lab, (id) => tlsFlags(lab, id), mainOf('0.3.0'));
+    await enableUsers(lab, address);
+    const before = await admitted(lab, address, true);
     t.equal(before.length, 5);
-    await servers.start((id) => servers.tlsFlags(id));
-    t.same(await admitted(servers, address, true), before);
-    t.match(servers.log('s1'), /INSECURE: s1 admits clients without a certificate/);
+    await restartWith(lab, (id) => tlsFlags(lab, id));
+    t.same(await admitted(lab, address, true), before);
+    t.match(lab.log('s1'), /INSECURE: s1 admits clients without a certificate/);
   },
 );
 
@@ -148,14 +136,14 @@ t.test(
   'a server of an older cluster admits its clients without a majority, too',
   { ...needsHistory, timeout: 300_000 },
   async (t) => {
-    const servers = await FlaggedServers.in(mkdtempSync(join(root, 'servers-')), 2);
-    const { lab } = servers;
+    const lab = await Lab.plan({ dir: mkdtempSync(join(root, 'servers-')), count: 2 });
+    await lab.certify();
     t.teardown(() => lab.stop());
-    await servers.start((id) => servers.tlsFlags(id), mainOf('0.3.0'));
-    await Promise.all(servers.ids.map((id) => lab.kill(id)));
+    await restartWith(lab, (id) => tlsFlags(lab, id), mainOf('0.3.0'));
+    await Promise.all(lab.ids.map((id) => lab.kill(id)));
     const own = lab.named('s1');
     own.argv = [...own.argv.map((word) => (word === mainOf('0.3.0') ? main : word)), '--workers=2'];
-    startLogged(lab, 's1');
+    lab.start('s1');
     const ca = readFileSync(filesOf(lab, 'app').ca);
     const ask = () =>
       new Promise<number | undefined>((resolve) => {

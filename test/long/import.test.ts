@@ -5,9 +5,9 @@ import type { KeychainClient } from '../../src/client/client.js';
 import { EtcdSource } from '../../src/import/etcd-source.js';
 import { importFrom, type Progress } from '../../src/import/import.js';
 import type { Source } from '../../src/import/source.js';
-import { EtcdProcess, etcdVersion } from '../../tools/lab/etcd/process.js';
 import { EtcdClient, type Fields } from '../../tools/lab/etcd-api/client.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
+import { etcdVersion } from '../../tools/lab/processes/command-lines.js';
 
 /* `keychaindb import` beside a real etcd. */
 
@@ -56,11 +56,11 @@ class Running {
 
 async function start(t: Test) {
   const lab = await Lab.start({ servers: 1 });
-  const etcd = await EtcdProcess.start();
-  const theirs = new EtcdClient(etcd.address);
+  const etcd = await Lab.found({ product: 'etcd', count: 1 });
+  const theirs = new EtcdClient(etcd.named('s1').grpc);
   const ours = new EtcdClient(lab.of('proxy')[0]?.grpc ?? '');
   const source = new EtcdSource({
-    address: etcd.address,
+    address: etcd.named('s1').grpc,
     clock: systemClock,
     say: () => undefined,
   });
@@ -84,7 +84,7 @@ async function start(t: Test) {
   const sourceAs = (name: string): Source => {
     const user = { name, password: 'secret' };
     const made = new EtcdSource({
-      address: etcd.address,
+      address: etcd.named('s1').grpc,
       user,
       clock: systemClock,
       say: t.comment,

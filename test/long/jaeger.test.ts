@@ -1,6 +1,6 @@
 import t from 'tap';
 import { findJaeger, startJaeger } from '../../src/cmd/demo/jaeger.js';
-import { freePorts } from '../../src/cmd/demo/plan.js';
+import { freePorts } from '../../src/net/socket/free-ports.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { until } from '../support/asking.js';
 

@@ -2,10 +2,10 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { parseAllDocuments } from 'yaml';
+import { filesOf } from '../../tools/lab/processes/command-lines.js';
 import { killInTurn } from '../../tools/lab/processes/kill-in-turn.js';
 import { ControlPlane } from '../../tools/lab/programs/control-plane.js';
 import {
-  filesOf,
   restartInTurn,
   startSecureServers,
   urlsOf,

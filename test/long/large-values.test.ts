@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import t from 'tap';
 import { valueBytesCeiling } from '../../src/base/limits.js';
 import { EtcdClient } from '../../tools/lab/etcd-api/client.js';
+import { Lab } from '../../tools/lab/processes/cluster.js';
 import { restoredLab, runVerb } from '../../tools/lab/processes/restored.js';
-import { FlaggedServers } from '../../tools/lab/programs/flagged-servers.js';
 
 interface Event {
   readonly kv: { readonly value: Buffer };
@@ -15,10 +15,9 @@ interface Event {
 
 t.test('the largest values pass every path of a cluster', { timeout: 300_000 }, async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'keychaindb-large-values-'));
-  const servers = await FlaggedServers.in(dir, 3);
-  const { lab } = servers;
+  const flags = [`--max-request-bytes=${valueBytesCeiling}`, '--detection-ms=5000'];
+  const lab = await Lab.found({ dir, flags });
   t.teardown(() => lab.stop().then(() => rmSync(dir, { recursive: true })));
-  await servers.start(() => [`--max-request-bytes=${valueBytesCeiling}`, '--detection-ms=5000']);
   const etcd = new EtcdClient(lab.named('s2').grpc);
   t.teardown(() => etcd.close());
   const key = Buffer.from('large');
@@ -37,7 +36,8 @@ t.test('the largest values pass every path of a cluster', { timeout: 300_000 }, 
   t.ok(events[0].kv.value.equals(second) && events[0].prev_kv?.value.equals(first), 'a watch');
   watch.cancel();
 
-  await servers.restart('s3');
+  await lab.launch('s3');
+  await lab.serving(lab.ids, 90_000);
   const own = lab.client({ timeoutMs: 60_000 });
   t.ok(second.equals((await own.get(key, { node: 's3' }))?.value ?? key), 'a member catches up');
   await own.put(key, third);

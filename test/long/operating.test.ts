@@ -11,28 +11,24 @@ import { addressOf } from '../../src/base/address.js';
 import { connect as connectClient } from '../../src/client/client.js';
 import { MaintenanceService } from '../../src/gen/etcdserverpb/maintenance.js';
 import { metadataOf } from '../../src/net/dial/grpc-call.js';
-import { main } from '../../tools/lab/processes/cluster.js';
-import { eventually, freeAddresses, Servers } from '../support/servers.js';
+import { freeAddresses } from '../../src/net/socket/free-ports.js';
+import { until } from '../../tools/lab/base/until.js';
+import { Lab, main } from '../../tools/lab/processes/cluster.js';
 
 /* An operator's bad days, one after the other on one cluster. The clock of s1 is two hours ahead, and s3 has few descriptors. */
 
 const ahead = 'data:text/javascript,const now = Date.now; Date.now = () => now() + 7200000;';
-const programs: Readonly<Record<string, readonly string[]>> = {
-  s1: [process.execPath, '--import', ahead],
-  s3: ['sh', '-c', 'ulimit -n 256 && exec "$@"', 'sh', process.execPath],
-};
-const servers = await Servers.found(
-  t,
-  ['s1', 's2', 's3'],
-  (id) => programs[id] ?? [process.execPath],
-);
-const { lab } = servers;
-const client = servers.client('s2');
+const lab = await Lab.plan();
+t.teardown(() => lab.stop());
+lab.named('s1').env = { NODE_OPTIONS: `--import="${ahead}"` };
+lab.named('s3').wrapper = ['sh', '-c', 'ulimit -n 256 && exec "$@"', 'sh'];
+await lab.launch();
+const client = lab.clientOf('s2');
 const run = (...words: string[]) => promisify(execFile)(process.execPath, [main, ...words]);
 const endpoint = (id: string): string[] => ['--endpoints', lab.named(id).grpc];
 
 t.test('clients that leak connections are refused, and the server goes on', async (t) => {
-  const writer = servers.client('s3');
+  const writer = lab.clientOf('s3');
   await writer.put('key', 'before');
   const sockets = Array.from({ length: 300 }, () => connect(addressOf(lab.named('s3').grpc)));
   for (const socket of sockets)
@@ -41,12 +37,12 @@ t.test('clients that leak connections are refused, and the server goes on', asyn
       .resume()
       .write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0');
   t.teardown(() => sockets.map((socket) => socket.destroy()));
-  await servers.logs('s3', /new connections are refused: \d+ are open/);
-  await servers.status('s2', ({ problems }) =>
+  await lab.logs('s3', /new connections are refused: \d+ are open/);
+  await lab.status('s2', ({ problems }) =>
     problems.some(({ kind, id }) => kind === 'descriptors-low' && id === 's3'),
   );
   await t.resolves(writer.put('key', 'value'), 'a client that was connected before is served');
-  const peer = connect(addressOf(servers.peer('s3')));
+  const peer = connect(addressOf(lab.peer('s3')));
   t.teardown(() => peer.destroy());
   peer.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
   await t.resolves(once(peer, 'data'), 'other servers still get in');
@@ -54,8 +50,9 @@ t.test('clients that leak connections are refused, and the server goes on', asyn
 
 t.test('a server that the others cannot reach is not admitted', async (t) => {
   const [nowhere = ''] = await freeAddresses(1);
-  await servers.add('s4', ['--join', servers.peer('s2'), '--advertise', nowhere]);
-  await servers.logs('s4', new RegExp(`no coordinator can connect to it at ${nowhere}`));
+  await lab.addServer('s4', { group: ['--join', lab.peer('s2'), '--advertise', nowhere] });
+  lab.start('s4');
+  await lab.logs('s4', new RegExp(`no coordinator can connect to it at ${nowhere}`));
   t.same(Object.keys((await client.status()).members), ['s1', 's2', 's3']);
   const { members, others } = await client.members();
   t.notOk([...members, ...others].some(({ id }) => id === 's4'));
@@ -63,25 +60,25 @@ t.test('a server that the others cannot reach is not admitted', async (t) => {
 });
 
 t.test('a server joins again under the id of one that was removed', async (t) => {
-  const flags = ['--join', servers.peer('s2')];
-  await servers.add('s4', flags);
-  await servers.ready('s4');
-  await eventually('s4 is removed', () =>
-    run('member', 'remove', 's4', '--yes', ...endpoint('s2')),
-  );
+  const flags = ['--join', lab.peer('s2')];
+  await lab.addServer('s4', { group: flags });
+  lab.start('s4');
+  await lab.ready('s4');
+  await until('s4 is removed', () => run('member', 'remove', 's4', '--yes', ...endpoint('s2')));
   await lab.kill('s4').catch(() => undefined);
   await rm(lab.named('s4').dataDir, { recursive: true });
-  await servers.add('s4', flags);
+  await lab.addServer('s4', { group: flags });
+  lab.start('s4');
   await t.resolves(lab.serving(['s1', 's2', 's3', 's4']));
 
-  await eventually('its node is removed', () => client.removeMember('s4'));
-  await servers.status('s2', ({ problems }) =>
+  await until('its node is removed', () => client.removeMember('s4'));
+  await lab.status('s2', ({ problems }) =>
     problems.some(({ kind, id }) => kind === 'node-missing' && id === 's4'),
   );
 });
 
 t.test('one wrong clock refuses no login, and status names it', async (t) => {
-  const { problems } = await servers.status('s2', ({ problems }) =>
+  const { problems } = await lab.status('s2', ({ problems }) =>
     problems.some(({ kind }) => kind === 'clock-differs'),
   );
   t.match(
@@ -94,16 +91,16 @@ t.test('one wrong clock refuses no login, and status names it', async (t) => {
   await auth.grantRole('root', 'root');
   await auth.enable();
   const body = JSON.stringify({ name: 'root', password: 'secret-pw' });
-  const login = await servers.fetch('s2', '/v3/auth/authenticate', { method: 'POST', body });
+  const login = await lab.fetch('s2', '/v3/auth/authenticate', { method: 'POST', body });
   const { token } = (await login.json()) as { token: string };
-  const read = await servers.fetch('s1', '/v3/kv/range', {
+  const read = await lab.fetch('s1', '/v3/kv/range', {
     method: 'POST',
     headers: { authorization: token },
     body: JSON.stringify({ key: btoa('key') }),
   });
   t.equal(read.status, 200);
   const grant = { method: 'POST', headers: { authorization: token }, body: '{"TTL":600}' };
-  t.equal((await servers.fetch('s2', '/v3/lease/grant', grant)).status, 200);
+  t.equal((await lab.fetch('s2', '/v3/lease/grant', grant)).status, 200);
 });
 
 t.test('the last server gives a backup without a quorum', async (t) => {
@@ -134,7 +131,7 @@ t.test('etcd’s Snapshot call falls back to such a backup by itself', async (t)
   const root = connectClient({ endpoints: [grpc], user: 'root', password: 'secret-pw' });
   const etcd = new Client(grpc, credentials.createInsecure());
   t.teardown(() => [root, etcd].map((each) => each.close()));
-  const token = await eventually('a login', async () => (await root.token()) ?? false);
+  const token = await until('a login', async () => (await root.token()) ?? false);
   const { path, requestSerialize, responseDeserialize } = MaintenanceService.snapshot;
   const answers = etcd.makeServerStreamRequest(
     path,

@@ -4,13 +4,10 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
-import { freePorts } from '../../src/cmd/demo/plan.js';
+import { freePorts } from '../../src/net/socket/free-ports.js';
+import { filesOf, type TlsFiles } from '../../tools/lab/processes/command-lines.js';
 import { Program } from '../../tools/lab/programs/program.js';
-import {
-  filesOf,
-  startSecureServers,
-  type TlsFiles,
-} from '../../tools/lab/programs/secure-servers.js';
+import { startSecureServers } from '../../tools/lab/programs/secure-servers.js';
 import { needs, programPath } from '../support/programs.js';
 
 /** PostgreSQL refuses to run as root. */

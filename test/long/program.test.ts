@@ -5,7 +5,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
-import { until } from '../../tools/bench/cluster.js';
+import { until } from '../../tools/lab/base/until.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 
 const main = fileURLToPath(new URL('../../src/cmd/main.js', import.meta.url));

@@ -7,10 +7,8 @@ import { promisify } from 'node:util';
 import t from 'tap';
 import type { StatusReport } from '../../src/api/status/report.js';
 import { connect } from '../../src/client/client.js';
-import { freePorts } from '../../src/cmd/demo/plan.js';
 import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { Lab, main, servingIds } from '../../tools/lab/processes/cluster.js';
-import { startLogged } from '../../tools/lab/processes/faults.js';
 import { refusal } from '../support/refusal.js';
 
 /* Three members and two spares: the spares answer reads, and stand in for members. */
@@ -25,12 +23,8 @@ const base64 = (text: string): string => Buffer.from(text).toString('base64');
 const run = (...words: string[]) => promisify(execFile)(process.execPath, [main, ...words]);
 
 async function start(id: string, ...flags: string[]): Promise<void> {
-  const [grpc = '', peer = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
-  const dataDir = join(lab.dir, id);
-  const place = ['--listen', grpc, '--peer-listen', peer, '--data-dir', dataDir];
-  const argv = [process.execPath, main, 'server', '--id', id, ...place, '--join', first, ...flags];
-  lab.add({ role: 'server', id, grpc, http: grpc, peer, dataDir, argv, pid: 0 });
-  startLogged(lab, id);
+  await lab.addServer(id, { group: ['--join', first], flags });
+  lab.start(id);
 }
 
 function ask(id: string, path: string, body?: object): Promise<Response> {
@@ -132,7 +126,7 @@ t.test('a spare stands in for a dead member until that is back', async (t) => {
   await lab.kill('server-3');
   await lab.serving(['server-1', 'server-2', 'spare-1']);
   await client.put('meanwhile', 'yes');
-  startLogged(lab, 'server-3');
+  lab.start('server-3');
   await lab.serving(members);
   await healthy();
   t.equal((await ask('spare-1', '/v1/keys/meanwhile')).status, 200);
@@ -146,10 +140,10 @@ t.test('writes go on when a replica and a member are dead', async (t) => {
 
 t.test('a spare restarts with its command while the coordinators have no leader', async (t) => {
   await lab.kill('server-2');
-  startLogged(lab, 'spare-2');
+  lab.start('spare-2');
   await answers('spare-2', '/livez');
   t.notOk(existsSync(join(lab.dir, 'spare-2', 'coordinator')));
-  for (const id of ['server-2', 'server-3']) startLogged(lab, id);
+  for (const id of ['server-2', 'server-3']) lab.start(id);
   await lab.serving(members);
   await healthy();
 });
@@ -171,7 +165,7 @@ t.test('a spare is removed like any server', async (t) => {
     ['spare-1'],
   );
   await client.setChainLength(0);
-  startLogged(lab, 'spare-2');
+  lab.start('spare-2');
   await answers('spare-2', '/livez');
   t.notOk(
     existsSync(join(lab.dir, 'spare-2', 'coordinator')),

@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import t from 'tap';
 import type { StatusReport } from '../../src/api/status/report.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
-import { startLogged } from '../../tools/lab/processes/faults.js';
 import { Load } from '../../tools/lab/processes/load.js';
 import { Recorder } from '../../tools/lab/processes/recorder.js';
 import { childrenOf } from '../../tools/lab/processes/usage.js';
@@ -106,7 +105,7 @@ t.test('servers restart one after the other, and no request fails', async (t) =>
     if (id === 'server-2') for (const pid of workers) process.kill(pid, 'SIGTERM');
     await lab.gone(id);
     t.notOk(workers.some(isRunning), 'workers end before their server');
-    startLogged(lab, id);
+    lab.start(id);
     await lab.serving(ids);
   }
   await endsAllRight(t, lab, load, recorder);

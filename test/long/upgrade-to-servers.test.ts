@@ -2,7 +2,6 @@ import { mkdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { Lab, type LabProcess, main } from '../../tools/lab/processes/cluster.js';
-import { startLogged } from '../../tools/lab/processes/faults.js';
 import { formerRelease } from '../../tools/lab/processes/former-release.js';
 import { Load } from '../../tools/lab/processes/load.js';
 import { Recorder } from '../../tools/lab/processes/recorder.js';
@@ -55,7 +54,7 @@ t.test('servers replace separate processes, and no request fails', async (t) => 
     }
     const server = await serverOf(machine);
     lab.add(server, ids);
-    startLogged(lab, server.id);
+    lab.start(server.id);
     await lab.until(`${node} serves in ${server.id}`, ({ members }) => {
       const isBack = members.some((m) => m.id === node && m.incarnation > incarnation);
       return isBack && members.length === 3 && members.every((m) => m.state === 1);

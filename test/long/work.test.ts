@@ -15,9 +15,8 @@ import {
   Compare_CompareResult as Result,
   Compare_CompareTarget as Target,
 } from '../../src/gen/etcdserverpb/kv.js';
-import { Cluster } from '../../tools/bench/cluster.js';
-import { cleanUp } from '../../tools/bench/programs.js';
 import { median } from '../../tools/bench/report.js';
+import { Lab } from '../../tools/lab/processes/cluster.js';
 import type { Totals } from './work-probe.js';
 
 /**
@@ -37,8 +36,7 @@ const warmUpLength = 150;
 const key = Buffer.from('/registry/pods/default/pod');
 const none = Buffer.alloc(0);
 
-t.teardown(cleanUp);
-const cluster = await Cluster.start({
+const cluster = await Lab.found({
   env: { NODE_OPTIONS: `--import=${new URL('work-probe.js', import.meta.url)}` },
   // Little work besides the operations, even on a slow machine.
   flags: [
@@ -50,13 +48,14 @@ const cluster = await Cluster.start({
     '--compare-share=0',
   ],
 });
-const clients = cluster.servers.map(
-  ({ address }) => new Client(address, ChannelCredentials.createInsecure()),
+const clients = cluster.processes.map(
+  ({ grpc }) => new Client(grpc, ChannelCredentials.createInsecure()),
 );
-const probes = cluster.servers.map(({ dataDir }) => connect(`${dataDir}.probe`));
+const probes = cluster.processes.map(({ dataDir }) => connect(`${dataDir}.probe`));
 t.teardown(() => {
   for (const client of clients) client.close();
   for (const probe of probes) probe.destroy();
+  return cluster.stop();
 });
 
 let calls = 0;
@@ -113,8 +112,8 @@ function totals(): Promise<readonly Totals[]> {
 }
 
 async function syncs(): Promise<number> {
-  const counts = cluster.servers.map(async ({ address }) => {
-    const text = await (await fetch(`http://${address}/metrics`)).text();
+  const counts = cluster.processes.map(async ({ grpc }) => {
+    const text = await (await fetch(`http://${grpc}/metrics`)).text();
     return Number(/^keychaindb_log_sync_duration_seconds_count.*"node".* (\d+)$/m.exec(text)?.[1]);
   });
   return (await Promise.all(counts)).reduce((sum, count) => sum + count);

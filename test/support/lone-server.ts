@@ -4,13 +4,13 @@ import { openSync } from 'node:fs';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
 import { connect, type KeychainClient } from '../../src/client/client.js';
-import { freePorts } from '../../src/cmd/demo/plan.js';
+import { freeAddresses } from '../../src/net/socket/free-ports.js';
 import { Lab, type LabProcess, main } from '../../tools/lab/processes/cluster.js';
 
 const id = 'server-1';
 
 export async function serverIn(dataDir: string): Promise<LabProcess> {
-  const [grpc = '', peer = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+  const [grpc = '', peer = ''] = await freeAddresses(2);
   const place = ['--id', id, '--data-dir', dataDir, '--listen', grpc, '--peer-listen', peer];
   const argv = [process.execPath, main, 'server', ...place, '--initial-cluster', `${id}=${peer}`];
   return { role: 'server', id, grpc, http: grpc, peer, dataDir, argv, pid: 0 };

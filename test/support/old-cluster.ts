@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
 import type { connect, KeychainClient } from '../../src/client/client.js';
-import { freePorts } from '../../src/cmd/demo/plan.js';
+import { freeAddresses } from '../../src/net/socket/free-ports.js';
 import { Lab, type LabProcess, main } from '../../tools/lab/processes/cluster.js';
 import { built, mainOf, type Release } from './release-builds.js';
 
@@ -127,7 +127,7 @@ export class OldCluster {
   }
 
   async join(id: string, program = main): Promise<void> {
-    const [grpc = '', peer = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+    const [grpc = '', peer = ''] = await freeAddresses(2);
     const dataDir = join(this.lab.dir, id);
     const known = this.lab
       .of('coordinator')

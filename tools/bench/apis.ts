@@ -1,7 +1,10 @@
 /* The CPU of a get and a put on each API, in pairs beside the servers of another checkout. */
 import { randomBytes } from 'node:crypto';
 import { resolve } from 'node:path';
-import { Cluster, mustHold } from './cluster.js';
+import type { Lab } from '../lab/processes/cluster.js';
+import { mustHold } from '../lab/processes/members.js';
+import { cpuMsOf } from '../lab/processes/usage.js';
+import { startCluster } from './cluster.js';
 import { allOk, etcdPut, etcdRange, grpcCall, h2load, type Request } from './h2load.js';
 import { alternate, attempt, compare, printRow, printTable } from './report.js';
 import { chosen, type Settings } from './settings.js';
@@ -29,8 +32,8 @@ export async function apis({ beside, rows, rounds, seconds, warmUp }: Settings):
   if (beside === undefined) throw new Error('name another built checkout with --beside DIR');
   // npm runs a script in the root of the package.
   const checkout = resolve(process.env['INIT_CWD'] ?? '.', beside);
-  const clusters = await Promise.all([Cluster.start(), Cluster.start({ checkout })]);
-  for (const { client } of clusters) await client.put(key, value);
+  const clusters = await Promise.all([startCluster(), startCluster({ checkout })]);
+  for (const cluster of clusters) await cluster.client().put(key, value);
   printTable(
     `One key of ${value.length} bytes, ${inFlightAtEach} requests in flight at each of three servers, beside ${beside}`,
     ['request', 'CPU µs', 'beside', 'ratio (range)', 'a second', 'beside', 'ratio (range)'],
@@ -48,7 +51,7 @@ export async function apis({ beside, rows, rounds, seconds, warmUp }: Settings):
 }
 
 async function measure(
-  cluster: Cluster,
+  cluster: Lab,
   request: Request,
   seconds: number,
 ): Promise<{ readonly cpuMicros: number; readonly perSecond: number }> {
@@ -56,9 +59,9 @@ async function measure(
   const plan = { request, seconds, connections, streams: inFlightAtEach / connections };
   let cpuMs = 0;
   const answers = await allOk([cluster], async () => {
-    const before = cluster.cpuMs;
-    const counts = await Promise.all(cluster.servers.map((server) => h2load(server, plan)));
-    cpuMs = cluster.cpuMs - before;
+    const before = cpuMsOf(cluster);
+    const counts = await Promise.all(cluster.processes.map((server) => h2load(server, plan)));
+    cpuMs = cpuMsOf(cluster) - before;
     return counts.reduce((sum, count) => sum + count);
   });
   return { cpuMicros: (cpuMs * 1_000) / answers, perSecond: answers / seconds };

@@ -7,9 +7,11 @@
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Lab, LabProcess } from '../lab/processes/cluster.js';
+import { membersOf, mustHold } from '../lab/processes/members.js';
 import { cpuOf } from '../lab/processes/usage.js';
 import { capCpu } from './cgroups.js';
-import { Cluster, mustHold, pidOf, type Server } from './cluster.js';
+import { addReplicas, startCluster } from './cluster.js';
 import { allOk, etcdPut, etcdRange, grpcCall, h2load, type Span } from './h2load.js';
 import { pacedWrites, valueBytes } from './paced-writer.js';
 import type { Settings } from './settings.js';
@@ -35,8 +37,8 @@ export async function ownReads(
   { members, replicas }: { readonly members: number; readonly replicas: number },
   settings: Settings,
 ): Promise<Rate> {
-  const cluster = await Cluster.start({ members });
-  await cluster.addReplicas(replicas);
+  const cluster = await startCluster({ count: members });
+  await addReplicas(cluster, replicas);
   const rate = await reads([cluster], settings);
   await mustServe(cluster, members);
   return rate;
@@ -44,20 +46,23 @@ export async function ownReads(
 
 /** Reads of so many clusters of one server, side by side. They share only the machine, so they show what it lets reach. */
 export async function unrelatedReads(count: number, settings: Settings): Promise<Rate> {
-  const all: Cluster[] = [];
-  while (all.length < count) all.push(await Cluster.start({ members: 1 }));
+  const all: Lab[] = [];
+  while (all.length < count) all.push(await startCluster({ count: 1 }));
   return reads(all, settings);
 }
 
 export async function etcdReads(members: number, settings: Settings): Promise<Rate> {
   // etcd is compiled before it starts.
-  return reads([await Cluster.start({ product: 'etcd', members })], { ...settings, warmUp: 0 });
+  return reads([await startCluster({ product: 'etcd', count: members })], {
+    ...settings,
+    warmUp: 0,
+  });
 }
 
 /** Writes of three members. */
 export async function ownWrites(replicas: number, settings: Settings): Promise<Rate> {
-  const cluster = await Cluster.start();
-  await cluster.addReplicas(replicas);
+  const cluster = await startCluster();
+  await addReplicas(cluster, replicas);
   const head = await headOf(cluster);
   const loadOf = (value: Uint8Array): Load => {
     const request = grpcCall(etcdPut, 'key', value);
@@ -67,25 +72,25 @@ export async function ownWrites(replicas: number, settings: Settings): Promise<R
   const value = randomBytes(valueBytes);
   // One full garbage collection or one compaction takes seconds of a capped server, so writes are counted for longer.
   const rate = await capped([cluster], settings, loadOf(value), 4 * settings.seconds);
-  for (const server of cluster.servers) await mustHold(server, 'key', value);
+  for (const server of cluster.processes) await mustHold(server, 'key', value);
   await mustServe(cluster, 3);
   return rate;
 }
 
-async function headOf(cluster: Cluster): Promise<Server> {
-  return (await cluster.members())[0] as Server;
+async function headOf(cluster: Lab): Promise<LabProcess> {
+  return (await membersOf(cluster))[0] as LabProcess;
 }
 
 /** After an eviction the figure would be that of a shorter chain. */
-async function mustServe(cluster: Cluster, members: number): Promise<void> {
-  const { length } = await cluster.members();
+async function mustServe(cluster: Lab, members: number): Promise<void> {
+  const { length } = await membersOf(cluster);
   if (length === members) return;
-  const notes = (await cluster.client.members()).others.map(({ id, note }) => `${id} ${note}`);
+  const notes = (await cluster.client().members()).others.map(({ id, note }) => `${id} ${note}`);
   throw new Error(`${length} of ${members} members serve after the load: ${notes.join('; ')}`);
 }
 
-async function reads(clusters: readonly Cluster[], settings: Settings): Promise<Rate> {
-  const servers = clusters.flatMap((cluster) => cluster.servers);
+async function reads(clusters: readonly Lab[], settings: Settings): Promise<Rate> {
+  const servers = clusters.flatMap((cluster) => cluster.processes);
   const heads = await Promise.all(clusters.map(headOf));
   const keyAt = (i: number): string => keys[i % keys.length] ?? '';
   let value = randomBytes(valueBytes);
@@ -116,14 +121,14 @@ async function reads(clusters: readonly Cluster[], settings: Settings): Promise<
  * the compiler then takes much of the cap.
  */
 async function capped(
-  clusters: readonly Cluster[],
+  clusters: readonly Lab[],
   settings: Settings,
   load: Load,
   unitSeconds = settings.seconds,
 ): Promise<Rate> {
   const { share } = settings;
   const [leadSeconds, seconds] = [4 * settings.seconds, 5 * unitSeconds];
-  const pids = clusters.flatMap(({ servers }) => servers.map(pidOf));
+  const pids = clusters.flatMap(({ processes: servers }) => servers.map(({ pid }) => pid));
   let usedShares: readonly number[] = [];
   const watchShares = async (): Promise<void> => {
     await sleep(1_000 * leadSeconds);

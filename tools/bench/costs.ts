@@ -3,7 +3,9 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Cluster, type ClusterOptions } from './cluster.js';
+import type { Lab } from '../lab/processes/cluster.js';
+import { cpuMsOf } from '../lab/processes/usage.js';
+import { type ClusterOptions, startCluster } from './cluster.js';
 import { fill, type GoResult } from './go-client.js';
 import { kubernetesRounds } from './kubernetes.js';
 import { atCleanup, cleanUp, etcdVersion } from './programs.js';
@@ -55,7 +57,7 @@ async function kubernetes(settings: Settings): Promise<void> {
 }
 
 async function keepalive(settings: Settings): Promise<void> {
-  const clusters = await Promise.all([Cluster.start(), Cluster.start({ product: 'etcd' })]);
+  const clusters = await Promise.all([startCluster(), startCluster({ product: 'etcd' })]);
   const rounds = await roundsOf(clusters, 'keepalive:16', 0, settings);
   print('CPU of a keepalive, µs', 'etcd', compare(rounds, 'cpuMicros'), '≤ 1');
 }
@@ -64,10 +66,10 @@ async function keepalive(settings: Settings): Promise<void> {
 async function idle(settings: Settings): Promise<void> {
   const [ours, etcd] = await filledPair([{}, { product: 'etcd' }], settings);
   const seconds = 2 * settings.seconds;
-  const measure = async (cluster: Cluster): Promise<{ readonly cpu: number }> => {
-    const before = cluster.cpuMs;
+  const measure = async (cluster: Lab): Promise<{ readonly cpu: number }> => {
+    const before = cpuMsOf(cluster);
     await sleep(1_000 * seconds);
-    return { cpu: (cluster.cpuMs - before) / seconds };
+    return { cpu: (cpuMsOf(cluster) - before) / seconds };
   };
   // Flushes and garbage collections of the fill end first.
   await sleep(1_000 * settings.warmUp);
@@ -123,8 +125,8 @@ async function* variant(
 async function filledPair(
   [one, other]: Pair<ClusterOptions>,
   settings: Settings,
-): Promise<Pair<Cluster>> {
-  const clusters = await Promise.all([Cluster.start(one), Cluster.start(other)]);
+): Promise<Pair<Lab>> {
+  const clusters = await Promise.all([startCluster(one), startCluster(other)]);
   for (const cluster of clusters) await fill(cluster, { keys: keysOf(settings) }, settings);
   return clusters;
 }

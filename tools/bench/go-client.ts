@@ -1,7 +1,9 @@
 /* Loads through etcd's Go client (load/main.go), with values of 2 KB. A wrong answer fails the load. */
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import type { Cluster } from './cluster.js';
+import type { Lab } from '../lab/processes/cluster.js';
+import { filesOf } from '../lab/processes/command-lines.js';
+import { cpuMsOf } from '../lab/processes/usage.js';
 import { flagsOf, loadProgram, tied } from './programs.js';
 import type { Settings } from './settings.js';
 
@@ -24,22 +26,25 @@ export interface GoResult {
 }
 
 export async function goClient(
-  cluster: Cluster,
+  cluster: Lab,
   { load, keys, seconds }: GoLoad,
   moreFlags: Readonly<Record<string, number>> = {},
 ): Promise<GoResult> {
   const [work = '', inFlight = '1'] = load.split(':');
-  const endpoints = cluster.servers.map(({ address }) => cluster.urlOf(address)).join();
+  const endpoints = cluster.processes.map(({ grpc }) => cluster.urlOf(grpc)).join();
   const flags = { endpoints, work, 'in-flight': inFlight, keys, seconds, ...moreFlags };
-  const command = [loadProgram(), ...flagsOf({ ...flags, ...cluster.tls })];
+  const command = [
+    loadProgram(),
+    ...flagsOf({ ...flags, ...(cluster.tls && filesOf(cluster, 'admin')) }),
+  ];
   const child = spawn('setpriv', tied(command), { stdio: ['ignore', 'pipe', 'inherit'] });
   let cpuBefore = 0;
   for await (const line of createInterface(child.stdout)) {
     // Connections and handshakes are not counted.
-    if (line === 'ready') cpuBefore = cluster.cpuMs;
+    if (line === 'ready') cpuBefore = cpuMsOf(cluster);
     else {
       const { count, ...times } = JSON.parse(line);
-      const cpuMicros = ((cluster.cpuMs - cpuBefore) * 1_000) / count;
+      const cpuMicros = ((cpuMsOf(cluster) - cpuBefore) * 1_000) / count;
       return { ...times, perSecond: count / times.seconds, cpuMicros };
     }
   }
@@ -48,7 +53,7 @@ export async function goClient(
 
 /** Writes the keys from number `first` on, until there are `keys`. */
 export function fill(
-  cluster: Cluster,
+  cluster: Lab,
   { keys, first = 0 }: { readonly keys: number; readonly first?: number },
   { batch }: Settings,
 ): Promise<GoResult> {
@@ -57,7 +62,7 @@ export function fill(
 }
 
 /** V8 compiles a path only when it is hot. Lone requests are too few for that, so many at a time go first. */
-export async function warmUp(cluster: Cluster, { load, keys, seconds }: GoLoad): Promise<void> {
+export async function warmUp(cluster: Lab, { load, keys, seconds }: GoLoad): Promise<void> {
   if (seconds === 0) return;
   if (cluster.product === 'etcd') {
     await goClient(cluster, { load, keys, seconds: Math.min(seconds, 0.3) });

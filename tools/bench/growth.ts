@@ -1,17 +1,12 @@
 /* The operations that take longer with more data, at each size, beside etcd. One cluster runs at a time. */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { main } from '../lab/processes/cluster.js';
+import { type Lab, type LabProcess, main } from '../lab/processes/cluster.js';
+import type { Product } from '../lab/processes/command-lines.js';
+import { call, membersOf, replaceMember } from '../lab/processes/members.js';
+import { cpuMsOf, procField, residentMb } from '../lab/processes/usage.js';
 import { withMemoryCap } from './cgroups.js';
-import {
-  Cluster,
-  call,
-  kill,
-  type Product,
-  procField,
-  residentMb,
-  type Server,
-} from './cluster.js';
+import { startCluster } from './cluster.js';
 import { fill, goClient } from './go-client.js';
 import { cleanUp, etcdVersion, flagsOf, run } from './programs.js';
 import { attempt, printNote, printRow, printTable, say, shown } from './report.js';
@@ -57,7 +52,7 @@ export async function growth(settings: Settings): Promise<void> {
     for (const keys of sizes) {
       const name = `${product}, ${shown(keys)} keys`;
       const costs = await attempt(name, async () => {
-        const cluster = await Cluster.start({ product });
+        const cluster = await startCluster({ product });
         const costs = {
           ...(await fillCosts(cluster, keys, settings)),
           ...(await timesOf(cluster)),
@@ -100,15 +95,16 @@ function printRatios(name: string, costs: Costs | undefined, to: Costs | undefin
 }
 
 /** CPU and bytes include the flushes and compactions that the fill leaves behind. */
-async function fillCosts(cluster: Cluster, keys: number, settings: Settings): Promise<Costs> {
+async function fillCosts(cluster: Lab, keys: number, settings: Settings): Promise<Costs> {
   const writtenMb = (): number =>
-    cluster.servers.reduce((sum, each) => sum + procField(each, 'io', 'write_bytes'), 0) / 2 ** 20;
-  const [cpuBefore, writtenBefore] = [cluster.cpuMs, writtenMb()];
+    cluster.processes.reduce((sum, each) => sum + procField(each.pid, 'io', 'write_bytes'), 0) /
+    2 ** 20;
+  const [cpuBefore, writtenBefore] = [cpuMsOf(cluster), writtenMb()];
   const { seconds } = await fill(cluster, { keys }, settings);
   for (let last = 0; writtenMb() - last > quietMb; await sleep(1_000)) last = writtenMb();
   const costs = {
     'fill, s': seconds,
-    'its CPU, s': (cluster.cpuMs - cpuBefore) / 1_000,
+    'its CPU, s': (cpuMsOf(cluster) - cpuBefore) / 1_000,
     'MB written': writtenMb() - writtenBefore,
     'resident MB': residentMb(cluster, 'VmRSS'),
   };
@@ -117,25 +113,29 @@ async function fillCosts(cluster: Cluster, keys: number, settings: Settings): Pr
 }
 
 /** The server that starts and joins is our tail, or a follower of etcd. */
-async function timesOf(cluster: Cluster): Promise<Costs> {
-  const [first, middle, last] = (await cluster.members()) as readonly [Server, Server, Server];
+async function timesOf(cluster: Lab): Promise<Costs> {
+  const [first, middle, last] = (await membersOf(cluster)) as readonly [
+    LabProcess,
+    LabProcess,
+    LabProcess,
+  ];
   const file = join(cluster.dir, 'backup');
-  const save = ['etcdctl', `--endpoints=${first.address}`, 'snapshot', 'save', file];
+  const save = ['etcdctl', `--endpoints=${first.grpc}`, 'snapshot', 'save', file];
   const costs: Costs = {
     'backup, s': await secondsOf('backup', () => besidePuts(first, run(save))),
   };
   if (cluster.product === 'keychaindb') {
-    const flags = { 'data-dir': `${file}-restored`, id: 'r', 'peer-listen': last.peerAddress };
+    const flags = { 'data-dir': `${file}-restored`, id: 'r', 'peer-listen': cluster.peer(last.id) };
     const restore = [process.execPath, main, 'snapshot', 'restore', file, ...flagsOf(flags)];
     costs['restore, s'] = await secondsOf('restore', () => run(restore));
   }
-  await kill(last);
-  costs['start, s'] = await secondsOf('start', () => cluster.launch(last));
+  await cluster.kill(last.id);
+  costs['start, s'] = await secondsOf('start', () => cluster.launch(last.id));
   // A mapped file counts only after it was read, and a start reads all of it.
-  costs['resident MB after it'] = procField(last, 'status', 'VmRSS') / 1_024;
+  costs['resident MB after it'] = procField(last.pid, 'status', 'VmRSS') / 1_024;
   const rejoin = async (): Promise<number | undefined> => {
-    await cluster.wipe(last);
-    return secondsOf('join', () => besidePuts(first, cluster.launch(last)));
+    await replaceMember(cluster, last);
+    return secondsOf('join', () => besidePuts(first, cluster.launch(last.id)));
   };
   costs['join, s'] = await attempt('join', rejoin);
   costs['join after a compaction, s'] = await attempt('join after a compaction', async () => {
@@ -156,7 +156,7 @@ async function timesOf(cluster: Cluster): Promise<Costs> {
 }
 
 /** No real cluster is idle. In an idle one, a new member of etcd can refuse its own first request for ever ("too many requests"). */
-async function besidePuts(server: Server, work: Promise<unknown>): Promise<void> {
+async function besidePuts(server: LabProcess, work: Promise<unknown>): Promise<void> {
   const put = (): unknown =>
     call(server, 'kv/put', trickled).catch((error) => say(`  put: ${error}`));
   const timer = setInterval(put, trickleMs);
@@ -174,11 +174,11 @@ function secondsOf(name: string, work: () => Promise<unknown>): Promise<number |
 }
 
 /** Restarts all servers with a small cache under a cap, reads, and restarts them as they were. */
-async function underMemoryCap(cluster: Cluster, keys: number, settings: Settings): Promise<string> {
-  const restart = async (change: () => Pick<Server, 'flags' | 'wrapper'>): Promise<void> => {
+async function underMemoryCap(cluster: Lab, keys: number, settings: Settings): Promise<string> {
+  const restart = async (change: () => Pick<LabProcess, 'flags' | 'wrapper'>): Promise<void> => {
     await cluster.killAll();
-    for (const server of cluster.servers) Object.assign(server, change());
-    await cluster.startAll();
+    for (const server of cluster.processes) Object.assign(server, change());
+    await cluster.launch();
   };
   const figures = await attempt('the run under a memory cap', async () => {
     await restart(() => ({ flags: [cacheFlag], wrapper: withMemoryCap(memoryCapBytes) }));
@@ -197,7 +197,7 @@ async function underMemoryCap(cluster: Cluster, keys: number, settings: Settings
   return note;
 }
 
-async function deletionCosts(cluster: Cluster, keys: number): Promise<Costs> {
+async function deletionCosts(cluster: Lab, keys: number): Promise<Costs> {
   const load = { load: 'delete:4', keys, seconds: 0 };
   const deletion = await attempt('deletion', () => goClient(cluster, load));
   return {

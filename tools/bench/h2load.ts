@@ -1,7 +1,7 @@
 /* h2load of nghttp2: a closed loop that repeats one request, and needs little CPU of its own. */
 import { writeFile } from 'node:fs/promises';
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
-import type { Cluster, Server } from './cluster.js';
+import type { Lab, LabProcess } from '../lab/processes/cluster.js';
 import { run } from './programs.js';
 
 export interface Request {
@@ -35,7 +35,7 @@ export const etcdRange = '/etcdserverpb.KV/Range';
 export const etcdPut = '/etcdserverpb.KV/Put';
 
 /** Returns the number of answers. An error of gRPC is an HTTP 200 and counts, too: see `allOk`. */
-export async function h2load({ address, dataDir }: Server, plan: Plan): Promise<number> {
+export async function h2load({ grpc, dataDir }: LabProcess, plan: Plan): Promise<number> {
   const { request, connections, streams, seconds, leadSeconds = 0 } = plan;
   const isGrpc = request.protocol === 'grpc';
   const words = ['h2load', `-c${connections}`, `-D${Math.round(seconds * 1_000)}ms`];
@@ -47,7 +47,7 @@ export async function h2load({ address, dataDir }: Server, plan: Plan): Promise<
     await writeFile(file, isGrpc ? grpcFrame(request.body) : request.body);
     words.push(`--data=${file}`);
   }
-  return answersIn(await run([...words, `http://${address}${request.path}`]));
+  return answersIn(await run([...words, `http://${grpc}${request.path}`]));
 }
 
 /** A zero byte (not compressed), the length in four bytes, the message. */
@@ -72,7 +72,7 @@ const counters = {
 
 /** Runs a load that returns its number of answers. Rejects unless the servers have counted them all as OK. */
 export async function allOk(
-  clusters: readonly Cluster[],
+  clusters: readonly Lab[],
   load: () => Promise<number>,
 ): Promise<number> {
   const before = await countsAt(clusters);
@@ -91,10 +91,10 @@ interface Counts {
   readonly refused: number;
 }
 
-async function countsAt(clusters: readonly Cluster[]): Promise<Counts> {
+async function countsAt(clusters: readonly Lab[]): Promise<Counts> {
   const texts = clusters
-    .flatMap(({ servers }) => servers)
-    .map(async ({ address }) => (await fetch(`http://${address}/metrics`)).text());
+    .flatMap(({ processes: servers }) => servers)
+    .map(async ({ grpc }) => (await fetch(`http://${grpc}/metrics`)).text());
   return countsIn((await Promise.all(texts)).join('\n'));
 }
 

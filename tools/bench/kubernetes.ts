@@ -1,9 +1,11 @@
 /* A fixed workload for Kubernetes' own API server, controller manager and scheduler, which reach their store with TLS. */
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
+import type { Lab } from '../lab/processes/cluster.js';
+import { filesOf, type Product } from '../lab/processes/command-lines.js';
+import { cpuMsOf, residentMb } from '../lab/processes/usage.js';
 import { ControlPlane } from '../lab/programs/control-plane.js';
-import { filesOf } from '../lab/programs/secure-servers.js';
-import { Cluster, type Product, residentMb } from './cluster.js';
+import { startCluster } from './cluster.js';
 import { atCleanup } from './programs.js';
 import { alternate, type Pair } from './report.js';
 import type { Settings } from './settings.js';
@@ -26,21 +28,21 @@ export async function kubernetesRounds({
 }: Settings): Promise<readonly Pair<KubernetesResult>[]> {
   const sides = [await planeOn('keychaindb'), await planeOn('etcd')] as const;
   return alternate(sides, rounds, async ([cluster, plane], round) => {
-    const [began, cpuBefore] = [performance.now(), cluster.cpuMs];
+    const [began, cpuBefore] = [performance.now(), cpuMsOf(cluster)];
     await workload(plane, `round-${round}`, Math.ceil(pods / podsPerDeployment));
     return {
       seconds: (performance.now() - began) / 1_000,
-      cpuSeconds: (cluster.cpuMs - cpuBefore) / 1_000,
+      cpuSeconds: (cpuMsOf(cluster) - cpuBefore) / 1_000,
       peakMb: residentMb(cluster, 'VmHWM'),
     };
   });
 }
 
-async function planeOn(product: Product): Promise<readonly [Cluster, ControlPlane]> {
-  const cluster = await Cluster.start({ product, isSecure: true });
+async function planeOn(product: Product): Promise<readonly [Lab, ControlPlane]> {
+  const cluster = await startCluster({ product, isSecure: true });
   const plane = await ControlPlane.create({
     dir: join(cluster.dir, 'kubernetes'),
-    urls: cluster.servers.map(({ address }) => cluster.urlOf(address)),
+    urls: cluster.processes.map(({ grpc }) => cluster.urlOf(grpc)),
     tls: filesOf(cluster, 'admin'),
   });
   atCleanup(() => plane.stop());

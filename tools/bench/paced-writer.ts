@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ChannelCredentials, Client } from '@grpc/grpc-js';
-import type { Server } from './cluster.js';
+import type { LabProcess } from '../lab/processes/cluster.js';
 import { etcdPut, grpcCall } from './h2load.js';
 import { median } from './report.js';
 
@@ -24,9 +24,9 @@ export interface Latency {
  * Puts through etcd's API at a fixed rate, whether answers are fast or slow: so a pause of the store shows in every write that
  * meets it. Rejects if a put fails.
  */
-export async function pacedWrites({ address }: Server, plan: WriterPlan): Promise<Latency> {
+export async function pacedWrites({ grpc }: LabProcess, plan: WriterPlan): Promise<Latency> {
   const { keys, value, perSecond, seconds } = plan;
-  const client = new Client(address, ChannelCredentials.createInsecure());
+  const client = new Client(grpc, ChannelCredentials.createInsecure());
   const asIs = (bytes: Uint8Array): Buffer => Buffer.from(bytes);
   const began = performance.now();
   const write = async (number: number): Promise<number> => {

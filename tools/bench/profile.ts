@@ -1,7 +1,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { Cluster, pidOf, until } from './cluster.js';
+import { until } from '../lab/base/until.js';
+import { startCluster } from './cluster.js';
 import { byFunction, byOwner, type CpuProfile, type Share, unbundled } from './cpu-profile.js';
 import { fill, goClient, warmUp } from './go-client.js';
 import { tempDir } from './programs.js';
@@ -21,9 +22,9 @@ export async function profile(settings: Settings): Promise<void> {
   const dir = settings.profiles === undefined ? await tempDir() : resolve(settings.profiles);
   await mkdir(dir, { recursive: true });
   const env = { NODE_OPTIONS: `--import=${selfProfile}`, PROFILES_DIR: dir };
-  const cluster = await Cluster.start({ env });
+  const cluster = await startCluster({ env });
   const toggle = (): void => {
-    for (const { process } of cluster.servers) process?.kill('SIGUSR2');
+    for (const id of cluster.ids) cluster.signal(id, 'SIGUSR2');
   };
   await fill(cluster, { keys }, settings);
   for (const [number, load] of chosen(profileRows, rows).entries()) {
@@ -31,7 +32,7 @@ export async function profile(settings: Settings): Promise<void> {
     toggle();
     const { perSecond, cpuMicros } = await goClient(cluster, { load, keys, seconds });
     toggle();
-    const files = cluster.servers.map((each) => join(dir, `${number}-${pidOf(each)}.cpuprofile`));
+    const files = cluster.processes.map((each) => join(dir, `${number}-${each.pid}.cpuprofile`));
     await until('the profiles are written', async () => files.every((file) => existsSync(file)));
     const profiles = files.map(profileIn);
     const owners = byOwner(profiles);

@@ -1,11 +1,12 @@
 /* The outside programs of the benchmarks, and the end of everything that a run has started. */
-import { execFile, execFileSync, spawnSync } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { etcdVersion as versionOf } from '../lab/processes/command-lines.js';
 import { attempt, say } from './report.js';
 
 const etcdPackage = 'go.etcd.io/etcd/server/v3';
@@ -19,17 +20,13 @@ let load: string | undefined;
 
 /** $ETCD; else the one on the PATH if it is 3.7 or newer; else one that is built once from its Go module, which takes minutes. */
 export function etcdProgram(): string {
-  etcd ??= process.env['ETCD'] || (Number(versionOf('etcd').split('.')[1]) >= 7 ? 'etcd' : built());
+  etcd ??=
+    process.env['ETCD'] || (Number(versionOf('etcd')?.split('.')[1]) >= 7 ? 'etcd' : built());
   return etcd;
 }
 
 export function etcdVersion(): string {
-  return versionOf(etcdProgram());
-}
-
-function versionOf(program: string): string {
-  const { stdout } = spawnSync(program, ['--version'], { encoding: 'utf8' });
-  return /Version: (\S+)/.exec(stdout ?? '')?.[1] ?? '';
+  return versionOf(etcdProgram()) ?? '';
 }
 
 function built(): string {

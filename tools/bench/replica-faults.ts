@@ -1,9 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { servingIds } from '../lab/processes/cluster.js';
-import { Cluster, kill, mustHold, pidOf, type Server, until } from './cluster.js';
+import { connect } from '../../src/client/client.js';
+import { until } from '../lab/base/until.js';
+import { type Lab, type LabProcess, servingIds } from '../lab/processes/cluster.js';
+import { membersOf, mustHold } from '../lab/processes/members.js';
+import { addReplicas, startCluster } from './cluster.js';
 import { type Latency, pacedWrites, valueBytes } from './paced-writer.js';
-import { run } from './programs.js';
+import { atCleanup, run } from './programs.js';
 import type { Settings } from './settings.js';
 
 /* What writes notice of the faults of replicas and members. The servers have no cap here: its pauses would hide a delay. */
@@ -25,13 +28,17 @@ export interface WriteLatencies {
 }
 
 export async function writesAmidFaults(settings: Settings): Promise<WriteLatencies> {
-  const cluster = await Cluster.start({ isRelayed: true });
-  await cluster.addReplicas(3);
-  const [head, , tail] = (await cluster.members()) as readonly [Server, Server, Server];
+  const cluster = await startCluster({ isRelayed: true });
+  await addReplicas(cluster, 3);
+  const [head, , tail] = (await membersOf(cluster)) as readonly [
+    LabProcess,
+    LabProcess,
+    LabProcess,
+  ];
   const [far, paused, killed] = [cluster.named('r1'), cluster.named('r2'), cluster.named('r3')];
   const key = 'key';
   let value = randomBytes(valueBytes);
-  const holds = (server: Server): Promise<void> => mustHold(server, key, value);
+  const holds = (server: LabProcess): Promise<void> => mustHold(server, key, value);
   const amid = async (fault: () => unknown, seconds = 3 * settings.seconds): Promise<Latency> => {
     value = randomBytes(valueBytes);
     const plan = { keys: [key], value, perSecond: faultWritesPerSecond };
@@ -42,26 +49,26 @@ export async function writesAmidFaults(settings: Settings): Promise<WriteLatenci
   };
   await amid(() => undefined, Math.max(1, settings.warmUp));
   const undisturbed = await amid(() => undefined);
-  const whilePaused = await amid(() => paused.process?.kill('SIGSTOP'));
-  await kill(paused);
-  const whileKilled = await amid(() => kill(killed));
+  const whilePaused = await amid(() => cluster.signal(paused.id, 'SIGSTOP'));
+  await cluster.kill(paused.id);
+  const whileKilled = await amid(() => cluster.kill(killed.id));
   await holds(far);
   await moveAway(cluster, far);
   const whileFar = await amid(() => undefined);
   const asked = performance.now();
   await holds(far);
   if (performance.now() - asked < farMs) throw new Error(`${far.id} was not ${farMs} ms away`);
-  const memberKilled = await amid(() => kill(tail));
+  const memberKilled = await amid(() => cluster.kill(tail.id));
   await holds(far);
   return { undisturbed, far: whileFar, paused: whilePaused, killed: whileKilled, memberKilled };
 }
 
 /** Delays the connections that a server has now with the others, whichever end dialed them. */
-async function moveAway(cluster: Cluster, far: Server): Promise<void> {
+async function moveAway(cluster: Lab, far: LabProcess): Promise<void> {
   const stdout = await run(['ss', '-Htnp', 'state', 'established']);
-  const lines = stdout.split('\n').filter((line) => line.includes(`pid=${pidOf(far)},`));
+  const lines = stdout.split('\n').filter((line) => line.includes(`pid=${far.pid},`));
   const dialedFrom = lines.map((line) => Number(/:(\d+)\s/.exec(line)?.[1]));
-  for (const server of cluster.servers) {
+  for (const server of cluster.processes) {
     for (const connection of server.relay?.connections ?? []) {
       if (server === far || dialedFrom.includes(connection.fromPort)) {
         connection.delayMs = farMs / 2;
@@ -72,10 +79,11 @@ async function moveAway(cluster: Cluster, far: Server): Promise<void> {
 
 /** Seconds from the kill of the head until a replica has taken its place, in a chain of three with `dataMb` of values. */
 export async function standbySeconds({ dataMb }: Settings): Promise<number> {
-  const cluster = await Cluster.start();
-  const { client } = cluster;
+  const cluster = await startCluster();
+  const client = connect({ endpoints: cluster.processes.map(({ grpc }) => grpc) });
+  atCleanup(() => client.close());
   await client.setChainLength(3);
-  await cluster.addReplicas(1);
+  await addReplicas(cluster, 1);
   const count = Math.ceil((dataMb * 1e6) / standbyValueBytes);
   // Neighbouring keys have different random values, so the store can't compress them.
   const values = Array.from({ length: 1_000 }, () => randomBytes(standbyValueBytes));
@@ -90,12 +98,12 @@ export async function standbySeconds({ dataMb }: Settings): Promise<number> {
   const spare = cluster.named('r1');
   const holds = (i: number): Promise<void> => mustHold(spare, `key-${i}`, valueAt(i));
   await holds(count - 1);
-  const chain = await cluster.members();
+  const chain = await membersOf(cluster);
   const [head] = chain;
   if (head === undefined || chain.includes(spare))
     throw new Error('the fill cost a member its place');
   const killedAt = performance.now();
-  await kill(head);
+  await cluster.kill(head.id);
   await until('three members serve', async () => {
     const view = await client.members({ timeoutMs: 500 }).catch(() => undefined);
     const ids = view === undefined ? [] : servingIds(view);

@@ -1,5 +1,8 @@
 /* The first table: throughput and latency of three servers beside three members of etcd. The other cluster is idle meanwhile. */
-import { Cluster, residentMb } from './cluster.js';
+
+import type { Lab } from '../lab/processes/cluster.js';
+import { residentMb } from '../lab/processes/usage.js';
+import { startCluster } from './cluster.js';
 import { fill, type GoResult, goClient, warmUp } from './go-client.js';
 import { etcdVersion } from './programs.js';
 import {
@@ -52,7 +55,7 @@ const header = [
 
 /** The same two clusters grow from size to size. */
 export async function speed(settings: Settings): Promise<void> {
-  const clusters = await Promise.all([Cluster.start(), Cluster.start({ product: 'etcd' })]);
+  const clusters = await Promise.all([startCluster(), startCluster({ product: 'etcd' })]);
   let first = 0;
   for (const keys of settings.keys ?? defaultKeys) {
     for (const cluster of clusters) await fill(cluster, { keys, first }, settings);
@@ -77,20 +80,20 @@ export async function speed(settings: Settings): Promise<void> {
 }
 
 export async function roundsOf(
-  clusters: Pair<Cluster>,
+  clusters: Pair<Lab>,
   row: string,
   keys: number,
   settings: Settings,
 ): Promise<readonly Pair<GoResult>[]> {
   const load = row.replace(/^cold-/, '');
-  const isCold = (cluster: Cluster): boolean => load !== row && cluster.product === 'keychaindb';
+  const isCold = (cluster: Lab): boolean => load !== row && cluster.product === 'keychaindb';
   for (const cluster of clusters) {
     if (!isCold(cluster)) await warmUp(cluster, { load, keys, seconds: settings.warmUp });
   }
   return alternate(clusters, settings.rounds, async (cluster) => {
     if (isCold(cluster)) {
       await cluster.killAll();
-      await cluster.startAll();
+      await cluster.launch();
     }
     return goClient(cluster, { load, keys, seconds: settings.seconds });
   });

@@ -5,9 +5,9 @@
  * plain: the cluster has no TLS. Then the messages are taken, and the cluster breaks.
  */
 import { join } from 'node:path';
-import { makeCerts } from '../../src/cmd/verbs/certs.js';
 import { Attacker, attacksOn } from './processes/attacks.js';
 import { Lab } from './processes/cluster.js';
+import { makeCerts } from './processes/command-lines.js';
 
 const isPlain = process.argv[2] === 'plain';
 const lab = await Lab.start({ servers: 3, args: isPlain ? [] : ['--secure'] });

@@ -16,7 +16,7 @@ import { formatOperation } from './history/file.js';
 import { checkHistory } from './history/linearizability.js';
 import { Lab } from './processes/cluster.js';
 import { obstacleToEndConnections } from './processes/connections.js';
-import { Faults, pause, startLogged } from './processes/faults.js';
+import { Faults, pause } from './processes/faults.js';
 import { differencesFromReplay } from './processes/inspect.js';
 import { type Counts, idsOf, namespacedLab } from './processes/namespaced.js';
 import { Network, outside } from './processes/network.js';
@@ -142,7 +142,7 @@ async function startLab(network: Network | undefined): Promise<Lab> {
   const ids = idsOf(counts);
   if (network === undefined) return Lab.start({ ...counts, dataDir: dir });
   const lab = namespacedLab(network, counts, dir);
-  for (const id of ids) startLogged(lab, id);
+  for (const id of ids) lab.start(id);
   await lab.serving(
     lab.of('node').map(({ id }) => id),
     recoveryMs,

@@ -5,11 +5,11 @@
  */
 import { parseArgs } from 'node:util';
 import table from 'text-table';
-import type { Product } from '../bench/cluster.js';
 import { etcdVersion } from '../bench/programs.js';
 import { SeededRandom } from './base/seeded-random.js';
 import { damageKinds } from './damage/files.js';
 import { type Outcome, outcomes, type Setup, Subject } from './damage/trials.js';
+import type { Product } from './processes/command-lines.js';
 
 const { values } = parseArgs({
   options: {

@@ -10,8 +10,10 @@ import { appendFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { Cluster, call, kill, type Server, statusAt } from '../bench/cluster.js';
+import { until } from './base/until.js';
+import { Lab, type LabProcess } from './processes/cluster.js';
 import { pause } from './processes/faults.js';
+import { call, membersOf } from './processes/members.js';
 
 const { values } = parseArgs({
   options: { rounds: { type: 'string', default: '10' }, writers: { type: 'string', default: '8' } },
@@ -26,30 +28,20 @@ const acknowledged = new Map<string, string>();
 let keys = 0;
 
 /** False: the write was refused for lack of space. */
-async function put(server: Server): Promise<boolean> {
+async function put(server: LabProcess): Promise<boolean> {
   keys += 1;
   const pair = { key: btoa(`data/${keys}`), value: randomBytes(valueBytes).toString('base64') };
   try {
     await call(server, 'kv/put', pair);
   } catch (error) {
-    if (String(error).includes('database space exceeded')) return false;
-    throw error;
+    assert.match(String(error), /database space exceeded/);
+    return false;
   }
   acknowledged.set(pair.key, hashOf(pair.value));
   return true;
 }
 
-async function until(what: string, isSo: () => Promise<boolean>): Promise<void> {
-  for (const deadline = performance.now() + 60_000; !(await isSo()); await pause(100)) {
-    assert(performance.now() < deadline, `not within a minute: ${what}`);
-  }
-}
-
-async function hasAlarm(server: Server): Promise<boolean> {
-  return (await statusAt(server)).noSpace !== '';
-}
-
-async function readAll(server: Server): Promise<void> {
+async function readAll(server: LabProcess): Promise<void> {
   type Range = { kvs?: { key: string; value: string }[] };
   const { kvs = [] } = await call<Range>(server, 'kv/range', { ...all, keys_only: true });
   assert.deepEqual(kvs.map(({ key }) => key).sort(), [...acknowledged.keys()].sort());
@@ -59,14 +51,14 @@ async function readAll(server: Server): Promise<void> {
   }
 }
 
-async function empty(server: Server): Promise<void> {
+async function empty(server: LabProcess): Promise<void> {
   const { header } = await call<{ header: { revision: string } }>(server, 'kv/deleterange', all);
   acknowledged.clear();
   await call(server, 'kv/compaction', { revision: header.revision });
 }
 
 /** Takes every free byte of each disk, as a runaway log does. */
-function fillAsOther({ servers }: Cluster): void {
+function fillAsOther({ processes: servers }: Lab): void {
   for (const { dataDir } of servers) {
     assert.throws(() => {
       for (const zeros = Buffer.alloc(16 << 20); ; ) appendFileSync(join(dataDir, 'other'), zeros);
@@ -75,29 +67,29 @@ function fillAsOther({ servers }: Cluster): void {
 }
 
 /** No deletion reaches a member that the chain does not admit for lack of room. */
-async function emptyWithout(absent: Server, cluster: Cluster, server: Server): Promise<void> {
+async function emptyWithout(absent: LabProcess, cluster: Lab, server: LabProcess): Promise<void> {
   while (await put(server));
-  await kill(absent);
-  await until('the others go on', async () => (await cluster.members()).length === 2);
+  await cluster.kill(absent.id);
+  await until('the others go on', async () => (await membersOf(cluster)).length === 2);
   await empty(server);
   await until('writes resume', () => put(server));
-  await cluster.launch(absent);
+  await cluster.launch(absent.id);
   await readAll(absent);
   print('a member that was down while the disks were emptied has returned');
 }
 
-async function run(cluster: Cluster, server: Server): Promise<void> {
+async function run(cluster: Lab, server: LabProcess): Promise<void> {
   for (let round = 1; round <= Number(values.rounds); round += 1) {
     const writers = Array.from({ length: Number(values.writers) }, async () => {
       while (await put(server));
     });
     await Promise.all(writers);
-    await until('the alarm is on', () => hasAlarm(server));
+    await cluster.status(server.id, ({ noSpace }) => noSpace !== '');
     await readAll(server);
     const mebibytes = (acknowledged.size * valueBytes) >> 20;
     await empty(server);
     const emptiedAt = performance.now();
-    await until('the disks have room', async () => (await statusAt(server)).healthy);
+    await cluster.status(server.id, ({ healthy }) => healthy);
     const afterMs = Math.round(performance.now() - emptiedAt);
     print(
       `round ${round}: refused after ${mebibytes} MiB; healthy ${afterMs} ms after the compaction`,
@@ -111,14 +103,14 @@ async function run(cluster: Cluster, server: Server): Promise<void> {
     await pause(3_000);
     if (isDown) await cluster.killAll();
     fillAsOther(cluster);
-    if (isDown) await cluster.startAll();
-    await until('the alarm is on', () => hasAlarm(server));
+    if (isDown) await cluster.launch();
+    await cluster.status(server.id, ({ noSpace }) => noSpace !== '');
     assert.equal(await put(server), false);
     await readAll(server);
     await empty(server);
     await pause(2_000);
     assert.deepEqual(cluster.exited, []);
-    for (const { dataDir } of cluster.servers) rmSync(join(dataDir, 'other'));
+    for (const { dataDir } of cluster.processes) rmSync(join(dataDir, 'other'));
     print(
       `another program filled the disks while the servers ${isDown ? 'were down' : 'ran'}: reads and deletions went on`,
     );
@@ -132,10 +124,10 @@ for (const mount of mounts) {
   mkdirSync(mount);
   execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=150m,mode=700', 'tmpfs', mount]);
 }
-const cluster = await Cluster.start({ dir, flags: ['--compare-interval=5s'] });
+const cluster = await Lab.found({ dir, flags: ['--compare-interval=5s'] });
 try {
-  assert(cluster.servers[0] !== undefined);
-  await run(cluster, cluster.servers[0]);
+  assert(cluster.processes[0] !== undefined);
+  await run(cluster, cluster.processes[0]);
 } catch (error) {
   for (const mount of mounts) print(readFileSync(`${mount}.log`, 'utf8').slice(-1_500));
   throw error;

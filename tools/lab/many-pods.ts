@@ -15,8 +15,6 @@ import { finished } from 'node:stream/promises';
 import { parseArgs } from 'node:util';
 import { noBytes } from '../../src/base/bytes.js';
 import { systemClock } from '../../src/base/clock.js';
-import { freePorts } from '../../src/cmd/demo/plan.js';
-import { makeCerts } from '../../src/cmd/verbs/certs.js';
 import {
   KVService,
   PutRequest,
@@ -24,15 +22,11 @@ import {
   type RequestOp,
 } from '../../src/gen/etcdserverpb/kv.js';
 import { EtcdConnection } from '../../src/import/etcd-connection.js';
+import { freePorts } from '../../src/net/socket/free-ports.js';
+import { filesOf, makeCerts, type TlsFiles } from './processes/command-lines.js';
 import { ControlPlane } from './programs/control-plane.js';
 import { Program } from './programs/program.js';
-import {
-  filesOf,
-  restartInTurn,
-  startSecureServers,
-  type TlsFiles,
-  urlsOf,
-} from './programs/secure-servers.js';
+import { restartInTurn, startSecureServers, urlsOf } from './programs/secure-servers.js';
 
 const { values: flags } = parseArgs({
   options: {

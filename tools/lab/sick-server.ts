@@ -10,11 +10,12 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
-import { Cluster, call, type Server, statusAt } from '../bench/cluster.js';
+import { Lab, type LabProcess } from './processes/cluster.js';
 import { pause } from './processes/faults.js';
+import { call } from './processes/members.js';
 
 /** Makes a server sick until the signal aborts. */
-type Fault = (sick: Server, cluster: Cluster, signal: AbortSignal) => Promise<void>;
+type Fault = (sick: LabProcess, cluster: Lab, signal: AbortSignal) => Promise<void>;
 
 const faults: Readonly<Record<string, Fault>> = {
   'slow-sync': delaySyncs(500),
@@ -35,10 +36,10 @@ const writeEveryMs = 20;
 const timeoutMs = 5_000;
 
 function delaySyncs(milliseconds: number): Fault {
-  return async ({ process }, _, signal) => {
+  return async ({ pid }, _, signal) => {
     const inject = `inject=fsync,fdatasync:delay_enter=${milliseconds}ms`;
     const args = ['-qqf', '-o/dev/null', '-e', 'trace=fsync,fdatasync', '-e', inject];
-    const strace = spawn('strace', [...args, '-p', `${process?.pid}`], { stdio: 'inherit' });
+    const strace = spawn('strace', [...args, '-p', `${pid}`], { stdio: 'inherit' });
     signal.addEventListener('abort', () => strace.kill('SIGKILL'));
     await once(strace, 'exit');
     if (!signal.aborted) throw new Error('strace ended before the measurement');
@@ -46,21 +47,21 @@ function delaySyncs(milliseconds: number): Fault {
 }
 
 function stopOften({ stoppedMs, runningMs }: { stoppedMs: number; runningMs: number }): Fault {
-  return async ({ process }, _, signal) => {
+  return async ({ pid }, _, signal) => {
     while (!signal.aborted) {
-      process?.kill('SIGSTOP');
+      process.kill(pid, 'SIGSTOP');
       await pause(stoppedMs);
-      process?.kill('SIGCONT');
+      process.kill(pid, 'SIGCONT');
       await pause(runningMs);
     }
   };
 }
 
 /** Few kernels in containers have netem, so the relays between the servers imitate a loss of 10 %. */
-async function losePackets(sick: Server, { servers }: Cluster, signal: AbortSignal) {
+async function losePackets(sick: LabProcess, { processes: servers }: Lab, signal: AbortSignal) {
   while (!signal.aborted) {
     const { stdout } = await promisify(execFile)('ss', ['-Htnp', 'state', 'established']);
-    const lines = stdout.split('\n').filter((line) => line.includes(`pid=${sick.process?.pid},`));
+    const lines = stdout.split('\n').filter((line) => line.includes(`pid=${sick.pid},`));
     const dialedFrom = lines.map((line) => Number(/:(\d+)\s/.exec(line)?.[1]));
     for (const server of servers) {
       for (const connection of server.relay?.connections ?? []) {
@@ -72,10 +73,10 @@ async function losePackets(sick: Server, { servers }: Cluster, signal: AbortSign
   }
 }
 
-async function serverAt(place: string, { servers }: Cluster): Promise<Server | undefined> {
-  for (const server of servers) {
+async function serverAt(place: string, cluster: Lab): Promise<LabProcess | undefined> {
+  for (const server of cluster.processes) {
     if (ours.includes(place)) {
-      const { nodes } = await statusAt(server);
+      const { nodes } = await cluster.status(server.id);
       if (nodes.some(({ id, role }) => id === server.id && role === place)) return server;
       continue;
     }
@@ -93,7 +94,7 @@ interface Write {
 }
 
 /** An open loop: a write begins whether or not the one before has ended. */
-async function writeFor(server: Server, milliseconds: number): Promise<readonly Write[]> {
+async function writeFor(server: LabProcess, milliseconds: number): Promise<readonly Write[]> {
   const writes: Promise<Write>[] = [];
   for (const until = performance.now() + milliseconds; performance.now() < until; ) {
     const start = performance.now();
@@ -110,9 +111,9 @@ function p99(writes: readonly Write[]): number {
   return Math.round(times[Math.floor(0.99 * times.length)] ?? Number.NaN);
 }
 
-async function measure(name: string, fault: Fault, place: string, cluster: Cluster) {
+async function measure(name: string, fault: Fault, place: string, cluster: Lab) {
   const sick = await serverAt(place, cluster);
-  const asked = cluster.servers.find((server) => server !== sick);
+  const asked = cluster.processes.find((server) => server !== sick);
   if (sick === undefined || asked === undefined) throw new Error(`there is no ${place}`);
   await writeFor(asked, 1_000);
   const normal = p99(await writeFor(asked, normalMs));
@@ -130,7 +131,8 @@ async function measure(name: string, fault: Fault, place: string, cluster: Clust
   const isMet = name === 'hung-disk' ? gapMs <= 2_000 && failed === 0 : after <= 2 * normal;
   const isMissed = !isMet && ours.includes(place);
   if (isMissed) process.exitCode = 1;
-  const slow = ours.includes(place) && (await statusAt(asked)).nodes.find((n) => n.slow)?.slow;
+  const slow =
+    ours.includes(place) && (await cluster.status(asked.id)).nodes.find((n) => n.slow)?.slow;
   const notes = `${slow ? `; named: ${slow.cause}` : ''}${isMissed ? ' MISSED' : ''}`;
   return `p99 ${normal} → ${after} ms; gap ${gapMs} ms; ${failed} failed${notes}`;
 }
@@ -153,7 +155,7 @@ for (const name of values.faults.split(',')) {
   for (const place of places) {
     const dir = await mkdtemp(join(tmpdir(), 'keychaindb-sick-'));
     const product = ours.includes(place) ? 'keychaindb' : 'etcd';
-    const cluster = await Cluster.start({ product, dir, isRelayed: fault === losePackets });
+    const cluster = await Lab.found({ product, dir, isRelayed: fault === losePackets });
     try {
       cells.push(await measure(name, fault, place, cluster));
     } finally {

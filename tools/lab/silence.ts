@@ -11,7 +11,7 @@ import { parseArgs } from 'node:util';
 import { statusReport } from '../../src/api/status/report.js';
 import type { KeychainClient } from '../../src/client/client.js';
 import { Lab, type LabProcess, servingIds } from './processes/cluster.js';
-import { pause, startLogged } from './processes/faults.js';
+import { pause } from './processes/faults.js';
 import { FrozenConnections } from './processes/frozen-connections.js';
 import { Load } from './processes/load.js';
 import { idsOf, namespacedLab } from './processes/namespaced.js';
@@ -119,7 +119,7 @@ async function cutTwoNodesOff(): Promise<boolean> {
   const network = await Network.open(ids);
   const lab = namespacedLab(network, counts, dir);
   try {
-    for (const id of ids) startLogged(lab, id);
+    for (const id of ids) lab.start(id);
     const { members } = await lab.serving(
       lab.of('node').map(({ id }) => id),
       recoveryMs,

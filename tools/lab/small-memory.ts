@@ -9,7 +9,7 @@ import { ChannelCredentials } from '@grpc/grpc-js';
 import { KeychainError } from '../../src/client/client.js';
 import { KVClient, type SessionRequest } from '../../src/gen/keychaindb/v1/kv.js';
 import { Lab } from './processes/cluster.js';
-import { pause, startLogged } from './processes/faults.js';
+import { pause } from './processes/faults.js';
 import { MemoryLimit } from './processes/memory-limit.js';
 
 const limitBytes = 512 << 20;
@@ -100,7 +100,7 @@ const bounded = [...lab.of('proxy'), ...lab.of('node')].map(({ id }) => id);
 const limits = new Map(bounded.map((id) => [id, new MemoryLimit(id, limitBytes)]));
 for (const [id, limit] of limits) {
   await lab.kill(id);
-  limit.bind(() => startLogged(lab, id));
+  limit.bind(() => lab.start(id));
 }
 await lab.serving(lab.of('node').map(({ id }) => id));
 let isGood = true;

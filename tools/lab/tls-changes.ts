@@ -8,8 +8,8 @@ import { openSync } from 'node:fs';
 import { appendFile, copyFile, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ClientTls, KeychainClient } from '../../src/client/client.js';
-import { makeCerts } from '../../src/cmd/verbs/certs.js';
 import { Lab } from './processes/cluster.js';
+import { makeCerts } from './processes/command-lines.js';
 import { Load } from './processes/load.js';
 
 const perSecond = Number(process.argv[2] ?? 90);

@@ -9,8 +9,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { freePorts } from '../../src/cmd/demo/plan.js';
 import { isLevelStore } from '../../src/log/level-files.js';
+import { freeAddresses } from '../../src/net/socket/free-ports.js';
 import { buildClient } from './client-folder.js';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
@@ -32,7 +32,7 @@ function run(command: string, ...args: readonly string[]): string {
 
 async function tryNode(node: string): Promise<string> {
   const dir = mkdtempSync(join(app, 'data-'));
-  const [listen = '', peer = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+  const [listen = '', peer = ''] = await freeAddresses(2);
   const args = ['server', '--id', 's1', '--data-dir', dir, '--log-level', 'error'];
   args.push('--listen', listen, '--peer-listen', peer, '--initial-cluster', `s1=${peer}`);
   const wait = ['wait', '--endpoints', listen, '--timeout', `${patienceMs}ms`];

@@ -17,6 +17,7 @@ import {
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
 import { Connections, dialGrpc } from '../../net/dial/connections.js';
+import { freePorts } from '../../net/socket/free-ports.js';
 import { clientConnector } from '../../net/tls/secure-connector.js';
 import type { ClusterVerbs } from '../../retry/cluster-verbs.js';
 import type { DemoFlags } from '../flags/role-flags.js';
@@ -25,7 +26,7 @@ import { table } from '../terminal/output.js';
 import { howItEnded, type ReadyNotice, untilStopped } from '../terminal/process.js';
 import { type Jaeger, startJaeger } from './jaeger.js';
 import { adoptFolders, endAll, endChild, refuseHeld, startedByHand } from './leftovers.js';
-import { type DemoProcess, freePorts, hasServers, isForClients, plan } from './plan.js';
+import { type DemoProcess, hasServers, isForClients, plan } from './plan.js';
 import { addDemoUsers, ask, type DemoTls, isReady, makeDemoCerts, readerOf } from './tls.js';
 
 /** Milliseconds that one attempt to add a node may take. */

@@ -1,8 +1,8 @@
-import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
+import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { freePorts } from '../../net/socket/free-ports.js';
 import { coordinatorsMax } from '../../server/place.js';
 import type { FlagTable } from '../flags/command.js';
 import { optionsOf } from '../flags/command.js';
@@ -200,13 +200,4 @@ function sharedArgs(role: DemoProcess['role'], flags: DemoFlags): readonly strin
     const unit = /<(time|duration)>/.test(option.flags) ? 'ms' : '';
     return value === undefined ? [] : [`--${option.name()}`, `${value}${unit}`];
   });
-}
-
-/** Ports that were free a moment ago, all different. */
-export async function freePorts(count: number): Promise<number[]> {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
-  await Promise.all(servers.map((server) => once(server, 'listening')));
-  const ports = servers.map((server) => (server.address() as AddressInfo).port);
-  await Promise.all(servers.map((server) => new Promise((done) => server.close(done))));
-  return ports;
 }

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
-import { call, type Server } from '../../bench/cluster.js';
 import type { SeededRandom } from '../base/seeded-random.js';
+import type { LabProcess } from '../processes/cluster.js';
+import { call } from '../processes/members.js';
 
 /* What a cluster must hold after acknowledged calls of etcd's JSON gateway: keys at every revision, users, roles and leases. */
 
@@ -15,7 +16,7 @@ interface Written {
 interface Question {
   readonly what: string;
   readonly expected: unknown;
-  ask(server: Server): Promise<unknown>;
+  ask(server: LabProcess): Promise<unknown>;
 }
 
 export interface Comparison {
@@ -41,7 +42,7 @@ export class Model {
   #hasRole = false;
 
   /** Makes random changes. After a rejection the model is useless: the outcome of a change may be unknown. */
-  async change(server: Server, random: SeededRandom, count: number): Promise<void> {
+  async change(server: LabProcess, random: SeededRandom, count: number): Promise<void> {
     if (!this.#hasRole) await call(server, 'auth/role/add', { name: role });
     this.#hasRole = true;
     for (let done = 0; done < count; done += 1) {
@@ -57,7 +58,7 @@ export class Model {
     for (const revision of old) this.#history.delete(revision);
   }
 
-  async #changeKey(server: Server, random: SeededRandom): Promise<void> {
+  async #changeKey(server: LabProcess, random: SeededRandom): Promise<void> {
     const key = btoa(`key/${random.int(keyCount)}`);
     const keys = new Map(this.#keys);
     if (keys.has(key) && random.chance(0.15)) {
@@ -72,7 +73,7 @@ export class Model {
     this.#note(await call(server, 'kv/put', { key, value, lease }), keys);
   }
 
-  async #changeLease(server: Server, id: string): Promise<void> {
+  async #changeLease(server: LabProcess, id: string): Promise<void> {
     if (toggle(this.#leases, id)) {
       await call(server, 'lease/grant', { ID: id, TTL: 100_000 });
       return;
@@ -82,12 +83,12 @@ export class Model {
     if (keys.size < this.#keys.size) this.#note(written, keys);
   }
 
-  async #changeUser(server: Server, name: string): Promise<void> {
+  async #changeUser(server: LabProcess, name: string): Promise<void> {
     if (!toggle(this.#users, name)) await call(server, 'auth/user/delete', { name });
     else await call(server, 'auth/user/add', { name, options: { no_password: true } });
   }
 
-  async #changePermission(server: Server, key: string): Promise<void> {
+  async #changePermission(server: LabProcess, key: string): Promise<void> {
     if (!toggle(this.#permitted, key)) await call(server, 'auth/role/revoke', { role, key });
     else await call(server, 'auth/role/grant', { name: role, perm: { permType: 'READ', key } });
   }
@@ -98,7 +99,7 @@ export class Model {
   }
 
   /** Reads everything at one server. */
-  async compare(server: Server): Promise<Comparison> {
+  async compare(server: LabProcess): Promise<Comparison> {
     const [wrong, refused]: [string[], string[]] = [[], []];
     const questions = this.#questions();
     const read = async (): Promise<void> => {
@@ -126,7 +127,7 @@ export class Model {
     }
     const list =
       <Item>(path: string, body: object, field: string, nameOf: (it: Item) => string) =>
-      async (server: Server) => {
+      async (server: LabProcess) => {
         const answer = await call<Record<string, Item[] | undefined>>(server, path, body);
         return new Set((answer[field] ?? []).map(nameOf));
       };
@@ -144,7 +145,7 @@ function toggle(set: Set<string>, item: string): boolean {
   return !set.delete(item) && set.add(item).has(item);
 }
 
-async function keysAt(server: Server, revision: number): Promise<Keys> {
+async function keysAt(server: LabProcess, revision: number): Promise<Keys> {
   type Range = { readonly kvs?: readonly { key: string; value: string; lease?: string }[] };
   const { kvs = [] } = await call<Range>(server, 'kv/range', { ...allKeys, revision });
   return new Map(kvs.map(({ key, value, lease = noLease }) => [key, [value, lease]]));

@@ -1,20 +1,14 @@
-import { once } from 'node:events';
-import { cpSync, existsSync, readFileSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { everything } from '../../../src/log/engine.js';
 import { prepareLevelStore } from '../../../src/log/level-files.js';
 import { checkTables } from '../../../src/log/store-files.js';
-import {
-  Cluster,
-  type ClusterOptions,
-  call,
-  kill,
-  type Server,
-  statusAt,
-} from '../../bench/cluster.js';
+import { addReplicas, type ClusterOptions, startCluster } from '../../bench/cluster.js';
 import { tempDir } from '../../bench/programs.js';
 import type { SeededRandom } from '../base/seeded-random.js';
-import { pause } from '../processes/faults.js';
+import { until } from '../base/until.js';
+import type { Lab, LabProcess } from '../processes/cluster.js';
+import { call } from '../processes/members.js';
 import { type DamageKind, damageFile } from './files.js';
 import { Model } from './model.js';
 
@@ -42,10 +36,10 @@ const startsMax = 3;
 /** One cluster and its model, which go through trials for as long as the cluster recovers. */
 export class Subject {
   readonly #setup: Setup;
-  readonly #cluster: Cluster;
+  readonly #cluster: Lab;
   readonly #model = new Model();
 
-  private constructor(setup: Setup, cluster: Cluster) {
+  private constructor(setup: Setup, cluster: Lab) {
     this.#setup = setup;
     this.#cluster = cluster;
   }
@@ -58,9 +52,9 @@ export class Subject {
     );
     // Only the nodes: a server takes a coordinator's directory for a sign that it has run before.
     for (const id of ids) await prepareLevelStore(join(dir, id, 'node', 'store'));
-    const cluster = await Cluster.start({ ...setup, dir });
+    const cluster = await startCluster({ ...setup, count: setup.members, dir });
     // etcd has no read replicas.
-    if (cluster.product === 'keychaindb') await cluster.addReplicas(setup.replicas);
+    if (cluster.product === 'keychaindb') await addReplicas(cluster, setup.replicas);
     const subject = new Subject(setup, cluster);
     await subject.#model.change(cluster.named('s1'), random, 60);
     return subject;
@@ -68,70 +62,67 @@ export class Subject {
 
   /** Rejects if the cluster fails before the damage. A sole server gets its undamaged files back afterwards. */
   async try(kind: DamageKind, random: SeededRandom): Promise<Trial> {
-    const { servers } = this.#cluster;
+    const { processes: servers } = this.#cluster;
     const server = random.pick(servers);
     // A start turns the write-ahead log into a table.
-    if (!isRunning(server) || random.chance(0.3)) {
-      await stop(server, 'SIGTERM');
-      await this.#cluster.launch(server);
+    if (!this.#cluster.isRunning(server.id) || random.chance(0.3)) {
+      if (this.#cluster.isRunning(server.id)) await this.#cluster.kill(server.id, 'SIGTERM');
+      await this.#cluster.launch(server.id);
     }
     if (!(await this.#becomes(() => this.#isWhole()))) throw new Error('the cluster is not whole');
     await this.#model.change(random.pick(servers), random, 5 + random.int(30));
     const signal = random.pick(['SIGTERM', 'SIGTERM', 'SIGKILL'] as const);
-    await stop(server, signal);
+    await this.#cluster.kill(server.id, signal);
     const spare = `${server.dataDir}.whole`;
     if (servers.length === 1) cpSync(server.dataDir, spare, { recursive: true });
     const damage = `${server.id} after ${signal}: ${damageFile(server.dataDir, kind, random)}`;
     const { outcome, story } = await this.#observe(server);
     if (servers.length === 1) {
-      await kill(server);
-      rmSync(server.dataDir, { recursive: true });
+      await this.#cluster.wipe(server.id);
       cpSync(spare, server.dataDir, { recursive: true });
       rmSync(spare, { recursive: true });
     }
     return { outcome, story: story === '' ? damage : `${damage}: ${story}` };
   }
 
-  async #observe(damaged: Server): Promise<Trial> {
-    const { servers } = this.#cluster;
+  async #observe(damaged: LabProcess): Promise<Trial> {
+    const { processes: servers } = this.#cluster;
     const isAlone = servers.length === 1;
     let [starts, isUp] = [0, false];
     const isOver = async (): Promise<boolean> => {
-      if (isRunning(damaged)) return isUp && (isAlone || (await this.#isWhole()));
+      if (this.#cluster.isRunning(damaged.id)) return isUp && (isAlone || (await this.#isWhole()));
       if (starts === (isAlone ? 1 : startsMax)) return true;
       [starts, isUp] = [starts + 1, false];
       const served = (): void => {
         isUp = true;
       };
-      this.#cluster.launch(damaged).then(served, () => undefined);
+      this.#cluster.launch(damaged.id).then(served, () => undefined);
       return false;
     };
-    const isHealed = (await this.#becomes(isOver)) && isRunning(damaged);
-    const asked = servers.filter((each) => each !== damaged || (isUp && isRunning(each)));
+    const isHealed = (await this.#becomes(isOver)) && this.#cluster.isRunning(damaged.id);
+    const asked = servers.filter(
+      (each) => each !== damaged || (isUp && this.#cluster.isRunning(each.id)),
+    );
     const found = await Promise.all(asked.map((each) => this.#model.compare(each)));
     const [wrong] = found.flatMap((each) => each.wrong);
     const [refused] = found.flatMap((each) => each.refused);
     if (wrong !== undefined) return { outcome: 'wrong answer', story: wrong };
-    if (!isHealed) return { outcome: 'stays down', story: lastLineOf(damaged) };
+    if (!isHealed)
+      return { outcome: 'stays down', story: lastLineOf(this.#cluster.log(damaged.id)) };
     if (refused !== undefined) return { outcome: 'reads refused', story: refused };
     return { outcome: 'whole', story: starts > 1 ? `${starts} starts` : '' };
   }
 
   async #becomes(isSo: () => Promise<boolean>): Promise<boolean> {
-    const deadline = performance.now() + this.#setup.healMs;
-    while (!(await isSo().catch(() => false))) {
-      if (performance.now() > deadline) return false;
-      await pause(100);
-    }
-    return true;
+    return until('healed', isSo, this.#setup.healMs).catch(() => false);
   }
 
   /** Do all members serve and vote, with tables that have no damage? For etcd: does each member answer a linearizable read? */
   async #isWhole(): Promise<boolean> {
-    const { servers, product } = this.#cluster;
+    const { processes: servers, product } = this.#cluster;
     for (const server of servers) await call(server, 'kv/range', { key: btoa('key') });
     if (product === 'etcd') return true;
-    const { nodes, coordinators } = await statusAt(this.#cluster.named('s1'));
+    const { nodes, coordinators } = await this.#cluster.status('s1');
     const serving = nodes.filter(({ state, damage }) => state === 'SERVING' && damage === '');
     const voting = coordinators.filter(
       ({ answered, learner, leader }) => answered && !learner && leader !== '',
@@ -151,14 +142,6 @@ export class Subject {
   }
 }
 
-function isRunning({ process }: Server): boolean {
-  return process?.exitCode === null && process.signalCode === null;
-}
-
-async function stop({ process }: Server, signal: NodeJS.Signals): Promise<void> {
-  if (process?.kill(signal)) await once(process, 'exit');
-}
-
-function lastLineOf({ dataDir }: Server): string {
-  return readFileSync(`${dataDir}.log`, 'utf8').trimEnd().split('\n').at(-1)?.slice(0, 900) ?? '';
+function lastLineOf(log: string): string {
+  return log.trimEnd().split('\n').at(-1)?.slice(0, 900) ?? '';
 }

@@ -1,9 +1,16 @@
+import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { once } from 'node:events';
+import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
+import { mkdir, mkdtemp, rm } from 'node:fs/promises';
+import { request } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { fileURLToPath } from 'node:url';
+import { text } from 'node:stream/consumers';
+import { setTimeout } from 'node:timers/promises';
+import type { StatusReport } from '../../../src/api/status/report.js';
+import { addressOf } from '../../../src/base/address.js';
 import { timingDefault } from '../../../src/base/timing.js';
 import {
   type ClientTls,
@@ -12,16 +19,40 @@ import {
   type View,
 } from '../../../src/client/client.js';
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
+import { freeAddresses } from '../../../src/net/socket/free-ports.js';
 import { coordinatorsMax } from '../../../src/server/place.js';
+import { until } from '../base/until.js';
+import {
+  etcdCommand,
+  filesOf,
+  main,
+  makeCerts,
+  type Product,
+  serverCommand,
+  tlsFlags,
+} from './command-lines.js';
+import { Relay } from './relay.js';
+
+/** What a process gets besides its `argv`. A change takes effect at its next start. */
+export interface Extras {
+  /** The flags that name its cluster, such as --initial-cluster or --join. */
+  group?: readonly string[];
+  flags?: readonly string[];
+  env?: NodeJS.ProcessEnv;
+  /** The words before its command. */
+  wrapper?: readonly string[];
+}
 
 /** A process of the cluster, as cluster.json names it. */
-export interface LabProcess {
+export interface LabProcess extends Extras {
   readonly role: 'server' | 'coordinator' | 'node' | 'proxy';
   readonly id: string;
   readonly grpc: string;
   readonly http: string;
   /** Only of a server: its address for the other servers. */
   readonly peer?: string;
+  /** The other servers dial this relay in place of `peer`. */
+  readonly relay?: Relay | undefined;
   readonly dataDir: string;
   argv: readonly string[];
   pid: number;
@@ -46,10 +77,48 @@ export interface LabOptions {
   readonly env?: Readonly<Record<string, string>>;
 }
 
-/** The main.js of the present build. */
-export const main = fileURLToPath(new URL('../../../src/cmd/main.js', import.meta.url));
+export interface ServersOptions {
+  readonly product?: Product;
+  /** The first servers are s1, s2 … unless `ids` names them. By default three. */
+  readonly count?: number;
+  readonly ids?: readonly string[];
+  /** Gets the data directories and the logs. By default a temporary folder that `stop` removes. */
+  readonly dir?: string;
+  /** Flags and variables of every server, also of later ones. */
+  readonly flags?: readonly string[];
+  readonly env?: NodeJS.ProcessEnv;
+  /** Another main.js, or another etcd than $ETCD or the one on the PATH. */
+  readonly program?: string | undefined;
+  /** TLS with certificates on both sides, for clients and between the servers. */
+  readonly isSecure?: boolean;
+  /** The servers reach each other through relays in this process. */
+  readonly isRelayed?: boolean;
+}
 
-/** A cluster of real processes on free ports of this machine: for integration tests and scripts. */
+/** A server listens on free ports of `host`, unless `grpc` or `peer` is given. */
+export interface NewServer extends Extras {
+  readonly host?: string;
+  readonly grpc?: string;
+  readonly peer?: string;
+}
+
+interface PlainRequest {
+  readonly method?: string;
+  readonly headers?: Record<string, string>;
+  readonly body?: string;
+}
+
+export { main };
+
+/** Milliseconds that a server may take to start, or to join with all data. */
+const launchMs = 120_000;
+/** Milliseconds for one HTTP request: a server that is starting may accept a connection and not respond. */
+const fetchMs = 10_000;
+
+/**
+ * A cluster of real processes on free ports of this machine, for tests, experiments and benchmarks. `Lab.start` runs the demo.
+ * `Lab.found` starts servers, ours or etcd's, as an operator does.
+ */
 export class Lab {
   readonly #processes: LabProcess[];
   readonly dir: string;
@@ -59,8 +128,9 @@ export class Lab {
   tls: ClientTls | undefined;
   readonly #demo: ChildProcess | undefined;
   readonly #removesDir: boolean;
-  readonly #started = new Map<string, ChildProcess>();
+  readonly #started = new Set<ChildProcess>();
   readonly #clients: KeychainClient[] = [];
+  #options: ServersOptions = {};
 
   private constructor(
     demo: ChildProcess | undefined,
@@ -120,6 +190,36 @@ export class Lab {
     return new Lab(demo, processes, dir, options.dataDir === undefined, readyMs);
   }
 
+  /** Starts the servers of a new cluster, and resolves when all are ready. */
+  static async found(options: ServersOptions = {}): Promise<Lab> {
+    const lab = await Lab.plan(options);
+    try {
+      await lab.launch();
+      return lab;
+    } catch (error) {
+      await lab.stop();
+      throw error;
+    }
+  }
+
+  /** Like `found`, but starts no server. */
+  static async plan(options: ServersOptions = {}): Promise<Lab> {
+    const { count = 3, ids = Array.from({ length: count }, (_, i) => `s${i + 1}`) } = options;
+    const dir = options.dir ?? (await mkdtemp(join(tmpdir(), 'keychaindb-')));
+    await mkdir(dir, { recursive: true });
+    const lab = new Lab(undefined, [], dir, options.dir === undefined, 0);
+    lab.#options = options;
+    if (options.isSecure) {
+      await lab.certify(ids);
+      lab.tls = filesOf(lab, 'admin');
+    }
+    for (const id of ids) await lab.addServer(id);
+    const scheme = lab.product === 'etcd' ? lab.urlOf('') : '';
+    const founders = ids.map((id) => `${id}=${scheme}${lab.peer(id)}`);
+    for (const server of lab.processes) server.group = [`--initial-cluster=${founders.join()}`];
+    return lab;
+  }
+
   /** A lab without a demo: each process runs once `start` was called for it. `stop` leaves the folder. */
   static around(processes: readonly LabProcess[], dir: string): Lab {
     return new Lab(undefined, processes, dir, false, 0);
@@ -129,8 +229,61 @@ export class Lab {
     return this.#processes;
   }
 
+  get ids(): readonly string[] {
+    return this.#processes.map(({ id }) => id);
+  }
+
+  get product(): Product {
+    return this.#options.product ?? 'keychaindb';
+  }
+
+  /** Makes certificates for these servers, the operator admin, and the clients app and root. */
+  certify(ids = this.ids): Promise<void> {
+    const holders = [
+      ...ids.map((id) => `server/${id}`),
+      'operator/admin',
+      'client/app',
+      'client/root',
+    ];
+    return makeCerts(holders, { dir: join(this.dir, 'certs'), days: 365 });
+  }
+
+  /** Adds a server without starting it. By default it joins the others. A known id keeps only its data directory. */
+  async addServer(id: string, { host, ...given }: NewServer = {}): Promise<LabProcess> {
+    const { program, flags = [], isSecure, isRelayed } = this.#options;
+    const { grpc = await unusedAddress(host), peer = await unusedAddress(host) } = given;
+    const advertised = isRelayed ? await unusedAddress() : peer;
+    const relay = isRelayed ? await Relay.listen(peer, addressOf(advertised).port) : undefined;
+    const place = { id, grpc, peer, advertised };
+    const argv =
+      this.product === 'etcd'
+        ? etcdCommand(place, this.urlOf(''), program)
+        : serverCommand(place, program);
+    const dataDir = join(this.dir, id);
+    argv.push('--data-dir', dataDir, ...flags);
+    if (isSecure) {
+      if (host !== undefined || !existsSync(filesOf(this, id).cert)) {
+        await makeCerts([`server/${id}=${host ?? 'localhost'}`], {
+          dir: join(this.dir, 'certs'),
+          days: 365,
+        });
+      }
+      for (const prefix of ['--', '--peer-']) {
+        argv.push(...tlsFlags(this, id, prefix), `${prefix}client-cert-auth`);
+      }
+    }
+    const others = this.ids.filter((other) => other !== id).map((other) => this.peer(other));
+    const extras = { group: [`--join=${others.join()}`], ...given };
+    this.add(
+      { ...extras, role: 'server', id, grpc, http: grpc, peer, relay, dataDir, argv, pid: 0 },
+      [id],
+    );
+    return this.named(id);
+  }
+
   /** Adds a process, which runs once `start` was called for it, in the place of those that it replaces. */
   add(process_: LabProcess, replaced: readonly string[] = []): void {
+    for (const { id, relay } of this.#processes) if (replaced.includes(id)) relay?.close();
     const left = this.#processes.filter(({ id }) => !replaced.includes(id));
     this.#processes.splice(0, this.#processes.length, ...left, process_);
   }
@@ -160,6 +313,16 @@ export class Lab {
     return found;
   }
 
+  /** The address at which the other processes reach this one. */
+  peer(id: string): string {
+    const { relay, peer, grpc } = this.named(id);
+    return relay?.address ?? peer ?? grpc;
+  }
+
+  urlOf(address: string): string {
+    return `${this.tls === undefined ? 'http' : 'https'}://${address}`;
+  }
+
   /** A client of the proxies, or of other addresses, which uses one at a time; closed by `stop`. */
   client(
     options: { readonly endpoints?: readonly string[]; readonly timeoutMs?: number } = {},
@@ -177,22 +340,76 @@ export class Lab {
     return client;
   }
 
+  clientOf(id: string): KeychainClient {
+    return this.client({ endpoints: [this.named(id).grpc] });
+  }
+
+  /** An HTTP request to a process, with the certificate in `tls`. */
+  async fetch(id: string, path: string, init: PlainRequest = {}): Promise<Response> {
+    const url = this.urlOf(this.named(id).http) + path;
+    const options = { signal: AbortSignal.timeout(fetchMs), ...init };
+    if (this.tls === undefined) return fetch(url, options);
+    const [ca, cert, key] = [this.tls.ca, this.tls.cert, this.tls.key].map(
+      (file) => file && readFileSync(file),
+    );
+    const sent = request(url, { ...options, ca, cert, key, agent: false }).end(init.body);
+    const [response] = await once(sent, 'response');
+    return new Response((await text(response)) || null, { status: response.statusCode });
+  }
+
+  /** Resolves with the first status report of this process that is as wanted. */
+  status(id: string, isSo = (_: StatusReport): boolean => true): Promise<StatusReport> {
+    return until(`the status at ${id} is as wanted`, async () => {
+      const response = await this.fetch(id, '/v1/status');
+      if (!response.ok) throw new Error(await response.text());
+      const report = (await response.json()) as StatusReport;
+      if (isSo(report)) return report;
+      throw new Error(JSON.stringify(report.problems));
+    });
+  }
+
+  /** The output of all starts of a process. */
+  log(id: string): string {
+    return readFileSync(join(this.dir, `${id}.log`), 'utf8');
+  }
+
+  /** Resolves with the log as soon as it matches. */
+  logs(id: string, pattern: RegExp): Promise<string> {
+    return until(`${id} logs ${pattern}`, () => {
+      const log = this.log(id);
+      if (pattern.test(log)) return log;
+      throw new Error(log.slice(-1_000));
+    });
+  }
+
   signal(id: string, signal: NodeJS.Signals): void {
+    assert(this.isRunning(id), `${id} does not run, and cannot get ${signal}`);
     process.kill(this.named(id).pid, signal);
   }
 
   isRunning(id: string): boolean {
-    try {
-      return process.kill(this.named(id).pid, 0);
-    } catch {
-      return false;
-    }
+    return exists(this.named(id).pid);
   }
 
-  /** SIGKILL; resolves when the process is gone. */
-  async kill(id: string): Promise<void> {
-    this.signal(id, 'SIGKILL');
+  /** The ids of the processes that do not run. */
+  get exited(): readonly string[] {
+    return this.ids.filter((id) => !this.isRunning(id));
+  }
+
+  /** Resolves when the process is gone. Rejects if it had exited before. */
+  async kill(id: string, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
+    this.signal(id, signal);
     await this.gone(id);
+  }
+
+  async killAll(): Promise<void> {
+    await Promise.all(this.ids.map((id) => this.isRunning(id) && this.kill(id)));
+  }
+
+  /** Kills a process if it runs, and deletes its data directory. */
+  async wipe(id: string): Promise<void> {
+    if (this.isRunning(id)) await this.kill(id);
+    await removed(this.named(id).dataDir);
   }
 
   /** Resolves when the process is gone. */
@@ -200,14 +417,37 @@ export class Lab {
     return gone(this.named(id).pid);
   }
 
-  /** Starts a process again with its command line from cluster.json. Its output goes to `output`, a file descriptor. */
+  /** Starts a process. Its output is appended to its log, or goes to the file descriptor `output`. */
   start(id: string, output?: number): void {
-    const process_ = this.named(id);
-    const [command = '', ...args] = process_.argv;
-    const stdio = ['ignore', output ?? 'ignore', output ?? 'inherit', 'ipc'] as const;
-    const child = spawn(command, args, { stdio: [...stdio] });
-    process_.pid = child.pid ?? 0;
-    this.#started.set(id, child);
+    const { wrapper = [], argv, group = [], flags = [], env } = this.named(id);
+    const [command = '', ...args] = [...wrapper, ...argv, ...group, ...flags];
+    const log = output ?? openSync(join(this.dir, `${id}.log`), 'a');
+    const child = spawn(command, args, {
+      stdio: ['ignore', log, log, 'ipc'],
+      env: { ...process.env, ...this.#options.env, ...env },
+    });
+    if (output === undefined) closeSync(log);
+    this.adopt(id, child);
+  }
+
+  /** Starts these processes, or all, and waits until they are ready. */
+  launch(...ids: readonly string[]): Promise<void> {
+    for (const id of ids.length > 0 ? ids : this.ids) this.start(id);
+    return this.ready(...ids);
+  }
+
+  /** Resolves when these servers, or all, serve reads from their own data. Rejects with the log of one that exits. */
+  async ready(...ids: readonly string[]): Promise<void> {
+    const path = this.product === 'etcd' ? '/health' : '/readyz?node';
+    const awaited = ids.length > 0 ? ids : this.ids;
+    for (const id of awaited) {
+      const isReady = async (): Promise<boolean> => {
+        const dead = awaited.find((each) => !this.isRunning(each));
+        if (dead !== undefined) assert.fail(`${dead} has exited: ${this.log(dead).slice(-1_000)}`);
+        return (await this.fetch(id, path)).ok;
+      };
+      await until(`${id} is ready`, isReady, launchMs);
+    }
   }
 
   /** The disk of a process is lost. A server must be told to take its own place again: its vote is lost, too. */
@@ -220,7 +460,7 @@ export class Lab {
   /** Takes over a process that was started elsewhere: `stop` ends it too. */
   adopt(id: string, child: ChildProcess): void {
     this.named(id).pid = child.pid ?? 0;
-    this.#started.set(id, child);
+    this.#started.add(child);
   }
 
   /** Resolves when the view, as the coordinators show it, is as wanted. */
@@ -233,19 +473,12 @@ export class Lab {
       endpoints: this.of('coordinator').map(({ grpc }) => grpc),
       timeoutMs: 2_000,
     });
-    const deadline = performance.now() + timeoutMs;
-    let last: unknown;
-    while (performance.now() < deadline) {
-      try {
-        const view = await client.members();
-        last = view;
-        if (await isSo(view)) return view;
-      } catch (error) {
-        last = error;
-      }
-      await new Promise((resolve) => setTimeout(resolve, 25));
-    }
-    throw new Error(`not within ${timeoutMs} ms: ${what}; last: ${JSON.stringify(last)}`);
+    const poll = async (): Promise<View> => {
+      const view = await client.members();
+      if (await isSo(view)) return view;
+      throw new Error(JSON.stringify(view));
+    };
+    return until(what, poll, timeoutMs).finally(() => client.close());
   }
 
   /** Resolves when exactly these nodes serve. */
@@ -260,15 +493,17 @@ export class Lab {
 
   async stop(): Promise<void> {
     for (const client of this.#clients) client.close();
-    for (const process_ of this.processes) {
+    for (const { id, relay } of this.processes) {
+      relay?.close();
       try {
-        process.kill(process_.pid, 'SIGCONT');
+        this.signal(id, 'SIGCONT');
       } catch {
         // The process is gone already.
       }
     }
-    for (const child of this.#started.values()) child.kill('SIGKILL');
-    await Promise.all([...this.#started.values()].map((child) => gone(child.pid ?? 0)));
+    await Promise.all(
+      [...this.#started].map((child) => child.kill('SIGKILL') && gone(child.pid ?? 0)),
+    );
     const demo = this.#demo;
     if (demo !== undefined && demo.exitCode === null) {
       const ended = new Promise((resolve) => demo.once('exit', resolve));
@@ -288,14 +523,25 @@ export function servingIds(view: View): string[] {
   return view.members.filter((m) => m.state === MemberState.SERVING).map((m) => m.id);
 }
 
-/** Resolves when no process of this id runs any more. */
-async function gone(pid: number): Promise<void> {
-  for (;;) {
-    try {
-      process.kill(pid, 0);
-    } catch {
-      return;
-    }
-    await new Promise((resolve) => setTimeout(resolve, 5));
+/** The port of a server that does not run is free, so the kernel may offer it again. */
+const assigned = new Set<string>();
+
+async function unusedAddress(host?: string): Promise<string> {
+  const [address = ''] = await freeAddresses(1, host);
+  if (assigned.has(address)) return unusedAddress(host);
+  assigned.add(address);
+  return address;
+}
+
+/** A process that never ran has the pid 0, which `kill` takes for our own process group. */
+function exists(pid: number): boolean {
+  try {
+    return pid !== 0 && process.kill(pid, 0);
+  } catch {
+    return false;
   }
+}
+
+async function gone(pid: number): Promise<void> {
+  while (exists(pid)) await setTimeout(5);
 }

@@ -1,6 +1,4 @@
-import { closeSync, openSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { join } from 'node:path';
 import type { KeychainClient, View } from '../../../src/client/client.js';
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import type { SeededRandom } from '../base/seeded-random.js';
@@ -253,7 +251,7 @@ export class Faults {
   }
 
   #start(id: string): void {
-    startLogged(this.#options.lab, id);
+    this.#options.lab.start(id);
     this.#down.delete(id);
   }
 
@@ -276,13 +274,6 @@ export class Faults {
 /** Half of the faults last long enough for the chain to go on without a node, which takes up to two seconds. */
 function lasting(random: SeededRandom): number {
   return random.chance(0.5) ? random.between(200, 2_000) : random.between(2_500, 5_000);
-}
-
-/** Starts a process; its output is appended to its log. */
-export function startLogged(lab: Lab, id: string): void {
-  const output = openSync(join(lab.dir, `${id}.log`), 'a');
-  lab.start(id, output);
-  closeSync(output);
 }
 
 export function pause(milliseconds: number): Promise<void> {

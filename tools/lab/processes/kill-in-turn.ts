@@ -1,5 +1,4 @@
 import { type Lab, servingIds } from './cluster.js';
-import { startLogged } from './faults.js';
 
 const places = ['head', 'middle', 'tail'] as const;
 const backMs = 60_000;
@@ -22,7 +21,7 @@ export async function killInTurn(lab: Lab, { say, work }: InTurn): Promise<void>
     await lab.kill(id);
     await lab.serving(ids.filter((other) => other !== id));
     await work();
-    startLogged(lab, id);
+    lab.start(id);
     await lab.serving(ids, backMs);
     await work();
   }
@@ -31,7 +30,7 @@ export async function killInTurn(lab: Lab, { say, work }: InTurn): Promise<void>
   say(`kill ${proxy.id}`);
   await lab.kill(proxy.id);
   await work();
-  startLogged(lab, proxy.id);
+  lab.start(proxy.id);
   await lab.client({ endpoints: [proxy.grpc], timeoutMs: backMs }).status();
   await work();
 }

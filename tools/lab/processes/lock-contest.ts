@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { type Lab, servingIds } from './cluster.js';
-import { pause, startLogged } from './faults.js';
+import { pause } from './faults.js';
 import { type Holdings, holdingsIn, type LockReport } from './holdings.js';
 
 export const lockName = 'contest/lock';
@@ -121,7 +121,7 @@ export class LockContest {
     await lab.kill(id);
     await lab.serving(ids.filter((other) => other !== id));
     await this.holders(this.#options.holdersBetween);
-    startLogged(lab, id);
+    lab.start(id);
     await lab.serving(ids, 60_000);
   }
 
@@ -129,7 +129,7 @@ export class LockContest {
     const { lab, holdersBetween } = this.#options;
     await lab.kill(id);
     await this.holders(holdersBetween);
-    startLogged(lab, id);
+    lab.start(id);
   }
 
   /** Ends the contenders, and compares what they and the store say. */

@@ -5,7 +5,7 @@ import { checkRevisions, type Finding } from '../revisions/check.js';
 import { type ListedObject, noResult } from '../revisions/operation.js';
 import { stepResults } from '../revisions/record.js';
 import { type Lab, servingIds } from './cluster.js';
-import { pause, startLogged } from './faults.js';
+import { pause } from './faults.js';
 import { logOf, RevisionRecorder } from './revision-recorder.js';
 
 export interface RangesOptions {
@@ -117,7 +117,7 @@ class RangesRun {
       await lab.kill(id);
       await lab.serving(ids.filter((other) => other !== id));
       await this.#untilRead();
-      startLogged(lab, id);
+      lab.start(id);
       await lab.serving(ids, 60_000);
       this.#dead = '';
       await this.#untilRead();

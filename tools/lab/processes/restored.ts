@@ -1,9 +1,6 @@
 import { execFile } from 'node:child_process';
-import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { freePorts } from '../../../src/cmd/demo/plan.js';
-import { Lab, type LabProcess, main } from './cluster.js';
-import { startLogged } from './faults.js';
+import { Lab, main } from './cluster.js';
 
 const run = promisify(execFile);
 
@@ -24,31 +21,14 @@ export async function restoredLab(
   servers: number,
   restoreFlags: readonly string[] = [],
 ): Promise<Lab> {
-  const ports = await freePorts(2 * servers);
-  const places = Array.from({ length: servers }, (_, i): LabProcess => {
-    const [client, peer] = [ports[2 * i], ports[2 * i + 1]].map((port) => `127.0.0.1:${port}`);
-    const id = `restored-${i + 1}`;
-    const addresses = { grpc: client ?? '', http: client ?? '', peer: peer ?? '' };
-    return { role: 'server', id, ...addresses, dataDir: join(dir, id), argv: [], pid: 0 };
-  });
-  const [first] = places;
-  if (first?.peer === undefined) throw new Error('a cluster has a server');
-  const { id, peer, dataDir } = first;
-  await runVerb(
-    ...['snapshot', 'restore', file, '--data-dir', dataDir, '--id', id, '--peer-listen', peer],
-    ...restoreFlags,
-  );
-  for (const place of places) {
-    const group = place === first ? ['--initial-cluster', `${id}=${peer}`] : ['--join', peer];
-    const addresses = ['--listen', place.grpc, '--peer-listen', place.peer ?? ''];
-    const own = ['--id', place.id, '--data-dir', place.dataDir];
-    place.argv = [process.execPath, main, 'server', ...own, ...addresses, ...group];
+  const id = 'restored-1';
+  const lab = await Lab.plan({ dir, ids: [id] });
+  const place = ['--data-dir', lab.named(id).dataDir, '--id', id, '--peer-listen', lab.peer(id)];
+  await runVerb('snapshot', 'restore', file, ...place, ...restoreFlags);
+  for (let n = 2; n <= servers; n += 1) {
+    await lab.addServer(`restored-${n}`, { group: ['--join', lab.peer(id)] });
   }
-  const lab = Lab.around(places, dir);
-  for (const place of places) startLogged(lab, place.id);
-  await lab.serving(
-    places.map((place) => place.id),
-    120_000,
-  );
+  for (const each of lab.ids) lab.start(each);
+  await lab.serving(lab.ids, 120_000);
   return lab;
 }

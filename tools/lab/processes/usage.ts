@@ -32,3 +32,22 @@ function fieldsOf(pid: number, index: number): readonly string[] | undefined {
 export function cpuOf(pids: readonly number[]): number {
   return pids.reduce((all, pid) => all + usage(pid).cpuMs, 0);
 }
+
+interface Processes {
+  readonly processes: readonly { readonly pid: number }[];
+}
+
+/** Milliseconds of CPU that all processes of a cluster have used. */
+export function cpuMsOf({ processes }: Processes): number {
+  return cpuOf(processes.map(({ pid }) => pid));
+}
+
+/** The largest resident memory of a process in MiB: now (VmRSS), or since its start (VmHWM). */
+export function residentMb({ processes }: Processes, field: 'VmRSS' | 'VmHWM'): number {
+  return Math.max(...processes.map(({ pid }) => procField(pid, 'status', field))) / 1_024;
+}
+
+export function procField(pid: number, file: string, field: string): number {
+  const text = readFileSync(`/proc/${pid}/${file}`, 'utf8');
+  return Number(new RegExp(`^${field}:\\s*(\\d+)`, 'm').exec(text)?.[1]);
+}

@@ -6,9 +6,9 @@ import { request } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout } from 'node:timers/promises';
-import { freePorts } from '../../../src/cmd/demo/plan.js';
+import { freePorts } from '../../../src/net/socket/free-ports.js';
+import type { TlsFiles } from '../processes/command-lines.js';
 import { Program } from './program.js';
-import type { TlsFiles } from './secure-servers.js';
 
 export interface ControlPlaneOptions {
   /** A directory for its files and logs. */

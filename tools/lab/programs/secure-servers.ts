@@ -1,12 +1,7 @@
-import { join } from 'node:path';
+import { readFileSync } from 'node:fs';
+import { type ChannelCredentials, credentials } from '@grpc/grpc-js';
 import { Lab, type LabOptions } from '../processes/cluster.js';
-import { startLogged } from '../processes/faults.js';
-
-export interface TlsFiles {
-  readonly ca: string;
-  readonly cert: string;
-  readonly key: string;
-}
+import { filesOf, main, type TlsFiles } from '../processes/command-lines.js';
 
 /** Three servers with TLS, which want a certificate of every client. */
 export async function startSecureServers(options: LabOptions = {}): Promise<Lab> {
@@ -14,12 +9,6 @@ export async function startSecureServers(options: LabOptions = {}): Promise<Lab>
   const lab = await Lab.start({ servers: 3, ...options, args });
   lab.tls = filesOf(lab, 'admin');
   return lab;
-}
-
-/** @param name admin is an operator, app a client; each server has its id */
-export function filesOf({ dir }: Pick<Lab, 'dir'>, name: string): TlsFiles {
-  const file = (base: string): string => join(dir, 'certs', base);
-  return { ca: file('ca.crt'), cert: file(`${name}.crt`), key: file(`${name}.key`) };
 }
 
 export function urlsOf(lab: Lab): readonly string[] {
@@ -32,7 +21,37 @@ export async function restartInTurn(lab: Lab): Promise<void> {
   for (const id of ids) {
     lab.signal(id, 'SIGTERM');
     await lab.gone(id);
-    startLogged(lab, id);
+    lab.start(id);
     await lab.serving(ids, 300_000);
   }
+}
+
+/** Kills the servers that run, and starts all with these flags. The flags decide which ports have TLS. @param program a main.js */
+export async function restartWith(
+  lab: Lab,
+  flagsOf: (id: string) => readonly string[],
+  program = main,
+): Promise<void> {
+  const hasPeerTls = flagsOf('s1').some((flag) => flag.includes('trusted-ca-file'));
+  lab.tls = hasPeerTls ? filesOf(lab, 'admin') : undefined;
+  await lab.killAll();
+  const startedAt = Date.now();
+  for (const server of lab.processes) {
+    server.argv = [process.execPath, program, ...server.argv.slice(2)];
+    server.flags = flagsOf(server.id);
+    lab.start(server.id);
+  }
+  await lab.until(
+    'all run',
+    ({ members }) =>
+      lab.ids.every((id) => members.some((m) => m.id === id && m.since >= startedAt)),
+    90_000,
+  );
+  await lab.serving(lab.ids, 90_000);
+}
+
+/** TLS for a client of grpc-js, with or without a certificate. */
+export function credentialsOf({ ca, cert, key }: Partial<TlsFiles>): ChannelCredentials {
+  const read = (file?: string): Buffer | null => (file === undefined ? null : readFileSync(file));
+  return credentials.createSsl(read(ca), read(key), read(cert));
 }
