@@ -114,6 +114,8 @@ export interface RangeOptions extends GetOptions {
   readonly page?: Uint8Array;
   /** The node keeps this revision for a minute after each page, even if a compaction comes. Name the `node`. */
   readonly hold?: boolean;
+  /** Milliseconds since 1970: the response has `revisionAtTime`. */
+  readonly findTime?: number;
 }
 
 export interface HistoryOptions extends ReadOptions {

@@ -23,6 +23,7 @@ export function rangeRequestOf(options: RangeOptions): RangeRequest {
   return {
     ...{ ...keysOf(options), descending, keysOnly, count, page, local },
     ...(options.hold === true && { hold: true, held: page.byteLength > 0 }),
+    ...(options.findTime !== undefined && { findTime: wholeOf(options.findTime, 'findTime') }),
     limit: wholeOf(limit, 'limit', uint32Max),
     revision: wholeOf(revision, 'revision'),
     node: textOf(node),

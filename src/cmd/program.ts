@@ -33,6 +33,7 @@ import { get, history, ls, watch } from './verbs/read-verbs.js';
 import { snapshot } from './verbs/snapshot-verbs.js';
 import { endpoint, status, wait } from './verbs/status.js';
 import { logLevel, trace } from './verbs/trace-verbs.js';
+import { undo } from './verbs/undo-verb.js';
 import { append, cas, compact, del, incr, put, txn } from './verbs/write-verbs.js';
 
 /** Parses the arguments and runs a verb; sets the exit code (docs/reference/errors.md). */
@@ -177,6 +178,7 @@ const commands: readonly CommandSpec[] = [
   auth,
   lock,
   elect,
+  undo,
   compact,
   importVerb,
   exportVerb,
@@ -207,7 +209,7 @@ const groups: Readonly<Record<string, string>> = {
   'Keys:': 'get ls history watch put del cas incr append txn',
   'Leases and locks:': 'lease lock elect',
   'Users and certificates:': 'user role auth certs',
-  'Backups and data:': 'compact import export snapshot',
+  'Backups and data:': 'undo compact import export snapshot',
   'Cluster:': 'status wait chain cluster member endpoint',
   'Diagnosis:': 'trace log-level log check',
 };

@@ -52,7 +52,9 @@ export const range: ReadOperation<'range'> = {
       // A selection reads the values of its keys later, and that may take longer than one hold lasts.
       const goesOn = value.page.length > 0 || request.keysOnly || request.held === true;
       if (request.hold === true && goesOn) state.hold();
-      return { $case: 'range', value: { ...value, served } };
+      if (request.findTime === undefined) return { $case: 'range', value: { ...value, served } };
+      const revisionAtTime = Math.min(state.revision, await state.revisionAt(request.findTime));
+      return { $case: 'range', value: { ...value, revisionAtTime, served } };
     },
   }),
   valueBytes: ({ entries, encoded }) => encoded?.kvs.length ?? bytesOfEntries(entries),
@@ -75,7 +77,8 @@ async function pageAt(
   };
   if (encodedLimit === undefined || keysOnly) {
     const { found, next } = await state.page(keys, options);
-    const entries = found.map(([key, object]) => entryOf(key, object, request.hold === true));
+    const withSize = request.hold === true || request.sizes === true;
+    const entries = found.map(([key, object]) => entryOf(key, object, withSize));
     return { entries, revision, count, page: tokenFor(next) };
   }
   const page = await state.encodedPage(keys, options, encodedLimit);

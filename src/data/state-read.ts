@@ -29,6 +29,8 @@ export interface StateView extends StateKeys {
   readonly historyFrom: number;
   /** The committed leases by id. They have no history, so they belong only to the newest state. */
   leases(): ReadonlyMap<string, { readonly ttlSeconds: number }>;
+  /** The newest committed revision at a wall-clock time. It may be called after an `await`. Rejects with COMPACTED. */
+  revisionAt(time: number): Promise<number>;
   /** Keeps this state for further reads, for a minute. */
   hold(): void;
   /** Runs a pure function on the keys. If it needs values from the disk, they are loaded, and it runs again. */

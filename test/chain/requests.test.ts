@@ -62,7 +62,7 @@ async function requestsOfB(
   };
   const tickets = new Tickets(() => state.ledger, systemClock, 1);
   const notice = (text: string): void => void notices.push(text);
-  const parts = { state, clock: systemClock, versions: objects, tickets, notice, give };
+  const parts = { state, clock: systemClock, log, versions: objects, tickets, notice, give };
   const pending = new PendingRequests(parts, () => undefined);
   const reads: Reads = new Reads(parts, pending);
   const writes = new Writes(parts, pending, systemRandom);

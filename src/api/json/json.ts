@@ -42,8 +42,14 @@ export function objectFields(object: TxnObject): string {
 }
 
 export function rangeJson({ entries, revision, count, page, served }: RangeResponse): string {
-  const all = entries.map(rangeEntryJson).join();
+  const all = entries.map(sizedEntryJson).join();
   return `{"entries":[${all}],"revision":"${revision}","count":"${count}","page":"${toBase64(page)}","served":${servedJson(served)}}`;
+}
+
+function sizedEntryJson(entry: RangeEntry): string {
+  const json = rangeEntryJson(entry);
+  const { valueBytes } = entry;
+  return valueBytes === undefined ? json : `${json.slice(0, -1)},"valueBytes":${valueBytes}}`;
 }
 
 export function rangeEntryJson(entry: RangeEntry): string {

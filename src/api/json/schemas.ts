@@ -165,7 +165,7 @@ const page = Type.String({
   contentEncoding: 'base64',
   description: 'Names the next page; empty after the last one.',
 });
-const Entry = answer({ key: bytes, ...stored }, { $id: 'Entry' });
+const Entry = answer({ key: bytes, ...stored, valueBytes: optional(whole) }, { $id: 'Entry' });
 const versions = listOf(answer({ deleted: flag, ...stored }));
 const change = answer({ key: bytes, deleted: flag, ...stored, previous: optional(answer(stored)) });
 const results = listOf(anyObject, { description: 'One for each step that ran.' });

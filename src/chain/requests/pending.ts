@@ -6,7 +6,7 @@ import { youngMap } from '../../base/young-copy.js';
 import { operationNamed, valueBytesOf, verbOf } from '../../data/lookup.js';
 import type { Answer, ReadOperation, WriteOperation } from '../../data/operation.js';
 import type { Operation, OperationResult, Served } from '../../gen/keychaindb/v1/kv.js';
-import { isDamage } from '../../log/event-log.js';
+import { type EventLog, isDamage } from '../../log/event-log.js';
 import { toOperationError } from '../../wire/operation-error.js';
 import type { ChainInput } from '../protocol/inputs.js';
 import type { Token } from '../protocol/messages.js';
@@ -18,6 +18,7 @@ export interface RequestParts {
   readonly state: NodeState;
   readonly clock: Clock;
   readonly versions: VersionStore;
+  readonly log: EventLog;
   /** Requests and watches share one reader of tokens. */
   readonly tickets: Tickets;
   readonly notice?: ((text: string) => void) | undefined;

@@ -13,6 +13,7 @@ import { parkedReadsMax } from '../protocol/limits.js';
 import type { LeaseRequest, ReadRequest, Token } from '../protocol/messages.js';
 import { oldestReadable, stagedAt } from '../protocol/read.js';
 import { isConfirmed, nextTicket } from '../protocol/replica-reads.js';
+import { revisionAtTime } from '../store/entry-of-revision.js';
 import { noRow } from '../store/key-index.js';
 import { DecisionState, StoredState } from '../store/stored-state.js';
 import { replaced } from '../store/version-store.js';
@@ -232,13 +233,14 @@ export class Reads {
   }
 
   #viewOf(revision: number, claim: Claim | undefined): StateView {
-    const { versions, state, clock, tickets } = this.#parts;
+    const { versions, state, clock, tickets, log } = this.#parts;
     const { committedUsers: users, historyFrom } = state.ledger;
     return Object.assign(new StoredState(versions, revision), {
       clusterId: state.seen?.clusterId ?? noBytes,
       auth: { users, caller: callerOf(claim), wall: tickets.wall, tokenTtlMs: tickets.ttlMs },
       historyFrom,
       leases: () => state.ledger.leases.granted,
+      revisionAt: (time: number) => revisionAtTime(log, state.ledger.watermark.index, time),
       hold: () => versions.holds.add(revision, clock.monotonic()),
       decide: <Result>(run: (keys: KeyState) => Result) =>
         decideAt(this.#parts, revision, ({ keys }) => run(keys)),

@@ -1,6 +1,8 @@
+import { KeychainError } from '../../base/errors.js';
 import type { Envelope } from '../../gen/keychaindb/v1/log.js';
 import type { EventLog } from '../../log/event-log.js';
 import { revisionOf } from '../ledger/fold.js';
+import { readBase, revisionOfBase } from './base.js';
 
 /** The part of a log that a search needs: an EventLog, or a folder that is only read. */
 export type SearchedLog = Pick<EventLog, 'blockOf' | 'start'>;
@@ -18,25 +20,56 @@ export async function entryOfRevision(
   return found !== undefined && revisionOf(found) === revision ? found : undefined;
 }
 
-/**
- * The first entry with this revision or a later one. Revisions never fall from one entry to the next, so the search halves the log
- * with each block that it reads.
- */
-export async function firstEntryFrom(
+/** The first entry with this revision or a later one. */
+export function firstEntryFrom(
   log: SearchedLog,
   last: number,
   revision: number,
+): Promise<Envelope | undefined> {
+  return firstEntry(log, last, (entry) => revisionOf(entry) >= revision);
+}
+
+/**
+ * The revision after the newest entry that was made at or before a wall-clock time. Rejects with COMPACTED if the log begins later.
+ * @param last log index of the newest entry that counts
+ */
+export async function revisionAtTime(
+  log: SearchedLog & Pick<EventLog, 'get' | 'settled'>,
+  last: number,
+  time: number,
+): Promise<number> {
+  // The search reads the disk, and a replica may have committed entries that it has not written yet.
+  await log.settled();
+  const { start } = log;
+  const next = await firstEntry(log, last, ({ at }) => at > time);
+  const index = next === undefined ? last : next.index - 1;
+  const block = index > start.index ? await log.blockOf(index) : undefined;
+  const base = block === undefined ? await readBase(log) : undefined;
+  // A compaction has dropped blocks under the search.
+  if (log.start !== start) return revisionAtTime(log, last, time);
+  const entry = block?.entries.find((each) => each.index === index);
+  if (entry !== undefined) return revisionOf(entry);
+  if (base !== undefined && base.time > 0 && base.time <= time) return revisionOfBase(base);
+  const begin = base?.time || next?.at;
+  const limit = begin ? `history begins at ${new Date(begin).toISOString()}` : 'the log is empty';
+  throw new KeychainError('COMPACTED', `the state at that time can't be read: ${limit}`);
+}
+
+/** Revisions and times never fall from one entry to the next, so the search halves the log with each block that it reads. */
+async function firstEntry(
+  log: SearchedLog,
+  last: number,
+  isReached: (entry: Envelope) => boolean,
 ): Promise<Envelope | undefined> {
   let [low, high] = [log.start.index + 1, last + 1];
   let found: Envelope | undefined;
   while (low < high) {
     const block = await log.blockOf(Math.floor((low + high) / 2));
     if (block === undefined) return undefined;
-    const first = block.entries.find((entry) => revisionOf(entry) >= revision);
+    const first = block.entries.find(isReached);
     if (first === undefined) low = block.end.index + 1;
     else {
       found = first;
-      // Entries before this one in its block have lower revisions.
       if (first !== block.entries[0]) break;
       high = first.index;
     }

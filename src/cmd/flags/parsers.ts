@@ -163,6 +163,19 @@ export function millisecondsOf(text: string): number {
   throw new InvalidArgumentError('a duration is wanted, such as 500ms, 2s, 1m30s, 1h or 7d.');
 }
 
+/** Reads a time with its zone, or how long ago it was. Returns milliseconds since 1970. */
+export function zonedTime(text: string): number {
+  const ago = isBareNumber(text) ? undefined : durationIn(text.replace(/ ago$/, ''));
+  if (ago !== undefined) return Date.now() - ago;
+  const day = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:?\d\d)$/i.exec(text)?.[1];
+  const time = Date.parse(text);
+  // Date.parse reads 30 February as a day in March.
+  if (day !== undefined && time >= 0 && new Date(day).toJSON()?.startsWith(day)) return time;
+  throw new InvalidArgumentError(
+    "a time with its zone is wanted, such as 2026-12-28T10:00:00Z or 2026-12-28T11:00:00+01:00, or '10m ago'.",
+  );
+}
+
 /** For flags that end in -ms: their name has the unit, so every bare number is taken. */
 export function wholeMilliseconds(least: number, most: number): (text: string) => number {
   const inRange = wholeNumber(least, most);

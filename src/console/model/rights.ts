@@ -1,3 +1,4 @@
+import { compareKeys } from '../../base/key-order.js';
 import { fromBase64 } from './key-text.js';
 
 /* A user may read some ranges of keys. The console lists, counts and searches within them, so that no request is refused. */
@@ -60,11 +61,4 @@ export function rangesWithin(ranges: readonly KeyRange[], bounds: KeyRange): rea
       to: compareKeys(to, bounds.to) < 0 ? to : bounds.to,
     }))
     .filter(({ from, to }) => compareKeys(from, to) < 0);
-}
-
-/** Undefined comes after every key. */
-function compareKeys(a: Uint8Array | undefined, b: Uint8Array | undefined): number {
-  if (a === undefined || b === undefined) return Number(a === undefined) - Number(b === undefined);
-  const at = a.findIndex((byte, index) => byte !== b[index]);
-  return at < 0 ? a.length - b.length : (a[at] ?? 0) - (b[at] ?? -1);
 }

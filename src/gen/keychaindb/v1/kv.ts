@@ -107,7 +107,15 @@ export interface RangeRequest {
     | boolean
     | undefined;
   /** An earlier read holds this state, so the node answers as long as it has the state. */
-  readonly held?: boolean | undefined;
+  readonly held?:
+    | boolean
+    | undefined;
+  /** Also look up the revision at this time, in milliseconds since 1970. COMPACTED: the log begins later. */
+  readonly findTime?:
+    | number
+    | undefined;
+  /** With `keys_only`: set `value_bytes`. */
+  readonly sizes?: boolean | undefined;
 }
 
 export interface RangeResponse {
@@ -118,7 +126,11 @@ export interface RangeResponse {
   readonly count: number;
   /** Names the next page; empty: this is the last one. */
   readonly page: Uint8Array;
-  readonly encoded?: EncodedEntries | undefined;
+  readonly encoded?:
+    | EncodedEntries
+    | undefined;
+  /** For `find_time`, by the clock of the head; at most `revision`. Releases before 0.4.0 leave it out. */
+  readonly revisionAtTime?: number | undefined;
   readonly served: Served | undefined;
 }
 
@@ -140,7 +152,7 @@ export interface RangeEntry {
   readonly lease?:
     | string
     | undefined;
-  /** For etcd's API: the size of a value that was left out. */
+  /** The size of a value that was left out. */
   readonly valueBytes?: number | undefined;
 }
 
@@ -1025,6 +1037,8 @@ function createBaseRangeRequest(): RangeRequest {
     encodedLimit: undefined,
     hold: undefined,
     held: undefined,
+    findTime: undefined,
+    sizes: undefined,
   };
 }
 
@@ -1071,6 +1085,12 @@ export const RangeRequest: MessageFns<RangeRequest> = {
     }
     if (message.held !== undefined) {
       writer.uint32(112).bool(message.held);
+    }
+    if (message.findTime !== undefined) {
+      writer.uint32(120).uint64(message.findTime);
+    }
+    if (message.sizes !== undefined) {
+      writer.uint32(128).bool(message.sizes);
     }
     return writer;
   },
@@ -1200,6 +1220,22 @@ export const RangeRequest: MessageFns<RangeRequest> = {
             message.held = reader.bool();
             continue;
           }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.findTime = reader.uint64Number();
+            continue;
+          }
+          case 16: {
+            if (tag !== 128) {
+              break;
+            }
+
+            message.sizes = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1214,7 +1250,15 @@ export const RangeRequest: MessageFns<RangeRequest> = {
 };
 
 function createBaseRangeResponse(): RangeResponse {
-  return { entries: [], revision: 0, count: 0, page: noBytes, encoded: undefined, served: undefined };
+  return {
+    entries: [],
+    revision: 0,
+    count: 0,
+    page: noBytes,
+    encoded: undefined,
+    revisionAtTime: undefined,
+    served: undefined,
+  };
 }
 
 export const RangeResponse: MessageFns<RangeResponse> = {
@@ -1233,6 +1277,9 @@ export const RangeResponse: MessageFns<RangeResponse> = {
     }
     if (message.encoded !== undefined) {
       EncodedEntries.encode(message.encoded, writer.uint32(42).fork()).join();
+    }
+    if (message.revisionAtTime !== undefined) {
+      writer.uint32(48).uint64(message.revisionAtTime);
     }
     if (message.served !== undefined) {
       Served.encode(message.served, writer.uint32(122).fork()).join();
@@ -1291,6 +1338,14 @@ export const RangeResponse: MessageFns<RangeResponse> = {
             }
 
             message.encoded = EncodedEntries.decode(reader, reader.uint32());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.revisionAtTime = reader.uint64Number();
             continue;
           }
           case 15: {

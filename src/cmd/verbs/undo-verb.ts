@@ -1,0 +1,188 @@
+import { once } from 'node:events';
+import { textOrNot } from '../../../tools/log/text.js';
+import { fromBase64 } from '../../api/json/json.js';
+import { toBase64, toHex } from '../../base/bytes.js';
+import { KeychainError } from '../../base/errors.js';
+import { exitCodes } from '../../base/exit-codes.js';
+import { counted, Progress } from '../../base/progress.js';
+import { option, quoted } from '../../base/shell-command.js';
+import { escaped, say } from '../../base/terminal-text.js';
+import type { KeychainClient } from '../../client/client.js';
+import { atOnce } from '../../import/at-once.js';
+import { type Moment, readHistory, type StateAt, targetOf } from '../../undo/cluster.js';
+import { StoredBatches } from '../../undo/stored-batches.js';
+import {
+  applyBatch,
+  type Batch,
+  type KeyEntry,
+  Plan,
+  type State,
+  type Step,
+} from '../../undo/undo.js';
+import type { FlagsOf } from '../flags/command.js';
+import { wholeNumber, zonedTime } from '../flags/parsers.js';
+import { ownName } from '../terminal/local-processes.js';
+import { output } from '../terminal/output.js';
+import { type ClientFlags, clientCommand, clientFlags } from './client-command.js';
+
+const undoFlags = {
+  '--prefix <prefix>': { help: "'': all keys", required: true, variable: false },
+  '--base64': { help: 'the prefix is base64', variable: false },
+  '--to-revision <revision>': { help: 'the past state', parse: wholeNumber(1), variable: false },
+  '--to-time <time>': {
+    help: 'or its time, with a zone, or 10m ago',
+    parse: zonedTime,
+    conflicts: 'toRevision',
+    variable: false,
+  },
+  '--only-missing': { help: 'only create keys', variable: false },
+  '--as-of <revision>': {
+    help: 'of the preview: keys changed later stay',
+    parse: wholeNumber(1),
+    variable: false,
+  },
+  '--apply': { help: 'write; without it, preview', variable: false },
+} as const;
+
+type Flags = ClientFlags & FlagsOf<typeof undoFlags>;
+
+const batchesAtOnce = 4;
+/** A time further ahead than clocks differ has a wrong date or zone. */
+const aheadMsMax = 60_000;
+
+export const undo = clientCommand('undo', {
+  help: 'give the keys of a prefix their past values',
+  flags: undoFlags,
+  examples: ["undo --prefix app/ --to-time '10m ago'"],
+  async run(client, _, flags) {
+    const prefix = flags.base64 ? fromBase64(flags.prefix) : Buffer.from(flags.prefix);
+    if (prefix === undefined) throw new KeychainError('BAD_REQUEST', '--prefix is not base64');
+    const past = await readPast(client, prefix, flags);
+    const present = await readPresent(client, prefix, flags);
+    const plan = new Plan();
+    const progress = new Progress({ unit: 'past keys read', printsData: !flags.apply });
+    const comparison = {
+      past: counting(past.entries, progress),
+      present: present.entries,
+      onlyMissing: flags.onlyMissing === true,
+    };
+    const show = (step: Step) => flags.apply || printLine(step.action, step.key, flags);
+    const stored = new StoredBatches();
+    try {
+      for await (const batch of plan.batches(comparison, show)) {
+        if (flags.apply) await stored.add(batch);
+      }
+      say(`from revision ${present.revision} back to ${past.revision}: ${plan.summary}`);
+      if (plan.writes === 0) return exitCodes.ok;
+      const again = `${commandTo(past.revision, flags)} --as-of ${present.revision} --apply`;
+      if (!flags.apply) {
+        say(`nothing was written. To write this: ${again}`);
+        return exitCodes.ok;
+      }
+      // Said before the first write, because an interrupt can come at any time.
+      const { revision } = await readHistory(client, prefix, { revision: 0 });
+      say(`to revert this undo: ${commandTo(revision, { ...flags, onlyMissing: false })}`);
+      return await write(client, { batches: stored, total: plan.writes, again }, flags);
+    } finally {
+      await stored.close();
+    }
+  },
+});
+
+function momentOf({ toRevision, toTime }: Flags): Moment {
+  if (toRevision !== undefined) return { revision: toRevision };
+  if (toTime === undefined) {
+    const message = `name the past state with --to-revision or --to-time; \`${ownName()} history KEY\` lists the revisions of a key`;
+    throw new KeychainError('BAD_REQUEST', message);
+  }
+  if (toTime <= Date.now() + aheadMsMax) return { time: Math.max(0, Math.floor(toTime)) };
+  const message = `--to-time ${new Date(toTime).toISOString()} is in the future: check its date and zone`;
+  throw new KeychainError('BAD_REQUEST', message);
+}
+
+function readPast(client: KeychainClient, prefix: Uint8Array, flags: Flags): Promise<StateAt> {
+  return readHistory(client, prefix, momentOf(flags));
+}
+
+function readPresent(client: KeychainClient, prefix: Uint8Array, flags: Flags): Promise<StateAt> {
+  return readHistory(client, prefix, { revision: flags.asOf ?? 0 }).catch((thrown: unknown) => {
+    const { reason, message } = KeychainError.from(thrown);
+    if (reason !== 'COMPACTED' && reason !== 'REVISION_NOT_FOUND') throw thrown;
+    throw new KeychainError(reason, `--as-of: ${message}; make a new preview without --as-of`);
+  });
+}
+
+async function* counting(entries: State, progress: Progress): AsyncIterable<KeyEntry> {
+  let count = 0;
+  for await (const entry of entries) {
+    count += 1;
+    progress.at(count);
+    yield entry;
+  }
+}
+
+interface Writes {
+  readonly batches: AsyncIterable<Batch>;
+  readonly total: number;
+  /** The command that repeats them. */
+  readonly again: string;
+}
+
+async function write(
+  client: KeychainClient,
+  { batches, total, again }: Writes,
+  flags: Flags,
+): Promise<number> {
+  const progress = new Progress({ unit: 'keys restored', total });
+  let [restored, kept] = [0, 0];
+  await atOnce(batches, batchesAtOnce, async (batch) => {
+    const conflicts = await applyBatch(targetOf(client), batch);
+    restored += batch.length - conflicts.length;
+    kept += conflicts.length;
+    // Not to stdout: a reader that closes the pipe would end the process between two batches.
+    for (const { key } of conflicts) say(lineOf('conflict', key, flags));
+    progress.at(restored + kept);
+  }).catch((thrown: unknown) => {
+    const { reason, message } = KeychainError.from(thrown);
+    const done = `At least ${counted(restored)} of ${counted(total)} keys are restored`;
+    throw new KeychainError(reason, `${message}. ${done}; to go on: ${again}`);
+  });
+  const rest = kept === 0 ? '' : `; ${counted(kept)} changed since the preview and stayed`;
+  say(`${counted(restored)} restored${rest}`);
+  if (flags.output === 'json') output().write(`${JSON.stringify({ restored, conflicts: kept })}\n`);
+  return kept === 0 ? exitCodes.ok : exitCodes.notFound;
+}
+
+function lineOf(action: string, key: Uint8Array, flags: Flags): string {
+  if (flags.output === 'json') return JSON.stringify({ action, key: toBase64(key) });
+  return `${action.padEnd(6)}  ${escaped(textOrNot(key) ?? `0x${toHex(key)}`)}`;
+}
+
+async function printLine(action: string, key: Uint8Array, flags: Flags): Promise<void> {
+  if (!output().write(`${lineOf(action, key, flags)}\n`)) await once(output(), 'drain');
+}
+
+/** A preview of the same keys in the same cluster. It names a revision, since "10m ago" moves. */
+function commandTo(revision: number, flags: Flags): string {
+  const scheme = flags.https?.includes('--endpoints') ? 'https://' : '';
+  const endpoints = flags.endpoints.map((address) => scheme + address).join();
+  const isDefault =
+    endpoints ===
+    (process.env['KEYCHAINDB_ENDPOINTS'] || clientFlags['--endpoints <host:port,…>'].defaultText);
+  const given = {
+    '--endpoints': !isDefault && endpoints,
+    '--cacert': flags.cacert,
+    '--cert': flags.cert,
+    '--key': flags.key,
+    '--user': flags.user,
+    '--password-file': flags.passwordFile,
+    '--prefix': flags.prefix,
+    '--base64': flags.base64,
+    '--only-missing': flags.onlyMissing,
+    '--to-revision': String(revision),
+  };
+  const words = Object.entries(given).flatMap(([name, value]) =>
+    typeof value === 'string' ? option(name, value) : value ? [name] : [],
+  );
+  return `${ownName()} undo ${words.map(quoted).join(' ')}`;
+}

@@ -1,0 +1,50 @@
+import { KeychainError } from '../base/errors.js';
+import { deadlineMsMax } from '../base/limits.js';
+import type { KeychainClient } from '../client/keychain-client.js';
+import type { State, Target } from './undo.js';
+
+/** A revision, or wall-clock milliseconds. */
+export type Moment = { readonly revision: number } | { readonly time: number };
+
+export interface StateAt {
+  readonly revision: number;
+  readonly entries: State;
+}
+
+/** Pages and batches outlast a failover. */
+const timeoutMs = deadlineMsMax;
+
+/** The keys of a prefix from the cluster's history; revision 0 is the newest. Rejects with COMPACTED if history begins later. */
+export async function readHistory(
+  client: KeychainClient,
+  prefix: Uint8Array,
+  moment: Moment,
+): Promise<StateAt> {
+  const first = { prefix, limit: 1, keysOnly: true, hold: true };
+  if ('revision' in moment) {
+    const { revision } = await client.range({ ...first, ...moment });
+    return { revision, entries: client.entries({ prefix, revision, hold: true, timeoutMs }) };
+  }
+  const { revisionAtTime } = await client.range({ ...first, findTime: moment.time });
+  if (revisionAtTime === undefined) {
+    const message = 'servers before 0.4.0 cannot look up a time: upgrade them, or name a revision';
+    throw new KeychainError('VERSION_UNKNOWN', message);
+  }
+  return readHistory(client, prefix, { revision: revisionAtTime });
+}
+
+export function targetOf(client: KeychainClient): Target {
+  return {
+    async write(batch) {
+      const success = batch.map(({ key, value, expected }) => ({
+        txn: {
+          compare: [{ key, revision: expected }],
+          success: [value === undefined ? { delete: key } : { put: key, value }],
+        },
+      }));
+      const { results } = await client.txn({ success }, { timeoutMs });
+      return results.map(({ txn }) => txn?.succeeded === true);
+    },
+    read: async (key) => (await client.get(key, { timeoutMs }))?.value,
+  };
+}

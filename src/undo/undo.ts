@@ -1,0 +1,136 @@
+import { compareKeys } from '../base/key-order.js';
+
+export interface KeyEntry {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  /** Of the newest write of the key. */
+  readonly revision: number;
+  readonly lease?: string | undefined;
+}
+
+/** The keys of one state, in ascending order. */
+export type State = AsyncIterable<KeyEntry> | Iterable<KeyEntry>;
+
+/** `skip`: the key differs, but has or had a lease. A restored lock or session would have no owner. */
+export type Action = 'create' | 'change' | 'delete' | 'skip';
+
+/** A key that differs between the two states. */
+export interface Step {
+  readonly action: Action;
+  readonly key: Uint8Array;
+  /** The past value; undefined: the key did not exist. */
+  readonly value: Uint8Array | undefined;
+  /** The revision of the key in the present state; 0: it does not exist. */
+  readonly expected: number;
+}
+
+export interface Comparison {
+  readonly past: State;
+  readonly present: State;
+  /** Leave all keys of the present state as they are. */
+  readonly onlyMissing: boolean;
+}
+
+/** The steps that lead from the present state to the past one, in the order of their keys. */
+export async function* stepsOf({ past, present, onlyMissing }: Comparison): AsyncIterable<Step> {
+  const [older, newer] = [cursorOf(past), cursorOf(present)];
+  let [{ value: was }, { value: is }] = await Promise.all([older.next(), newer.next()]);
+  while (was !== undefined || is !== undefined) {
+    const order = compareKeys(was?.key, is?.key);
+    const step = stepBetween(order <= 0 ? was : undefined, order >= 0 ? is : undefined);
+    if (step !== undefined && (!onlyMissing || step.expected === 0)) yield step;
+    if (order <= 0) was = (await older.next()).value;
+    if (order >= 0) is = (await newer.next()).value;
+  }
+}
+
+async function* cursorOf(state: State): AsyncGenerator<KeyEntry, undefined> {
+  yield* state;
+}
+
+function stepBetween(was: KeyEntry | undefined, is: KeyEntry | undefined): Step | undefined {
+  const key = (was ?? is)?.key;
+  const isEqual = isSameValue(was?.value, is?.value) && was?.lease === is?.lease;
+  if (key === undefined || isEqual) return undefined;
+  const write = is === undefined ? 'create' : was === undefined ? 'delete' : 'change';
+  const action = (was?.lease ?? is?.lease) === undefined ? write : 'skip';
+  return { action, key, value: was?.value, expected: is?.revision ?? 0 };
+}
+
+function isSameValue(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
+  return a?.length === b?.length && compareKeys(a, b) === 0;
+}
+
+/** Steps in one transaction, and their bytes. A larger value gets a transaction of its own. */
+const batchStepsMax = 128;
+const batchBytesMax = 1 << 20;
+
+export type Batch = readonly Step[];
+
+export function bytesOfStep({ key, value }: Step): number {
+  return 2 * key.length + (value?.length ?? 0);
+}
+
+/** Counts the steps of an undo, and groups those that write into transactions. */
+export class Plan {
+  readonly counts: Record<Action, number> = { create: 0, change: 0, delete: 0, skip: 0 };
+
+  get writes(): number {
+    return this.counts.create + this.counts.change + this.counts.delete;
+  }
+
+  /** "3 to create, 0 to change, 1 to delete" */
+  get summary(): string {
+    const count = (action: Action): string => this.counts[action].toLocaleString('en');
+    const skipped = this.counts.skip > 0 ? `; ${count('skip')} skipped because of a lease` : '';
+    return `${count('create')} to create, ${count('change')} to change, ${count('delete')} to delete${skipped}`;
+  }
+
+  /** @param show is called with each step, and awaited */
+  async *batches(comparison: Comparison, show: (step: Step) => unknown): AsyncIterable<Batch> {
+    let batch: Step[] = [];
+    let bytes = 0;
+    for await (const step of stepsOf(comparison)) {
+      this.counts[step.action] += 1;
+      await show(step);
+      if (step.action === 'skip') continue;
+      const isFull = batch.length === batchStepsMax || bytes + bytesOfStep(step) > batchBytesMax;
+      if (isFull && batch.length > 0) {
+        yield batch;
+        [batch, bytes] = [[], 0];
+      }
+      batch.push(step);
+      bytes += bytesOfStep(step);
+    }
+    if (batch.length > 0) yield batch;
+  }
+}
+
+/** The cluster. Its errors have the API's `reason`. */
+export interface Target {
+  /** In one transaction, runs each step whose key still has the expected revision. Resolves with a flag for each step. */
+  write(batch: Batch): Promise<readonly boolean[]>;
+  read(key: Uint8Array): Promise<Uint8Array | undefined>;
+}
+
+/** A server with a lower --max-txn-ops or --value-bytes-max refuses a batch with these, and applies nothing. */
+const tooLarge = ['BAD_REQUEST', 'REQUEST_TOO_LARGE', 'VALUE_TOO_LARGE'];
+
+/** Writes a batch. Resolves with the conflicts: the steps whose keys were changed since the preview, and stay as they are. */
+export async function applyBatch(target: Target, batch: Batch): Promise<readonly Step[]> {
+  let written: readonly boolean[];
+  try {
+    written = await target.write(batch);
+  } catch (error) {
+    if (batch.length === 1 || !tooLarge.includes(Object(error).reason)) throw error;
+    const half = batch.length >> 1;
+    const first = await applyBatch(target, batch.slice(0, half));
+    return [...first, ...(await applyBatch(target, batch.slice(half)))];
+  }
+  const conflicts: Step[] = [];
+  for (const step of batch.filter((_, at) => written[at] !== true)) {
+    // An interrupted run of the same undo may have written the key.
+    if (!isSameValue(await target.read(step.key), step.value)) conflicts.push(step);
+  }
+  return conflicts;
+}

@@ -1,0 +1,89 @@
+import assert from 'node:assert/strict';
+import fc from 'fast-check';
+import t from 'tap';
+import { fromMapKey, toMapKey } from '../../src/base/bytes.js';
+import { KeychainError } from '../../src/base/errors.js';
+import { StoredBatches } from '../../src/undo/stored-batches.js';
+import { applyBatch, type Batch, type KeyEntry, Plan, type Target } from '../../src/undo/undo.js';
+
+type Keys = Map<string, Omit<KeyEntry, 'key'>>;
+
+const names = ['\0', 'a', 'a\0', 'ab', 'b', '\x7f', '\x80', '\xff', '\xff\xff'];
+const anyName = fc.constantFrom(...names);
+const anyValue = fc.record({
+  value: fc.constantFrom('', '1', '2', '11').map(fromMapKey),
+  revision: fc.constant(5),
+  lease: fc.constantFrom(undefined, undefined, undefined, '7'),
+});
+const anyKeys = fc.array(fc.tuple(anyName, anyValue)).map((pairs): Keys => new Map(pairs));
+
+function stateOf(keys: Keys): readonly KeyEntry[] {
+  const entries = [...keys].map(([name, stored]) => ({ ...stored, key: fromMapKey(name) }));
+  return entries.sort((a, b) => Buffer.compare(a.key, b.key));
+}
+
+/** Takes at most three steps in a transaction. */
+function targetOn(keys: Keys): Target {
+  return {
+    read: async (key) => keys.get(toMapKey(key))?.value,
+    async write(batch) {
+      if (batch.length > 3) throw new KeychainError('BAD_REQUEST', 'too many');
+      return batch.map(({ key, value, expected }) => {
+        if ((keys.get(toMapKey(key))?.revision ?? 0) !== expected) return false;
+        if (value === undefined) keys.delete(toMapKey(key));
+        else keys.set(toMapKey(key), { value, revision: 9 });
+        return true;
+      });
+    },
+  };
+}
+
+async function batchesOf(past: Keys, present: Keys, onlyMissing = false): Promise<Batch[]> {
+  const comparison = { past: stateOf(past), present: stateOf(present), onlyMissing };
+  const batches: Batch[] = [];
+  for await (const batch of new Plan().batches(comparison, () => undefined)) batches.push(batch);
+  return batches;
+}
+
+t.test('an undo gives the past state, except for leased keys and later writes', async (t) => {
+  const inputs = [anyKeys, anyKeys, fc.array(anyName, { maxLength: 2 }), fc.boolean()] as const;
+  const property = fc.asyncProperty(...inputs, async (past, present, late, onlyMissing) => {
+    const steps = (await batchesOf(past, present, onlyMissing)).flat();
+    const keys = new Map(present);
+    for (const name of late) keys.set(name, { value: fromMapKey('late'), revision: 6 });
+    const wanted = names.map((name) => {
+      const isLeased = (past.get(name)?.lease ?? present.get(name)?.lease) !== undefined;
+      const stays = isLeased || late.includes(name) || (onlyMissing && present.has(name));
+      return (stays ? keys : past).get(name)?.value;
+    });
+    const conflicts = steps.filter(({ key }) => late.includes(toMapKey(key)));
+    for (const run of ['first run', 'repeated']) {
+      assert.deepEqual(await applyBatch(targetOn(keys), steps), conflicts, run);
+      assert.deepEqual(
+        names.map((name) => keys.get(name)?.value),
+        wanted,
+        run,
+      );
+    }
+    assert.deepEqual(await batchesOf(past, past), []);
+  });
+  await t.resolves(fc.assert(property, { numRuns: 300 }));
+});
+
+t.test('batches are bounded, and come back from the file as they were', async (t) => {
+  const sizes = [...Array<number>(130).fill(1), 1_500_000, 600_000, 600_000, 1];
+  const past: Keys = new Map(
+    sizes.map((size, at) => [`${1_000 + at}`, { value: Buffer.alloc(size, at), revision: 2 }]),
+  );
+  const batches = await batchesOf(past, new Map());
+  t.same(
+    batches.map(({ length }) => length),
+    [128, 2, 1, 1, 2],
+  );
+  const stored = new StoredBatches(100_000);
+  for (const batch of batches) await stored.add(batch);
+  const read: Batch[] = [];
+  for await (const batch of stored) read.push(batch);
+  await stored.close();
+  t.doesNotThrow(() => assert.deepEqual(read, batches));
+});
