@@ -53,7 +53,7 @@ function terminator(
   server.on('secureConnection', (socket) => {
     const take = opening.get(addressOf(socket));
     // Read now: this also clears the error that OpenSSL keeps of an untrusted certificate, which would fail the first read.
-    const peer = peerOf(socket);
+    const peer = peerOf(socket, certificates.serverNames);
     if (take === undefined) socket.destroy();
     else if (!access.dependsOnView(peer)) take(socket);
     else {

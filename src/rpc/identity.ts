@@ -9,6 +9,9 @@ export interface CertifiedName {
   readonly id: string;
 }
 
+/** The name of a certificate that all servers share (--peer-cert-allowed-cn). No URI gives this name. */
+export const anyServer: CertifiedName = { role: 'server', id: '*' };
+
 const ours = /^keychaindb:\/\/([a-z]+)\/([^/?#]+)$/;
 /** One alternative name, as Node writes them: a value that may be misread stands in quotes. */
 const alternative = /([A-Za-z ]+):("(?:[^"\\]|\\.)*"|[^,"]*)(?:, |$)/y;
@@ -58,6 +61,7 @@ export interface Peer {
 /** May the holder act in this role? @param id of the process that the holder claims to be; undefined: it names none */
 export function mayActAs({ names }: Identity, role: CertifiedRole, id?: string): boolean {
   return names.some((name) => {
+    if (name === anyServer) return role !== 'operator';
     if (name.role === role) return id === undefined || name.id === id;
     if (name.role !== 'server' || role === 'operator') return false;
     return (

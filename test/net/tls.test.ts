@@ -16,7 +16,7 @@ import { newConnection } from '../../src/net/dial/grpc-call.js';
 import { fromServiceError } from '../../src/net/grpc/errors.js';
 import type { Listener } from '../../src/net/http/endpoint.js';
 import { json, type Route } from '../../src/net/http/route.js';
-import { Certificates } from '../../src/net/tls/certificates.js';
+import { type CertificateFiles, Certificates } from '../../src/net/tls/certificates.js';
 import { credentialsOf } from '../../src/net/tls/grpc-credentials.js';
 import { SecureConnector } from '../../src/net/tls/secure-connector.js';
 import { Access } from '../../src/rpc/access.js';
@@ -30,7 +30,7 @@ import { Certified, connectorOf, type Files } from '../support/certified.js';
 const nothing = RaftMessage.decode(new Uint8Array(0));
 
 interface Options {
-  readonly files: Files;
+  readonly files: CertificateFiles;
   readonly acceptsPlain?: boolean;
 }
 
@@ -141,6 +141,33 @@ t.test('one address answers gRPC, frames and HTTP/1.1 inside TLS', async (t) => 
     'health needs no certificate',
   );
   t.equal(await get(listener.address, files), 'HTTP/1.1 c2', 'a handler learns the common name');
+});
+
+t.test('servers may share a certificate whose common name they allow', async (t) => {
+  const certified = await Certified.make(t);
+  const serverNames = ['servers'];
+  const shared = await certified.holder('servers');
+  const dial = ({ listener }: Secured, files: Files): Promise<string> => {
+    const certificates = new Certificates({ ...files, ca: certified.ca, serverNames });
+    return stream(listener.address, new SecureConnector({ certificates, isForProcesses: true }));
+  };
+  const allowing = await secure(t, { files: { ...shared, serverNames } });
+  t.equal(await dial(allowing, shared), 'answer of c1');
+  t.equal(await dial(allowing, await certified.holder('c2', 'coordinator/c2')), 'answer of c1');
+  t.match(await dial(allowing, await certified.holder('app')), /not allowed/);
+  t.notMatch(await dial(allowing, await certified.holder('star', 'server/*')), /answer of/);
+  t.match(await dial(allowing, await (await Certified.make(t)).holder('servers')), /another CA/);
+  t.match(await dial(await secure(t, { files: shared }), shared), /not allowed/, 'only on request');
+  t.match(await stream(allowing.listener.address, connectorOf(shared, true)), /names no process/);
+});
+
+t.test('a process does not compare the host name of its peer, but a client does', async (t) => {
+  const certified = await Certified.make(t);
+  const moved = await certified.holder('c1', 'coordinator/c1', undefined, ['former.test']);
+  const { listener } = await secure(t, { files: moved });
+  const files = await certified.holder('c2', 'coordinator/c2');
+  t.equal(await stream(listener.address, connectorOf(files, true)), 'answer of c1');
+  t.match(await stream(listener.address, connectorOf(files)), /made for other names/);
 });
 
 t.test('a client without TLS is told to use TLS, in its own protocol', async (t) => {

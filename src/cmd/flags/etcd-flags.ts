@@ -53,7 +53,10 @@ const advices: readonly (readonly [names: RegExp, advice: string])[] = [
     'servers compare their data all the time: --compare-interval',
   ],
   [/^((peer-)?auto-tls|self-signed-cert-validity)$/, 'make certificates with `keychaindb certs`'],
-  [/^peer-cert-allowed-|^peer-skip-/, 'a peer needs keychaindb://server/ID in its certificate'],
+  [
+    /^peer-cert-allowed-|^peer-skip-/,
+    'a peer needs keychaindb://server/ID in its certificate, or --peer-cert-allowed-cn',
+  ],
   [/^(peer-)?client-(cert|key)-file$/, 'a server uses --peer-cert-file in both directions'],
   [
     /crl-file$|^client-cert-allowed-/,

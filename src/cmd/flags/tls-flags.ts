@@ -5,6 +5,7 @@ import type { CertificateFiles } from '../../net/tls/certificates.js';
 import type { ClientAuth } from '../../rpc/client-auth.js';
 import type { Logger } from '../../telemetry/log.js';
 import type { FlagsOf } from './command.js';
+import { list } from './parsers.js';
 
 /** TLS of a process. The names are those of etcd. */
 export const tlsFlags = {
@@ -21,6 +22,10 @@ export const tlsFlags = {
   '--peer-key-file <file>': { help: 'the key of --peer-cert-file' },
   '--peer-trusted-ca-file <file>': {
     help: 'CA of the other processes; by default as --trusted-ca-file',
+  },
+  '--peer-cert-allowed-cn <name,…>': {
+    help: 'a certificate with this common name may act as any server',
+    parse: list,
   },
   '--peer-client-cert-auth': {
     help: 'has no effect: peers always need a certificate',
@@ -46,7 +51,7 @@ interface TlsFiles {
 /** Throws BAD_REQUEST if a flag is missing. */
 export function tlsFilesOf(flags: TlsFlags): TlsFiles {
   const { certFile: cert, keyFile: key, trustedCaFile: ca, clientCertAuth } = flags;
-  const { peerCertFile = cert, peerTrustedCaFile = ca } = flags;
+  const { peerCertFile = cert, peerTrustedCaFile = ca, peerCertAllowedCn: serverNames } = flags;
   const peerKeyFile = flags.peerCertFile === undefined ? key : flags.peerKeyFile;
   const minVersion = flags.tlsMinVersion === 'TLS1.2' ? 'TLSv1.2' : 'TLSv1.3';
   need(key, '--key-file', cert, '--cert-file');
@@ -57,18 +62,27 @@ export function tlsFilesOf(flags: TlsFlags): TlsFiles {
   need(peerKeyFile, '--peer-key-file', flags.peerCertFile, '--peer-cert-file');
   need(peerCertFile, '--peer-cert-file', flags.peerTrustedCaFile, '--peer-trusted-ca-file');
   need(peerTrustedCaFile, '--peer-trusted-ca-file', flags.peerCertFile, '--peer-cert-file');
+  need(peerTrustedCaFile, '--trusted-ca-file', serverNames, '--peer-cert-allowed-cn');
   for (const name of flags.https ?? []) {
     const isOwnAddress = name === '--listen' || name === '--http';
     need(isOwnAddress ? cert : peerCertFile, '--cert-file', true, `https:// in ${name}`);
     if (!isOwnAddress) need(peerTrustedCaFile, '--trusted-ca-file', true, `https:// in ${name}`);
   }
+  // A separate CA of the clients can't make a server by choosing a common name.
+  const clients: CertificateFiles = {
+    cert,
+    key,
+    ca,
+    minVersion,
+    serverNames: ca === peerTrustedCaFile ? serverNames : undefined,
+  };
   return {
-    clients: cert === undefined ? undefined : { cert, key, ca, minVersion },
+    clients: cert === undefined ? undefined : clients,
     // Without a CA, a process could not know the others: the certificate is for clients alone.
     processes:
       peerTrustedCaFile === undefined
         ? undefined
-        : { cert: peerCertFile, key: peerKeyFile, ca: peerTrustedCaFile, minVersion },
+        : { cert: peerCertFile, key: peerKeyFile, ca: peerTrustedCaFile, minVersion, serverNames },
   };
 }
 

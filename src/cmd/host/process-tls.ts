@@ -2,9 +2,10 @@ import { X509Certificate } from 'node:crypto';
 import { KeychainError } from '../../base/errors.js';
 import type { PortSecurity } from '../../net/secure-port.js';
 import { Certificates } from '../../net/tls/certificates.js';
+import { identityOf } from '../../net/tls/peer.js';
 import { SecureConnector } from '../../net/tls/secure-connector.js';
 import { Access } from '../../rpc/access.js';
-import { certifiedNames, uriOf } from '../../rpc/identity.js';
+import { anyServer, uriOf } from '../../rpc/identity.js';
 import type { ProcessTelemetry } from '../../server/host.js';
 import { clientAuthOf, type TlsFlags, tlsFilesOf } from '../flags/tls-flags.js';
 
@@ -88,18 +89,22 @@ const peerUsages = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2'];
  * Why a certificate cannot open a peer port. kubeadm's cannot: its one CA signs those of peers and of clients, and nothing that it
  * promises tells them apart.
  */
-function whyNoPeer({ contents }: Certificates, { id, peerListen }: OwnPlace): string | undefined {
+function whyNoPeer(
+  { contents, serverNames }: Certificates,
+  { id, peerListen }: OwnPlace,
+): string | undefined {
   if (contents.cert === undefined) return undefined;
-  const { subjectAltName = '', keyUsage = peerUsages } = new X509Certificate(contents.cert);
-  const [name, ...more] = certifiedNames(subjectAltName);
+  const certificate = new X509Certificate(contents.cert);
+  const { keyUsage = peerUsages } = certificate;
+  const [name, ...more] = identityOf(certificate.toLegacyObject(), serverNames).names;
   const isServer = peerListen !== undefined;
   const holder = `${isServer ? 'server' : 'ROLE'}/${id}`;
   const remedy = `Make certificates with \`keychaindb certs ${holder}=HOST …\` or your own CA, and give them to --peer-cert-file, --peer-key-file and --peer-trusted-ca-file. Clients can keep theirs`;
   if (name === undefined) {
-    return `it lacks the URI keychaindb://${holder} among its alternative names, which tells a peer from a client. ${remedy}`;
+    return `it lacks the URI keychaindb://${holder} among its alternative names, which tells a peer from a client, and --peer-cert-allowed-cn does not list its common name. ${remedy}`;
   }
   if (!isServer) return undefined;
-  if (more.length === 0 && (name.role !== 'server' || name.id !== id)) {
+  if (name !== anyServer && more.length === 0 && (name.role !== 'server' || name.id !== id)) {
     return `it is for ${uriOf(name)}, not keychaindb://${holder}. ${remedy}`;
   }
   const isTwoWay = peerUsages.every((usage) => keyUsage.includes(usage));

@@ -14,6 +14,8 @@ export interface CertificateFiles {
   /** The trusted CAs; by default those that Node knows. */
   readonly ca?: string | undefined;
   readonly minVersion?: SecureVersion | undefined;
+  /** A certificate of `ca` with one of these common names may act as any server. */
+  readonly serverNames?: readonly string[] | undefined;
 }
 
 /** The contents, as `node:tls` takes them. */
@@ -60,6 +62,10 @@ export class Certificates {
 
   get contents(): Contents {
     return this.#loaded.contents;
+  }
+
+  get serverNames(): readonly string[] {
+    return this.#files.serverNames ?? [];
   }
 
   get expiresAt(): number {

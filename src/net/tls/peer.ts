@@ -1,17 +1,17 @@
 import type { Socket } from 'node:net';
 import { type PeerCertificate, TLSSocket } from 'node:tls';
-import { certifiedNames, type Peer } from '../../rpc/identity.js';
+import { anyServer, certifiedNames, type Identity, type Peer } from '../../rpc/identity.js';
 
 const peers = new WeakMap<Socket, Peer>();
 
-/** The other end of a connection. Its certificate is read once. */
-export function peerOf(socket: Socket): Peer {
-  const peer = peers.get(socket) ?? readPeer(socket);
+/** The other end of a connection. Its certificate is read once, by the code that shook hands: that passes `serverNames`. */
+export function peerOf(socket: Socket, serverNames: readonly string[] = []): Peer {
+  const peer = peers.get(socket) ?? readPeer(socket, serverNames);
   peers.set(socket, peer);
   return peer;
 }
 
-function readPeer(socket: Socket): Peer {
+function readPeer(socket: Socket, serverNames: readonly string[]): Peer {
   const address = `${socket.remoteAddress}:${socket.remotePort}`;
   if (!(socket instanceof TLSSocket)) return { address, hasTls: false };
   const certificate = socket.getPeerCertificate();
@@ -21,10 +21,17 @@ function readPeer(socket: Socket): Peer {
     const untrusted = whyUntrusted(socket.authorizationError, certificate);
     return { address, hasTls: true, untrusted };
   }
+  return { address, hasTls: true, identity: identityOf(certificate, serverNames) };
+}
+
+/** @param serverNames common names whose holders may act as any server */
+export function identityOf(certificate: PeerCertificate, serverNames: readonly string[]): Identity {
   const { subject, subjectaltname = '' } = certificate;
   // A subject may have several common names: Node then gives a list.
   const [commonName] = [subject?.CN].flat();
-  return { address, hasTls: true, identity: { commonName, names: certifiedNames(subjectaltname) } };
+  // A CA may have checked only one of several common names.
+  const isShared = serverNames.some((name) => name === subject?.CN);
+  return { commonName, names: isShared ? [anyServer] : certifiedNames(subjectaltname) };
 }
 
 /** Says in words why a certificate does not count. @param error as Node gives it: an error, or only its code */

@@ -1,17 +1,12 @@
 import { once } from 'node:events';
 import { connect as connectTcp, isIP, type Socket } from 'node:net';
-import {
-  checkServerIdentity,
-  connect as connectTls,
-  type PeerCertificate,
-  type TLSSocket,
-} from 'node:tls';
+import { checkServerIdentity, connect as connectTls, type TLSSocket } from 'node:tls';
 import { addressOf } from '../../base/address.js';
 import { KeychainError } from '../../base/errors.js';
-import { certifiedNames } from '../../rpc/identity.js';
+import type { Peer } from '../../rpc/identity.js';
 import { connected } from '../socket/sockets.js';
 import { type CertificateFiles, Certificates } from './certificates.js';
-import { whyUntrusted } from './peer.js';
+import { peerOf, whyUntrusted } from './peer.js';
 
 /** Milliseconds that the other end may take to shake hands. */
 const handshakeMs = 10_000;
@@ -98,6 +93,7 @@ export class SecureConnector {
       secureContext: certificates.context,
       // This class checks the certificate itself, so that its error can name the fault.
       rejectUnauthorized: false,
+      checkServerIdentity: () => undefined,
       ...(protocol && { ALPNProtocols: [protocol] }),
     });
     const fail = (why: string): boolean => secured.emit('error', new Error(why));
@@ -113,7 +109,9 @@ export class SecureConnector {
     const certificate = secured.getPeerCertificate();
     const wrong =
       secured.authorizationError ??
-      (isForProcesses ? namesNoProcess(certificate) : checkServerIdentity(host, certificate));
+      (isForProcesses
+        ? namesNoProcess(peerOf(secured, certificates.serverNames))
+        : checkServerIdentity(host, certificate));
     if (wrong === undefined) return secured;
     secured.destroy();
     const why = whyUntrusted(wrong, certificate);
@@ -121,8 +119,8 @@ export class SecureConnector {
   }
 }
 
-function namesNoProcess({ subjectaltname = '' }: PeerCertificate): string | undefined {
-  if (certifiedNames(subjectaltname).length > 0) return undefined;
+function namesNoProcess({ identity }: Peer): string | undefined {
+  if (identity !== undefined && identity.names.length > 0) return undefined;
   return 'it names no process of the cluster, as keychaindb://node/NAME does';
 }
 
