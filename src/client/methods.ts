@@ -5,7 +5,7 @@ import { KeychainError } from '../base/errors.js';
 import { keyRangeOf } from '../data/key-range.js';
 import { leaseIdOf } from '../data/lease.js';
 import { bytesOf, keysOf, txnRequestOf, wholeOf } from '../data/transaction.js';
-import { Access, type AuthChange } from '../gen/keychaindb/v1/auth.js';
+import { Access, type AuthChange, type Permission } from '../gen/keychaindb/v1/auth.js';
 import { CoordinatorService as service } from '../gen/keychaindb/v1/coordinator.js';
 import type { HistoryResponse } from '../gen/keychaindb/v1/kv.js';
 import type { ClusterVerbs } from '../retry/cluster-verbs.js';
@@ -189,13 +189,18 @@ export function authMethods(operations: Operations): AuthClient {
     addRole: (name, options) => change({ $case: 'addRole', value: { name } }, options),
     removeRole: (name, options) => change({ $case: 'removeRole', value: { name } }, options),
     async grantPermission(role, access, keys, options) {
-      const permission = { access: accesses[access], ...rangeOf(keys) };
+      const permission = permissionOf(access, keys);
       return change({ $case: 'grantPermission', value: { role, permission } }, options);
     },
     async revokePermission(role, keys, options) {
       return change({ $case: 'revokePermission', value: { role, ...rangeOf(keys) } }, options);
     },
   };
+}
+
+/** Throws BAD_REQUEST. */
+export function permissionOf(access: AccessName, keys: PermittedKeys): Permission {
+  return { access: accesses[access], ...rangeOf(keys) };
 }
 
 /** Throws BAD_REQUEST. */

@@ -174,7 +174,7 @@ function nodeOf(flags: Omit<NodeFlags, 'coordinators'>): NodeConfig {
     dataDir,
     join,
     spare,
-    zone,
+    zone: zone || undefined,
     limits: limitsOf(flags),
     compaction: { bounds, share: flags.compactionShare },
     compare: {

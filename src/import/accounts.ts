@@ -3,7 +3,7 @@ import { KeychainError } from '../base/errors.js';
 import { commandLine } from '../base/shell-command.js';
 import type { AccessName, AuthClient } from '../client/keychain-client.js';
 import { Access, type Permission } from '../gen/keychaindb/v1/auth.js';
-import type { Source } from './source.js';
+import type { Accounts, Source } from './source.js';
 
 export interface CopiedAccounts {
   readonly users: number;
@@ -36,20 +36,14 @@ export async function copyAccounts(
   for (const { name, permissions } of theirs?.roles ?? []) {
     const had = here.roles.find((role) => role.name === name)?.permissions;
     await attempt(`role ${name} was`, async () => {
-      const { extra, missing } = difference(had, permissions, textOf, overwrite);
-      if (had === undefined) await target.addRole(name);
-      for (const each of extra) await target.revokePermission(name, keysOf(each));
-      for (const each of missing) await target.grantPermission(name, accessOf(each), keysOf(each));
+      await setRole(target, { name, permissions }, had, overwrite);
       roles += 1;
     });
   }
   for (const { name, roles: granted, password } of theirs?.users ?? []) {
     const had = here.users.find((user) => user.name === name)?.roles;
     await attempt(`user ${name} was`, async () => {
-      const { extra, missing } = difference(had, granted, (role) => role, overwrite);
-      if (had === undefined) await target.addUser(name, password);
-      for (const role of extra) await target.revokeRole(name, role);
-      for (const role of missing) await target.grantRole(name, role);
+      await setUser(target, { name, roles: granted, password }, had, overwrite);
       users += 1;
     });
   }
@@ -67,6 +61,32 @@ export async function copyAccounts(
     );
   }
   return { users, roles, warnings };
+}
+
+/** Gives a role exactly these permissions. @param had its present ones; undefined: it is new */
+export async function setRole(
+  target: AuthClient,
+  { name, permissions }: Accounts['roles'][number],
+  had: readonly Permission[] | undefined,
+  overwrite = true,
+): Promise<void> {
+  const { extra, missing } = difference(had, permissions, textOf, overwrite);
+  if (had === undefined) await target.addRole(name);
+  for (const each of extra) await target.revokePermission(name, keysOf(each));
+  for (const each of missing) await target.grantPermission(name, accessOf(each), keysOf(each));
+}
+
+/** Gives a user exactly these roles. @param had the present ones; undefined: the user is new, and gets the password */
+export async function setUser(
+  target: AuthClient,
+  { name, roles: granted, password }: Accounts['users'][number],
+  had: readonly string[] | undefined,
+  overwrite = true,
+): Promise<void> {
+  const { extra, missing } = difference(had, granted, (role) => role, overwrite);
+  if (had === undefined) await target.addUser(name, password);
+  for (const role of extra) await target.revokeRole(name, role);
+  for (const role of missing) await target.grantRole(name, role);
 }
 
 const refusals: readonly string[] = [

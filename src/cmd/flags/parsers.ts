@@ -186,7 +186,8 @@ export function wholeMilliseconds(least: number, most: number): (text: string) =
 const zoneLengthMax = 63;
 
 export function zoneName(text: string): string {
-  if (text.length <= zoneLengthMax && /^[!-~]+$/.test(text)) return text;
+  // Empty means no zone: a pod gets that on a node without the label.
+  if (text.length <= zoneLengthMax && /^[!-~]*$/.test(text)) return text;
   throw new InvalidArgumentError(
     `1 to ${zoneLengthMax} printable ASCII characters without spaces are wanted.`,
   );

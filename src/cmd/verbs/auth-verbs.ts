@@ -3,11 +3,12 @@ import { authJson } from '../../api/json/auth-json.js';
 import { keyAlone } from '../../auth/need.js';
 import { equalBytes, noBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
+import { decodeText, readTextFile } from '../../base/text-file.js';
 import type { AccessName, PermittedKeys } from '../../client/client.js';
 import { Access, type Permission, type Role } from '../../gen/keychaindb/v1/auth.js';
 import type { FlagsOf } from '../flags/command.js';
 import { group } from '../flags/command.js';
-import { passwordFrom } from '../terminal/input.js';
+import { isStdin, passwordFrom, readStdin } from '../terminal/input.js';
 import { print, table } from '../terminal/output.js';
 import type { ClientFlags } from './client-command.js';
 import { clientCommand } from './client-command.js';
@@ -121,6 +122,24 @@ export const auth = group('auth', 'whether the cluster needs users', [
   clientCommand('enable', {
     help: 'turn authentication on',
     run: ({ auth }, _, flags) => done(auth.enable(), flags),
+  }),
+  clientCommand('apply', {
+    help: 'set users and roles as a YAML or JSON file says, and turn authentication on',
+    args: { '<file>': {} },
+    flags: {
+      '--prune': { help: 'remove all other users and roles', default: false, variable: false },
+    },
+    async run({ auth }, { file }, flags) {
+      const { parseConfig } = await import('../flags/config-settings.js');
+      const { applyAccounts, declaredAccounts } = await import('../../import/declared-accounts.js');
+      const text = isStdin(file)
+        ? decodeText(await readStdin('the users'), 'stdin')
+        : readTextFile(file, file);
+      const wanted = await declaredAccounts(parseConfig(text, file), (path) =>
+        passwordFrom(path, 'passwordFile', ''),
+      );
+      await done(applyAccounts(wanted, auth, flags.prune), flags);
+    },
   }),
   clientCommand('disable', {
     help: 'turn authentication off',

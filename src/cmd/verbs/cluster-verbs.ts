@@ -203,13 +203,15 @@ export const cluster = group('cluster', 'the coordinators', [
 export const member = group('member', 'the servers', [
   clientCommand('list', { help: 'print the members of the chain', run: printMembers }),
   clientCommand('remove', {
-    help: 'remove a server for good, unless that costs the majority or the last copy',
-    args: { '<id>': {} },
+    help: 'remove servers for good, one by one, unless that costs the majority or the last copy',
+    args: { '<ids...>': {} },
     flags: yesFlags,
-    async run(client, { id }, flags) {
-      await confirm(consequenceOfRemoval(id), flags);
-      await ask(client, flags, (verbs) => removeServer(verbs, id, flags.timeout));
-      sayDone(flags, `${id} was removed: stop its service, and delete its data directory`);
+    async run(client, { ids }, flags) {
+      for (const id of ids) {
+        await confirm(consequenceOfRemoval(id), flags);
+        await ask(client, flags, (verbs) => removeServer(verbs, id, flags.timeout));
+        sayDone(flags, `${id} was removed: stop its service, and delete its data directory`);
+      }
     },
   }),
 ]);

@@ -1,0 +1,113 @@
+import { type Static, Type } from '@sinclair/typebox';
+import { keyOf, saltOf, whyNoLogin } from '../auth/password.js';
+import { fromState, noUsers, rootName, type Users } from '../auth/users.js';
+import { KeychainError } from '../base/errors.js';
+import { checked } from '../base/json-input.js';
+import type { AuthClient } from '../client/keychain-client.js';
+import { permissionOf } from '../client/methods.js';
+import type { Permission } from '../gen/keychaindb/v1/auth.js';
+import { setRole, setUser } from './accounts.js';
+import type { Accounts } from './source.js';
+
+/* `keychaindb auth apply`: users and roles from a file. A second run changes nothing, so a failed one can be repeated. */
+
+const closed = { additionalProperties: false };
+const text = Type.Optional(Type.String());
+const access = Type.Union([Type.Literal('read'), Type.Literal('write'), Type.Literal('both')]);
+const permission = Type.Object({ access, key: text, prefix: text, from: text, to: text }, closed);
+const user = Type.Object({ roles: Type.Array(Type.String()), passwordFile: text }, closed);
+const declaration = Type.Object(
+  {
+    users: Type.Record(Type.String(), user),
+    roles: Type.Optional(Type.Record(Type.String(), Type.Array(permission))),
+  },
+  closed,
+);
+
+/** Checks the content of a file, and reads its passwords. Rejects with BAD_REQUEST. */
+export async function declaredAccounts(
+  content: unknown,
+  readPassword: (file: string) => Promise<string>,
+): Promise<Accounts> {
+  const { users, roles = {} } = checked(declaration, content);
+  if (users[rootName]?.roles.includes(rootName) !== true) {
+    throw new KeychainError(
+      'BAD_REQUEST',
+      'users: add the user root with the role root, or nobody could change users',
+    );
+  }
+  const declared = Object.entries(users).map(async ([name, { roles: granted, passwordFile }]) => {
+    const unknown = granted.find((role) => role !== rootName && !Object.hasOwn(roles, role));
+    if (unknown !== undefined) {
+      throw new KeychainError('BAD_REQUEST', `users.${name}: add the role ${unknown} to "roles"`);
+    }
+    const password = passwordFile === undefined ? undefined : await readPassword(passwordFile);
+    return { name, roles: granted, password };
+  });
+  return {
+    isEnabled: true,
+    users: await Promise.all(declared),
+    roles: Object.entries(roles).map(([name, all]) => ({
+      name,
+      permissions: all.map((each) => declaredPermission(name, each)),
+    })),
+  };
+}
+
+/** A forgotten line must not open all keys. */
+function declaredPermission(
+  role: string,
+  { access, ...keys }: Static<typeof permission>,
+): Permission {
+  const ways = [keys.key, keys.prefix, keys.from ?? keys.to].filter((way) => way !== undefined);
+  if (ways.length === 1) return permissionOf(access, keys);
+  const message = `roles.${role}: a permission needs one of key, prefix, or from and to; the prefix "" covers all keys`;
+  throw new KeychainError('BAD_REQUEST', message);
+}
+
+/**
+ * Gives the declared users and roles exactly the declared rights. A user without a declared password keeps the present one.
+ * @param prune also remove all other users and roles
+ */
+export async function applyAccounts(
+  wanted: Accounts,
+  target: AuthClient,
+  prune: boolean,
+): Promise<void> {
+  const { saved } = await target.save();
+  const here = saved === undefined ? noUsers : fromState(saved);
+  const { caller } = await target.status();
+  const own = wanted.users.find(({ name }) => name === caller);
+  if (here.enabled && (own === undefined ? prune : !own.roles.includes(rootName))) {
+    const message = `${caller} would lose the role root halfway, so nothing was changed: run this as root`;
+    throw new KeychainError('BAD_REQUEST', message);
+  }
+  for (const role of wanted.roles)
+    await setRole(target, role, here.roles.get(role.name)?.permissions);
+  for (const each of wanted.users) await setUser(target, each, here.users.get(each.name)?.roles);
+  if (prune) {
+    for (const name of undeclared(here.users, wanted.users)) await target.removeUser(name);
+    for (const name of undeclared(here.roles, wanted.roles)) await target.removeRole(name);
+  }
+  // A new password ends the logins of its user, so the caller's comes last.
+  for (const { name, password } of wanted.users.toSorted(
+    (a, b) => Number(a === own) - Number(b === own),
+  )) {
+    if (password !== undefined && (await hasOtherPassword(here, name, password)))
+      await target.setPassword(name, password);
+  }
+  if (wanted.isEnabled && !here.enabled) await target.enable();
+}
+
+function undeclared(
+  present: ReadonlyMap<string, unknown>,
+  declared: readonly { readonly name: string }[],
+): readonly string[] {
+  const kept = new Set([rootName, ...declared.map(({ name }) => name)]);
+  return [...present.keys()].filter((name) => !kept.has(name));
+}
+
+async function hasOtherPassword(here: Users, name: string, password: string): Promise<boolean> {
+  if (!here.users.has(name)) return false;
+  return whyNoLogin(here, name, await keyOf(password, saltOf(here, name))) !== undefined;
+}
