@@ -193,6 +193,14 @@ const ofChain: MetricTable<CoordinatorHandle> = {
     'Members of the chain by state, as this coordinator hears them.',
     (c) => membersByState(c.shownView()),
   ],
+  member_clock_ahead_seconds: [
+    'A node’s wall clock minus the median; 0 within 5 s.',
+    (c) =>
+      c.nodes().map(({ id: member, clockAheadMs = 0 }) => ({
+        labels: { member },
+        value: clockAheadMs / 1_000,
+      })),
+  ],
   member_delay_seconds: [
     'The delay of each member that is much slower than its peers, with the cause; other members have no series.',
     (c) =>

@@ -25,7 +25,7 @@ import { fatal, optimizeEarly } from '../terminal/process.js';
 import { ConnectionLimit, descriptorsMax } from './connection-limit.js';
 import { directories } from './directories.js';
 import { untilOwnAddress } from './own-address.js';
-import { processHealth } from './process-health.js';
+import { healthMetrics, processHealth } from './process-health.js';
 import { startTls } from './process-tls.js';
 
 export interface HostOptions {
@@ -57,6 +57,11 @@ export function realHost(options: HostOptions): Host & { readonly network: Socke
     'Processes that speak another major version of the protocol: nothing is exchanged with them.',
     () => handshake.refused.length,
   );
+  metrics.gauge(
+    'keychaindb_strangers',
+    'Processes of other clusters that this one met lately.',
+    () => handshake.cluster.strangers.length,
+  );
   const memory = { requests: new RequestMemory(clock), responses: new ResponseMemory(clock) };
   metrics.queues(() => [
     { name: 'arriving_bytes', length: memory.requests.bytes, limit: memory.requests.limit },
@@ -65,10 +70,12 @@ export function realHost(options: HostOptions): Host & { readonly network: Socke
   const warn = (text: string): void => log.warn(text);
   const connections = new ConnectionLimit(descriptorsMax(), clock, warn);
   const certificates = [tls.clients, tls.processes].flatMap((each) => each?.certificates ?? []);
+  const health = processHealth({ clock, connections, certificates });
+  metrics.table(healthMetrics, health);
   return {
     clock,
     random,
-    health: processHealth({ clock, connections, certificates }),
+    health,
     usage: systemUsage,
     network: new SocketNetwork(handshake, tls.connector),
     handshake,

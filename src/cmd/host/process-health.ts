@@ -6,6 +6,7 @@ import type { Clock } from '../../base/clock.js';
 import { heapFullShare } from '../../base/process-usage.js';
 import type { ProcessHealth } from '../../gen/keychaindb/v1/coordinator.js';
 import type { Certificates } from '../../net/tls/certificates.js';
+import type { MetricTable } from '../../telemetry/metrics.js';
 import type { ConnectionLimit } from './connection-limit.js';
 
 /** Milliseconds for which a reading is reused. */
@@ -18,6 +19,20 @@ export interface HealthSources {
   readonly connections: ConnectionLimit;
   readonly certificates: readonly Certificates[];
 }
+
+export const healthMetrics: MetricTable<ProcessHealth> = {
+  connections: ['Open connections.', (h) => h.connections],
+  connections_limit: ['From here on clients are refused.', (h) => h.connectionsMax || undefined],
+  heap_live_bytes: ['The heap after the last full collection.', (h) => h.heapBytes],
+  heap_limit_bytes: [
+    'From here on a head refuses writes that add data.',
+    (h) => heapFullShare * h.heapBytesMax,
+  ],
+  certificate_lifetime_seconds: [
+    'The whole life of the certificate that expires first.',
+    (h) => (h.certificateTo - h.certificateFrom) / 1_000 || undefined,
+  ],
+};
 
 /** Measures what will stop this process if it runs out: connections, heap, and the validity of its certificates. */
 export function processHealth(sources: HealthSources): () => ProcessHealth {
