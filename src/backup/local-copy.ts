@@ -7,18 +7,26 @@ import { answerMs, type CopyOptions, pageKeys } from './copy.js';
 /**
  * Copies the committed state of one node with local reads (R20), so it needs no quorum, no head and no read lease. The node may
  * lack acknowledged writes, and the file says so. Users, leases and keys are all of one revision, which the node holds meanwhile.
+ * @param from the id of the node; '': any
  */
 export async function copyLocalState(
   options: Pick<CopyOptions, 'client' | 'clock' | 'write' | 'progress'>,
+  from = '',
 ): Promise<SnapshotEnd> {
   const { client, clock, write, progress } = options;
-  const { saved: users, savedState, revision, served } = await client.auth.save({ local: true });
+  const {
+    saved: users,
+    savedState,
+    revision,
+    served,
+  } = await client.auth.save({ local: true, node: from });
   const node = served?.node ?? '';
   if (users === undefined || savedState === undefined) {
     const message = `${node} is older than release 0.4.0, and gives no local backup: upgrade it, or copy its data directory`;
     throw new KeychainError('BAD_REQUEST', message);
   }
-  await write({ $case: 'begin', value: { clusterId: savedState.clusterId, version: version() } });
+  const { clusterId, strictFlags } = savedState;
+  await write({ $case: 'begin', value: { clusterId, version: version(), strictFlags } });
   const pages = { local: true, hold: true, node, revision, limit: pageKeys, timeoutMs: answerMs };
   let keys = 0;
   let page: Uint8Array = noBytes;

@@ -33,7 +33,7 @@ export interface RestoreFlags {
 }
 
 /** Added to the epoch, so that no node has seen a newer view than the restored one, even if views were lost. */
-const epochsAhead = 1_000_000;
+export const epochsAhead = 1_000_000;
 /** Added to the term, so that no term of the old group is used again. */
 const termsAhead = 1_000;
 

@@ -196,7 +196,7 @@ export interface AuthClient {
   /** Whether users are needed, the caller's user and roles, and with the role root those of all. */
   status(options?: OperationOptions): Promise<GetAuthResponse>;
   /** For a backup: `saved` has all users and roles, with the hashes of the passwords. Needs the role root. */
-  save(options?: OperationOptions & Pick<ReadOptions, 'local'>): Promise<GetAuthResponse>;
+  save(options?: OperationOptions & Pick<ReadOptions, 'local' | 'node'>): Promise<GetAuthResponse>;
   /** Needs the user root with the role root. */
   enable(options?: OperationOptions): Promise<void>;
   disable(options?: OperationOptions): Promise<void>;

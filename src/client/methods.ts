@@ -170,7 +170,11 @@ export function authMethods(operations: Operations): AuthClient {
   return {
     status: async (options) => operations.run('getAuth', all, options),
     save: async (options) =>
-      operations.run('getAuth', { ...all, local: options?.local ?? false, save: true }, options),
+      operations.run(
+        'getAuth',
+        { ...all, local: options?.local ?? false, node: options?.node, save: true },
+        options,
+      ),
     enable: (options) => change({ $case: 'enable', value: { tokenKey: noBytes } }, options),
     disable: (options) => change({ $case: 'disable', value: {} }, options),
     addUser(name, text, options) {

@@ -24,13 +24,22 @@ export interface LoneGroup {
 
 /** Makes the data folder of a coordinator that forms a group alone, and knows a registry from the beginning. */
 export async function foundLoneGroup(group: LoneGroup): Promise<void> {
-  const { dir, id, address, registry, at, time, removed, term } = group;
-  const { clusterId, view } = registry;
+  const { dir, id } = group;
   await makeFolder(dir);
   const folder = await DataFolder.open({
     ...{ dir, kind: 'coordinator', id, random: systemRandom },
     openEngine: (at) => RocksEngine.open(at),
   });
+  await storeLoneGroup(folder, group);
+}
+
+/** The same in an empty store, which is closed afterwards. */
+export async function storeLoneGroup(
+  folder: DataFolder,
+  group: Omit<LoneGroup, 'dir'>,
+): Promise<void> {
+  const { id, address, registry, at, time, removed, term } = group;
+  const { clusterId, view } = registry;
   await folder.bindCluster(clusterId);
   if (view.records > 0) await folder.raiseFormat(formatOfRecords(view.records));
   const { log } = await openLog({ engine: folder.engine, fatal: rethrow });

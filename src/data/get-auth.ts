@@ -11,6 +11,7 @@ import {
   type SavedState,
   type UserStatus,
 } from '../gen/keychaindb/v1/kv.js';
+import { validateMember } from './limits.js';
 import type { ReadOperation } from './operation.js';
 import type { StateView } from './state-read.js';
 
@@ -20,6 +21,7 @@ export const getAuth: ReadOperation<'getAuth'> = {
   isRead: true,
   // A client asks whether it needs a user at all.
   needs: () => 'perhaps a user',
+  check: ({ node = '' }) => validateMember(node),
   plan: (request) => ({
     type: 'state',
     revision: 0,
@@ -89,5 +91,5 @@ function savedStateOf(view: StateView): SavedState {
     id,
     ttlSeconds,
   }));
-  return { clusterId: view.clusterId, leases };
+  return { clusterId: view.clusterId, strictFlags: view.strictFlags, leases };
 }

@@ -38,6 +38,8 @@ export interface Identity {
   /** The `--id` of a coordinator whose damaged store was replaced. The group may have given it another id. */
   readonly startedAs?: string;
   readonly contact?: Contact;
+  /** Hex of a `Succession`: the server has left its cluster, and its stores have yet to follow (R36). */
+  readonly succession?: string | undefined;
 }
 
 /** How a node finds its cluster again. It stays when the store is emptied. */
@@ -46,6 +48,8 @@ export interface Contact {
   readonly clusterId: string;
   /** host:port of each coordinator. */
   readonly coordinators: readonly string[];
+  /** The server has come from a predecessor of this cluster, and has not joined yet (R36). */
+  readonly isReturning?: boolean;
 }
 
 const identityKey = metaKey('identity');
@@ -140,6 +144,20 @@ export class DataFolder {
 
   storeContact(contact: Contact): Promise<void> {
     return this.#write({ contact });
+  }
+
+  get succession(): Uint8Array | undefined {
+    const { succession } = this.#identity;
+    return succession === undefined ? undefined : Buffer.from(succession, 'hex');
+  }
+
+  beginSuccession(succession: Uint8Array): Promise<void> {
+    return this.#write({ succession: toHex(succession) });
+  }
+
+  /** @param contact of the cluster that the store belongs to now; absent: it stays in its cluster */
+  endSuccession(contact?: Contact): Promise<void> {
+    return this.#write({ succession: undefined, ...(contact && { contact, clusterId: '' }) });
   }
 
   /** Raises the format for all that is written from now on: the new format is on the disk with, or before, all later writes. */

@@ -81,7 +81,7 @@ export class Guard {
     const isOfProcess = rule?.isInternal === true || call.header(versionHeader) !== undefined;
     const refusal =
       access?.refusal(peer, path, rule, call.transport, strictFlags$?.value) ??
-      (isOfProcess ? this.#meet(call) : undefined);
+      (isOfProcess && rule?.crossesClusters !== true ? this.#meet(call) : undefined);
     if (refusal !== undefined) return refusal;
 
     call.token = tokenOf(call);

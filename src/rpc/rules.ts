@@ -3,6 +3,7 @@ import { ChainService } from '../gen/keychaindb/v1/chain.js';
 import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
 import { type RaftMessage, RaftService } from '../gen/keychaindb/v1/raft.js';
+import { RecoveryService } from '../gen/keychaindb/v1/recovery.js';
 import { ServerService } from '../gen/keychaindb/v1/server.js';
 import { TelemetryService } from '../gen/keychaindb/v1/telemetry.js';
 import type { CertifiedRole } from './identity.js';
@@ -19,6 +20,8 @@ export interface Rule {
   readonly isForOperators?: true;
   /** Only our own processes call it: a caller that names no protocol version is one of 0.1.0. */
   readonly isInternal?: true;
+  /** The call has no handshake, so processes of other clusters get an answer (R36). */
+  readonly crossesClusters?: true;
   /** A dialer talks only to a process with one of these roles. */
   readonly answerers: readonly CertifiedRole[];
   /** A node may make this call only for itself: the request names it. */
@@ -128,6 +131,9 @@ const rules: ReadonlyMap<string, Rule> = new Map([
   rule(CoordinatorService.joinCluster, forOperators),
   rule(CoordinatorService.removeFromCluster, forOperators),
   rule(CoordinatorService.transferLeadership, forOperators),
+
+  rule(RecoveryService.survey, { callers: ['coordinator'], crossesClusters: true }),
+  rule(RecoveryService.recover, forOperators),
 
   rule(TelemetryService.getTrace, forOperators),
   rule(TelemetryService.setLogLevel, forOperators),

@@ -20,6 +20,7 @@ export interface StoredCluster {
   readonly coordinators: readonly string[];
   /** host:port of the other full members. Among servers these include the coordinators, which 0.3.0 did not store. */
   readonly members: readonly string[];
+  readonly view: View | undefined;
   readonly isSpare: boolean;
   readonly strictFlags: StrictFlags;
 }
@@ -32,6 +33,7 @@ export async function storedCluster({ engine, id, contact }: DataFolder): Promis
     clusterId: seen?.clusterId ?? (contact ? Buffer.from(contact.clusterId, 'hex') : noBytes),
     coordinators: contact?.coordinators ?? [],
     members: all.flatMap((member) => (member.spare || member.id === id ? [] : member.address)),
+    view: seen,
     isSpare: all.some((member) => member.id === id && member.spare),
     strictFlags: strictFlagsOf(seen),
   };

@@ -237,6 +237,7 @@ export class Reads {
     const { committedUsers: users, historyFrom } = state.ledger;
     return Object.assign(new StoredState(versions, revision), {
       clusterId: state.seen?.clusterId ?? noBytes,
+      strictFlags: state.seen?.strictFlags,
       auth: { users, caller: callerOf(claim), wall: tickets.wall, tokenTtlMs: tickets.ttlMs },
       historyFrom,
       leases: () => state.ledger.leases.granted,

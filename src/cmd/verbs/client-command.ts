@@ -120,12 +120,15 @@ export function explainSilence(
 }
 
 /** Makes clients for the user of the flags. Asks for the password only once. */
-export async function connectorAs(flags: ClientFlags): Promise<() => KeychainClient> {
-  const { endpoints, timeout, user, passwordFile } = flags;
-  const options = { endpoints, timeoutMs: timeout, tls: clientTls(flags), spreadReads: false };
-  if (user === undefined) return () => connect(options);
+export async function connectorAs(
+  flags: ClientFlags,
+): Promise<(endpoints?: readonly string[]) => KeychainClient> {
+  const { timeout, user, passwordFile } = flags;
+  const options = { timeoutMs: timeout, tls: clientTls(flags), spreadReads: false };
+  if (user === undefined)
+    return (endpoints = flags.endpoints) => connect({ ...options, endpoints });
   const password = await passwordFrom(passwordFile, '--password-file', user);
-  return () => connect({ ...options, user, password });
+  return (endpoints = flags.endpoints) => connect({ ...options, endpoints, user, password });
 }
 
 /** The files of a client; undefined: it connects without TLS. Throws BAD_REQUEST. */

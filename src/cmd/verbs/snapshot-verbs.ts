@@ -140,7 +140,10 @@ const behindNote =
 
 type Copy = (write: CopyOptions['write']) => Promise<SnapshotEnd>;
 
-async function saveTo(file: string, copy: Copy): Promise<{ end: SnapshotEnd; bytes: number }> {
+export async function saveTo(
+  file: string,
+  copy: Copy,
+): Promise<{ end: SnapshotEnd; bytes: number }> {
   if (isStream(file)) {
     const stream = createWriteStream(file);
     return sendSnapshot(stream, copy).finally(() => stream.end());

@@ -115,7 +115,16 @@ export interface View {
     | number
     | undefined;
   /** Flags with etcd's names admit only the clients that etcd admits. Absent in a cluster that a release before 0.4.0 founded. */
-  readonly strictFlags?: boolean | undefined;
+  readonly strictFlags?:
+    | boolean
+    | undefined;
+  /** Absent unless `keychaindb recover` has made this cluster (R36). */
+  readonly recoveredFrom?: Predecessors | undefined;
+}
+
+export interface Predecessors {
+  /** Oldest first. */
+  readonly clusterIds: readonly Uint8Array[];
 }
 
 export interface GetMembersRequest {
@@ -893,6 +902,7 @@ function createBaseView(): View {
     records: 0,
     recoveredEpoch: undefined,
     strictFlags: undefined,
+    recoveredFrom: undefined,
   };
 }
 
@@ -927,6 +937,9 @@ export const View: MessageFns<View> = {
     }
     if (message.strictFlags !== undefined) {
       writer.uint32(80).bool(message.strictFlags);
+    }
+    if (message.recoveredFrom !== undefined) {
+      Predecessors.encode(message.recoveredFrom, writer.uint32(98).fork()).join();
     }
     return writer;
   },
@@ -1022,6 +1035,60 @@ export const View: MessageFns<View> = {
             }
 
             message.strictFlags = reader.bool();
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.recoveredFrom = Predecessors.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePredecessors(): Predecessors {
+  return { clusterIds: [] };
+}
+
+export const Predecessors: MessageFns<Predecessors> = {
+  encode(message: Predecessors, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.clusterIds) {
+      writer.uint32(10).bytes(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Predecessors {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePredecessors() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.clusterIds.push(reader.bytes());
             continue;
           }
         }

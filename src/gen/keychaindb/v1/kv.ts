@@ -574,7 +574,11 @@ export interface GetAuthRequest {
   /** Leave users and roles out. */
   readonly summary: boolean;
   /** For a backup: show everything in `saved`, too. Needs the role root. */
-  readonly save?: boolean | undefined;
+  readonly save?:
+    | boolean
+    | undefined;
+  /** As in GetRequest. */
+  readonly node?: string | undefined;
 }
 
 export interface GetAuthResponse {
@@ -604,6 +608,8 @@ export interface SavedState {
   readonly clusterId: Uint8Array;
   /** Only id and TTL are set. */
   readonly leases: readonly LeaseStatus[];
+  /** As in View. */
+  readonly strictFlags?: boolean | undefined;
 }
 
 export interface UserStatus {
@@ -4887,7 +4893,7 @@ export const ChangeAuthResponse: MessageFns<ChangeAuthResponse> = {
 };
 
 function createBaseGetAuthRequest(): GetAuthRequest {
-  return { user: undefined, role: undefined, local: false, summary: false, save: undefined };
+  return { user: undefined, role: undefined, local: false, summary: false, save: undefined, node: undefined };
 }
 
 export const GetAuthRequest: MessageFns<GetAuthRequest> = {
@@ -4906,6 +4912,9 @@ export const GetAuthRequest: MessageFns<GetAuthRequest> = {
     }
     if (message.save !== undefined) {
       writer.uint32(40).bool(message.save);
+    }
+    if (message.node !== undefined) {
+      writer.uint32(50).string(message.node);
     }
     return writer;
   },
@@ -4961,6 +4970,14 @@ export const GetAuthRequest: MessageFns<GetAuthRequest> = {
             }
 
             message.save = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.node = reader.string();
             continue;
           }
         }
@@ -5133,7 +5150,7 @@ export const GetAuthResponse: MessageFns<GetAuthResponse> = {
 };
 
 function createBaseSavedState(): SavedState {
-  return { clusterId: noBytes, leases: [] };
+  return { clusterId: noBytes, leases: [], strictFlags: undefined };
 }
 
 export const SavedState: MessageFns<SavedState> = {
@@ -5143,6 +5160,9 @@ export const SavedState: MessageFns<SavedState> = {
     }
     for (const v of message.leases) {
       LeaseStatus.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.strictFlags !== undefined) {
+      writer.uint32(24).bool(message.strictFlags);
     }
     return writer;
   },
@@ -5174,6 +5194,14 @@ export const SavedState: MessageFns<SavedState> = {
             }
 
             message.leases.push(LeaseStatus.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.strictFlags = reader.bool();
             continue;
           }
         }

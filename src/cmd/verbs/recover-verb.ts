@@ -1,0 +1,264 @@
+import { copyLocalState } from '../../backup/local-copy.js';
+import { equalBytes, toHex } from '../../base/bytes.js';
+import { every, pause, systemClock } from '../../base/clock.js';
+import { KeychainError } from '../../base/errors.js';
+import { Progress } from '../../base/progress.js';
+import { say } from '../../base/terminal-text.js';
+import type { KeychainClient } from '../../client/client.js';
+import { type RecoveryPlan, RecoveryService } from '../../gen/keychaindb/v1/recovery.js';
+import { SocketNetwork } from '../../net/dial/network.js';
+import { TransportError } from '../../rpc/network.js';
+import { command, type FlagsOf } from '../flags/command.js';
+import { confirm } from '../terminal/input.js';
+import { print } from '../terminal/output.js';
+import { clientFlags, connectorAs, connectorOf, exitIfUnreachable } from './client-command.js';
+import { saveTo } from './snapshot-verbs.js';
+
+/* `keychaindb recover`: the operator's side of R36. The servers decide: see src/server/recovery. */
+
+const recoverFlags = {
+  ...clientFlags,
+  '--timeout <time>': {
+    ...clientFlags['--timeout <time>'],
+    help: 'deadline of each step',
+    default: 30_000,
+    defaultText: '30s',
+  },
+  '--backup-file <file>': {
+    help: 'for the backup of the kept copy; by default keychaindb-TIME.backup',
+  },
+  '--no-backup': { help: 'save no backup first', variable: false },
+  '--dry-run': { help: 'only show what would be kept and lost', variable: false },
+  '-y, --yes': { help: 'confirm that the lost servers are stopped', variable: false },
+} as const;
+
+type RecoverFlags = FlagsOf<typeof recoverFlags>;
+
+/** Milliseconds that a server may take to show that it runs, and to ask all others. */
+const reachMs = 1_500;
+const planMs = 8_000;
+/** Milliseconds between two attempts, and between two messages about a long step. */
+const pauseMs = 200;
+const noticeMs = 4_000;
+
+export const recover = command('recover', {
+  help: 'make a working cluster of the servers that are left after a lost quorum; may lose writes',
+  flags: recoverFlags,
+  examples: ['recover --endpoints 10.0.0.1:7400 --dry-run', 'recover --endpoints 10.0.0.1:7400'],
+  async run(_, flags) {
+    exitIfUnreachable(flags);
+    const servers = new Survivors(flags, await connectorAs({ ...flags, timeout: planMs }));
+    try {
+      const { plan, endpoint } = await servers.plan();
+      for (const line of planText(plan)) say(line);
+      const done = flags.dryRun === true ? {} : await carryOut(plan, endpoint, servers, flags);
+      const { kept, copy, wasServing, rejoining, lost } = plan;
+      const result = { kept, revision: copy?.revision, wasServing, rejoining, lost, ...done };
+      if (flags.output === 'json') print(JSON.stringify(result));
+    } finally {
+      servers.close();
+    }
+  },
+});
+
+function planText({ kept, copy, wasServing, rejoining, lost }: RecoveryPlan): readonly string[] {
+  const time = copy?.lastAt ? ` of ${new Date(copy.lastAt).toISOString()}` : '';
+  return [
+    `keeps: the copy of ${kept}, through revision ${copy?.revision}${time}`,
+    wasServing
+      ? `may lose: no acknowledged write, unless the lost servers went on without ${kept} after that`
+      : `may lose: every later write, even if it was acknowledged: ${kept} was not serving`,
+    ...(copy?.damage ? [`warning: this copy is damaged: ${copy.damage}`] : []),
+    ...(rejoining.length > 0 ? [`resyncs: ${rejoining.join(', ')}`] : []),
+    `gives up: ${lost.join(', ')}`,
+  ];
+}
+
+async function carryOut(
+  plan: RecoveryPlan,
+  endpoint: string,
+  servers: Survivors,
+  flags: RecoverFlags,
+): Promise<object> {
+  const { kept } = plan;
+  const lost = plan.lost.join(', ');
+  const demand = `Make sure that these servers are stopped, not only cut off: ${lost}. Otherwise there will be two clusters.`;
+  if (flags.yes !== true && !(process.stdin.isTTY && process.stderr.isTTY))
+    throw new KeychainError('BAD_REQUEST', `nothing was changed. ${demand} Then add --yes`);
+  await confirm(demand, flags);
+  const backup =
+    flags.backup === false ? undefined : await saveBackup(servers.client(endpoint), kept, flags);
+  await servers.begin(plan, endpoint);
+  const clusterId = await servers.recovered(plan, endpoint);
+  say(
+    `recovered: ${kept} takes writes, as cluster ${clusterId}. Watches have to list their keys again`,
+  );
+  say(
+    `while ${kept} runs, start ${lost} as usual, with or without the old data; or \`keychaindb member remove\` each`,
+  );
+  return { backup, clusterId };
+}
+
+async function saveBackup(
+  client: KeychainClient,
+  node: string,
+  { backupFile }: RecoverFlags,
+): Promise<string> {
+  const file =
+    backupFile ?? `keychaindb-${new Date().toISOString().replace(/[-:]|\.\d+/g, '')}.backup`;
+  const bar = new Progress({ unit: 'keys saved' });
+  const progress = (keys: number): void => bar.at(keys);
+  try {
+    const { end } = await saveTo(file, (write) =>
+      copyLocalState({ client, clock: systemClock, write, progress }, node),
+    );
+    say(`saved: ${file}, ${end.keys} keys as of revision ${end.revision}`);
+    return file;
+  } catch (thrown) {
+    const { reason, message } = KeychainError.from(thrown);
+    throw new KeychainError(
+      reason,
+      `nothing was changed, because the backup failed (see --backup-file and --no-backup): ${message}`,
+    );
+  }
+}
+
+interface Planned {
+  readonly plan: RecoveryPlan;
+  /** host:port of the planner for clients. */
+  readonly endpoint: string;
+}
+
+/** The connections of the command. */
+class Survivors {
+  readonly #flags: RecoverFlags;
+  readonly #connect: (endpoints: readonly string[]) => KeychainClient;
+  readonly #network: SocketNetwork;
+  readonly #clients = new Map<string, KeychainClient>();
+
+  constructor(flags: RecoverFlags, connect: (endpoints: readonly string[]) => KeychainClient) {
+    this.#flags = flags;
+    this.#connect = connect;
+    this.#network = new SocketNetwork(undefined, connectorOf(flags));
+  }
+
+  client(endpoint: string): KeychainClient {
+    const client = this.#clients.get(endpoint) ?? this.#connect([endpoint]);
+    this.#clients.set(endpoint, client);
+    return client;
+  }
+
+  /** The plan as the kept server has made it. */
+  plan(): Promise<Planned> {
+    const isKept = ({ plan }: Planned): boolean => plan.planner === plan.kept;
+    return this.#retried('asking the servers', async () => {
+      const plans = await this.#plansAt(this.#flags.endpoints);
+      const [{ plan }] = plans;
+      if (
+        plans.some(
+          (other) =>
+            other.plan.kept !== plan.kept || !equalBytes(other.plan.clusterId, plan.clusterId),
+        )
+      ) {
+        const planners = plans.map((each) => each.plan.planner).join(', ');
+        const message = `${planners} would keep different copies: check that they are of one cluster, and reach each other`;
+        throw new KeychainError('CHANGE_PENDING', message);
+      }
+      const advertised = (plan.copy?.clientUrls ?? []).map((url) =>
+        url.replace(/^\w+:\/\/|\/$/g, ''),
+      );
+      const found =
+        plans.find(isKept) ?? (await this.#plansAt(advertised).catch(() => [])).find(isKept);
+      if (found !== undefined && equalBytes(found.plan.clusterId, plan.clusterId)) return found;
+      throw new KeychainError(
+        'BAD_REQUEST',
+        `${plan.kept} has the best copy: name it in --endpoints`,
+      );
+    });
+  }
+
+  /** Is sent once. If its response is lost, `recovered` finds out what has happened. */
+  async begin(plan: RecoveryPlan, endpoint: string): Promise<void> {
+    await this.#call(endpoint, plan).catch((error: unknown) => {
+      if (!(error instanceof TransportError && error.wasSent)) throw error;
+    });
+  }
+
+  /** Resolves with the id of the new cluster, when its chain answers. */
+  async recovered({ kept, clusterId: former }: RecoveryPlan, endpoint: string): Promise<string> {
+    const client = this.client(endpoint);
+    const options = { timeoutMs: 2_000 };
+    try {
+      return await this.#retried(`${kept} restarts`, async () => {
+        const { clusterId } = await client.members(options);
+        if (equalBytes(clusterId, former))
+          throw new KeychainError('CHANGE_PENDING', 'it is in its former cluster');
+        await client.auth.status(options);
+        return toHex(clusterId);
+      });
+    } catch (thrown) {
+      const message = `${kept} was told to recover, and does not serve yet (${KeychainError.from(thrown).message}): see its log, and \`keychaindb status\``;
+      throw new KeychainError('OUTCOME_UNKNOWN', message);
+    }
+  }
+
+  close(): void {
+    this.#network.close();
+    for (const client of this.#clients.values()) client.close();
+  }
+
+  /** One refusal is enough: that server may reach a quorum that the others are cut off from. */
+  async #plansAt(endpoints: readonly string[]): Promise<readonly [Planned, ...Planned[]]> {
+    const silent: string[] = [];
+    const asking = endpoints.map(async (endpoint) => {
+      try {
+        return [{ endpoint, plan: await this.#call(endpoint, undefined) }];
+      } catch (thrown) {
+        const error = KeychainError.from(thrown);
+        if (!isPassing(error) || error.reason === 'CHANGE_PENDING') throw error;
+        silent.push(error.message);
+        return [];
+      }
+    });
+    const [first, ...more] = (await Promise.all(asking)).flat();
+    if (first !== undefined) return [first, ...more];
+    throw new KeychainError(
+      'NOT_SERVING',
+      `start a server that has data, with release 0.4.0 or later: ${silent.join('; ')}`,
+    );
+  }
+
+  async #call(endpoint: string, confirmed: RecoveryPlan | undefined): Promise<RecoveryPlan> {
+    // A login would go on trying a lost server until its deadline.
+    if ((await this.#network.probe(endpoint, reachMs)) !== 'accepted')
+      throw new TransportError(endpoint, 'no connection', false);
+    const token = await this.client(endpoint).token();
+    const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
+    return this.#network.call(
+      endpoint,
+      RecoveryService.recover,
+      { confirmed },
+      { timeoutMs: planMs, headers },
+    );
+  }
+
+  async #retried<Result>(step: string, attempt: () => Promise<Result>): Promise<Result> {
+    const deadline = systemClock.monotonic() + this.#flags.timeout;
+    let last = '';
+    const stopNotices = every(systemClock, noticeMs, () => say(`${step}${last}`));
+    try {
+      for (; ; await pause(systemClock, pauseMs)) {
+        const result = await attempt().catch(KeychainError.from);
+        if (!(result instanceof KeychainError)) return result;
+        if (!isPassing(result) || systemClock.monotonic() > deadline) throw result;
+        last = `: ${result.message}`;
+      }
+    } finally {
+      stopNotices();
+    }
+  }
+}
+
+function isPassing({ status }: KeychainError): boolean {
+  return status === 'UNAVAILABLE' || status === 'DEADLINE_EXCEEDED';
+}

@@ -1,0 +1,222 @@
+import { epochsAhead } from '../../backup/restore-coordinator.js';
+import { assert } from '../../base/assert.js';
+import { equalBytes, noBytes, toHex } from '../../base/bytes.js';
+import { KeychainError } from '../../base/errors.js';
+import { everyoneIn, servingOf } from '../../chain/protocol/views.js';
+import { Member, MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
+import type { RaftGroup } from '../../gen/keychaindb/v1/log.js';
+import type {
+  RecoveryPlan,
+  Succession,
+  SurvivingCopy,
+  Survivor,
+} from '../../gen/keychaindb/v1/recovery.js';
+
+/*
+ * R36: the decisions of a recovery, as pure functions of what the servers answer.
+ *
+ * The lost servers may hold a quorum of the old group, and nothing can tell them that it has ended. So the kept server founds a
+ * successor under a new cluster id: R34 then keeps every old vote, view and entry out of it. The successor's views name its
+ * predecessors, and that alone lets an old server move. A drill on a copy of a disk names the real cluster, too. Therefore no server
+ * leaves a cluster that has a quorum.
+ */
+
+/** Predecessors that a view names. */
+const predecessorsMax = 16;
+
+/** The answers of all processes that were asked, including those of other clusters. */
+export interface Survey {
+  /** Of the server that has asked. */
+  readonly clusterId: Uint8Array;
+  readonly answers: readonly Survivor[];
+}
+
+export function survivorsIn({ clusterId, answers }: Survey): readonly Survivor[] {
+  return answers.filter((answer) => equalBytes(answer.clusterId, clusterId));
+}
+
+/** The voters that answer, if they are a majority of a group that some survivor knows. */
+function answeringQuorum(survivors: readonly Survivor[]): readonly string[] | undefined {
+  for (const { group } of survivors) {
+    const voters = (group?.members ?? []).flatMap(({ id, learner }) => (learner ? [] : id));
+    const running = voters.filter((id) => survivors.some(({ coordinator }) => coordinator === id));
+    if (2 * running.length > voters.length) return running;
+  }
+  return undefined;
+}
+
+export function hasQuorum(survey: Survey): boolean {
+  const survivors = survivorsIn(survey);
+  return survivors.some(({ hasLeader }) => hasLeader) || answeringQuorum(survivors) !== undefined;
+}
+
+/** The newest successor that the server has to join; undefined: it stays in its cluster. */
+export function successorIn(survey: Survey): Succession | undefined {
+  if (hasQuorum(survey)) return undefined;
+  const [newest] = survey.answers
+    .filter(({ view }) =>
+      view?.recoveredFrom?.clusterIds.some((id) => equalBytes(id, survey.clusterId)),
+    )
+    .sort((a, b) => (b.view?.lineage ?? 0) - (a.view?.lineage ?? 0));
+  if (newest === undefined) return undefined;
+  const addresses = [newest, ...(newest.group?.members ?? [])].map(({ address }) => address);
+  return { view: newest.view, addresses: [...new Set(addresses)], group: undefined };
+}
+
+function newestView(survivors: readonly Survivor[]): View | undefined {
+  return survivors.flatMap(({ view }) => view ?? []).sort((a, b) => b.epoch - a.epoch)[0];
+}
+
+/** Chooses the copy that goes on. Throws the reason why there is nothing to recover; CHANGE_PENDING passes by itself. */
+export function planRecovery(survey: Survey, planner: string): RecoveryPlan {
+  refuseRecovery(survey);
+  const survivors = survivorsIn(survey);
+  const newest = newestView(survivors);
+  const serving = newest === undefined ? [] : servingOf(newest);
+  const [best] = survivors
+    .flatMap(({ id, copy, view }) => {
+      if (copy === undefined || view?.lineage !== newest?.lineage) return [];
+      return { id, copy, wasServing: serving.some((m) => equalBytes(m.storeId, copy.storeId)) };
+    })
+    .sort(bestFirst);
+  if (newest === undefined || best === undefined) {
+    const message = `no server that answers has a whole copy of the data: start one that has, or restore a backup`;
+    throw new KeychainError('NO_CHAIN', message);
+  }
+  // A process without a name is of an older release, or a separate coordinator.
+  const answering = new Set(survivors.flatMap(({ id }) => id || []));
+  const nodes = everyoneIn(newest);
+  const separate = survivors
+    .flatMap(({ group }) => group?.members ?? [])
+    .filter(({ address }) => !nodes.some((node) => node.address === address))
+    .filter(({ id }) => !survivors.some((each) => each.id !== '' && each.coordinator === id));
+  const known = new Set([...nodes, ...separate].map(({ id }) => id));
+  return {
+    clusterId: survey.clusterId,
+    planner,
+    kept: best.id,
+    copy: best.copy,
+    wasServing: best.wasServing,
+    rejoining: [...answering].filter((id) => id !== best.id).sort(),
+    lost: [...known].filter((id) => !answering.has(id)).sort(),
+  };
+}
+
+function refuseRecovery(survey: Survey): void {
+  const survivors = survivorsIn(survey);
+  const quorum = answeringQuorum(survivors);
+  if (quorum !== undefined) {
+    const message = `a quorum answers (${quorum.join(', ')}), so there is nothing to recover: \`keychaindb status\` names any problem and its remedy`;
+    throw new KeychainError('BAD_REQUEST', message);
+  }
+  const pending = (why: string): KeychainError =>
+    new KeychainError('CHANGE_PENDING', `${why}: nothing was changed`);
+  const led = survivors.find(({ hasLeader }) => hasLeader);
+  if (led !== undefined)
+    throw pending(`${led.coordinator} still has a leader, so a quorum may run`);
+  const starting = survivors.find(({ isStarting }) => isStarting);
+  if (starting !== undefined) throw pending(`${starting.id} is still opening its store`);
+  const successor = successorIn(survey)?.view;
+  if (successor !== undefined)
+    throw pending(
+      `the cluster is already recovered as ${toHex(successor.clusterId)}, which this server is about to join`,
+    );
+}
+
+interface Candidate {
+  readonly id: string;
+  readonly copy: SurvivingCopy;
+  readonly wasServing: boolean;
+}
+
+/** Every planner gets the same order, so that two operators do not found two successors. */
+function bestFirst(a: Candidate, b: Candidate): number {
+  const [ofA, ofB] = [meritsOf(a), meritsOf(b)];
+  return ofB.map((merit, at) => merit - (ofA[at] ?? 0)).find(Boolean) ?? (a.id < b.id ? -1 : 1);
+}
+
+function meritsOf({ copy, wasServing }: Candidate): readonly number[] {
+  // With a read lease it has every committed entry (invariant 3), and its log may still grow.
+  const isLive = wasServing && copy.hasReadLease;
+  const { generation = 0, index = 0 } = (!isLive && copy.last) || {};
+  return [copy.damage === '', wasServing, isLive, generation, index].map(Number);
+}
+
+/** Throws STALE_EPOCH unless the operator has confirmed all that the present plan would do. */
+export function checkConfirmed(plan: RecoveryPlan, confirmed: RecoveryPlan): void {
+  const isCovered =
+    equalBytes(plan.clusterId, confirmed.clusterId) &&
+    plan.kept === confirmed.kept &&
+    plan.wasServing === confirmed.wasServing &&
+    plan.lost.every((id) => confirmed.lost.includes(id));
+  if (isCovered && plan.kept === plan.planner) return;
+  const why = isCovered
+    ? `this is ${plan.planner}, and only ${plan.kept} can recover: name it in --endpoints`
+    : 'servers have come or gone since the plan was made: run the command again';
+  throw new KeychainError('STALE_EPOCH', `nothing was changed, because ${why}`);
+}
+
+/** The cluster that the kept server founds. The other nodes stay members, so `status` misses them until they return. */
+export function foundSuccessor(
+  survey: Survey,
+  kept: Survivor,
+  clusterId: Uint8Array,
+  wall: number,
+): Succession {
+  const survivors = survivorsIn(survey);
+  const former = newestView(survivors);
+  assert(former !== undefined && kept.copy !== undefined, 'the kept server has a copy');
+  const { id, address } = kept;
+  const blank = { ...Member.decode(noBytes), since: wall };
+  const others = [...new Map(everyoneIn(former).map((m) => [m.id, m])).values()]
+    .filter((m) => m.id !== id && m.address !== address)
+    .map((m) => ({
+      ...blank,
+      id: m.id,
+      address: m.address,
+      spare: m.spare,
+      state: MemberState.OFFLINE,
+    }));
+  const epoch = former.epoch + epochsAhead;
+  const predecessors = [...(former.recoveredFrom?.clusterIds ?? []), former.clusterId];
+  const view: View = {
+    ...former,
+    clusterId,
+    epoch,
+    lineage: former.lineage + 1,
+    recoveredEpoch: epoch,
+    recoveredFrom: { clusterIds: predecessors.slice(-predecessorsMax) },
+    // The entry of R27 needs this level.
+    records: Math.max(1, former.records),
+    // The restarted node has this store, and so R10 reinstates it.
+    members: [
+      {
+        ...blank,
+        id,
+        address,
+        incarnation: 1,
+        storeId: kept.copy.storeId,
+        state: MemberState.SERVING,
+      },
+    ],
+    others,
+  };
+  return { view, addresses: [address], group: loneGroup(kept, survivors, former) };
+}
+
+/** No coordinator gets an old id: `--initial-cluster` would take it for a founder. */
+function loneGroup(
+  { id, address }: Survivor,
+  survivors: readonly Survivor[],
+  former: View,
+): RaftGroup {
+  const groups = survivors.flatMap(({ group }) => group ?? []);
+  const named = [...groups.flatMap(({ members }) => members), ...everyoneIn(former)];
+  const removed = new Set([...groups.flatMap((group) => group.removed), ...named.map((m) => m.id)]);
+  let count = 2;
+  while (removed.has(`${id}-${count}`)) count += 1;
+  return {
+    members: [{ id: `${id}-${count}`, address, learner: false, seen: true }],
+    removed: [...removed],
+  };
+}

@@ -1,0 +1,157 @@
+import { type Cancel, every } from '../../base/clock.js';
+import { KeychainError } from '../../base/errors.js';
+import type { View } from '../../gen/keychaindb/v1/coordinator.js';
+import {
+  type RecoverRequest,
+  type RecoveryPlan,
+  RecoveryService,
+  Succession,
+  type SurvivingCopy,
+  type Survivor,
+} from '../../gen/keychaindb/v1/recovery.js';
+import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
+import type { DataFolder } from '../../log/data-folder.js';
+import { type Method, unary } from '../../rpc/method.js';
+import type { Network } from '../../rpc/network.js';
+import type { CoordinatorRole } from '../coordinator.js';
+import type { Host } from '../host.js';
+import type { NodeRole } from '../node.js';
+import { checkConfirmed, foundSuccessor, planRecovery, successorIn } from './plan.js';
+import { takeSurvey } from './survey.js';
+
+/** Milliseconds between two surveys of a server that has no quorum. */
+const pollMs = 1_000;
+/** Servers that it asks in that time, on average: a large cluster polls less often. */
+const askedPerPoll = 8;
+
+export interface RecoveryParts {
+  readonly node: NodeRole;
+  /** Of the node. */
+  readonly folder: DataFolder;
+  /** The view in that store at the start: a node with much data takes long to open it. */
+  readonly storedView: View | undefined;
+  readonly coordinator: CoordinatorRole | undefined;
+  /** host:port of this server, and of those that its flags name. */
+  readonly address: string;
+  readonly named: readonly string[];
+  describe(): DescribeResponse;
+  /** Stops all roles, and starts the server again. */
+  restart(): void;
+}
+
+/** R36 in a running server: it founds a successor at an operator's command, or notices that another server has. */
+export class Recovery {
+  /** For the peer address. */
+  readonly methods: readonly Method[];
+  readonly #parts: RecoveryParts;
+  readonly #host: Host;
+  #leaving: Promise<void> | undefined;
+  #isStopped = false;
+  #stopPolling: Cancel | undefined;
+
+  constructor(parts: RecoveryParts, host: Host) {
+    this.#parts = parts;
+    this.#host = host;
+    this.methods = [unary(RecoveryService.survey, () => this.#own()), this.recoverMethod];
+  }
+
+  /** Also for the client address. */
+  readonly recoverMethod = unary(RecoveryService.recover, (_call, request) =>
+    this.#recover(request),
+  );
+
+  begin(): void {
+    const { node, coordinator } = this.#parts;
+    let isAsking = false;
+    let polls = 0;
+    this.#stopPolling = every(this.#host.clock, pollMs, () => {
+      const isWell =
+        coordinator === undefined ? node.isReady : coordinator.raft.status.leader !== undefined;
+      polls = isWell || isAsking ? 0 : polls + 1;
+      if (polls * askedPerPoll <= (node.current?.view?.others.length ?? 0)) return;
+      polls = 0;
+      isAsking = true;
+      this.#followSuccessor().then(() => {
+        isAsking = false;
+      }, this.#host.fatal);
+    });
+  }
+
+  /** Resolves when the store of the node may be closed. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#stopPolling?.();
+    await this.#leaving;
+  }
+
+  async #followSuccessor(): Promise<void> {
+    const { clusterId, answers } = await takeSurvey(this.#own(), this.#addresses, this.#host);
+    // This server may have found a leader meanwhile.
+    const successor = successorIn({ clusterId, answers: [...answers, this.#own()] });
+    if (successor !== undefined && !this.#isStopped) await this.#leave(successor);
+  }
+
+  async #recover({ confirmed }: RecoverRequest): Promise<RecoveryPlan> {
+    const { random, clock } = this.#host;
+    const own = this.#own();
+    const survey = await takeSurvey(own, this.#addresses, this.#host, () => false);
+    if (this.#isStopped)
+      throw new KeychainError('SHUTTING_DOWN', `${own.id} is stopping or restarting`);
+    const plan = planRecovery(survey, own.id);
+    if (confirmed === undefined) return plan;
+    checkConfirmed(plan, confirmed);
+    await this.#leave(foundSuccessor(survey, own, random.bytes(16), clock.wall()));
+    return plan;
+  }
+
+  /** The next start moves the stores: see succession.ts. */
+  #leave(succession: Succession): Promise<void> {
+    const { folder, restart } = this.#parts;
+    this.#isStopped = true;
+    const stored = folder.beginSuccession(Succession.encode(succession).finish());
+    this.#leaving = stored.then(restart, this.#host.fatal);
+    return stored;
+  }
+
+  get #addresses(): readonly string[] {
+    const { named, folder } = this.#parts;
+    return [...named, ...(folder.contact?.coordinators ?? [])];
+  }
+
+  #own(): Survivor {
+    const { node, coordinator, address } = this.#parts;
+    return {
+      id: node.id,
+      address,
+      clusterId: this.#host.handshake.cluster.id,
+      view: node.current?.state.seen ?? this.#parts.storedView,
+      coordinator: coordinator?.id ?? '',
+      group: coordinator?.raft.status.group,
+      hasLeader: coordinator?.raft.status.leader !== undefined,
+      copy: this.#copy(),
+      isStarting: node.current === undefined,
+    };
+  }
+
+  #copy(): SurvivingCopy | undefined {
+    const state = this.#parts.node.current?.state;
+    if (state === undefined || state.incomplete) return undefined;
+    const { ledger, self, findings, servedEpoch } = state;
+    if (ledger.last.index === 0 && servedEpoch === 0) return undefined;
+    const { hasReadLease, clientUrls } = this.#parts.describe();
+    const { last, revision, lastAt } = ledger;
+    const damage = findings.damage?.what ?? '';
+    return { storeId: self.storeId, last, revision, lastAt, hasReadLease, damage, clientUrls };
+  }
+}
+
+/** `Recover` at a process without a node. @param server host:port of the server, if the process is one of its workers */
+export function relayedRecover(network: Network, server: string | undefined): Method {
+  return unary(RecoveryService.recover, ({ timeoutMs }, request) => {
+    if (server !== undefined)
+      return network.call(server, RecoveryService.recover, request, { timeoutMs });
+    const message =
+      'this is a separate proxy: name a server in --endpoints, or use `keychaindb cluster restore` for separate coordinators';
+    throw new KeychainError('BAD_REQUEST', message);
+  });
+}
