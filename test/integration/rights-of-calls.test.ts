@@ -325,6 +325,7 @@ t.test('every service has a table, unless certificates alone decide on its calls
   t.same(others.sort(), [
     'ChainService',
     'RaftService',
+    'RecoveryService',
     'ServerReflectionService',
     'ServerService',
   ]);
