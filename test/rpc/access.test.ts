@@ -172,6 +172,8 @@ const callersOf: Readonly<Record<string, string>> = {
   'Coordinator/JoinCluster': forOperators,
   'Coordinator/RemoveFromCluster': forOperators,
   'Coordinator/TransferLeadership': forOperators,
+  'Recovery/Survey': 'server coordinator',
+  'Recovery/Recover': forOperators,
   'Telemetry/GetTrace': forOperators,
   'Telemetry/SetLogLevel': forOperators,
   'KV/Get': forData,
