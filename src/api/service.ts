@@ -1,6 +1,7 @@
-import type { Clock } from '../base/clock.js';
+import type { Cancel, Clock } from '../base/clock.js';
+import { KeychainError } from '../base/errors.js';
 import type { OperationLimits } from '../data/limits.js';
-import { isRead, showsValues } from '../data/lookup.js';
+import { showsValues } from '../data/lookup.js';
 import {
   CoordinatorService,
   type View,
@@ -15,12 +16,12 @@ import {
 import type { ProxyHandle } from '../proxy/runtime.js';
 import type { ProxyWatches } from '../proxy/watches.js';
 import type { ClusterVerbs } from '../retry/cluster-verbs.js';
-import { callerWaits } from '../rpc/call.js';
 import { type Definition, type Method, stream, unary } from '../rpc/method.js';
 import { OperationStream, proxyPolicy } from '../rpc/operation-stream.js';
-import { operationMethods } from '../rpc/operations.js';
+import { executeWithin, operationMethods } from '../rpc/operations.js';
 import type { ResponseBudget } from '../rpc/response-budget.js';
 import type { Channel, ChannelHandler } from '../wire/channel.js';
+import { errorResult } from '../wire/operation-error.js';
 
 export interface ApiParts {
   readonly proxy: ProxyHandle;
@@ -50,27 +51,53 @@ export function acceptSession(
   budget: ResponseBudget,
   channel: Channel<SessionResponse>,
 ): OperationStream {
-  const run = (given: Operation): Promise<OperationResult> => {
+  /** Frees the memory of each large result that has not left yet. */
+  const held = new Map<OperationResult, Cancel>();
+  const run = (given: Operation, answer: (result: OperationResult) => void): Promise<void> => {
     // Clients that open the stream with a token need not repeat it.
-    const { id, trace, operation, token = channel.token } = given;
-    if (!showsValues(operation))
-      return proxy.execute(token === given.token ? given : { ...given, token });
-    const until = clock.monotonic() + callerWaits(given);
-    const leftMs = (): number => Math.max(1, Math.ceil(until - clock.monotonic()));
-    const ask = (valueBytesMax: number | undefined): Promise<OperationResult> =>
-      channel.isClosed
-        ? Promise.resolve({ id, result: undefined })
-        : proxy.execute({ id, timeoutMs: leftMs(), trace, operation, valueBytesMax, token });
-    return budget.read({ id, isWrite: !isRead(operation), ask, leftMs });
+    const { token = channel.token } = given;
+    const asked = token === given.token ? given : { ...given, token };
+    if (!showsValues(asked.operation)) return proxy.execute(asked).then(answer);
+    const caller = new SessionCaller(channel);
+    return executeWithin(budget, caller, proxy, asked).then(
+      (result) => {
+        if (caller.onGone !== undefined) held.set(result, caller.onGone);
+        answer(result);
+      },
+      (thrown) => answer(errorResult(asked.id, KeychainError.from(thrown))),
+    );
   };
   return new OperationStream(channel, proxyPolicy, {
     clock,
     view: () => proxy.view,
     execute: (operations, answer) => {
-      for (const operation of operations) void run(operation).then(answer);
+      for (const operation of operations) void run(operation, answer);
     },
-    release: (result) => budget.give(result),
+    release: (result) => {
+      if (held.size === 0) return;
+      held.get(result)?.();
+      held.delete(result);
+    },
   });
+}
+
+/** One operation of a session, as the budget sees it. The budget has one listener at a time. */
+class SessionCaller {
+  onGone: Cancel | undefined;
+  readonly #channel: Channel<SessionResponse>;
+
+  constructor(channel: Channel<SessionResponse>) {
+    this.#channel = channel;
+  }
+
+  get isGone(): boolean {
+    return this.#channel.isClosed;
+  }
+
+  whenGone(listener: Cancel): Cancel {
+    this.onGone = listener;
+    return () => (this.onGone = undefined);
+  }
 }
 
 /** The Coordinator service, relayed: unary calls go to a coordinator, and the views are the proxy's own. */

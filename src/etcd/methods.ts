@@ -10,6 +10,7 @@ import { LockService } from '../gen/v3lockpb/lock.js';
 import type { ClientWatches } from '../retry/watches.js';
 import type { Call } from '../rpc/call.js';
 import { type Definition, EncodedMessage, type Method, stream, unary } from '../rpc/method.js';
+import { type ResponseKind, smallMessageBytes } from '../rpc/response-budget.js';
 import type { Metrics } from '../telemetry/metrics.js';
 import type { Acceptor, Channel, ChannelHandler } from '../wire/channel.js';
 import { authTranslations } from './auth.js';
@@ -105,7 +106,13 @@ function unaryMethod(calls: Calls, { definition, run, onlyReads }: Translation):
     if (bytes.byteLength > requestBytesMax) throw refusal(bytes.byteLength);
     return definition.requestDeserialize(bytes);
   };
-  const encode = (response: object): EncodedMessage => messageOf(definition, response);
+  const kind: ResponseKind<object, EncodedMessage> = {
+    encode: (response) => messageOf(definition, response),
+    bytesOf: ({ heldBytes }) => heldBytes,
+    smallBytes: smallMessageBytes,
+    isPredictable: false,
+    isWrite: false,
+  };
   const serve = async (call: Call, request: unknown): Promise<EncodedMessage> => {
     const { budget } = call.connection;
     const startedAt = clock.monotonic();
@@ -115,9 +122,13 @@ function unaryMethod(calls: Calls, { definition, run, onlyReads }: Translation):
       if (requiresLeader(call) && handler.isStalled && (await lacksLeader(calls.of(call)))) {
         throw etcdError('noLeader');
       }
-      const response = onlyReads?.(request)
-        ? await budget.load(call, (memory) => run(calls.of(call, memory), request), encode)
-        : budget.charge(call, encode(await run(calls.of(call), request)));
+      const isRead = onlyReads?.(request) === true;
+      const response = isRead
+        ? await budget.load(call, call.leftMs, kind, (memory) =>
+            run(calls.of(call, memory), request),
+          )
+        : kind.encode(await run(calls.of(call), request));
+      if (!isRead) budget.charge(call, response.heldBytes);
       counts.sentBytes += response.bytes;
       counts.ended(status.OK);
       return response;

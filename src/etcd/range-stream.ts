@@ -71,7 +71,11 @@ export function acceptRange(
   const send = async (request: RangeRequest): Promise<void> => {
     let parts: ReturnType<typeof rangeStream> | undefined;
     for (let isLast = false; !isLast; ) {
-      const release = await origin.connection.budget.streams.reserve(call, pageBytesMax);
+      const release = await origin.connection.budget.streams.reserve(
+        call,
+        pageBytesMax,
+        call.leftMs,
+      );
       try {
         // The default timeout of an operation begins after the wait.
         parts ??= rangeStream(call.renewed(call.leftMs), request);

@@ -6,13 +6,26 @@ import {
   validateValueSize,
   valueBytesFlag,
 } from '../data/limits.js';
-import { askedOf, isRead, showsValues, type UnaryCall, unaryCalls } from '../data/lookup.js';
+import {
+  askedOf,
+  isRead,
+  showsValues,
+  type UnaryCall,
+  unaryCalls,
+  valueBytesOf,
+} from '../data/lookup.js';
 import type { Answer, Asked } from '../data/operation.js';
 import { KVService, type Operation, type OperationResult } from '../gen/keychaindb/v1/kv.js';
 import { fromOperationError } from '../wire/operation-error.js';
-import type { Call } from './call.js';
+import { type Call, callerWaits } from './call.js';
 import { type Definition, type Method, unary } from './method.js';
-import { heldBytes } from './response-budget.js';
+import {
+  LacksMemory,
+  type ResponseBudget,
+  type ResponseKind,
+  smallBytes,
+  type Waiter,
+} from './response-budget.js';
 
 /** The interface that an operation came in by. */
 export type Edge = 'grpc' | 'http' | 'session';
@@ -42,9 +55,6 @@ export function operationMethods(executor: Executor, limits: OperationLimits): r
   });
 }
 
-/** Nobody waits for the value any more. */
-const goneReader = Promise.resolve<OperationResult>({ id: 0, result: undefined });
-
 /** Runs an operation with the deadline, the trace and the token of a call. Large values wait for the budget of its connection. */
 export function execute(
   executor: Executor,
@@ -53,22 +63,38 @@ export function execute(
 ): Promise<OperationResult> {
   const { trace, token, timeoutMs } = call;
   const edge = call.transport === 'http' ? 'http' : 'grpc';
-  if (!showsValues(operation)) {
-    return executor.execute({ id: 0, timeoutMs, trace, operation, token }, edge);
-  }
-  const { budget } = call.connection;
-  const until = budget.now() + timeoutMs;
-  const leftMs = (): number => Math.max(1, Math.ceil(until - budget.now()));
-  const ask = (valueBytesMax: number | undefined): Promise<OperationResult> =>
-    call.isGone
-      ? goneReader
-      : executor.execute(
-          { id: 0, timeoutMs: leftMs(), trace, operation, valueBytesMax, token },
-          edge,
-        );
-  return budget.read({ id: 0, isWrite: !isRead(operation), ask, leftMs }).then((result) => {
-    if (heldBytes(result) > 0) call.whenGone(() => budget.give(result));
+  const asked = { id: 0, timeoutMs, trace, operation, token };
+  if (!showsValues(operation)) return executor.execute(asked, edge);
+  return executeWithin(call.connection.budget, call, executor, asked, edge);
+}
+
+const readResult: ResponseKind<OperationResult, OperationResult> = {
+  encode: (result) => {
+    if (result.withheldBytes !== undefined) throw new LacksMemory(result.withheldBytes);
     return result;
+  },
+  bytesOf: valueBytesOf,
+  smallBytes,
+  isPredictable: true,
+  isWrite: false,
+};
+const writeResult = { ...readResult, isWrite: true };
+
+/** Runs an operation that may return large values. Its result counts in the budget until the caller is gone. */
+export function executeWithin(
+  budget: ResponseBudget,
+  caller: Waiter & Pick<Call, 'isGone'>,
+  executor: Executor,
+  asked: Operation,
+  edge?: 'grpc' | 'http',
+): Promise<OperationResult> {
+  const { id, trace, operation, token } = asked;
+  const kind = isRead(operation) ? readResult : writeResult;
+  return budget.load(caller, callerWaits(asked), kind, (reservation) => {
+    if (caller.isGone) return Promise.resolve({ id, result: undefined });
+    const timeoutMs = Math.max(1, Math.ceil(reservation.leftMs ?? 0));
+    const valueBytesMax = kind.isWrite ? undefined : reservation.valueBytesMax;
+    return executor.execute({ id, timeoutMs, trace, operation, valueBytesMax, token }, edge);
   });
 }
 

@@ -2,9 +2,15 @@ import { type Cancel, type Clock, every } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { deadlineMsMax } from '../base/limits.js';
 import { pageBytesMax } from '../data/limits.js';
-import { valueBytesOf } from '../data/lookup.js';
-import type { OperationResult } from '../gen/keychaindb/v1/kv.js';
-import { errorResult } from '../wire/operation-error.js';
+
+/*
+ * The memory for large responses, of a process and of each connection. Nobody knows the size of a response before the read, so a read
+ * starts at once, and tells the node how large a value it can take now. Of a larger value the node sends only the size. A read that
+ * finds no memory drops all that it has, waits for its turn, and runs again with the bytes reserved. Hence no read holds memory while it
+ * waits for more, and a client that fetches nothing delays only its own connection.
+ *
+ * A write cannot run again, and the size of its response is known only afterwards. So such responses may overdraw the budget.
+ */
 
 /** Values of at most this many bytes are always sent at once, and not counted. */
 export const smallBytes = 4 << 10;
@@ -16,7 +22,7 @@ export const unfetchedBytesMax = 16 << 20;
 /** The same for the pages of one connection's streams. */
 const streamedBytesMax = 64 << 20;
 /** Encoded responses of at most this many bytes are not counted. */
-const smallMessageBytes = 16 << 10;
+export const smallMessageBytes = 16 << 10;
 /** Bytes that one read reserves at most, so that it neither fills its connection nor waits for an idle process. */
 const reservedBytesMax = 12 << 20;
 /** A read of at most this many bytes passes the waiting ones if it fits: a get must not wait for a long sort. */
@@ -29,19 +35,15 @@ const idleSecondsMax = 10;
 /** Milliseconds in which a client must take the next part of a long answer. */
 export const stallMsMax = 60_000;
 
-/**
- * Memory of a process for large values on their way to clients. Each read says how large a value it can take now. For a
- * larger value the first answer is only its size, and the read asks again when there is room. So clients that do not fetch
- * their answers cost others nothing.
- */
+/** What all connections of a process share. */
 export class ResponseMemory {
   readonly clock: Clock;
   /** Reads that are under way, and the bytes of those with a known size. Budgets change both. */
   reads = 0;
   askedBytes = 0;
-  /** Connections with reads that wait for room, in the order of their turns. */
+  /** Connections with reads that wait for memory, in the order of their turns. */
   readonly #waiting = new Set<ResponseBudget>();
-  readonly #rooms = new Set<ResponseBudget>();
+  readonly #holders = new Set<ResponseBudget>();
   readonly #limits: { readonly heldBytesMax: number; readonly askedBytesMax: number };
   #heldBytes = 0;
   #stopTicks: Cancel | undefined;
@@ -77,36 +79,43 @@ export class ResponseMemory {
     return this.askedBytes === 0 || this.askedBytes + bytes <= this.#limits.askedBytesMax;
   }
 
-  hasRoom(bytes: number): boolean {
+  /** Values that were asked for have come. */
+  arrived(bytes: number): void {
+    if (bytes === 0) return;
+    this.askedBytes -= bytes;
+    this.next();
+  }
+
+  fits(bytes: number): boolean {
     return this.#heldBytes === 0 || this.#heldBytes + bytes <= this.limit;
   }
 
   /** @param bytes held from now on; negative: free again */
-  hold(room: ResponseBudget, bytes: number): void {
+  hold(budget: ResponseBudget, bytes: number): void {
     this.#heldBytes += bytes;
-    if (room.bytes > 0) this.#rooms.add(room);
-    else this.#rooms.delete(room);
+    if (budget.bytes > 0) this.#holders.add(budget);
+    else this.#holders.delete(budget);
   }
 
-  wait(room: ResponseBudget): void {
-    this.#waiting.add(room);
+  wait(budget: ResponseBudget): void {
+    this.#waiting.add(budget);
     this.#stopTicks ??= every(this.clock, 1_000, () => this.tick());
     this.next();
   }
 
-  /** Lets waiting reads go on while there is room: one of each connection in turn. */
+  /** Lets waiting reads go on while there is memory: one of each connection in turn. */
   next(): void {
     let isAny = true;
     while (isAny) {
       isAny = false;
-      for (const room of [...this.#waiting]) {
-        if (room.isIdle) this.#waiting.delete(room);
-        else if (room.letIn()) {
+      for (const budget of [...this.#waiting]) {
+        if (budget.isIdle) this.#waiting.delete(budget);
+        else if (budget.letIn()) {
           isAny = true;
           // Its next read comes after those of all others.
-          this.#waiting.delete(room);
-          this.#waiting.add(room);
-        } else if (room.waitsForOthers) {
+          this.#waiting.delete(budget);
+          this.#waiting.add(budget);
+        } else if (budget.waitsForOthers) {
           // Smaller reads behind this one would take all memory that becomes free, for ever.
           return;
         }
@@ -122,35 +131,94 @@ export class ResponseMemory {
       return;
     }
     const isFull = this.#heldBytes + reservedBytesMax > this.limit;
-    for (const room of [...this.#rooms]) if (room.isStuck() && isFull) room.cut();
+    for (const budget of [...this.#holders]) if (budget.isStuck() && isFull) budget.cut();
   }
 }
 
 interface Waiting {
   readonly bytes: number;
   /** False: its time is over. */
-  readonly go: (hasRoom: boolean) => void;
+  readonly go: (isGranted: boolean) => void;
 }
 
 /** The part of a call that the budget needs. */
-interface Waiter {
-  readonly leftMs: number | undefined;
+export interface Waiter {
   whenGone(listener: () => void): Cancel;
 }
 
-interface Sized {
+/** How the budget counts the responses of a method. */
+export interface ResponseKind<Found, Response> {
+  /** May throw LacksMemory. */
+  encode(found: Found): Response;
   /** Memory that the response holds until the client has fetched it. */
-  readonly heldBytes: number;
+  bytesOf(response: Response): number;
+  /** A response of at most this many bytes is not counted. */
+  readonly smallBytes: number;
+  /** The last such response of the connection predicts the size of the next. */
+  readonly isPredictable: boolean;
+  readonly isWrite: boolean;
 }
 
 /** The memory of one attempt of a read that may take several operations. */
-export interface Reservation {
+export class Reservation {
   /** Milliseconds that the caller has left when the attempt begins; undefined: it names no deadline. */
   readonly leftMs: number | undefined;
   /** A node answers with only the size of larger values; then the read throws LacksMemory. Undefined: any size. */
-  readonly valueBytesMax: number | undefined;
+  valueBytesMax: number | undefined;
+  bytes: number;
+  readonly #budget: ResponseBudget;
+  readonly #memory: ResponseMemory;
+  readonly #smallBytes: number;
+  readonly #hasWaited: boolean;
+  #askedBytes: number;
+  #isOver = false;
+
+  /** @param reserved bytes that the attempt has waited for */
+  constructor(
+    budget: ResponseBudget,
+    memory: ResponseMemory,
+    smallBytes: number,
+    leftMs?: number,
+    reserved?: number,
+  ) {
+    this.#budget = budget;
+    this.#memory = memory;
+    this.#smallBytes = smallBytes;
+    this.#hasWaited = reserved !== undefined;
+    this.leftMs = leftMs;
+    this.bytes = reserved ?? 0;
+    this.#askedBytes = this.bytes;
+    if (this.#hasWaited) return;
+    // Before this read is counted: a read alone must not make the memory look busy.
+    const { valueBytesMax } = memory;
+    this.valueBytesMax = valueBytesMax && Math.max(valueBytesMax, smallBytes);
+    memory.reads += 1;
+  }
+
   /** Call this before the read holds about so many bytes in all. Throws LacksMemory. */
-  grow(bytes: number): void;
+  grow(wanted: number): void {
+    if (this.#isOver) return;
+    // A sort may read for seconds. Other reads wait only for its first page.
+    this.#memory.arrived(this.#askedBytes);
+    this.#askedBytes = 0;
+    // A client has nothing to fetch while its read goes on.
+    if (this.bytes > 0) this.#budget.fetched();
+    const bytes = Math.min(wanted, reservedBytesMax);
+    // Each further attempt reserves at least twice as much, so a read of growing data ends, too.
+    if (bytes <= 2 * this.bytes + this.#smallBytes) return;
+    const hasTurn = this.#budget.isIdle || this.#hasWaited || bytes <= passingBytesMax;
+    if (!hasTurn || !this.#budget.tryHold(bytes - this.bytes)) throw new LacksMemory(bytes);
+    this.bytes = bytes;
+    if (bytes >= pageBytesMax) this.valueBytesMax = undefined;
+  }
+
+  /** The later pages of a list are read within the bytes that its response holds. */
+  end(): void {
+    this.#isOver = true;
+    this.valueBytesMax = undefined;
+    if (!this.#hasWaited) this.#memory.reads -= 1;
+    this.#memory.arrived(this.#askedBytes);
+  }
 }
 
 /** Ends an attempt of a read. The budget runs the read again when it has reserved these bytes. */
@@ -161,18 +229,6 @@ export class LacksMemory extends Error {
     super(`the read waits for ${bytes} bytes of memory`);
     this.bytes = bytes;
   }
-}
-
-/** An operation that may return large values. */
-export interface LargeRead {
-  /** Of the operation. */
-  readonly id: number;
-  /** It writes, too, so `ask` may be called only once. */
-  readonly isWrite?: boolean;
-  /** May be called twice, the second time later. */
-  ask(valueBytesMax: number | undefined): Promise<OperationResult>;
-  /** Milliseconds that its caller waits from now on; then the answer is DEADLINE. */
-  leftMs(): number;
 }
 
 /** The answers of one connection. */
@@ -215,133 +271,95 @@ export class ResponseBudget {
     return this.#waiting.size === 0;
   }
 
-  /** Monotonic milliseconds, for the deadlines of reads. */
-  now(): number {
-    return this.#memory.clock.monotonic();
-  }
-
-  /** Runs a read. Its result counts with `heldBytes` until the caller gives it back. */
-  async read(read: LargeRead): Promise<OperationResult> {
-    const memory = this.#memory;
-    const { isWrite = false } = read;
-    // A write has run when its size is known. So it waits beforehand if there is no room for an answer like the last one.
-    // So does a client that reads one large value after the other: each read then costs one request to a node, not two.
-    const waitsFirst =
-      (isWrite && !(this.isIdle && this.#fits(this.#lastBytes))) ||
-      (this.#lastBytes > 0 && this.#reads === 0 && memory.isBusy);
-    if (waitsFirst) return this.#whenThereIsRoom(read, this.#lastBytes);
-    // Asked before this read is counted: a read alone must not make the memory look busy.
-    const asked = read.ask(isWrite ? undefined : memory.valueBytesMax);
-    let result: OperationResult;
-    this.#reads += 1;
-    memory.reads += 1;
-    try {
-      result = await asked;
-    } finally {
-      this.#reads -= 1;
-      memory.reads -= 1;
-    }
-    const bytes = result.withheldBytes ?? heldBytes(result);
-    this.#lastBytes = bytes;
-    if (bytes === 0) return result;
-    const fits = result.withheldBytes === undefined && this.isIdle && this.#fits(bytes);
-    // A value without room is dropped, and asked for again later.
-    if (!(fits || isWrite)) return this.#whenThereIsRoom(read, bytes);
-    this.#hold(bytes);
-    return result;
-  }
-
-  /** An answer was fetched, or nobody will fetch it. */
-  give(result: OperationResult): void {
-    this.#release(heldBytes(result));
-  }
-
   /** The client has fetched a part of a response. */
   fetched(): void {
     this.#idleSeconds = 0;
   }
 
   /**
-   * Runs a read of unknown size. A read that finds no memory gives up all that it holds, and runs again in its turn: so no two reads
-   * wait for each other. The response counts until the call is gone. Rejects with DEADLINE if the turn does not come.
-   * @param reserved bytes that the budget holds for this read already
-   * @param leftMs of all further attempts and waits: the `leftMs` of an HTTP call does not count down
+   * Runs a request with a response of unknown size, which counts until the call is gone. Rejects with DEADLINE if its turn does not come.
+   * @param timeoutMs of all attempts and waits together
    */
-  async load<Found, Response extends Sized>(
+  async load<Found, Response>(
     call: Waiter,
-    read: (reservation: Reservation) => Promise<Found>,
-    encode: (found: Found) => Response,
-    reserved = 0,
-    leftMs = call.leftMs,
+    timeoutMs: number | undefined,
+    kind: ResponseKind<Found, Response>,
+    attempt: (reservation: Reservation) => Promise<Found>,
   ): Promise<Response> {
-    const until = leftMs === undefined ? undefined : this.now() + leftMs;
     const memory = this.#memory;
-    const valueBytesMax = reserved > 0 ? undefined : memory.valueBytesMax;
-    let held = reserved;
-    let isOver = false;
-    const reservation = {
-      leftMs,
-      valueBytesMax: valueBytesMax && Math.max(valueBytesMax, smallMessageBytes),
-      grow: (wanted: number): void => {
-        if (isOver) return;
-        // A client has nothing to fetch while its read goes on.
-        if (held > 0) this.fetched();
-        const bytes = Math.min(wanted, reservedBytesMax);
-        // Each further attempt reserves at least twice as much, so a read of growing data ends, too.
-        if (bytes <= 2 * held + smallMessageBytes) return;
-        const hasTurn = this.isIdle || reserved > 0 || bytes <= passingBytesMax;
-        if (!hasTurn || !this.#fits(bytes - held)) throw new LacksMemory(bytes);
-        this.#hold(bytes - held);
-        held = bytes;
-        if (held >= pageBytesMax) reservation.valueBytesMax = undefined;
-      },
-    };
-    let lacking: number;
-    memory.reads += 1;
-    try {
-      const response = encode(await read(reservation));
-      reservation.grow(response.heldBytes);
-      if (held === 0) return response;
-      this.charge(call, { heldBytes: response.heldBytes - held });
-      call.whenGone(() => this.#release(held));
-      return response;
-    } catch (thrown) {
-      this.#release(held);
-      if (!(thrown instanceof LacksMemory)) throw thrown;
-      lacking = thrown.bytes;
-    } finally {
-      memory.reads -= 1;
-      // The later pages of a list are read within `heldBytes`.
-      isOver = true;
-      reservation.valueBytesMax = undefined;
+    const until = timeoutMs === undefined ? undefined : memory.clock.monotonic() + timeoutMs;
+    let leftMs = timeoutMs;
+    for (let lacking = this.#predicted(kind); ; ) {
+      if (lacking !== undefined) {
+        await this.#wait(call, lacking, until && until - memory.clock.monotonic());
+        leftMs = until && until - memory.clock.monotonic();
+      }
+      const reservation = new Reservation(this, memory, kind.smallBytes, leftMs, lacking);
+      this.#reads += 1;
+      try {
+        const response = kind.encode(await attempt(reservation));
+        const bytes = kind.bytesOf(response);
+        const counted = bytes > kind.smallBytes ? bytes : 0;
+        if (kind.isPredictable) this.#lastBytes = counted;
+        if (!kind.isWrite) reservation.grow(bytes);
+        const excess = Math.max(0, counted - reservation.bytes);
+        if (!kind.isWrite && excess > smallMessageBytes) this.#checkOverdraft(excess);
+        this.#holdUntilGone(call, excess, reservation.bytes);
+        return response;
+      } catch (thrown) {
+        this.#release(reservation.bytes);
+        if (!(thrown instanceof LacksMemory)) throw thrown;
+        lacking = thrown.bytes;
+      } finally {
+        this.#reads -= 1;
+        reservation.end();
+      }
     }
-    await this.reserve(call, lacking, until && until - this.now());
-    return this.load(call, read, encode, lacking, until && until - this.now());
+  }
+
+  /**
+   * Bytes to wait for before the first attempt. A write waits if a response like the last one would not fit. So does a client that
+   * reads one large value after the other in a busy process: each read then costs one request to a node, not two.
+   */
+  #predicted({ isPredictable, isWrite }: ResponseKind<never, unknown>): number | undefined {
+    const bytes = this.#lastBytes;
+    if (isWrite && !(this.isIdle && this.#fits(bytes))) return bytes;
+    const isSerial = isPredictable && bytes > 0 && this.#reads === 0 && this.isIdle;
+    return isSerial && this.#memory.isBusy ? bytes : undefined;
   }
 
   /** Waits for these bytes, and returns the function that frees them. Rejects with DEADLINE. */
-  async reserve(call: Waiter, bytes: number, leftMs = call.leftMs): Promise<Cancel> {
-    if (!(await this.#wait(bytes, leftMs ?? deadlineMsMax, call))) throw unfetched();
-    // A sort may read for seconds. Its bytes stay held, but other reads need not wait for its end.
-    this.#memory.askedBytes -= bytes;
-    this.#memory.next();
+  async reserve(call: Waiter, bytes: number, timeoutMs: number | undefined): Promise<Cancel> {
+    await this.#wait(call, bytes, timeoutMs);
+    this.#memory.arrived(bytes);
     return () => this.#release(bytes);
   }
 
-  /** Counts a response until the call is gone. One that can't be made again may use the overdraft. Throws if that is used up, too. */
-  charge<Response extends Sized>(call: Waiter, response: Response): Response {
-    const bytes = response.heldBytes;
-    if (bytes <= smallMessageBytes) return response;
+  /** Holds these bytes if they fit now. */
+  tryHold(bytes: number): boolean {
+    const fits = this.#fits(bytes);
+    if (fits) this.#hold(bytes);
+    return fits;
+  }
+
+  /** Counts a response that can't be made again, until the call is gone. Throws if the overdraft is used up. */
+  charge(call: Waiter, bytes: number): void {
+    if (bytes <= smallMessageBytes) return;
+    this.#checkOverdraft(bytes);
+    this.#holdUntilGone(call, bytes, 0);
+  }
+
+  #checkOverdraft(bytes: number): void {
     const isOver = this.#bytes > 0 && this.#bytes + bytes > unfetchedBytesMax + overdraftBytes;
     if (isOver || this.#memory.bytes + bytes > this.#memory.limit + overdraftBytesOfAll) {
-      throw new KeychainError(
-        'OUTCOME_UNKNOWN',
-        'the call has run, and its response finds no memory',
-      );
+      const message = 'the call has run, and its response finds no memory';
+      throw new KeychainError('OUTCOME_UNKNOWN', message);
     }
-    this.#hold(bytes);
-    call.whenGone(() => this.#release(bytes));
-    return response;
+  }
+
+  #holdUntilGone(call: Waiter, bytes: number, reserved: number): void {
+    if (bytes > 0) this.#hold(bytes);
+    if (bytes + reserved > 0) call.whenGone(() => this.#release(bytes + reserved));
   }
 
   #release(bytes: number): void {
@@ -351,43 +369,23 @@ export class ResponseBudget {
     this.#memory.next();
   }
 
-  async #whenThereIsRoom(read: LargeRead, bytes: number): Promise<OperationResult> {
-    const memory = this.#memory;
-    this.#reads += 1;
-    let kept = 0;
-    try {
-      if (!(await this.#wait(bytes, read.leftMs()))) return errorResult(read.id, unfetched());
-      try {
-        const result = await read.ask(undefined);
-        kept = heldBytes(result);
-        this.#lastBytes = kept;
-        return result;
-      } finally {
-        memory.askedBytes -= bytes;
-        this.#hold(kept - bytes);
-        memory.next();
-      }
-    } finally {
-      this.#reads -= 1;
-    }
-  }
-
-  #wait(bytes: number, leftMs: number, call?: Waiter): Promise<boolean> {
+  #wait(call: Waiter, bytes: number, leftMs = deadlineMsMax): Promise<void> {
     const { clock } = this.#memory;
-    return new Promise((resolve) => {
+    return new Promise((resolve, reject) => {
       let forget: Cancel | undefined;
       const waiting: Waiting = {
         bytes,
-        go: (hasRoom) => {
+        go: (isGranted) => {
           cancel();
           forget?.();
           this.#waiting.delete(waiting);
-          resolve(hasRoom);
+          if (isGranted) resolve();
+          else reject(unfetched());
         },
       };
       const cancel = clock.after(Math.max(0, leftMs), () => waiting.go(false));
       this.#waiting.add(waiting);
-      forget = call?.whenGone(() => waiting.go(false));
+      forget = call.whenGone(() => waiting.go(false));
       this.#memory.wait(this);
     });
   }
@@ -407,7 +405,7 @@ export class ResponseBudget {
     return false;
   }
 
-  /** Lets the first of its reads go on. False: there is no room for it. */
+  /** Lets the first of its reads go on. False: there is no memory for it. */
   letIn(): boolean {
     for (const waiting of this.#waiting) {
       if (!this.#fits(waiting.bytes) || !this.#memory.mayAsk(waiting.bytes)) return false;
@@ -438,7 +436,7 @@ export class ResponseBudget {
   /** A connection that holds nothing may take one value above its limit. */
   #fits(bytes: number): boolean {
     const isFree = this.#bytes === 0 || this.#bytes + bytes <= this.#bytesMax;
-    return isFree && this.#memory.hasRoom(bytes);
+    return isFree && this.#memory.fits(bytes);
   }
 
   #hold(bytes: number): void {
@@ -447,12 +445,6 @@ export class ResponseBudget {
     this.#bytes += bytes;
     this.#memory.hold(this, bytes);
   }
-}
-
-/** Bytes for which a result counts; 0 if its values are small. */
-export function heldBytes(result: OperationResult): number {
-  const bytes = valueBytesOf(result);
-  return bytes > smallBytes ? bytes : 0;
 }
 
 function unfetched(): KeychainError {

@@ -1,16 +1,21 @@
 import t from 'tap';
 import type { KeychainError } from '../../src/base/errors.js';
+import { askedOf } from '../../src/data/lookup.js';
 import type { OperationResult } from '../../src/gen/keychaindb/v1/kv.js';
 import { PlainCall } from '../../src/rpc/call.js';
 import type { Peer } from '../../src/rpc/identity.js';
+import { type Executor, executeWithin } from '../../src/rpc/operations.js';
 import {
   LacksMemory,
   type Reservation,
   ResponseBudget,
+  type ResponseKind,
   ResponseMemory,
   unfetchedBytesMax,
 } from '../../src/rpc/response-budget.js';
+import { errorResult } from '../../src/wire/operation-error.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
+import { getOf } from '../support/operations.js';
 
 const megabyte = 1 << 20;
 const numbers = { revision: 1, createRevision: 1, version: 1, served: undefined };
@@ -18,6 +23,34 @@ const found = (bytes: number): OperationResult => ({
   id: 1,
   result: { $case: 'get', value: { value: Buffer.alloc(bytes), ...numbers } },
 });
+
+const sized: ResponseKind<number, number> = {
+  encode: (bytes) => bytes,
+  bytesOf: (bytes) => bytes,
+  smallBytes: 16 << 10,
+  isPredictable: false,
+  isWrite: false,
+};
+const txn = askedOf('txn', { compare: [], success: [], failure: [], request: undefined });
+const calls = new WeakMap<OperationResult, PlainCall>();
+
+/** Runs an operation in a call of its own, which `fetched` ends. */
+async function operate(
+  budget: ResponseBudget,
+  ask: (valueBytesMax?: number) => Promise<OperationResult>,
+  operation = getOf('k').operation,
+): Promise<OperationResult> {
+  const call = new PlainCall('local', { peer: {} as Peer, budget });
+  const node: Executor = { execute: ({ valueBytesMax }) => ask(valueBytesMax) };
+  const asked = { ...getOf('k'), timeoutMs: 60_000, operation };
+  const result = await executeWithin(budget, call, node, asked).catch((error) =>
+    errorResult(1, error),
+  );
+  calls.set(result, call);
+  return result;
+}
+
+const fetched = (result: OperationResult): void => calls.get(result)?.gone();
 
 /** A process with connections that read values of `bytes` bytes. */
 function readers(bytes: number) {
@@ -37,11 +70,11 @@ function readers(bytes: number) {
         sentBytes += bytes;
         return found(bytes);
       };
-      void room.read({ id: 1, ask, leftMs: () => 60_000 }).then((answer) => answers.push(answer));
+      void operate(room, ask).then((answer) => answers.push(answer));
     };
     const fetch = (): void => {
       const answer = answers.shift();
-      if (answer !== undefined) room.give(answer);
+      if (answer !== undefined) fetched(answer);
     };
     return { room, read, fetch, answers, cuts };
   };
@@ -74,11 +107,7 @@ t.test('a range that finds no room is read again when an earlier call is gone', 
   };
   let answered = 0;
   for (let i = 0; i < 2; i += 1) {
-    const loading = room.load(
-      call,
-      async () => unfetchedBytesMax,
-      (heldBytes) => ({ heldBytes }),
-    );
+    const loading = room.load(call, call.leftMs, sized, async () => unfetchedBytesMax);
     void loading.then(() => (answered += 1));
   }
   await settled();
@@ -99,8 +128,7 @@ t.test(
         asked += 1;
         return found(unfetchedBytesMax);
       };
-      const read = { id: 1, isWrite: true, ask, leftMs: () => 60_000 };
-      void room.read(read).then((answer) => answers.push(answer));
+      void operate(room, ask, txn).then((answer) => answers.push(answer));
     };
     for (let i = 0; i < 3; i += 1) {
       run();
@@ -108,7 +136,7 @@ t.test(
     }
     t.same([asked, answers.length], [1, 1]);
     for (const answer of answers) {
-      room.give(answer);
+      fetched(answer);
       await settled();
     }
     t.same([asked, answers.length], [3, 3]);
@@ -159,9 +187,9 @@ t.test('smaller values do not pass a large one for ever', async (t) => {
         await new Promise<void>((resolve) => open.push(resolve));
         return found(bytes);
       };
-      void room.read({ id: 1, ask, leftMs: () => 60_000 }).then((result) => {
+      void operate(room, ask).then((result) => {
         answered += 1;
-        room.give(result);
+        fetched(result);
         if (bytes < megabyte) read();
       });
     };
@@ -184,7 +212,7 @@ function loads(count: number, read: (memory: Reservation) => Promise<number>) {
   const ends: (() => void)[] = [];
   const all = Array.from({ length: count }, async () => {
     const call = new PlainCall('local', { peer: {} as Peer, budget: room });
-    await room.load(call, read, (heldBytes) => ({ heldBytes }));
+    await room.load(call, call.leftMs, sized, read);
     ends.push(() => call.gone());
   });
   return { room, ends, all: Promise.all(all) };
@@ -246,12 +274,12 @@ t.test('all attempts of a read and its waits share one timeout', async (t) => {
   const { clock, connect } = readers(0);
   const { room } = connect();
   const call = new PlainCall('http', { peer: {} as Peer, budget: room }, {}, 1_000);
-  const release = await room.reserve(call, 8 * megabyte);
-  await room.reserve(call, 8 * megabyte);
+  const release = await room.reserve(call, 8 * megabyte, 1_000);
+  await room.reserve(call, 8 * megabyte, 1_000);
   const seen: unknown[] = [];
   const read = async ({ leftMs }: Reservation): Promise<number> =>
     seen.push(leftMs) === 1 ? megabyte : 12 * megabyte;
-  room.load(call, read, (heldBytes) => ({ heldBytes })).catch(({ reason }) => seen.push(reason));
+  room.load(call, call.leftMs, sized, read).catch(({ reason }) => seen.push(reason));
   await clock.pass(600);
   release();
   await clock.pass(400);

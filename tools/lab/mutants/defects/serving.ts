@@ -298,15 +298,15 @@ export const serving: readonly Mutant[] = [
     'a range keeps its part of the budget for nobody',
     'bounded memory',
     'rpc/response-budget.ts',
-    'if (!hasTurn || !this.#fits(bytes - held)) throw new LacksMemory(bytes);',
+    'if (!hasTurn || !this.#budget.tryHold(bytes - this.bytes)) throw new LacksMemory(bytes);',
     '',
   ),
   one(
     'all ranges load their values before they ask for memory',
     'bounded memory',
     'rpc/response-budget.ts',
-    'reserved > 0 ? undefined : memory.valueBytesMax',
-    'reserved >= 0 ? undefined : memory.valueBytesMax',
+    'valueBytesMax && Math.max(valueBytesMax, smallBytes)',
+    'undefined',
   ),
   one(
     'a long answer waits for its client for ever',
@@ -354,7 +354,7 @@ export const serving: readonly Mutant[] = [
     'a range that fails keeps its memory',
     'bounded memory',
     'rpc/response-budget.ts',
-    'this.#release(held);\n',
+    'this.#release(reservation.bytes);\n',
     '\n',
   ),
   one(
