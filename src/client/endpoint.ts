@@ -128,7 +128,7 @@ export class Endpoint {
       clock,
       token: this.#options.token,
       dial: (handler) => connection.dial(handler),
-      eased: (stream) => this.#eased(stream),
+      onDrain: (stream) => this.#onDrain(stream),
       lost: (stream) => this.#lost(stream),
     });
     this.#watchIdle();
@@ -146,7 +146,7 @@ export class Endpoint {
     }
   }
 
-  #eased(stream: OperationStream): void {
+  #onDrain(stream: OperationStream): void {
     if (stream === this.#stream) {
       if (this.#queue.size > 0) this.#pump();
     } else if (!stream.isAwaited && this.#retired.delete(stream)) {
@@ -158,7 +158,7 @@ export class Endpoint {
     this.#stream = undefined;
     this.#cancelIdle();
     this.#retired.add(stream);
-    this.#eased(stream);
+    this.#onDrain(stream);
     if (this.#queue.size > 0) void this.#connect();
   }
 

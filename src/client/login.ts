@@ -25,17 +25,17 @@ export class Login {
     try {
       return await work();
     } catch (thrown) {
-      if (!isOutdated(thrown)) throw thrown;
-      // Another operation may have logged in meanwhile.
-      if (this.#token === token) this.forget();
-      await this.ready();
+      await this.renewToken(thrown, token);
       return work();
     }
   }
 
-  /** The token is too old: the next operation gets a new one. */
-  forget(): void {
-    this.#isDone = false;
+  /** Logs in again if that may help after this refusal; otherwise rejects with the refusal. */
+  async renewToken(refusal: unknown, refused: string | undefined): Promise<void> {
+    if (!(refusal instanceof KeychainError && isMendedByLogin(refusal.reason))) throw refusal;
+    // Another operation may have logged in meanwhile.
+    if (this.#token === refused) this.#isDone = false;
+    await this.ready();
   }
 
   /** Pending while the client logs in. Rejects if it can't. */
@@ -57,8 +57,4 @@ export class Login {
     }
     this.#isDone = true;
   }
-}
-
-export function isOutdated(thrown: unknown): boolean {
-  return thrown instanceof KeychainError && isMendedByLogin(thrown.reason);
 }

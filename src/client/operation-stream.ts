@@ -59,7 +59,7 @@ export interface OperationStreamOptions {
   readonly token: (() => string | undefined) | undefined;
   dial(handler: ChannelHandler<SessionResponse>): Channel<SessionRequest>;
   /** The stream has brought answers, or fewer operations wait for it. */
-  eased(stream: OperationStream): void;
+  onDrain(stream: OperationStream): void;
   /** The stream closed by itself; its calls are ended after this. */
   lost(stream: OperationStream): void;
 }
@@ -140,7 +140,7 @@ export class OperationStream {
     this.#awaited -= 1;
     const isUnsent = this.#sender.remove(call);
     if (isUnsent) this.#inFlight.delete(call.id);
-    this.#options.eased(this);
+    this.#options.onDrain(this);
     return isUnsent;
   }
 
@@ -198,7 +198,7 @@ export class OperationStream {
       this.#awaited -= 1;
       call.ended({ type: 'heard', result });
     }
-    this.#options.eased(this);
+    this.#options.onDrain(this);
   }
 
   #lost(error: KeychainError | undefined): void {

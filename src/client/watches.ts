@@ -3,13 +3,13 @@ import { KeychainError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import type { WatchRequest, WatchResponse } from '../gen/keychaindb/v1/kv.js';
 import { watchedChanges } from '../retry/watched-changes.js';
-import { LastingWatches } from '../retry/watches.js';
+import { ResumingWatches, type Watching } from '../retry/watches.js';
 import type { Dialer } from '../wire/channel.js';
 import { emptyMessages } from '../wire/empty-messages.js';
 import { LinkWatch } from '../wire/link-watch.js';
 import type { Changes, WatchOptions } from './keychain-client.js';
 import { watchLook } from './limits.js';
-import { isOutdated, type Login } from './login.js';
+import type { Login } from './login.js';
 import type { ProxyConnection } from './proxy-connection.js';
 import { watchStartOf } from './read-requests.js';
 import type { Rotation } from './rotation.js';
@@ -25,7 +25,7 @@ export interface WatchesOptions {
 /** The watches of a client, on one stream to the endpoint in use. */
 export class Watches {
   readonly #link: LinkWatch;
-  readonly #watches: LastingWatches;
+  readonly #watches: ResumingWatches;
   readonly #login: Login | undefined;
 
   constructor({ clock, random, targets, login }: WatchesOptions) {
@@ -36,8 +36,9 @@ export class Watches {
       dial: (_, handler) => target.connection.watch(handler),
     };
     const dialer = this.#link.dialer(proxies, emptyMessages.watch);
-    this.#watches = new LastingWatches({
-      ...{ clock, random, token: login?.token },
+    this.#watches = new ResumingWatches({
+      clock,
+      random,
       dial: (handler) => {
         target = targets.current;
         return dialer.dial('', handler);
@@ -48,34 +49,20 @@ export class Watches {
 
   open(options: WatchOptions): AsyncGenerator<Changes, void> {
     const login = this.#login;
-    return login === undefined ? this.#follow(options) : this.#followAs(login, options);
-  }
-
-  /** A watch may outlive its token, and need a new one at another process. */
-  async *#followAs(login: Login, options: WatchOptions): AsyncGenerator<Changes, void> {
-    let revision = options.revision ?? 0;
-    for (let isNew = true; ; isNew = true) {
-      try {
-        await login.ready();
-        for await (const told of this.#follow({ ...options, revision, progress: true })) {
-          isNew = false;
-          revision = told.revision + 1;
-          if (told.changes.length > 0 || options.progress === true) yield told;
-        }
-        return;
-      } catch (thrown) {
-        if (isNew || !isOutdated(thrown)) throw thrown;
-        login.forget();
-      }
-    }
-  }
-
-  #follow(options: WatchOptions): AsyncGenerator<Changes, void> {
-    return watchedChanges(this.#watches, watchStartOf(options), options);
+    const watching: Watching = {
+      open: (start, reader) => this.#watches.open(start, reader, login),
+    };
+    const changes = watchedChanges(watching, watchStartOf(options), options);
+    return login === undefined ? changes : afterLogin(login, changes);
   }
 
   close(): void {
     this.#watches.close(new KeychainError('SHUTTING_DOWN', 'this client was closed'));
     this.#link.close();
   }
+}
+
+async function* afterLogin(login: Login, changes: AsyncGenerator<Changes, void>): typeof changes {
+  await login.ready();
+  yield* changes;
 }

@@ -1,15 +1,16 @@
+import { isMendedByLogin } from '../auth/token.js';
 import type { Clock } from '../base/clock.js';
+import { deadlineMsDefault } from '../base/limits.js';
 import type { Random } from '../base/random.js';
 import { whyNotCertified } from '../data/login.js';
 import type { Operation, OperationResult, WatchStart } from '../gen/keychaindb/v1/kv.js';
-import type { OpenWatch, Watching, WatchReader } from '../retry/watches.js';
+import type { OpenWatch, ResumingWatches, WatchReader } from '../retry/watches.js';
 import { callerWaits } from '../rpc/call.js';
 import { certifiedUser } from '../rpc/certified-user.js';
 import type { Edge } from '../rpc/operations.js';
 import { errorResult } from '../wire/operation-error.js';
 import { type Audit, isRefusal } from './audit.js';
 import { CertifiedUsers, type CertifiedUsersOptions, isOfNobody } from './certified-users.js';
-import { CertifiedWatch } from './certified-watch.js';
 import { hasSecret, Secrets } from './secrets.js';
 
 /**
@@ -54,8 +55,8 @@ export class Logins {
     return Promise.resolve(errorResult(asked.id, claimed));
   }
 
-  watch(watches: Watching, start: WatchStart, reader: WatchReader): OpenWatch {
-    const { clock, audit } = this.#options;
+  watch(watches: Pick<ResumingWatches, 'open'>, start: WatchStart, reader: WatchReader): OpenWatch {
+    const { audit } = this.#options;
     const audited: WatchReader = {
       isFull: (changes) => reader.isFull(changes),
       tell: (changes, revision) => reader.tell(changes, revision),
@@ -66,7 +67,15 @@ export class Logins {
     };
     const user = certifiedUser(start.token);
     if (user === undefined) return watches.open(start, audited);
-    return new CertifiedWatch(start, audited, { watches, users: this.#users, clock, user });
+    return watches.open(start, audited, {
+      token: () => this.#users.tokenOf(user),
+      renewToken: async (refusal, refused) => {
+        if (!isMendedByLogin(refusal.reason)) throw refusal;
+        await this.#users
+          .newToken(user, refused, deadlineMsDefault)
+          .catch(() => Promise.reject(refusal));
+      },
+    });
   }
 
   /** Call this with the result of every routed operation. */

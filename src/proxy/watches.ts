@@ -8,10 +8,10 @@ import type { WatchRequest, WatchResponse, WatchStart } from '../gen/keychaindb/
 import type { Logins } from '../login/logins.js';
 import {
   type ClientWatches,
-  LastingWatches,
-  type LastingWatchesOptions,
   type ListedWatch,
   type OpenWatch,
+  ResumingWatches,
+  type ResumingWatchesOptions,
   type WatchReader,
 } from '../retry/watches.js';
 import type { Acceptor, ChannelHandler, Dialer } from '../wire/channel.js';
@@ -30,7 +30,7 @@ export interface WatchesOptions {
   /** Does that node take watches? */
   readonly nearReady$?: Observable<boolean> | undefined;
   readonly logins: Pick<Logins, 'watch'>;
-  readonly useToken?: LastingWatchesOptions['useToken'];
+  readonly useToken?: ResumingWatchesOptions['useToken'];
   readonly clock: Clock;
   readonly random: Random;
   readonly timing: Pick<Timing, 'heartbeatMs' | 'detectionMs'>;
@@ -48,7 +48,7 @@ export class ProxyWatches implements ClientWatches {
   readonly #options: WatchesOptions;
   readonly #nodes: LinkWatch;
   readonly #clients: LinkWatch;
-  readonly #watches: LastingWatches;
+  readonly #watches: ResumingWatches;
   readonly #traces: WatchTraces | undefined;
   readonly #views: Subscription;
   #view: View | undefined;
@@ -64,7 +64,7 @@ export class ProxyWatches implements ClientWatches {
     this.#clients = new LinkWatch({ clock, everyMs, silenceMs, patientMs: clientSilenceMs });
     this.#traces = telemetry && new WatchTraces(telemetry, clock);
     const dialer = this.#nodes.dialer(nodes, emptyMessages.watch);
-    this.#watches = new LastingWatches({
+    this.#watches = new ResumingWatches({
       ...{ clock, random, useToken: options.useToken },
       dial: (handler) => {
         const node = this.#nextNode();
@@ -82,7 +82,7 @@ export class ProxyWatches implements ClientWatches {
   }
 
   /** For /metrics; nobody outside the room changes it. */
-  get watches(): Readonly<Pick<LastingWatches, 'count' | 'paused' | 'events'>> {
+  get watches(): Readonly<Pick<ResumingWatches, 'count' | 'paused' | 'events'>> {
     return this.#watches;
   }
 

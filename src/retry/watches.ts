@@ -1,5 +1,5 @@
 import type { Cancel, Clock } from '../base/clock.js';
-import type { KeychainError } from '../base/errors.js';
+import { KeychainError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import type { WatchRequest, WatchResponse, WatchStart } from '../gen/keychaindb/v1/kv.js';
 import type { Channel, ChannelHandler } from '../wire/channel.js';
@@ -7,6 +7,12 @@ import { fromOperationError } from '../wire/operation-error.js';
 import type { WatchMemory } from '../wire/send-window.js';
 import { type WatchPart, WholeRevisions } from '../wire/watch-parts.js';
 import { Backoff } from './backoff.js';
+
+/*
+ * Watches that outlive the process that serves them, for a proxy toward nodes and for our client toward proxies. All that is kept for a
+ * watch is the first revision that its reader lacks (R24). So a lost stream, a slow reader and a refused token have the same remedy: the
+ * watch leaves the stream, and begins again at that revision under a new id. Late messages for the old id are ignored.
+ */
 
 /** What one watch tells its reader. */
 export interface WatchReader {
@@ -32,6 +38,13 @@ export interface OpenWatch {
   close(): void;
 }
 
+/** The login of a watch that may outlive its token. */
+export interface WatchLogin {
+  token(): string | undefined;
+  /** Logs in again after this refusal of a token. Rejects with the error that ends the watch. */
+  renewToken(refusal: KeychainError, refused: string | undefined): Promise<unknown>;
+}
+
 /** Opens watches that outlive the processes that serve them. */
 export interface Watching {
   open(start: WatchStart, reader: WatchReader): OpenWatch;
@@ -48,15 +61,13 @@ export interface ListedWatch {
   readonly isPaused: boolean;
 }
 
-export interface LastingWatchesOptions {
+export interface ResumingWatchesOptions {
   readonly clock: Clock;
   readonly random: Random;
   /** Opens a stream to a process that serves watches. Undefined: none is known now; call `connect` when one is. */
   dial(handler: ChannelHandler<WatchResponse>): Channel<WatchRequest> | undefined;
   /** The stream was lost: the next one goes to another process. */
   lost(): void;
-  /** Of the user of all watches; absent: each watch has its own, or none. */
-  readonly token?: (() => string | undefined) | undefined;
   /** Uses a token, so that it stays valid (R29): no node knows of a paused watch. */
   readonly useToken?: ((token: string) => void) | undefined;
 }
@@ -64,6 +75,13 @@ export interface LastingWatchesOptions {
 interface Watch {
   readonly start: WatchStart;
   readonly reader: WatchReader;
+  readonly login: WatchLogin | undefined;
+  /** The token that was sent last. */
+  token: string | undefined;
+  /** Monotonic milliseconds of the last renewal, and how many tokens in a row were refused soon after theirs. */
+  renewedAt: number;
+  earlyRefusals: number;
+  isRenewing: boolean;
   /** The first revision that the reader lacks; 0: the watch begins "now", and nobody has said yet when that is. */
   next: number;
   /** The id on the present stream; 0: the watch isn't there. */
@@ -82,12 +100,13 @@ type Told = (revision: number) => void;
 const askedMax = 256;
 /** Milliseconds between two uses of the tokens of paused watches. */
 const useTokensMs = 1_000;
+/** If so many tokens in a row are refused within this time, another one would not help. */
+const earlyRefusalsMax = 3;
+const earlyMs = 1_000;
 
-/**
- * Many watches on one stream. If the stream is lost, another process goes on from the first revision that each reader lacks (R24).
- */
-export class LastingWatches implements Watching {
-  readonly #options: LastingWatchesOptions;
+/** Many watches on one stream. */
+export class ResumingWatches implements Watching {
+  readonly #options: ResumingWatchesOptions;
   readonly #watches = new Set<Watch>();
   /** The watches on the present stream. */
   readonly #byId = new Map<number, Watch>();
@@ -111,7 +130,7 @@ export class LastingWatches implements Watching {
   /** Changes that readers were told of: each counts once for each reader. */
   events = 0;
 
-  constructor(options: LastingWatchesOptions) {
+  constructor(options: ResumingWatchesOptions) {
     this.#options = options;
   }
 
@@ -128,10 +147,20 @@ export class LastingWatches implements Watching {
     for (const { start, id } of this.#watches) yield { start, isPaused: id === 0 };
   }
 
-  open(start: WatchStart, reader: WatchReader): OpenWatch {
+  open(start: WatchStart, reader: WatchReader, login?: WatchLogin): OpenWatch {
     const watch: Watch = {
-      ...{ start, reader, next: start.revision, id: 0, parts: new WholeRevisions() },
-      ...{ asked: [], toAsk: [] },
+      start,
+      reader,
+      login,
+      token: undefined,
+      renewedAt: Number.NEGATIVE_INFINITY,
+      earlyRefusals: 0,
+      isRenewing: false,
+      next: start.revision,
+      id: 0,
+      parts: new WholeRevisions(),
+      asked: [],
+      toAsk: [],
       isAccepted: false,
     };
     const closed = this.#closed;
@@ -205,7 +234,7 @@ export class LastingWatches implements Watching {
       this.connect();
       return;
     }
-    for (const watch of watches) this.#starts.add(watch);
+    for (const watch of watches) if (!watch.isRenewing) this.#starts.add(watch);
     this.#ask();
   }
 
@@ -246,7 +275,8 @@ export class LastingWatches implements Watching {
       this.#nextId += 1;
       watch.parts = new WholeRevisions();
       this.#byId.set(watch.id, watch);
-      const token = this.#options.token?.() ?? watch.start.token;
+      const token = watch.login === undefined ? watch.start.token : watch.login.token();
+      watch.token = token;
       // This replaces the mark in `start`: a client can't mark its own watch as resumed through a proxy.
       const resumed = watch.isAccepted || undefined;
       starts.push({ ...watch.start, id: watch.id, revision: watch.next, token, resumed });
@@ -299,13 +329,30 @@ export class LastingWatches implements Watching {
       const watch = this.#byId.get(id);
       // The reader has ended the watch meanwhile.
       if (watch === undefined) continue;
-      if (refusal !== undefined) {
-        this.#byId.delete(id);
-        this.#watches.delete(watch);
-        this.#progress.delete(watch);
-        watch.reader.refuse(refusal);
-      } else this.#tell(watch, part);
+      if (refusal === undefined) this.#tell(watch, part);
+      else void this.#refused(watch, refusal);
     }
+  }
+
+  /** Ends the watch, unless a new token helps. */
+  async #refused(watch: Watch, refusal: KeychainError): Promise<void> {
+    const { clock } = this.#options;
+    this.#byId.delete(watch.id);
+    this.#take(watch);
+    const isEarly = clock.monotonic() - watch.renewedAt < earlyMs;
+    watch.earlyRefusals = isEarly ? watch.earlyRefusals + 1 : 0;
+    watch.isRenewing = true;
+    try {
+      if (watch.login === undefined || watch.earlyRefusals === earlyRefusalsMax) throw refusal;
+      await watch.login.renewToken(refusal, watch.token);
+    } catch (thrown) {
+      if (this.#watches.delete(watch)) watch.reader.refuse(KeychainError.from(thrown));
+      return;
+    }
+    watch.isRenewing = false;
+    watch.isAccepted = false;
+    watch.renewedAt = clock.monotonic();
+    if (this.#watches.has(watch)) this.#begin([watch]);
   }
 
   #tell(watch: Watch, part: WatchPart): void {
@@ -318,7 +365,7 @@ export class LastingWatches implements Watching {
       // A reader may wait for a message without changes, though: it comes again if the watch stays where it was.
       watch.next = part.changes[0]?.revision ?? (watch.next || next);
       this.#leave(watch);
-      if (watch.start.token !== undefined) this.#useTokensSoon();
+      if (watch.token !== undefined) this.#useTokensSoon();
       return;
     }
     const whole = parts.take(part);
@@ -338,8 +385,8 @@ export class LastingWatches implements Watching {
     this.#cancelTokenUse ??= clock.after(useTokensMs, () => {
       this.#cancelTokenUse = undefined;
       const tokens = new Set<string>();
-      for (const { id, start } of this.#watches) {
-        if (id === 0 && start.token !== undefined) tokens.add(start.token);
+      for (const { id, token } of this.#watches) {
+        if (id === 0 && token !== undefined) tokens.add(token);
       }
       for (const token of tokens) useToken(token);
       if (tokens.size > 0) this.#useTokensSoon();

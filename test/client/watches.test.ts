@@ -1,10 +1,12 @@
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import type { KeychainError, WatchOptions } from '../../src/client/client.js';
+import { Login } from '../../src/client/login.js';
 import { Rotation } from '../../src/client/rotation.js';
 import { Watches } from '../../src/client/watches.js';
 import {
   KeyChange,
+  LoginResponse,
   type WatchRequest,
   type WatchResponse,
 } from '../../src/gen/keychaindb/v1/kv.js';
@@ -14,7 +16,7 @@ import { FakeChannel } from '../support/fake-channel.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
 
 /** A client of two proxies; the test plays the proxies. */
-function startClient(t: { teardown(work: () => void): void }) {
+function startClient(t: { teardown(work: () => void): void }, login?: Login) {
   const clock = new ManualClock();
   const streams: FakeChannel<WatchRequest, WatchResponse>[] = [];
   const proxy = (name: string) => ({
@@ -28,7 +30,7 @@ function startClient(t: { teardown(work: () => void): void }) {
   });
   const random = { float: () => 0.5, bytes: (count: number) => new Uint8Array(count) };
   const targets = new Rotation([proxy('p1'), proxy('p2')]);
-  const watches = new Watches({ clock, random, targets });
+  const watches = new Watches({ clock, random, targets, login });
   t.teardown(() => watches.close());
   const say = async (message: Partial<WatchResponse>): Promise<void> => {
     const empty = { ids: [], changes: [], revision: 0, error: undefined };
@@ -143,4 +145,21 @@ t.test('only the newest mark of progress is kept for an application that is busy
   for (const revision of [2, 3, 4]) await client.tell(1, [], revision);
   t.match(await changes.next(), { value: { revision: 4 } });
   await changes.return();
+});
+
+t.test('a watch goes on with a new token, but not for ever if each is refused', async (t) => {
+  let logins = 0;
+  const login = new Login(async () => ({
+    ...LoginResponse.decode(noBytes),
+    token: `t${++logins}`,
+  }));
+  const client = startClient(t, login);
+  const { over } = client.read({ revision: 5 });
+  await settled();
+  await client.tell(1, [5, 6], 6);
+  await client.refuse(1, 'TOKEN_EXPIRED');
+  const [start] = client.streams[0]?.sent.at(-1)?.start ?? [];
+  t.strictSame([start?.revision, start?.token, start?.resumed], [7, 't2', undefined]);
+  for (const id of [2, 3, 4]) await client.refuse(id, 'TOKEN_REVOKED');
+  t.same([await over, logins], ['TOKEN_REVOKED', 4]);
 });

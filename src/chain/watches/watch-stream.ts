@@ -22,7 +22,7 @@ export interface WatchStreamOptions {
   /** The client asks how far a watch has come. */
   ask(watch: ClientWatch): void;
   /** The stream has room again. */
-  eased(): void;
+  onDrain(): void;
   closed(stream: WatchStream): void;
 }
 
@@ -40,7 +40,7 @@ export class WatchStream implements ChannelHandler<WatchRequest>, Reader {
   constructor(channel: Channel<WatchResponse>, options: WatchStreamOptions) {
     this.#options = options;
     this.#channel = channel;
-    this.#sender = new WatchSender(channel, options.memory, () => this.#eased());
+    this.#sender = new WatchSender(channel, options.memory, () => this.#onDrain());
   }
 
   get isFull(): boolean {
@@ -138,8 +138,8 @@ export class WatchStream implements ChannelHandler<WatchRequest>, Reader {
     this.#options.forget(watch);
   }
 
-  #eased(): void {
-    this.#options.eased();
+  #onDrain(): void {
+    this.#options.onDrain();
     for (const watch of this.#postponed) {
       if (this.isFull) return;
       this.#postponed.delete(watch);

@@ -129,7 +129,7 @@ export class Watches {
         this.#progress.ask(watch, isReplica(this.#options.state) ? this.#takeTicket() : undefined);
         this.#wake();
       },
-      eased: () => {
+      onDrain: () => {
         if (!this.#unmarked.delete(stream)) return;
         [this.#markAt, this.#markedRevision] = [0, 0];
         this.#wake();

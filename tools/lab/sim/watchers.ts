@@ -7,7 +7,7 @@ import {
   type WatchRequest,
   type WatchResponse,
 } from '../../../src/gen/keychaindb/v1/kv.js';
-import { LastingWatches, type OpenWatch, type WatchReader } from '../../../src/retry/watches.js';
+import { type OpenWatch, ResumingWatches, type WatchReader } from '../../../src/retry/watches.js';
 import { emptyMessages } from '../../../src/wire/empty-messages.js';
 import { LinkWatch } from '../../../src/wire/link-watch.js';
 import { check } from '../base/check.js';
@@ -68,7 +68,7 @@ export class Watchers {
   }
 
   #open(
-    watches: LastingWatches,
+    watches: ResumingWatches,
     random: SeededRandom,
     keys: readonly string[],
     isOfPast = random.chance(0.5),
@@ -120,7 +120,7 @@ export function lastingWatches(
   name: string,
   cluster: SimCluster,
   random: SeededRandom,
-): LastingWatches {
+): ResumingWatches {
   const process = new SimProcess(name, cluster.schedule, random.fork(), 0);
   const { clock } = process;
   const proxies = cluster.of('proxy');
@@ -133,7 +133,7 @@ export function lastingWatches(
     ),
     emptyMessages.watch,
   );
-  return new LastingWatches({
+  return new ResumingWatches({
     ...{ clock, random },
     dial: (handler) => dialer.dial(clientAddressOf(proxies[index]?.id ?? ''), handler),
     lost: () => {
