@@ -358,6 +358,11 @@ export class NodeHandle {
     return this.#loop.events$;
   }
 
+  /** Events of other kinds cost the subscriber nothing. */
+  eventsOf(...types: readonly ChainEvent['type'][]): Observable<ChainEvent> {
+    return this.#loop.eventsOf(...types);
+  }
+
   /** Reports damage of the store: this node leaves the chain if another node serves. @param what for people */
   damaged(what: string): void {
     this.#loop.give({ type: 'DamageFound', what, now: this.#now() });

@@ -20,6 +20,7 @@ import { Loop } from '../flow/loop.js';
 import type { OfKind, Subscribers } from '../flow/subscribers.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import type {
+  LogPosition,
   Operation,
   OperationResult,
   SessionRequest,
@@ -59,6 +60,8 @@ export interface ProxyOptions {
   readonly near?: NodePlace;
   /** Does that node serve, or is it a spare that is current? */
   readonly nearReady$?: Observable<boolean> | undefined;
+  /** Its watermark; undefined while it does not serve (R15). */
+  readonly nearWatermark$?: Observable<LogPosition | undefined> | undefined;
   /** Notices about processes of other clusters that the handshake has turned away. Errors repeat the first one. */
   readonly strangers$?: Observable<string> | undefined;
   readonly limits: OperationLimits;
@@ -177,6 +180,11 @@ class RunningProxy implements ProxyHandle {
     this.#watch.add(
       options.nearReady$?.subscribe((isReady) =>
         this.#loop.give({ type: 'NearReported', isReady, now: clock.monotonic() }),
+      ),
+    );
+    this.#watch.add(
+      options.nearWatermark$?.subscribe((watermark) =>
+        this.#loop.give({ type: 'NearCommitted', watermark, now: clock.monotonic() }),
       ),
     );
     this.#watch.add(

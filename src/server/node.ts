@@ -9,6 +9,7 @@ import { nodeMetrics } from '../chain/metrics.js';
 import type { ChainEvent } from '../chain/protocol/events.js';
 import { describeDispute } from '../chain/protocol/findings.js';
 import type { NodeState } from '../chain/protocol/state.js';
+import { positionOf } from '../chain/protocol/turn.js';
 import { everyoneIn, sameName, servesIn } from '../chain/protocol/views.js';
 import type { NodeHandle, NodeOptions, Removal } from '../chain/runtime.js';
 import { startNode } from '../chain/runtime.js';
@@ -27,6 +28,7 @@ import {
   CoordinatorService,
   type View,
 } from '../gen/keychaindb/v1/coordinator.js';
+import type { LogPosition } from '../gen/keychaindb/v1/kv.js';
 import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
 import type { GetTraceRequest } from '../gen/keychaindb/v1/telemetry.js';
 import { type DataFolder, formatOfRecords } from '../log/data-folder.js';
@@ -59,6 +61,8 @@ export class NodeRole {
   readonly meter = new NodeMeter();
   /** Follows `isReady`. */
   readonly serving$ = new BehaviorSubject(false);
+  /** Undefined while the node does not serve. The proxy of this server answers writes by it (R15). */
+  readonly watermark$ = new BehaviorSubject<LogPosition | undefined>(undefined);
   readonly #plan: NodePlan;
   readonly #config: ServerConfig;
   readonly #host: Host;
@@ -280,9 +284,20 @@ export class NodeRole {
     if (handle instanceof KeychainError) return handle;
     this.#current = handle;
     started?.(handle);
-    const following = handle.events$.subscribe((event) => this.#follow(event, handle.state.self));
+    const { state } = handle;
+    const following = handle
+      .eventsOf(...followedEvents)
+      .subscribe((event) => this.#follow(event, state.self));
+    following.add(
+      handle.eventsOf('Committed', 'Activated').subscribe(() => {
+        this.watermark$.next(
+          this.isServing ? positionOf(state, state.ledger.watermark) : undefined,
+        );
+      }),
+    );
     const removal = await Promise.race([handle.removed, this.#left]);
     this.serving$.next(false);
+    this.watermark$.next(undefined);
     // A removed node goes on answering until the process has left the chain, so that others learn from it that it stopped.
     if (this.#isStopping) await this.#left;
     following.unsubscribe();
@@ -432,3 +447,11 @@ const rareEvents: ReadonlySet<ChainEvent['type']> = new Set([
   'TokenReceived',
   'AuthorityTaken',
 ]);
+
+const followedEvents: readonly ChainEvent['type'][] = [
+  ...rareEvents,
+  'Activated',
+  'ReplicaFellBehind',
+  'DamageFound',
+  'DisputesChanged',
+];

@@ -141,6 +141,7 @@ export class ProxyRole {
       nodes: network.dialer(KVService.session),
       ...(near && { near }),
       nearReady$: this.#nearReady$,
+      nearWatermark$: here?.node.watermark$,
       strangers$: here === undefined ? strangersOf(host) : undefined,
       limits,
       certificateNamesUser: () => certificateNamesUser(host.clientAuth, this.#strictFlags$.value),

@@ -3,7 +3,7 @@ import { KeychainError } from '../../src/base/errors.js';
 import { logBoundsDefault } from '../../src/chain/protocol/limits.js';
 import { compact as operation } from '../../src/data/compact.js';
 import type { AskedWrite } from '../../src/data/operation.js';
-import { PureCluster } from '../support/pure-cluster.js';
+import { PureCluster, tellsCommit } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 
 /* R20: clients and the head make history begin later. */
@@ -44,7 +44,7 @@ t.test('a compaction tells whether history began earlier before', async (t) => {
     return result instanceof KeychainError ? result.reason : result.value.changed;
   };
   const request = c.request();
-  c.hold = (p) => p.text === 'ack';
+  c.hold = tellsCommit;
   const staged = [c.write('a', compact(3), request), c.write('a', compact(3))];
   const together = c.writeTogether('a', compact(4), compact(4), compact(5));
   c.release();

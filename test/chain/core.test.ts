@@ -6,7 +6,7 @@ import { startState } from '../../src/chain/protocol/start.js';
 import { headerTo } from '../../src/chain/protocol/turn.js';
 import type { Member, View } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
-import { type Packet, PureCluster, promise, timing } from '../support/pure-cluster.js';
+import { type Packet, PureCluster, promise, tellsCommit, timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 
 t.test(
@@ -30,7 +30,7 @@ t.test('CRAQ §2.3: a dirty read asks the tail and returns what it says is commi
   t.equal(c.writeOf(w), 'waits');
   t.equal(c.readOf(c.get('a', 'k')), 'v1', 'v2 is staged and not committed');
   t.equal(c.node('a').state.counters.queriesSent, 1);
-  c.hold = (p) => p.text === 'ack';
+  c.hold = tellsCommit;
   const blocks = c.held.splice(0);
   c.arrive(...blocks);
   c.run();
@@ -50,12 +50,12 @@ t.test('R14: a read that came after the query left is not answered by it', async
   t.equal(c.readOf(early), 'waits', 'its answer says 1 and is under way');
   // v2 is committed at the tail and read there before the second read begins.
   c.arrive(...c.held.filter((p) => p.text === 'blocks'));
-  c.hold = (p) => p.text === 'watermarkAnswer' || p.text === 'ack';
+  c.hold = (p) => p.text === 'watermarkAnswer' || tellsCommit(p);
   c.run();
   t.equal(c.readOf(c.get('c', 'k')), 'v2');
   const late = c.get('a', 'k');
   const answers = c.held.filter((q) => q.text === 'watermarkAnswer');
-  c.hold = (p) => p.text === 'ack';
+  c.hold = tellsCommit;
   c.arrive(...answers);
   t.equal(c.readOf(late), 'waits', 'the first answer is too old for it');
   c.run();
@@ -67,7 +67,7 @@ t.test('R14: only the tail can answer a query for the watermark', async (t) => {
   const c = new PureCluster();
   c.serve(view(1, 'a b c'));
   c.put('a', 'k', 'v1');
-  c.hold = (p) => p.text === 'ack' || p.text === 'watermarkAnswer';
+  c.hold = (p) => tellsCommit(p) || p.text === 'watermarkAnswer';
   c.put('a', 'k', 'v2');
   const read = c.get('a', 'k');
   const { self, waiting, ledger } = c.node('a').state;
@@ -208,7 +208,7 @@ t.test('R9: a JOINING member gates the commit, so a report cannot go stale', asy
   c.show(view(3, 'a b c~join'), 'a', 'b', 'c');
   c.pass(50);
   t.equal(c.node('a').state.active?.epoch, 3);
-  c.hold = (p) => p.from === 'c' && p.text === 'ack';
+  c.hold = (p) => p.from === 'c' && tellsCommit(p);
   const w = c.put('a', 'k', 'v3');
   t.equal(c.writeOf(w), 'waits', 'the tail commits only what the JOINING member has');
   t.equal(
@@ -318,7 +318,7 @@ t.test('R12: the same request twice is one entry with one outcome', async (t) =>
   t.equal(c.writeOf(c.put('a', 'k', 'v', request)), 'committed 1');
   t.equal(c.writeOf(c.put('a', 'k', 'v', request)), 'committed 1');
   t.equal(c.node('a').state.ledger.last.index, 1);
-  c.hold = (p) => p.text === 'ack';
+  c.hold = tellsCommit;
   const next = { ...c.request() };
   const first = c.put('a', 'k', 'w', next);
   const second = c.put('a', 'k', 'w', next);
@@ -333,7 +333,7 @@ t.test(
   async (t) => {
     const c = new PureCluster();
     c.serve(view(1, 'a b'));
-    c.hold = ({ text }) => text === 'ack' || text === 'watermarkAnswer';
+    c.hold = ({ text }) => tellsCommit({ text }) || text === 'watermarkAnswer';
     c.put('a', 'k', 'v');
     const read = c.get('a', 'k');
     c.pass(10 * timing.heartbeatMs);
@@ -353,7 +353,7 @@ t.test('R12: a request id that comes again for another operation is refused', as
   t.equal(c.writeOf(c.put('a', 'k', 'v', request)), 'committed 1');
   t.equal(c.writeOf(c.put('a', 'other', 'v', request)), 'REQUEST_ID_REUSED', 'another key');
   t.equal(c.writeOf(c.put('a', 'k', 'w', request)), 'REQUEST_ID_REUSED', 'another value');
-  c.hold = (p) => p.text === 'ack';
+  c.hold = tellsCommit;
   const next = c.request();
   const first = c.put('a', 'k', 'w', next);
   t.equal(c.writeOf(c.put('a', 'k', 'x', next)), 'REQUEST_ID_REUSED', 'the first one is staged');

@@ -7,7 +7,7 @@ import {
 } from '../../src/chain/protocol/limits.js';
 import type { AskedWrite } from '../../src/data/operation.js';
 import { txnRequestOf } from '../../src/data/transaction.js';
-import { type Packet, PureCluster, promise } from '../support/pure-cluster.js';
+import { type Packet, PureCluster, promise, tellsCommit } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 
 /* Clients' leases (R25, R26). Each test of a rule is the shortest trace in which a chain without this rule goes wrong. */
@@ -96,7 +96,7 @@ t.test('another write of a key takes the key out of its lease', async (t) => {
 
 t.test('the end of a lease takes keys with it that are not committed yet', async (t) => {
   const c = chainOf('a b');
-  c.hold = ({ text }) => text === 'ack';
+  c.hold = tellsCommit;
   c.writeTogether('a', grant(100, '7'), put('x', '7'), revoke('7'), put('y', '7'), grant(9, '7'));
   c.release();
   t.equal(c.readOf(c.get('b', 'x', 'y')), 'absent absent');
@@ -108,7 +108,7 @@ t.test(
   async (t) => {
     const c = chainOf('a b');
     grantWithKey(c, 'a', 100);
-    c.hold = ({ text }) => text === 'ack';
+    c.hold = tellsCommit;
     c.writeTogether('a', put('x'), revoke('7'));
     c.release();
     t.equal(c.readOf(c.get('b', 'x')), '1');
@@ -162,7 +162,7 @@ t.test('R25: a head that was removed, and does not know it, renews no lease', as
 t.test('R25: a lease is not renewed while its end is staged', async (t) => {
   const c = chainOf('a b');
   grantWithKey(c, 'a', 5);
-  c.hold = ({ text }) => text === 'ack';
+  c.hold = tellsCommit;
   c.write('a', revoke('7'));
   const token = c.askLease('a', '7', true);
   t.equal(c.leaseOf(token), 'waits');
@@ -287,7 +287,7 @@ t.test('R26: a keepalive waits until the checkpoint of its lease is cleared', as
   grantWithKey(c, 'a', 10);
   c.pass(8_000);
   t.ok((checkpointAt(c, 'b') ?? 10_000) < 5_000);
-  c.hold = ({ text }) => text === 'ack';
+  c.hold = tellsCommit;
   const keepalive = c.askLease('a', '7', true);
   c.pass(100);
   t.equal(c.leaseOf(keepalive), 'waits');

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { PureCluster, timing } from '../support/pure-cluster.js';
+import { PureCluster, tellsCommit, timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 
 /* R20: a local read shows the committed state of its node, however old, and needs no other process. */
@@ -24,7 +24,7 @@ t.test('a node that is cut off answers local reads, and no others', async (t) =>
 t.test('a local read shows nothing that may not be committed', async (t) => {
   const c = chainOf('a b c');
   c.put('a', 'x', 'old');
-  c.hold = ({ text }) => text === 'ack';
+  c.hold = tellsCommit;
   c.put('a', 'x', 'new');
   const local = c.getLocally('a', 'x');
   t.equal(c.readOf(local), 'old', 'the head does not know yet that the newer value is committed');

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { PureCluster, timing } from '../support/pure-cluster.js';
+import { PureCluster, tellsCommit, timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 
 /* R21: an answer names the newest revision of the data. */
@@ -20,7 +20,7 @@ function told(c: PureCluster, token: number): string {
 t.test('a node names the revision that the tail has committed', async (t) => {
   const c = chainOf('a b c');
   c.put('a', 'x', '1');
-  c.hold = (p) => p.text === 'ack';
+  c.hold = tellsCommit;
   const write = c.put('a', 'x', '2');
   t.equal(told(c, c.newest('c', 'other')), 'absent at 3');
   for (const id of ['a', 'b']) {
@@ -43,7 +43,7 @@ t.test('a staged revision is never named', async (t) => {
 t.test('object and revision are of one state, also if a commit comes in between', async (t) => {
   const c = chainOf('a b c');
   c.put('a', 'x', '1');
-  c.hold = (p) => p.text === 'ack' || p.text === 'watermarkAnswer';
+  c.hold = (p) => tellsCommit(p) || p.text === 'watermarkAnswer';
   c.put('a', 'y', '2');
   const asked = c.newest('a', 'x');
   t.equal(told(c, asked), 'waits');
@@ -57,7 +57,7 @@ t.test('object and revision are of one state, also if a commit comes in between'
 t.test('a node asks nobody while no entry on its way changes the data', async (t) => {
   const c = chainOf('a b c');
   c.put('a', 'x', '1');
-  c.hold = (p) => p.text === 'ack';
+  c.hold = tellsCommit;
   const value = { key: Buffer.from('none'), request: undefined };
   c.write('a', { $case: 'delete', value });
   t.equal(c.node('a').state.ledger.staged.length, 1);
@@ -68,10 +68,10 @@ t.test('a node asks nobody while no entry on its way changes the data', async (t
 t.test('after a reorder no node goes back to an earlier revision', async (t) => {
   const c = chainOf('a b');
   c.put('a', 'x', '1');
-  c.hold = (p) => p.text === 'ack' || (p.to === 'b' && p.text === 'blocks');
+  c.hold = (p) => tellsCommit(p) || (p.to === 'b' && p.text === 'blocks');
   c.put('a', 'x', '2');
   c.held.length = 0;
-  c.hold = (p) => p.to === 'b' && p.text === 'ack';
+  c.hold = (p) => p.to === 'b' && tellsCommit(p);
   c.show({ ...view(2, 'b a'), records: 1 }, 'a', 'b');
   c.pass(timing.heartbeatMs * 2);
   const write = c.put('b', 'x', '3');

@@ -3,7 +3,7 @@ import { recordLevelKnown } from '../../src/base/record-level.js';
 import { heartbeatOf } from '../../src/chain/protocol/report.js';
 import { everyoneIn, sourceOf } from '../../src/chain/protocol/views.js';
 import type { View } from '../../src/gen/keychaindb/v1/coordinator.js';
-import { type Packet, PureCluster, timing } from '../support/pure-cluster.js';
+import { type Packet, PureCluster, tellsCommit, timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 
 const { detectionMs } = timing;
@@ -77,7 +77,7 @@ t.test('a read waits for an entry that raises no revision', async (t) => {
 t.test('a member neither feeds nor names an entry before it is committed', async (t) => {
   const cluster = withSpares('s~spare u~spare');
   t.equal(sourceAt(cluster, 'u'), 'b');
-  cluster.hold = ({ from, text }) => from === 'c' && text === 'ack';
+  cluster.hold = ({ from, text }) => from === 'c' && tellsCommit({ text });
   cluster.put('a', 'k', 'new');
   t.equal(cluster.readOf(cluster.get('s', 'k')), 'new', 'the tail has committed it');
   const read = cluster.get('u', 'k');
@@ -175,7 +175,7 @@ t.test('a spare that lacks dropped log takes a snapshot', async (t) => {
 t.test('a spare whose former incarnation is in the chain keeps its staged entries', async (t) => {
   const cluster = new PureCluster();
   cluster.serve(view(1, 's~spare b'));
-  cluster.hold = ({ text }) => text === 'ack';
+  cluster.hold = tellsCommit;
   cluster.put('s', 'k', 'committed at b');
   cluster.restart('s');
   cluster.held.length = 0;

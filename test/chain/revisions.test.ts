@@ -1,6 +1,6 @@
 import t from 'tap';
 import type { AskedWrite } from '../../src/data/operation.js';
-import { PureCluster } from '../support/pure-cluster.js';
+import { PureCluster, tellsCommit } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 
 /* R19: the index names an entry, the revision names a state of the data. */
@@ -42,7 +42,7 @@ t.test('each version names the version that it replaced', async (t) => {
 
 t.test('writes of one block build on each other', async (t) => {
   const c = chainOf('a b');
-  c.hold = (p) => p.text === 'ack';
+  c.hold = tellsCommit;
   const writes = [c.put('a', 'x', '1'), c.write('a', deletion('x')), c.put('a', 'x', '2')];
   c.release();
   t.same(

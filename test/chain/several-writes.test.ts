@@ -1,7 +1,7 @@
 import t from 'tap';
 import type { AskedWrite } from '../../src/data/operation.js';
 import { txnRequestOf } from '../../src/data/transaction.js';
-import { PureCluster } from '../support/pure-cluster.js';
+import { PureCluster, tellsCommit } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 
 /* An entry with several writes, and reads of several keys. */
@@ -37,7 +37,7 @@ t.test(
     c.hold = (p) => p.to === 'c' && p.text === 'blocks';
     const write = c.write('a', puts({ y: 'y2', z: 'z2' }));
     t.equal(c.readOf(c.get('b', 'x', 'y', 'z')), 'x1 y1 absent', 'the entry is staged only');
-    c.hold = (p) => p.text === 'ack';
+    c.hold = tellsCommit;
     const blocks = c.held.splice(0);
     c.arrive(...blocks);
     c.run();
@@ -56,7 +56,7 @@ t.test('R12: several puts that are sent again are applied once', async (t) => {
   t.equal(c.writeOf(c.write('a', asked, request)), 'committed 2');
   t.equal(c.writeOf(c.write('a', puts({ x: '1' }), request)), 'REQUEST_ID_REUSED');
   t.equal(c.writeOf(c.write('a', puts({ x: '1', y: '2' }), request)), 'REQUEST_ID_REUSED');
-  c.hold = (p) => p.text === 'ack';
+  c.hold = tellsCommit;
   const next = c.request();
   const [first, second] = [c.write('a', asked, next), c.write('a', asked, next)];
   t.equal(c.writeOf(c.write('a', puts({ x: '1', z: '1' }), next)), 'REQUEST_ID_REUSED', 'staged');

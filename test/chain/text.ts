@@ -200,6 +200,7 @@ class TextCluster extends PureCluster {
       return `${from} tells ${to}: synced ${at(synced)}, committed ${at(watermark)}`;
     }
     const said = input.type === 'PeerSaid' ? input.message.message : undefined;
+    if (said?.$case === 'committed') return `${from} notifies ${to}: committed ${at(said.value)}`;
     if (said?.$case === 'watermarkAnswer') {
       return `${from} tells ${to}: committed ${at(said.value.watermark)}`;
     }

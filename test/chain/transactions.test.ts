@@ -5,7 +5,7 @@ import { operationOf } from '../../src/data/lookup.js';
 import type { AskedWrite } from '../../src/data/operation.js';
 import { type Comparison, type Transaction, txnRequestOf } from '../../src/data/transaction.js';
 import type { Served, TxnResult } from '../../src/gen/keychaindb/v1/kv.js';
-import { PureCluster } from '../support/pure-cluster.js';
+import { PureCluster, tellsCommit } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 
 /* R22: a transaction is decided once, at the head, and has one answer. */
@@ -115,7 +115,7 @@ t.test('keys are compared by value, version and revisions', async (t) => {
 t.test('a transaction builds on staged writes', async (t) => {
   const c = chainOf('a b');
   c.put('a', 'n', '5');
-  c.hold = (p) => p.text === 'ack';
+  c.hold = tellsCommit;
   const increments = [1, 2, 3].map(() => c.write('a', txn({ success: [{ increment: 'n' }] })));
   t.same(
     increments.map((token) => answerOf(c, token)),
@@ -236,7 +236,7 @@ t.test('a repeated transaction is answered from the state before its entry', asy
 t.test('a transaction that comes again before its commit gets the same answer', async (t) => {
   const c = chainOf('a b c');
   c.put('a', 'n', '1');
-  c.hold = (p) => p.text === 'ack';
+  c.hold = tellsCommit;
   const request = c.request();
   const asked = txn({ success: [{ increment: 'n' }] });
   const copies = [c.write('a', asked, request), c.write('a', asked, request)];
@@ -290,7 +290,7 @@ t.test(
   async (t) => {
     const c = chainOf('a b');
     c.put('a', 'x1', 'old');
-    c.hold = (p) => p.text === 'ack';
+    c.hold = tellsCommit;
     for (const key of ['x1', 'x2']) c.put('a', key, 'staged');
     const remove = {
       $case: 'delete',
@@ -371,7 +371,7 @@ t.test(
   'the keys of a staged deletion of a range are dirty, and gone for later writes',
   async (t) => {
     const c = largeChainOf('a b c');
-    c.hold = (p) => p.text === 'ack';
+    c.hold = tellsCommit;
     const count = txn({ success: [{ get: 'k7' }, { range: { prefix: 'k' } }] });
     const put = txn({ success: [{ put: 'k5', value: 'new' }] });
     const tokens = [
@@ -417,7 +417,7 @@ t.test('R25: the deletion of a range takes its keys out of their leases', async 
 
 t.test('a deletion names its keys while a member runs 0.2.0', async (t) => {
   const c = largeChainOf('a b', 1);
-  c.hold = (p) => p.text === 'ack';
+  c.hold = tellsCommit;
   c.write('a', deleteAll);
   const { deletions, dirty } = c.node('a').state.ledger;
   t.same([deletions.length, dirty.size], [0, 1_001]);

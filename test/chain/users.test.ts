@@ -1,7 +1,7 @@
 import t from 'tap';
 import { Access } from '../../src/gen/keychaindb/v1/auth.js';
 import { addRole, addUser, type Change, enable, grantRole } from '../auth/support.js';
-import { type Packet, PureCluster, promise, timing } from '../support/pure-cluster.js';
+import { type Packet, PureCluster, promise, tellsCommit, timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 
 /* Nodes decide on the rights of users, each on its own log. After a change was acknowledged, no node serves by the rights before. */
@@ -71,7 +71,7 @@ t.test(
   'a right that is being taken away counts no more where the change has arrived',
   async (t) => {
     const c = chainOf('a b c');
-    c.hold = ({ text }) => text === 'ack';
+    c.hold = tellsCommit;
     const revoked = change(c, 'a', revoke);
     t.equal(c.writeOf(revoked), 'waits');
     c.ticket = ann;
@@ -161,4 +161,22 @@ t.test('a lease deletes only keys that its users may delete', async (t) => {
   t.equal(c.writeOf(put('l')), 'NOT_PERMITTED', 'ann could not revoke this lease any more');
   t.equal(c.writeOf(c.write('a', { $case: 'revokeLease', value: lease })), 'NOT_PERMITTED');
   t.equal(c.readOf(c.get('b', 'k')), 'k');
+});
+
+t.test('R15: a key that a staged write detaches no longer protects its lease', async (t) => {
+  const c = chainOf('a b c');
+  const [key, request] = [Buffer.from('j'), undefined];
+  const end = { $case: 'revokeLease', value: { id: '7', request } } as const;
+  c.ticket = root;
+  c.write('a', { $case: 'grantLease', value: { ttlSeconds: 9, id: '7', request } });
+  c.write('a', { $case: 'put', value: { key, value: key, lease: '7', request } });
+  c.ticket = ann;
+  t.equal(c.writeOf(c.write('a', end)), 'NOT_PERMITTED');
+  c.hold = tellsCommit;
+  c.ticket = root;
+  c.put('a', 'j', 'free');
+  c.ticket = ann;
+  const ended = c.write('a', end);
+  c.release();
+  t.equal(c.writeOf(ended), 'committed 3');
 });

@@ -651,3 +651,70 @@ t.test('a separate proxy reads from the spares in the zones of the members', asy
     ['a', 's'],
   );
 });
+
+/** A proxy beside the middle node holds the result of a put, which is entry 5 of generation 2. */
+function stagedBench(result = putResult): Bench {
+  const bench = new Bench({ id: 'b', address: '' });
+  bench.view(2, ['a', 'b', 'c']);
+  bench.connect('a', 'b', 'c');
+  bench.do({ type: 'NearCommitted', watermark: { lineage: 1, generation: 1, index: 3 } });
+  bench.receive(putOf('k', 'v'));
+  bench.results('a', { ...result(bench.last.operation.id), staged });
+  return bench;
+}
+
+const staged = { lineage: 1, generation: 2, index: 5 };
+
+t.test('R15: a staged result is released when the near node has committed its entry', async (t) => {
+  const refusal = (id: number): OperationResult => refusedResult(id, 'LEASE_NOT_FOUND');
+  for (const [result, word] of [
+    [putResult, 'put 7'],
+    [refusal, 'LEASE_NOT_FOUND'],
+  ] as const) {
+    const bench = stagedBench(result);
+    t.equal(bench.last.operation.acceptsStaged, true);
+    bench.do({ type: 'NearCommitted', watermark: { ...staged, index: 4 } });
+    t.same(bench.answers, []);
+    bench.do({ type: 'NearCommitted', watermark: staged });
+    t.same(bench.answers, [word]);
+    bench.receive(putOf('k', 'v'));
+    bench.results('a', { ...result(bench.last.operation.id), staged });
+    t.same(bench.answers, [word, word], 'at once if the commit came first');
+    t.equal(bench.state.staged.size, 0);
+  }
+});
+
+t.test('R15: a write is sent again if the near node cannot tell of its entry', async (t) => {
+  const causes: Readonly<Record<string, Unclocked<ProxyInput>>> = {
+    'a later generation': { type: 'NearCommitted', watermark: { ...staged, generation: 3 } },
+    'another lineage': { type: 'NearCommitted', watermark: { ...staged, lineage: 2 } },
+    'the node has stopped': { type: 'NearCommitted', watermark: undefined },
+    'the node is evicted': { type: 'ViewReceived', view: viewOf(3, ['a', 'c'], []) },
+  };
+  for (const [cause, input] of Object.entries(causes)) {
+    const bench = stagedBench();
+    const request = requestOf(bench.last.operation);
+    bench.do(input);
+    bench.tick(20);
+    t.same([bench.answers, bench.sent.length], [[], 2], cause);
+    t.same(requestOf(bench.last.operation), request);
+    t.equal(bench.last.operation.acceptsStaged, undefined);
+  }
+});
+
+t.test('R15: a staged result that is never committed leaves nothing behind', async (t) => {
+  const bench = stagedBench();
+  bench.tick(5_000);
+  t.same(bench.answers, ['OUTCOME_UNKNOWN']);
+  const { staged, late, nodes } = bench.state;
+  t.same([staged.size, late.size, nodes.get('a')?.inFlight], [0, 0, 0]);
+});
+
+t.test(
+  'R15: a proxy without a node asks for no staged result, whatever its client says',
+  async (t) => {
+    const bench = upBench('a', 'b');
+    bench.receive({ ...putOf('k', 'v'), acceptsStaged: true });
+    t.equal(bench.last.operation.acceptsStaged, undefined);
+  },
+);

@@ -31,6 +31,11 @@ export type { Packet };
 export const timing = { heartbeatMs: 50, detectionMs: 250, readLeaseMs: 400, drift: 0.01 };
 export const promise = promiseMs(timing.readLeaseMs, timing.drift);
 
+/** An acknowledgment on a link, or the tail's commit notice (R15). */
+export function tellsCommit({ text }: Pick<Packet, 'text'>): boolean {
+  return text === 'ack' || text === 'committed';
+}
+
 /** Milliseconds that a client waits for an answer. */
 const timeoutMs = 5_000;
 

@@ -12,7 +12,7 @@ import type { ChainEvent } from './events.js';
 import { expireSessions } from './expiry.js';
 import { compactHistory } from './history.js';
 import type { ChainEffect, ChainInput } from './inputs.js';
-import { onLeasesAsked, tickLeases } from './leases.js';
+import { answerLeases, onLeasesAsked, tickLeases } from './leases.js';
 import { clockMarginMs } from './limits.js';
 import { askForPromises, isRoundDue, onPromiseGrant, onPromiseRequest } from './promise.js';
 import * as read from './read.js';
@@ -25,7 +25,7 @@ import { prolongTokens, reportTokens } from './tokens.js';
 import { isForMe, Turn } from './turn.js';
 import * as upstream from './upstream.js';
 import { type Name, nameKey } from './views.js';
-import { onWritesReceived } from './write.js';
+import { onCommitNotice, onWritesReceived } from './write.js';
 
 /**
  * Decides one input. Pure, except that it changes `state`: through events, and directly for bookkeeping such as the requests that
@@ -151,8 +151,12 @@ function onPeerMessage(
     case 'watermarkAnswer': {
       const { nonce, watermark = origin } = value;
       read.onWatermarkAnswer(turn, { from, epoch, nonce }, watermark.index, now);
+      answerLeases(turn, now);
       return;
     }
+    case 'committed':
+      onCommitNotice(turn, { from, epoch }, value, now);
+      return;
     case 'replicaQuery':
       onReplicaQuery(turn, from, value.nonce, now);
       return;

@@ -22,7 +22,7 @@ import {
   type Version,
 } from '../../gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../log/block.js';
-import { objectOf } from '../ledger/fold.js';
+import { objectOf, outcomeOf } from '../ledger/fold.js';
 import { foundLeases } from '../ledger/leases.js';
 import { type Ledger, stagedVersionsOf } from '../ledger/ledger.js';
 import { hasDoubts, reportingState, whyWriteInDoubt } from './doubts.js';
@@ -31,7 +31,7 @@ import { whyNoRoom } from './leases.js';
 import type { Evaluated, Refusal, WriteRequest } from './messages.js';
 import { whyNoSpace } from './space.js';
 import type { NodeState } from './state.js';
-import type { Turn } from './turn.js';
+import { positionOf, type Turn } from './turn.js';
 import { bytesOf, waitFor } from './waiting-writes.js';
 
 const tooNew: Refusal = {
@@ -179,12 +179,26 @@ export class Draft {
       waitFor(this.#state, id, evaluated, write.token);
     }
     turn.append(block);
+    this.#sendStagedResults(turn);
     this.#entries = [];
     this.#waiting = [];
     this.#requests.clear();
     this.#written.clear();
     this.#deleted = [];
     this.bytes = 0;
+  }
+
+  /** R15: the results travel to their proxies while the newest block travels down the chain. */
+  #sendStagedResults(turn: Turn): void {
+    const block = this.#state.ledger.staged.at(-1);
+    for (const { id, write, evaluated } of this.#waiting) {
+      if (write.acceptsStaged !== true) continue;
+      const entry = block?.entries[id.index - block.previous.index - 1];
+      assert(entry?.envelope.index === id.index, 'a drafted write has its entry', { id });
+      const staged = positionOf(this.#state, id);
+      const outcome = outcomeOf(entry);
+      turn.effect({ type: 'answerWrite', token: write.token, outcome, evaluated, staged });
+    }
   }
 }
 

@@ -1,7 +1,7 @@
 import type { Kinds, OfKind } from '../../flow/subscribers.js';
 import type { FollowDown, FollowUp, PeerMessage, TokenUse } from '../../gen/keychaindb/v1/chain.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
-import type { LeaseStatus } from '../../gen/keychaindb/v1/kv.js';
+import type { LeaseStatus, LogPosition } from '../../gen/keychaindb/v1/kv.js';
 import type { EntryId, SnapshotChunk } from '../../gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../log/event-log.js';
 import type { ToldOutcome } from '../ledger/fold.js';
@@ -101,8 +101,16 @@ export type ChainEffect = Kinds<{
   refreshFollower: { link: number };
   hangUpFollower: { link: number; why: string };
   refuse: { token: Token } & Refusal;
-  /** The entry of a write is committed. `evaluated` is undefined if the outcome alone makes the answer. */
-  answerWrite: { token: Token; outcome: ToldOutcome; evaluated: Evaluated | undefined };
+  /**
+   * The entry of a write is committed. `evaluated` is undefined if the outcome alone makes the answer. With `staged`, the entry is not
+   * committed yet, and the proxy waits for that (R15).
+   */
+  answerWrite: {
+    token: Token;
+    outcome: ToldOutcome;
+    evaluated: Evaluated | undefined;
+    staged?: LogPosition;
+  };
   /**
    * Answer a read from the state at this revision. For a read of one key that may be above the watermark: `stagedAt` then has its
    * version at the entry `through`, if that version is not in the store yet.

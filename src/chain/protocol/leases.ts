@@ -20,8 +20,10 @@ import {
 import type { LeaseRequest, Refusal } from './messages.js';
 import { appendOwn } from './own-entry.js';
 import { whyNotPermitted } from './permission.js';
+import { askTail } from './read.js';
 import { hasReadLease } from './read-lease.js';
-import type { LeaseTime, NodeState } from './state.js';
+import { newestCommittable } from './replica-reads.js';
+import type { LeaseTime, NodeState, WaitingRead } from './state.js';
 import { notHead, type Turn, viewAsHead } from './turn.js';
 
 /*
@@ -36,13 +38,17 @@ import { notHead, type Turn, viewAsHead } from './turn.js';
  * TTL gets no checkpoint, except just after a change of the head.
  */
 
+type Waiting = WaitingRead<LeaseRequest>;
+
 export function onLeasesAsked(turn: Turn, asked: readonly LeaseRequest[], now: number): void {
-  const { waiting } = turn.state;
-  for (const request of asked) {
-    if (isAnswered(turn, request, now)) continue;
-    if (waiting.leases.length < parkedReadsMax) waiting.leases.push(request);
-    else turn.refuse(request.token, tooMany);
+  const { waiting, nextNonce: firstNonce } = turn.state;
+  for (const read of asked) {
+    const left = advance(turn, { read, through: undefined, firstNonce, askedTail: false }, now);
+    if (left === undefined) continue;
+    if (waiting.leases.length < parkedReadsMax) waiting.leases.push(left);
+    else turn.refuse(read.token, tooMany);
   }
+  askTail(turn, now);
 }
 
 const tooMany: Refusal = {
@@ -51,14 +57,36 @@ const tooMany: Refusal = {
 };
 
 /** Answers the requests that need not wait any longer. */
-function answerLeases(turn: Turn, now: number): void {
+export function answerLeases(turn: Turn, now: number): void {
   const { waiting } = turn.state;
   if (waiting.leases.length === 0) return;
   const asked = waiting.leases;
   waiting.leases = [];
-  for (const request of asked) {
-    if (request.deadline > now && !isAnswered(turn, request, now)) waiting.leases.push(request);
+  for (const each of asked) {
+    const left = each.read.deadline > now ? advance(turn, each, now) : undefined;
+    if (left !== undefined) waiting.leases.push(left);
   }
+}
+
+/**
+ * Answers or refuses a request. Returns it if it has to wait. Another server may have acknowledged a staged entry (R15), so the request
+ * waits like the read of a whole state (R20).
+ */
+function advance(turn: Turn, waiting: Waiting, now: number): Waiting | undefined {
+  const { state } = turn;
+  const { read: request, through = newestCommittable(state, now) } = waiting;
+  const { watermark, last } = state.ledger;
+  const isBehind = through === undefined || watermark.index < Math.min(through, last.index);
+  if (isBehind && viewAsHead(state) !== undefined) renewWhileWaiting(state, request, now);
+  else if (isAnswered(turn, request, now)) return undefined;
+  return { ...waiting, through };
+}
+
+/** A lease must not run out while its keepalive waits for the tail. */
+function renewWhileWaiting(state: NodeState, { read, claim }: LeaseRequest, now: number): void {
+  const lease = read.renews ? state.ledger.leases.granted.get(read.id ?? '') : undefined;
+  if (lease === undefined || !knowsLeases(state, now)) return;
+  if (whyNotPermitted(state, claim) === undefined) count(state, lease, now, 'renewed');
 }
 
 function isAnswered(turn: Turn, request: LeaseRequest, now: number): boolean {
@@ -67,7 +95,7 @@ function isAnswered(turn: Turn, request: LeaseRequest, now: number): boolean {
   const isHead = viewAsHead(state) !== undefined;
   if (isHead && !knowsLeases(state, now)) return false;
   const refusal = isHead
-    ? (whyNotPermitted(state, claim) ?? whyLeaseInDoubt(state, read.id))
+    ? (whyNotPermitted(state, claim, read.withKeys) ?? whyLeaseInDoubt(state, read.id))
     : notHead(state);
   if (refusal !== undefined) {
     turn.refuse(token, refusal);
@@ -184,8 +212,8 @@ export function tickLeases(turn: Turn, now: number, wall: number): void {
 function findCleared({ waiting, ledger }: NodeState): readonly LeaseCheckpoint[] {
   const { granted, staged } = ledger.leases;
   const ids = new Set<string>();
-  for (const { read } of waiting.leases) {
-    const { id, renews } = read;
+  for (const { read: request } of waiting.leases) {
+    const { id, renews } = request.read;
     if (!renews || id === undefined || staged.has(id)) continue;
     if (granted.get(id)?.checkpointMs !== undefined) ids.add(id);
   }

@@ -28,6 +28,8 @@ export interface WriteRequest extends ClientRequest {
   readonly trace: Uint8Array;
   /** When the write came to this node, for traces. */
   readonly arrivedAt?: number;
+  /** The proxy holds the result until its own node has committed the entry (R15). */
+  readonly acceptsStaged?: boolean | undefined;
 }
 
 export interface ReadRequest extends ClientRequest {

@@ -1,7 +1,7 @@
 import { type Claim, whyRefused } from '../../auth/claim.js';
 import { keyAlone, type Range } from '../../auth/need.js';
 import { fromMapKey } from '../../base/bytes.js';
-import type { Ledger } from '../ledger/ledger.js';
+import { type Ledger, stagedVersionsOf } from '../ledger/ledger.js';
 import { whyUsersInDoubt } from './doubts.js';
 import type { Refusal } from './messages.js';
 import type { NodeState } from './state.js';
@@ -12,14 +12,21 @@ import type { NodeState } from './state.js';
  * acknowledged entry, i.e. with a read lease: a node that was left behind would refuse new users.
  */
 
-/** Why a request is refused; undefined: it is permitted. */
-export function whyNotPermitted(state: NodeState, claim: Claim | undefined): Refusal | undefined {
+/**
+ * Why a request is refused; undefined: it is permitted.
+ * @param showsLeasedKeys the response names the committed keys of a lease, also those that a staged write detaches
+ */
+export function whyNotPermitted(
+  state: NodeState,
+  claim: Claim | undefined,
+  showsLeasedKeys = false,
+): Refusal | undefined {
   const { ledger } = state;
   const doubt = whyUsersInDoubt(state, claim);
   if (doubt !== undefined) return doubt;
   if (!ledger.users.enabled) return undefined;
   if (claim === undefined) return justEnabled;
-  const error = whyRefused(ledger.users, claim, keysOfLease(ledger));
+  const error = whyRefused(ledger.users, claim, keysOfLease(ledger, showsLeasedKeys));
   return error && { reason: error.reason, message: error.message };
 }
 
@@ -29,9 +36,15 @@ const justEnabled: Refusal = {
   message: 'the cluster began to need users while the request waited; nothing was applied',
 };
 
-function keysOfLease({ leases }: Ledger): (id: string) => Iterable<Range> {
+function keysOfLease(ledger: Ledger, withDetached: boolean): (id: string) => Iterable<Range> {
+  const { granted, attaching } = ledger.leases;
   return function* keys(id) {
-    for (const name of leases.granted.get(id)?.keys ?? []) yield keyAlone(fromMapKey(name));
-    for (const name of leases.attaching.get(id) ?? []) yield keyAlone(fromMapKey(name));
+    for (const names of [granted.get(id)?.keys, attaching.get(id)]) {
+      for (const name of names ?? []) {
+        // The write that detaches the key may be acknowledged already (R15).
+        const newest = withDetached ? undefined : stagedVersionsOf(ledger, name)?.at(-1);
+        if (newest === undefined || newest.lease === id) yield keyAlone(fromMapKey(name));
+      }
+    }
   };
 }

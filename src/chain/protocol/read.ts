@@ -1,6 +1,6 @@
 import type { Member } from '../../gen/keychaindb/v1/coordinator.js';
 import { type Ledger, type StagedVersion, stagedVersionsOf } from '../ledger/ledger.js';
-import { awaitsLossEntry } from './history.js';
+import { awaitsLossEntry, historyFromAfter } from './history.js';
 import { parkedReadsMax } from './limits.js';
 import type { ReadRequest, Refusal } from './messages.js';
 import { whyNotPermitted } from './permission.js';
@@ -87,14 +87,19 @@ function isAnswerable(state: NodeState, read: ReadRequest, through: number | und
   const { ledger } = state;
   const { key, revision, withRevision } = read;
   const isPast = revision > 0 && revision <= ledger.committedRevision && !awaitsLossEntry(state);
-  // The past does not change, but rights do.
-  if (isPast && !withRevision) return through !== undefined || !ledger.users.enabled;
+  // The past does not change, but rights do. And a staged compaction may be acknowledged already (R15).
+  if (isPast && !withRevision && !isBeingCompacted(ledger, read))
+    return through !== undefined || !ledger.users.enabled;
   if (through === undefined) return false;
   // A cut may have taken the entry back.
   if (ledger.watermark.index >= Math.min(through, ledger.last.index)) return true;
   // R21: an entry that changes the data may be committed by now.
   const mayLackRevision = withRevision && ledger.revision > ledger.committedRevision;
   return key !== undefined && !mayLackRevision && stagedVersionsOf(ledger, key) === undefined;
+}
+
+function isBeingCompacted(ledger: Ledger, { revision, isHeld }: ReadRequest): boolean {
+  return isHeld !== true && revision >= ledger.historyFrom && revision < historyFromAfter(ledger);
 }
 
 /** @param through the tail has committed this entry; the watermark of this node may still be lower */
@@ -141,12 +146,19 @@ export function stagedAt(ledger: Ledger, key: string, through: number): StagedVe
 export function askTail(turn: Turn, now: number): void {
   const { state } = turn;
   const { active, waiting } = state;
-  if (waiting.query !== undefined || waiting.reads.every(({ askedTail }) => askedTail)) return;
+  if (waiting.query !== undefined || !needsQuery(state)) return;
   const tail = tailToAsk(state, now);
   if (active === undefined || tail === undefined) return;
   waiting.query = { nonce: state.nextNonce, epoch: active.epoch, sentAt: now };
   state.nextNonce += 1;
   sendQuery(turn, tail, waiting.query.nonce);
+}
+
+function needsQuery({ waiting: { reads, leases }, ledger }: NodeState): boolean {
+  return (
+    reads.some(({ askedTail }) => !askedTail) ||
+    leases.some(({ askedTail, through = 0 }) => !askedTail && through > ledger.watermark.index)
+  );
 }
 
 /** Without a read lease this node could not use the answer. A tail answers its own dirty reads once it has authority. */
@@ -224,18 +236,21 @@ export function onWatermarkAnswer(
     waiting.reads = reads.filter(({ firstNonce }) => firstNonce > query.nonce);
     for (const each of reads) {
       if (each.firstNonce > query.nonce) continue;
-      const told = {
-        ...each,
-        through: Math.min(through, each.through ?? through),
-        askedTail: true,
-      };
+      const told = withAnswer(each, through);
       // A whole state is in the index only: the acknowledgment of the commit is on its way up.
       if (each.read.key === undefined) waiting.reads.push(told);
       else show(turn, told, through);
     }
+    waiting.leases = waiting.leases.map((asked) =>
+      asked.firstNonce <= query.nonce ? withAnswer(asked, through) : asked,
+    );
     advanceReads(turn, now);
   }
   askTail(turn, now);
+}
+
+function withAnswer<Request>(each: WaitingRead<Request>, through: number): WaitingRead<Request> {
+  return { ...each, through: Math.min(through, each.through ?? through), askedTail: true };
 }
 
 /** The watermark rose, or authority came: reads may be clean now, and queries of other nodes may be answered. */

@@ -78,8 +78,8 @@ export interface ClockReading {
 }
 
 /** A strong read that waits for the read lease, for a commit or for the tail. */
-export interface WaitingRead {
-  readonly read: ReadRequest;
+export interface WaitingRead<Request = ReadRequest> {
+  readonly read: Request;
   /** The newest entry that may have been committed when the read came; undefined: there was no read lease since. */
   readonly through: number | undefined;
   /** Queries with this nonce or a higher one left after the read came (R14). */
@@ -306,8 +306,8 @@ export interface NodeState {
     /** Bytes of the results that these requests keep. */
     resultBytes: number;
     reads: WaitingRead[];
-    /** Reads of leases that wait for the read lease, or for a commit. */
-    leases: LeaseRequest[];
+    /** Reads of leases that wait for the read lease, for a commit or for the tail. */
+    leases: WaitingRead<LeaseRequest>[];
     /** The query to the tail that is in flight. */
     query: { readonly nonce: number; readonly epoch: number; readonly sentAt: number } | undefined;
     /** Queries of other nodes that came before this tail had authority. */

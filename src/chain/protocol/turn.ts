@@ -1,5 +1,7 @@
 import type { Header, PeerMessage } from '../../gen/keychaindb/v1/chain.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
+import type { LogPosition } from '../../gen/keychaindb/v1/kv.js';
+import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../log/block.js';
 import { decodeEntry, type StoreChanges } from '../ledger/fold.js';
 import type { ChainEvent } from './events.js';
@@ -53,6 +55,11 @@ export function viewAsHead({ active, removed, self }: NodeState): View | undefin
 export function notHead({ self }: NodeState): Refusal {
   const message = `${self.id} is not the head of the chain: the view names it`;
   return { reason: 'NOT_HEAD', message };
+}
+
+/** Names an entry of this node's log for a proxy (R15). */
+export function positionOf({ active }: NodeState, { generation, index }: EntryId): LogPosition {
+  return { lineage: active?.lineage ?? 0, generation, index };
 }
 
 /** The header of every chain message (R1). */

@@ -3,6 +3,7 @@ import { toMapKey } from '../../base/bytes.js';
 import { fingerprintOf, operationOf } from '../../data/lookup.js';
 import type { AskedWrite } from '../../data/operation.js';
 import { fingerprintOfRecord } from '../../data/records.js';
+import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { origin } from '../../log/event-log.js';
 import { holds } from '../ledger/epoch-ranges.js';
@@ -10,6 +11,7 @@ import { outcomeOf } from '../ledger/fold.js';
 import type { Ledger, Session } from '../ledger/ledger.js';
 import { whySessionInDoubt } from './doubts.js';
 import { Draft } from './draft.js';
+import { answerLeases } from './leases.js';
 import {
   blockBytesMax,
   outcomesMax,
@@ -23,12 +25,12 @@ import { afterCommit } from './read.js';
 import { hasReadLease } from './read-lease.js';
 import type { NodeState } from './state.js';
 import { notHead, type Turn, viewAsHead } from './turn.js';
-import { isHead, isTail, joiningOf, sameName } from './views.js';
+import { isHead, isTail, joiningOf, type Name, sameName, servingOf } from './views.js';
 import { forget, waitFor } from './waiting-writes.js';
 
 /*
- * Writes: admitted at the head (R12), committed by the tail (R7, R9, R11), answered by the head when
- * the watermark has come up (R15).
+ * Writes: admitted at the head (R12), committed by the tail (R7, R9, R11), and acknowledged by a server that knows of the
+ * commit (R15).
  */
 
 /** The head decides a batch: one block, one group commit. */
@@ -268,10 +270,33 @@ function commit(turn: Turn, through: EntryId, now: number): void {
     turn.effect({ type: 'acknowledge', dial: state.up.dial });
   }
   const { active, down } = state;
-  if (down !== undefined && active !== undefined && isTail(active, state.self)) {
-    turn.effect({ type: 'refreshFollower', link: down.link });
+  if (active !== undefined && isTail(active, state.self)) {
+    sendCommitNotices(turn, active, through);
+    if (down !== undefined) turn.effect({ type: 'refreshFollower', link: down.link });
   }
   afterCommit(turn, now);
+  answerLeases(turn, now);
+}
+
+/** R15. The predecessor has the acknowledgment. The head comes last, so that the others mostly know before its clients do. */
+function sendCommitNotices(turn: Turn, active: View, watermark: EntryId): void {
+  for (const member of servingOf(active).slice(0, -2).reverse()) {
+    turn.say(member, { $case: 'committed', value: watermark });
+  }
+}
+
+/** R15: a notice only overtakes the acknowledgment on the link, so a member may ignore any notice. */
+export function onCommitNotice(
+  turn: Turn,
+  { from, epoch }: { readonly from: Name; readonly epoch: number },
+  watermark: EntryId,
+  now: number,
+): void {
+  const { active, ledger, self, up } = turn.state;
+  if (active?.epoch !== epoch || !isTail(active, from)) return;
+  if (up?.reconciled !== true && !isHead(active, self)) return;
+  if (!holds(ledger.epochRanges, watermark)) return;
+  commitThroughKnown(turn, watermark, now);
 }
 
 /** Answers the requests that wait for these entries. Effects leave after the events of their step, so after the commit. */

@@ -5,7 +5,12 @@ import { RareNotice } from '../../base/rare-notice.js';
 import { youngMap } from '../../base/young-copy.js';
 import { operationNamed, valueBytesOf, verbOf } from '../../data/lookup.js';
 import type { Answer, ReadOperation, WriteOperation } from '../../data/operation.js';
-import type { Operation, OperationResult, Served } from '../../gen/keychaindb/v1/kv.js';
+import type {
+  LogPosition,
+  Operation,
+  OperationResult,
+  Served,
+} from '../../gen/keychaindb/v1/kv.js';
 import { type EventLog, isDamage } from '../../log/event-log.js';
 import { toOperationError } from '../../wire/operation-error.js';
 import type { ChainInput } from '../protocol/inputs.js';
@@ -37,6 +42,8 @@ export interface Pending {
   handedAt: number | undefined;
   /** When the tail's answer came; 0: the tail wasn't asked. */
   tailAt: number;
+  /** Has left before the commit (R15). The write stays here until the commit only for metrics and traces. */
+  stagedAnswer: Answer | KeychainError | undefined;
 }
 
 type Answered = (pending: Pending, result: OperationResult['result']) => void;
@@ -66,6 +73,7 @@ export class PendingRequests {
       answer,
       handedAt: undefined,
       tailAt: 0,
+      stagedAnswer: undefined,
     };
     this.#waiting.set(pending.token, pending);
     return pending;
@@ -75,16 +83,24 @@ export class PendingRequests {
     return this.#waiting.get(token);
   }
 
-  /** If a read has larger values than its caller takes now, the caller is told their size, and asks again. */
-  settle(token: Token, answer: Answer | KeychainError): void {
+  /**
+   * If a read has larger values than its caller takes now, the caller is told their size, and asks again.
+   * @param staged the entry of a write that is not committed yet; the write is settled once more
+   */
+  settle(token: Token, answer: Answer | KeychainError, staged?: LogPosition): void {
     const pending = this.#waiting.get(token);
     if (pending === undefined) return;
-    this.#waiting.delete(token);
     const { id, valueBytesMax } = pending.request;
     const result: OperationResult['result'] =
       answer instanceof KeychainError
         ? { $case: 'error', value: toOperationError(answer) }
         : answer;
+    if (staged !== undefined) {
+      pending.stagedAnswer = answer;
+      pending.answer({ id, result, staged });
+      return;
+    }
+    this.#waiting.delete(token);
     if (valueBytesMax !== undefined && pending.operation.isRead) {
       const withheldBytes = valueBytesOf({ result });
       if (withheldBytes > valueBytesMax) {
@@ -92,7 +108,7 @@ export class PendingRequests {
         return;
       }
     }
-    pending.answer({ id, result });
+    if (pending.stagedAnswer === undefined) pending.answer({ id, result });
     this.#answered(pending, result);
   }
 
@@ -118,10 +134,13 @@ export class PendingRequests {
   }
 
   /** @param revision the newest one, or that of a local read, if the answer is to name it */
-  served(revision?: number, askedTail = false): Served {
-    const { self, active, ledger, chainId } = this.#parts.state;
+  served(
+    revision?: number,
+    askedTail = false,
+    watermark = this.#parts.state.ledger.watermark.index,
+  ): Served {
+    const { self, active, chainId } = this.#parts.state;
     const epoch = active?.epoch ?? 0;
-    const watermark = ledger.watermark.index;
     return { node: self.id, epoch, watermark, askedTail, chainId, revision };
   }
 

@@ -158,7 +158,7 @@ export class Reads {
   }
 
   showLeases({ request: { token, read }, leases, keys }: Effect<'showLeases'>): void {
-    // A head that renews leases has committed every acknowledged write (R26).
+    // The core has waited for every write that was acknowledged before the request (R15).
     const revision = read.renews ? this.#parts.state.ledger.committedRevision : undefined;
     this.#pending.settle(token, read.answer(leases, keys, this.#pending.served(revision)));
   }

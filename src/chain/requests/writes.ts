@@ -164,7 +164,8 @@ export class Writes {
     // A new id after a load: later ids confirm earlier ones, so ids must rise in the order of the writes.
     const request = asked.value.request ?? this.#minted.next(arrivedAt);
     const trace = sent.trace.byteLength === contextBytes ? sent.trace : noBytes;
-    return { token, deadline, claim, asked, stored, request, trace, arrivedAt };
+    const { acceptsStaged } = sent;
+    return { token, deadline, claim, asked, stored, request, trace, arrivedAt, acceptsStaged };
   }
 
   /** Sets the size of the next block, so that one turn takes about `blockMs`. */
@@ -192,12 +193,18 @@ export class Writes {
       );
   }
 
-  /** Answers a committed write. A repeated transaction is decided again on the state that it found the first time, from history (R22). */
-  answer({ token, outcome, evaluated }: Effect<'answerWrite'>): void {
-    const operation = this.#pending.get(token)?.operation;
+  /** Answers a write. A repeated transaction is decided again on the state that it found the first time, from history (R22). */
+  answer({ token, outcome, evaluated, staged }: Effect<'answerWrite'>): void {
+    const { operation, stagedAnswer } = this.#pending.get(token) ?? {};
     if (operation?.isRead !== false) return;
-    const settle = (results: Results): void =>
-      this.#pending.settle(token, operation.answer(outcome, this.#pending.served(), results));
+    const settle = (results: Results): void => {
+      const served = this.#pending.served(undefined, false, staged?.index);
+      this.#pending.settle(
+        token,
+        stagedAnswer ?? operation.answer(outcome, served, results),
+        staged,
+      );
+    };
     if (evaluated === undefined) {
       settle([]);
       return;

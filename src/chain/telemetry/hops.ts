@@ -117,6 +117,8 @@ export class Hops {
         this.#next[acked] = Math.max(this.#nextAt(acked), n + 1);
       }
     }
+    // A commit notice overtakes the acknowledgment, and proves the successor's sync as well (R11, R15).
+    this.#pass(acked, through, now, this.#nextAt(forwarded));
     if (this.#isHead) this.#endThrough(end);
   }
 

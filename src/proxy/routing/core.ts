@@ -26,6 +26,7 @@ import {
 } from '../../retry/retry.js';
 import { childContext } from '../../telemetry/span-ids.js';
 import { errorResult, fromOperationError } from '../../wire/operation-error.js';
+import { fateOf } from '../../wire/staged-result.js';
 import { isSampled } from '../../wire/trace-context.js';
 import { nextFreeRetry, Step } from './evolve.js';
 import * as limits from './limits.js';
@@ -49,6 +50,10 @@ const rules: Rules<Step, ProxyInput> = {
   OperationReceived: receive,
   ViewReceived: (turn, { view, now }) => see(turn, view, now),
   NearReported: (turn, { isReady }) => turn.emit({ type: 'NearChanged', isReady }),
+  NearCommitted: (turn, { watermark, now }) => {
+    turn.emit({ type: 'NearAdvanced', watermark });
+    releaseStaged(turn, now);
+  },
   StrangerMet: (turn, { notice }) => turn.emit({ type: 'StrangerSeen', notice }),
   ResultsReceived: (turn, { node, results, view, now }) => {
     hear(turn, node, results, now);
@@ -148,7 +153,7 @@ function attempt(turn: Step, pending: Pending, now: number): void {
   turn.effects.push({
     type: 'send',
     node: node.id,
-    operation: messageOf(pending, id, now),
+    operation: messageOf(state, pending, id, now),
     bytes: pending.bytes,
   });
 }
@@ -189,7 +194,7 @@ export function attemptTrace(trace: Uint8Array, attempt: number): Uint8Array {
   return isSampled(trace) ? childContext(trace, 'route', attempt) : trace;
 }
 
-function messageOf(pending: Pending, id: number, now: number): Operation {
+function messageOf(state: ProxyState, pending: Pending, id: number, now: number): Operation {
   const { operation, token } = pending.operation;
   const trace = attemptTrace(pending.operation.trace, id);
   const timeoutMs = Math.max(1, Math.ceil(pending.deadline - now));
@@ -197,7 +202,16 @@ function messageOf(pending: Pending, id: number, now: number): Operation {
     const { valueBytesMax } = pending.operation;
     return { id, timeoutMs, trace, operation, valueBytesMax, token };
   }
-  return { id, timeoutMs, trace, operation: withRequestId(operation, pending.request), token };
+  // A later attempt does not depend on the near node, which may be the cause of the delay.
+  const acceptsStaged = (pending.history.begun === 1 && isNearBehindHead(state)) || undefined;
+  const write = withRequestId(operation, pending.request);
+  return { id, timeoutMs, trace, operation: write, token, acceptsStaged };
+}
+
+/** Does the node in this process serve, and hear of a commit before the head's answer could arrive? */
+function isNearBehindHead({ nearWatermark, nodes, near, serving }: ProxyState): boolean {
+  const node = nodes.get(near.id);
+  return nearWatermark !== undefined && node !== undefined && serving.indexOf(node) > 0;
 }
 
 function hear(turn: Step, id: string, results: readonly OperationResult[], now: number): void {
@@ -211,11 +225,43 @@ function hear(turn: Step, id: string, results: readonly OperationResult[], now: 
       if (state.late.has(result.id)) turn.emit({ type: 'LateAttemptEnded', id: result.id });
       continue;
     }
-    const outcome = outcomeOf(result);
-    const wasCurrent = answered.pending.current === answered;
-    turn.emit({ type: 'AttemptEnded', attempt: answered, outcome });
-    follow(turn, answered, outcome, result, wasCurrent, now);
+    if (result.staged === undefined) endAttempt(turn, answered, result, now);
+    else if (!endIfDecided(turn, answered, result, now)) {
+      turn.emit({ type: 'ResultStaged', attempt: answered, result });
+    }
   }
+}
+
+/** @param result undefined: no result will come, and the operation may have been applied */
+function endAttempt(
+  turn: Step,
+  ended: Attempt,
+  result: OperationResult | undefined,
+  now: number,
+): void {
+  const outcome: AttemptOutcome = result === undefined ? { type: 'lost' } : outcomeOf(result);
+  const wasCurrent = ended.pending.current === ended;
+  turn.emit({ type: 'AttemptEnded', attempt: ended, outcome });
+  follow(turn, ended, outcome, result, wasCurrent, now);
+}
+
+function releaseStaged(turn: Step, now: number): void {
+  for (const [held, result] of turn.state.staged) endIfDecided(turn, held, result, now);
+}
+
+/** R15: a staged result counts once the near node has committed its entry. It is dropped if that node will never tell. */
+function endIfDecided(
+  turn: Step,
+  held: Attempt,
+  { id, result, staged }: OperationResult,
+  now: number,
+): boolean {
+  const { state } = turn;
+  const watermark = isNearBehindHead(state) ? state.nearWatermark : undefined;
+  const fate = staged && watermark ? fateOf(staged, watermark) : 'unknown';
+  if (fate === 'pending') return false;
+  endAttempt(turn, held, fate === 'committed' ? { id, result } : undefined, now);
+  return true;
 }
 
 const answeredOutcome: AttemptOutcome = { type: 'answered' };
@@ -394,6 +440,7 @@ function see(turn: Step, view: View, now: number): void {
     }
     attempt(turn, pending, now);
   }
+  releaseStaged(turn, now);
 }
 
 function stillRight(state: ProxyState, pending: Pending, node: ProxyNode): boolean {
@@ -406,6 +453,7 @@ function tick(turn: Step, now: number): void {
   const { state } = turn;
   state.pendings = youngSet(state.pendings);
   state.attempts = youngMap(state.attempts);
+  state.staged = youngMap(state.staged);
   let suspects = false;
   for (const pending of state.pendings) {
     if (now >= pending.deadline) {

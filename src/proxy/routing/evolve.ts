@@ -68,6 +68,8 @@ const rules: Rules<ProxyState, ProxyEvent> = {
     for (const other of others) nodes.set(other.id, newNode(other));
   },
   NearChanged: (state, { isReady }) => (state.isNearReady = isReady),
+  NearAdvanced: (state, { watermark }) => (state.nearWatermark = watermark),
+  ResultStaged: ({ staged }, { attempt, result }) => staged.set(attempt, result),
   StrangerSeen: (state, { notice }) => (state.stranger = notice),
   NodeLinked: (_, { node }) => Object.assign(node, { connected: true, suspected: false }),
   NodeUnlinked: (state, { node }) => {
@@ -111,6 +113,7 @@ function abandoned(attempt: Attempt): void {
 
 function forget(state: ProxyState, attempt: Attempt): void {
   assert(state.attempts.delete(attempt.id), 'an attempt ends once', { attempt: attempt.id });
+  state.staged.delete(attempt);
   attempt.node.inFlight -= 1;
   assert(attempt.node.inFlight >= 0, 'attempts in flight are counted', { node: attempt.node.id });
   const { open } = attempt.pending;
@@ -128,8 +131,9 @@ function settled(state: ProxyState, pending: Pending): void {
   state.pendingBytes -= pending.bytes;
   for (const attempt of pending.open) {
     state.attempts.delete(attempt.id);
-    // The node still works on the attempt.
-    state.late.set(attempt.id, attempt.node);
+    // The node still works on the attempt, unless it has sent a staged result.
+    if (state.staged.delete(attempt)) attempt.node.inFlight -= 1;
+    else state.late.set(attempt.id, attempt.node);
   }
   pending.open.length = 0;
   pending.current = undefined;

@@ -1,6 +1,6 @@
 import type { Kinds } from '../../flow/subscribers.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
-import type { Operation, OperationResult } from '../../gen/keychaindb/v1/kv.js';
+import type { LogPosition, Operation, OperationResult } from '../../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
 import { type WriteId, WriteIds } from '../../retry/request-ids.js';
 import type { AttemptHistory, AttemptOutcome, OperationKind } from '../../retry/retry.js';
@@ -64,6 +64,10 @@ export interface ProxyState {
   readonly near: NodePlace;
   /** That node serves, or is a spare that is current. */
   isNearReady: boolean;
+  /** The watermark of that node while it serves. Always undefined in a worker. */
+  nearWatermark: LogPosition | undefined;
+  /** Results that the head has sent before the commit. Their attempts stay open until the near node has committed (R15). */
+  staged: Map<Attempt, OperationResult>;
   /** For writes that come without a request id. */
   readonly writeIds: WriteIds;
   /** The newest view that any process has sent. */
@@ -93,6 +97,8 @@ export type ProxyInput = { readonly now: number } & Kinds<{
   OperationReceived: { token: number; operation: Operation; timeoutMs: number };
   ViewReceived: { view: View };
   NearReported: { isReady: boolean };
+  /** Undefined: the near node does not serve. */
+  NearCommitted: { watermark: LogPosition | undefined };
   /** A process of another cluster has answered; `notice` tells an operator what to do. */
   StrangerMet: { notice: string };
   ResultsReceived: { node: string; results: readonly OperationResult[]; view: View | undefined };
@@ -125,6 +131,8 @@ export type ProxyEvent = Kinds<{
   /** A read needs the nodes outside of the chain. */
   OthersWanted: { others: readonly NodePlace[] };
   NearChanged: { isReady: boolean };
+  NearAdvanced: { watermark: LogPosition | undefined };
+  ResultStaged: { attempt: Attempt; result: OperationResult };
   StrangerSeen: { notice: string };
   NodeLinked: { node: ProxyNode; now: number };
   NodeUnlinked: { node: ProxyNode };
@@ -148,6 +156,8 @@ export function initialState(seed: Uint8Array, near = { id: '', address: '' }): 
   return {
     near,
     isNearReady: false,
+    nearWatermark: undefined,
+    staged: new Map(),
     writeIds: new WriteIds(seed),
     view: undefined,
     stranger: '',

@@ -1,8 +1,7 @@
 import { servingOf, sparesOf } from '../../../src/chain/protocol/views.js';
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { checkWorld, mustRestore } from './invariants.js';
-import type { FirstView } from './membership.js';
-import type { World } from './world.js';
+import type { FirstWorld, World } from './world.js';
 
 /** How often each action may be taken on one path; an action that isn't named is never taken. */
 export interface Budget {
@@ -34,7 +33,7 @@ export interface Budget {
 }
 
 /** The start of a search, and the actions that its adversary may take; every way within `depth` actions is searched. */
-export interface Scenario extends FirstView {
+export interface Scenario extends FirstWorld {
   readonly name: string;
   /** Actions before the search begins, each as an action's text. */
   readonly first?: readonly string[];
@@ -148,6 +147,7 @@ function channelsOf(world: World): readonly string[] {
       if (a < b) channels.push(`promise ${a}-${b}`);
       if (a !== b) {
         channels.push(`watermarkQuery ${a}>${b}`, `watermarkAnswer ${a}>${b}`, `stopped ${a}>${b}`);
+        channels.push(`committed ${a}>${b}`);
       }
     }
     channels.push(`disk ${a}`);

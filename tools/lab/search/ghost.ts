@@ -1,6 +1,9 @@
 import { emptyRevision, indexOf } from '../../../src/chain/ledger/fold.js';
+import { positionOf } from '../../../src/chain/protocol/turn.js';
+import type { LogPosition } from '../../../src/gen/keychaindb/v1/kv.js';
 import type { EntryId } from '../../../src/gen/keychaindb/v1/log.js';
 import { meanings } from '../../../src/retry/retry.js';
+import { fateOf } from '../../../src/wire/staged-result.js';
 import { check } from '../base/check.js';
 import type { Answer, PureNode } from '../chain/pure-node.js';
 
@@ -12,6 +15,12 @@ interface Waiting {
   readonly floor: number;
   /** Of the data at that time. */
   readonly revision: number;
+}
+
+/** A result that a head has sent before the commit. */
+interface StagedResult {
+  readonly position: LogPosition;
+  readonly answer: AnswerOf<'answerWrite'>;
 }
 
 /** The entries in the log of a node, each as "generation:request". */
@@ -36,7 +45,9 @@ export class Ghost {
   readonly #results: Map<number, string>;
   /** Until when the client relies on its lease, and would by each keepalive that has no answer yet. */
   leaseUntil: number;
-  readonly keepalives: Map<number, number>;
+  readonly keepalives: Map<number, { readonly until: number; readonly floor: number }>;
+  /** The proxy beside any node may hold each of them, for any time. */
+  staged: readonly StagedResult[];
   #hasLease: boolean;
   #token: number;
   /** The node that a recovery has named. All others belong to the lost lineage. */
@@ -55,6 +66,7 @@ export class Ghost {
     this.#survivor = from === undefined ? undefined : from.#survivor;
     this.seq = from?.seq ?? 1;
     this.leaseUntil = from?.leaseUntil ?? 0;
+    this.staged = from?.staged ?? [];
     this.keepalives = new Map(from?.keepalives);
     this.#hasLease = from === undefined ? false : from.#hasLease;
   }
@@ -75,7 +87,7 @@ export class Ghost {
 
   keepaliveUntil(until: number): number {
     const token = this.#token++;
-    this.keepalives.set(token, until);
+    this.keepalives.set(token, { until, floor: this.committed.length });
     return token;
   }
 
@@ -128,16 +140,33 @@ export class Ghost {
   answered({ state }: PureNode, answer: Answer): void {
     const { id } = state.self;
     const isWrite = this.#asked.has(answer.token);
-    if (answer.type === 'answerWrite') this.#wrote(id, answer);
+    if (answer.type === 'answerWrite') this.#resulted(id, answer);
     else if (answer.type === 'refuse' && isWrite) this.#wrote(id, answer);
     else if (answer.type === 'answerRead' || answer.type === 'refuse') this.#read(id, answer);
     else if (answer.type === 'showState') this.#showed(id, answer);
-    else this.#renewed(id, answer);
+    else this.#renewed(id, answer, state.ledger.watermark.index);
   }
 
-  #renewed(id: string, { token }: AnswerOf<'showLeases'>): void {
+  #resulted(id: string, answer: AnswerOf<'answerWrite'>): void {
+    const position = answer.answer.type === 'committed' ? answer.answer.staged : undefined;
+    if (position === undefined) this.#wrote(id, answer);
+    else this.staged = [...this.staged, { position, answer }];
+  }
+
+  /** R15: checks every result that the proxy beside this node would give to its client now. */
+  checkReleased({ state }: PureNode): void {
+    if (this.#isLost(state.self.id)) return;
+    const watermark = positionOf(state, state.ledger.watermark);
+    for (const { position, answer } of this.staged) {
+      if (fateOf(position, watermark) === 'committed') this.#wrote(state.self.id, answer);
+    }
+  }
+
+  #renewed(id: string, { token }: AnswerOf<'showLeases'>, index: number): void {
     check(this.#hasLease, 'R25', 'a lease that has ended is not renewed', { id });
-    this.leaseUntil = Math.max(this.leaseUntil, this.keepalives.get(token) ?? 0);
+    const { until = 0, floor = 0 } = this.keepalives.get(token) ?? {};
+    check(index >= floor, 'R15', 'a read of leases is not stale', { id, index, floor });
+    this.leaseUntil = Math.max(this.leaseUntil, until);
     this.keepalives.delete(token);
   }
 

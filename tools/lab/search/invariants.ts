@@ -20,6 +20,7 @@ export function checkWorld({ processes, ghost, membership, now }: World): void {
   for (const [id, node] of processes) {
     const { state, alive } = node;
     checkNode(state);
+    ghost.checkReleased(node);
     const entries = entriesOf(node);
     const hasAll = committed.every((entry, index) => entries[index] === entry);
     if (memberOf(view, state.self)?.state === MemberState.SERVING) {

@@ -15,7 +15,9 @@ export function textOf({ processes, packets, held, ghost, membership, spent, now
     ghost.committed.join(),
     [...ghost.refused].join(),
     [...ghost.reads.values()].map((r) => `${r.node}${r.floor}`).join(),
-    [ghost.leaseUntil, ...ghost.keepalives.values()].map((at) => Math.max(0, at - now)).join(),
+    Math.max(0, ghost.leaseUntil - now),
+    [...ghost.keepalives.values()].map((k) => `${Math.max(0, k.until - now)}:${k.floor}`).join(),
+    ghost.staged.map(({ position }) => `${position.generation}:${position.index}`).join(),
     pending === undefined ? '' : JSON.stringify(pending),
     [...spent].sort().join(';'),
   ].join('\n');
@@ -41,8 +43,8 @@ function nodeText(node: PureNode): string {
     feedText,
     state.hellos.map((h) => `${h.from.id}${h.epoch}`).join(),
     [...state.stopped].join(),
-    waiting.leases.length,
-    waiting.reads.map((read) => readText(read, waiting.query?.nonce)).join(),
+    waiting.leases.map((read) => waitText(read, waiting.query?.nonce)).join(),
+    waiting.reads.map((each) => `${each.read.key}:${waitText(each, waiting.query?.nonce)}`).join(),
     waiting.query !== undefined,
     waiting.queries.map((q) => `${q.from.id}${q.epoch}`).join(),
     [...waiting.writes.keys()].join(),
@@ -55,8 +57,8 @@ function nodeText(node: PureNode): string {
   return parts.join(' ');
 }
 
-function readText({ read, through, firstNonce, askedTail }: WaitingRead, nonce = 0): string {
-  return `${read.key}:${through}:${askedTail}:${firstNonce <= nonce}`;
+function waitText({ through, firstNonce, askedTail }: WaitingRead<unknown>, nonce = 0): string {
+  return `${through}:${askedTail}:${firstNonce <= nonce}`;
 }
 
 /** Milliseconds for which promises, read leases and leases are still valid. */

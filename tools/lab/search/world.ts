@@ -40,6 +40,11 @@ const key = new TextEncoder().encode('k');
 const lease = { id: '7', ttlSeconds: 1 };
 const reliedOnMs = promiseMs(lease.ttlSeconds * 1_000, timing.drift);
 
+export interface FirstWorld extends FirstView {
+  /** Commit notices arrive while acknowledgments are held (R15). Otherwise they are lost then, as if the tail ran an older release. */
+  readonly noticesOvertake?: boolean;
+}
+
 /** One state of a chain: real cores, the real registry, messages on channels that can be held. */
 export class World implements Surroundings {
   now: number;
@@ -54,7 +59,10 @@ export class World implements Surroundings {
   /** Processes that no other world shares, so that this one may change them in place. */
   readonly #own = new Set<string>();
 
-  private constructor(membership: Membership, from?: World) {
+  readonly #noticesOvertake: boolean;
+
+  private constructor(membership: Membership, noticesOvertake: boolean, from?: World) {
+    this.#noticesOvertake = noticesOvertake;
     this.now = from?.now ?? 1_000;
     this.membership = membership;
     this.ghost = new Ghost(from?.ghost);
@@ -64,8 +72,8 @@ export class World implements Surroundings {
     this.spent = new Map(from?.spent);
   }
 
-  static start(first: FirstView): World {
-    const world = new World(Membership.of(first));
+  static start(first: FirstWorld): World {
+    const world = new World(Membership.of(first), first.noticesOvertake === true);
     for (const { id } of everyoneIn(world.membership.view)) {
       const state = startState(identityOf(id), 1, timing, world.now, {}, { pace });
       world.processes.set(id, new PureNode(state));
@@ -78,7 +86,7 @@ export class World implements Surroundings {
   /** The copy shares all processes with this world, until one of the two changes them. */
   copy(): World {
     this.#own.clear();
-    return new World(this.membership.copy(), this);
+    return new World(this.membership.copy(), this.#noticesOvertake, this);
   }
 
   process(id: string): PureNode {
@@ -167,7 +175,8 @@ export class World implements Surroundings {
       request,
       deadline: Number.POSITIVE_INFINITY,
     });
-    this.give(id, { type: 'WritesReceived', writes: [write], now: this.now, wall: 1 });
+    const writes = [{ ...write, acceptsStaged: true }];
+    this.give(id, { type: 'WritesReceived', writes, now: this.now, wall: 1 });
   }
 
   grant(id: string): void {
@@ -287,6 +296,8 @@ export class World implements Surroundings {
     if (unsent.has(packet.text) || !this.processes.has(packet.to)) return;
     // A late grant only makes a read lease shorter: so promises on a held channel are lost.
     if (promises.has(packet.text) && this.held.has(channelOf(packet))) return;
+    const mayBeLost = packet.text === 'committed' && !this.#noticesOvertake;
+    if (mayBeLost && [...this.held].some((channel) => channel.startsWith('ack'))) return;
     this.packets.push(packet);
   }
 }

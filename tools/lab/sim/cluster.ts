@@ -105,7 +105,7 @@ export class SimCluster {
   readonly #compaction: Partial<CompactionOptions>;
   readonly answers = new Answers(this.schedule);
   readonly spans: Spans;
-  readonly #programs: Programs;
+  readonly programs: Programs;
   readonly places: readonly Place[];
   /** Some nodes start with --spare. In any cluster a fault may make a spare of a member. */
   readonly hasSpares: boolean;
@@ -149,7 +149,7 @@ export class SimCluster {
       share: 0.4,
     };
     this.drift = options.drift ?? this.timing.drift * 0.99;
-    this.#programs = new Programs(this.random.fork(), this.coverage, servers === undefined);
+    this.programs = new Programs(this.random.fork(), this.coverage, servers === undefined);
     this.network = new Network(this.schedule, this.random.fork());
     this.#raftLimits = {
       snapshotEntries: this.random.pick([5, 20, 4_096]),
@@ -214,7 +214,7 @@ export class SimCluster {
     }
     this.network.lit(place.id);
     this.trace(place.id, 'starts');
-    this.#programs.starts(place, this.ghost.decided);
+    this.programs.starts(place, this.ghost.decided);
     const failed = (error: unknown): void => this.#failed(place, process, error);
     const host = this.#hostOf(place, process, failed);
     startServer(this.#configOf(place, process), host)
@@ -270,7 +270,7 @@ export class SimCluster {
       },
       proxy: { listen: clientAddressOf(id), limits, pages: noPages, progressNotifyMs },
     };
-    const own = { id, timing: this.timing, recordLevel: this.#programs.levelOf(id) };
+    const own = { id, timing: this.timing, recordLevel: this.programs.levelOf(id) };
     const peers = { listen: addressOf(id), advertise: addressOf(id) };
     if (servers !== undefined) return { ...own, peers, ...roles };
     return {
@@ -322,7 +322,8 @@ export class SimCluster {
           };
         },
       },
-      wrap: (path, accept) => this.#wrapped(place.id, path, accept),
+      wrap: (path, accept) =>
+        this.#wrapped(place.id, path, this.programs.wrap(place.id, path, accept)),
       serves: (clients) => {
         if (!process.isDead) role('proxy').clients = clients;
       },
@@ -508,12 +509,12 @@ export class SimCluster {
 
   /** Does it run a program that can't read all records? */
   isOutdated({ id }: Place): boolean {
-    return this.#programs.levelOf(id) < (this.ghost.decided?.records ?? 0);
+    return this.programs.levelOf(id) < (this.ghost.decided?.records ?? 0);
   }
 
   /** Does it run the former release? */
   isOld({ id }: Place): boolean {
-    return this.#programs.levelOf(id) === 0;
+    return this.programs.levelOf(id) === 0;
   }
 
   isDown(place: Place): boolean {
@@ -577,7 +578,7 @@ export class SimCluster {
     coordinator.view$.subscribe((view) => {
       if (process.isDead) return;
       this.#countRefused(view);
-      this.#programs.checkView(view, this.of('coordinator'));
+      this.programs.checkView(view, this.of('coordinator'));
       this.ghost.decide(view);
       const members = view.members.map((m) => `${m.id}:${m.state}`).join(' ');
       this.trace(place.id, `view ${view.epoch} {${members}}`);

@@ -22,6 +22,10 @@ export class CommittedLeases {
     return [...this.#leases.keys()];
   }
 
+  keysOf(id: string): readonly string[] {
+    return [...(this.#leases.get(id) ?? [])];
+  }
+
   /** Takes in the newest entries, and returns the ends of leases among them. */
   follow(): readonly LeaseChange[] {
     const log = this.#log();

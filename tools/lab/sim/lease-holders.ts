@@ -121,7 +121,9 @@ export class LeaseHolders {
     if (granted?.$case !== 'grantLease') return;
     const { id } = granted.value;
     this.#believe(holder, id, { sentAt, ttlSeconds });
+    await this.#readBack(holder, id);
     await this.#attach(holder, id);
+    await this.#readBack(holder, id);
     for (let left = random.int(12); left > 0 && !this.#isStopped; left -= 1) {
       await this.#pause((ttlSeconds * 1_000) / keepAlivesInTtl);
       if (!(await this.#keepAlive(holder, id))) return;
@@ -135,6 +137,31 @@ export class LeaseHolders {
         () => undefined,
       ),
     );
+    await this.#readBack(holder, id);
+  }
+
+  /** R15: the head shows every acknowledged write, although another server may have acknowledged it. */
+  async #readBack(holder: Holder, id: string): Promise<void> {
+    const { client } = holder;
+    const verb = client.random.pick(['listLeases', 'getLease', 'keepLeaseAlive'] as const);
+    if (verb === 'keepLeaseAlive') {
+      await this.#keepAlive(holder, id);
+      return;
+    }
+    const isList = verb === 'listLeases';
+    const committed = (): readonly string[] => (isList ? this.open : this.#leases.keysOf(id));
+    const before = committed();
+    const answer = await this.#try(() =>
+      client.read({ $case: verb, value: { id, withKeys: true } }),
+    );
+    if (answer === undefined || !this.#cluster.ghost.isTimely) return;
+    const shown = namesIn(answer);
+    const facts = { id, verb, shown, before };
+    const lasting = committed().filter((name) => before.includes(name));
+    const isWhole = lasting.every((name) => shown.includes(name));
+    check(isWhole, 'freshness', 'a read of leases lacks no lease and no key', facts);
+    const isRevived = isList && shown.includes(id) && !before.includes(id);
+    check(!isRevived, 'freshness', 'a lease that has ended is not listed', facts);
   }
 
   /** The client counts the time of the lease from the moment at which it sent the request. */
@@ -152,9 +179,12 @@ export class LeaseHolders {
   async #keepAlive(holder: Holder, id: string): Promise<boolean> {
     const sentAt = holder.process.clock.monotonic();
     const asked: Asked = { $case: 'keepLeaseAlive', value: { id } };
+    const { answers } = this.#cluster;
+    const floor = answers.newest;
     try {
       const answer = await holder.client.read(asked);
       check(answer.$case === 'keepLeaseAlive', 'answers', 'a keepalive is answered as one');
+      answers.checkNewest(answer.value.served?.revision ?? 0, floor);
       this.#believe(holder, id, { sentAt, ttlSeconds: answer.value.ttlSeconds });
       this.#cluster.coverage.count('lease kept alive');
     } catch (error) {
@@ -195,6 +225,13 @@ export class LeaseHolders {
       throw error;
     }
   }
+}
+
+/** The ids of listed leases, or the keys of one lease. */
+function namesIn(answer: Answer): readonly string[] {
+  if (answer.$case === 'listLeases') return answer.value.leases.map(({ id }) => id);
+  check(answer.$case === 'getLease', 'answers', 'a read of a lease is answered as one');
+  return answer.value.keys.map((key) => Buffer.from(key).toString());
 }
 
 interface Holder {

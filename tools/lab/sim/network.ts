@@ -79,6 +79,8 @@ export class Network {
   breakChance = 0;
   /** The most milliseconds that are added to a message. */
   slowMs = 0;
+  /** Milliseconds that are added to each message between two places. */
+  distanceMs = 0;
   /** Chances for each message that needs no order. */
   lossChance = 0;
   duplicateChance = 0;
@@ -367,8 +369,9 @@ class Stream {
       this.break(this.#network.breakDelay());
       return;
     }
+    const distanceMs = sender === receiver ? 0 : this.#network.distanceMs;
     const deliver = (): void =>
-      this.#deliver(to, message, this.#network.retransmissionMs(sender, receiver));
+      this.#deliver(to, message, distanceMs + this.#network.retransmissionMs(sender, receiver));
     if (!this.#network.holds(sender, receiver, deliver)) deliver();
   }
 

@@ -154,6 +154,9 @@ export interface PeerMessage {
     | { readonly $case: "feedOffer"; readonly value: FeedOffer }
     | { readonly $case: "outlierFound"; readonly value: OutlierFound }
     | { readonly $case: "disputed"; readonly value: Disputed }
+    | //
+    /** The commit notice: the tail's watermark, for the serving members before its predecessor (R15). */
+    { readonly $case: "committed"; readonly value: EntryId }
     | undefined;
 }
 
@@ -908,6 +911,9 @@ export const PeerMessage: MessageFns<PeerMessage> = {
       case "disputed":
         Disputed.encode(message.message.value, writer.uint32(186).fork()).join();
         break;
+      case "committed":
+        EntryId.encode(message.message.value, writer.uint32(194).fork()).join();
+        break;
     }
     return writer;
   },
@@ -1051,6 +1057,14 @@ export const PeerMessage: MessageFns<PeerMessage> = {
             }
 
             message.message = { $case: "disputed", value: Disputed.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 24: {
+            if (tag !== 194) {
+              break;
+            }
+
+            message.message = { $case: "committed", value: EntryId.decode(reader, reader.uint32()) };
             continue;
           }
         }

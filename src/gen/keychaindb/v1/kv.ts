@@ -682,11 +682,26 @@ export interface Operation {
     | number
     | undefined;
   /** The caller, from a login. Absent: no user. */
-  readonly token?: string | undefined;
+  readonly token?:
+    | string
+    | undefined;
+  /** Between servers only: the head may answer this write before its commit, with `staged` in the result. */
+  readonly acceptsStaged?: boolean | undefined;
+}
+
+/** Names one entry of the chain's log. */
+export interface LogPosition {
+  readonly lineage: number;
+  readonly generation: number;
+  readonly index: number;
 }
 
 export interface OperationResult {
   readonly id: number;
+  /** Only after `accepts_staged`: the result is valid once this entry is committed. No second result follows. */
+  readonly staged?:
+    | LogPosition
+    | undefined;
   /** The value has so many bytes, more than value_bytes_max; there is no other result. */
   readonly withheldBytes?: number | undefined;
   readonly result:
@@ -5576,6 +5591,7 @@ function createBaseOperation(): Operation {
     operation: undefined,
     valueBytesMax: undefined,
     token: undefined,
+    acceptsStaged: undefined,
   };
 }
 
@@ -5648,6 +5664,9 @@ export const Operation: MessageFns<Operation> = {
     }
     if (message.token !== undefined) {
       writer.uint32(74).string(message.token);
+    }
+    if (message.acceptsStaged !== undefined) {
+      writer.uint32(184).bool(message.acceptsStaged);
     }
     return writer;
   },
@@ -5844,6 +5863,82 @@ export const Operation: MessageFns<Operation> = {
             message.token = reader.string();
             continue;
           }
+          case 23: {
+            if (tag !== 184) {
+              break;
+            }
+
+            message.acceptsStaged = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLogPosition(): LogPosition {
+  return { lineage: 0, generation: 0, index: 0 };
+}
+
+export const LogPosition: MessageFns<LogPosition> = {
+  encode(message: LogPosition, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.lineage !== 0) {
+      writer.uint32(8).uint64(message.lineage);
+    }
+    if (message.generation !== 0) {
+      writer.uint32(16).uint64(message.generation);
+    }
+    if (message.index !== 0) {
+      writer.uint32(24).uint64(message.index);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LogPosition {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLogPosition() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.lineage = reader.uint64Number();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.generation = reader.uint64Number();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.index = reader.uint64Number();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5858,13 +5953,16 @@ export const Operation: MessageFns<Operation> = {
 };
 
 function createBaseOperationResult(): OperationResult {
-  return { id: 0, withheldBytes: undefined, result: undefined };
+  return { id: 0, staged: undefined, withheldBytes: undefined, result: undefined };
 }
 
 export const OperationResult: MessageFns<OperationResult> = {
   encode(message: OperationResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== 0) {
       writer.uint32(8).uint64(message.id);
+    }
+    if (message.staged !== undefined) {
+      LogPosition.encode(message.staged, writer.uint32(58).fork()).join();
     }
     if (message.withheldBytes !== undefined) {
       writer.uint32(48).uint32(message.withheldBytes);
@@ -5947,6 +6045,14 @@ export const OperationResult: MessageFns<OperationResult> = {
             }
 
             message.id = reader.uint64Number();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.staged = LogPosition.decode(reader, reader.uint32());
             continue;
           }
           case 6: {

@@ -1,4 +1,5 @@
 import { chain } from './chain.js';
+import { commitNotices } from './commit-notices.js';
 import { coordinator, sickMembers } from './coordinator.js';
 import { evidence } from './evidence.js';
 import { type Mutant, one } from './mutant.js';
@@ -12,6 +13,7 @@ export const mutants: readonly Mutant[] = [
   ...raft,
   ...coordinator,
   ...chain,
+  ...commitNotices,
   ...evidence,
   ...streams,
   ...wire,

@@ -1,0 +1,88 @@
+import { type Mutant, one } from './mutant.js';
+
+export const commitNotices: readonly Mutant[] = [
+  one(
+    'a commit notice names the end of the log',
+    'R15',
+    'chain/protocol/write.ts',
+    'sendCommitNotices(turn, active, through);',
+    'sendCommitNotices(turn, active, ledger.last);',
+  ),
+  one(
+    'a commit notice of any node and epoch counts',
+    'R15',
+    'chain/protocol/write.ts',
+    'if (active?.epoch !== epoch || !isTail(active, from)) return;',
+    'if (active === undefined) return;',
+  ),
+  one(
+    'a commit notice counts for an entry that the log lacks',
+    'R15',
+    'chain/protocol/write.ts',
+    'if (!holds(ledger.epochRanges, watermark)) return;',
+    '',
+  ),
+  one(
+    'a staged result is released at once',
+    'R15',
+    'proxy/routing/core.ts',
+    'if (result.staged === undefined) endAttempt(',
+    'if (result.id >= 0) endAttempt(',
+  ),
+  one(
+    'a staged result is released by the index alone',
+    'R15',
+    'wire/staged-result.ts',
+    "if (watermark.generation > staged.generation) return 'unknown';",
+    "if (watermark.index >= staged.index) return 'committed';",
+  ),
+  one(
+    'a staged result is released one entry early',
+    'R15',
+    'wire/staged-result.ts',
+    'watermark.index >= staged.index;',
+    'watermark.index + 1 >= staged.index;',
+  ),
+  one(
+    'a staged result is released by the end of the near log',
+    'R15',
+    'server/node.ts',
+    'positionOf(state, state.ledger.watermark)',
+    'positionOf(state, state.ledger.last)',
+  ),
+  one(
+    'a staged result waits for a node that is evicted',
+    'R15',
+    'proxy/routing/core.ts',
+    'isNearBehindHead(state) ? state.nearWatermark : undefined',
+    'state.nearWatermark',
+  ),
+  one(
+    'leases are read before the commit notice',
+    'R15',
+    'chain/protocol/leases.ts',
+    'through === undefined || watermark.index < Math.min(through, last.index)',
+    'through === undefined',
+  ),
+  one(
+    'a lease runs out while its keepalive waits for a commit notice',
+    'R15',
+    'chain/protocol/leases.ts',
+    'if (lease === undefined || !knowsLeases(state, now)) return;',
+    'if (lease === undefined || now > 0) return;',
+  ),
+  one(
+    'a read of leases takes an older answer of the tail for its commit notice',
+    'R15',
+    'chain/protocol/read.ts',
+    'asked.firstNonce <= query.nonce',
+    'asked.firstNonce >= 0',
+  ),
+  one(
+    'a compacted state is read before the commit notice',
+    'R15',
+    'chain/protocol/read.ts',
+    ' && !isBeingCompacted(ledger, read)',
+    '',
+  ),
+];
