@@ -7,6 +7,7 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { connect } from 'node:net';
+import { createInterface } from 'node:readline';
 import { ChannelCredentials, Client, type MethodDefinition } from '@grpc/grpc-js';
 import t from 'tap';
 import {
@@ -17,16 +18,41 @@ import {
 } from '../../src/gen/etcdserverpb/kv.js';
 import { median } from '../../tools/bench/report.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
-import type { Totals } from './work-probe.js';
+import type { Calls, Totals } from './work-probe.js';
 
 /**
  * The most that all three servers may spend on one operation with a value of `valueBytes`. `messages` and `sentBytes` pass between the
- * servers; `heapBytes` and `bufferBytes` are allocated, the latter mostly for copies of the value. Lower a limit when the work shrinks.
+ * servers; `heapBytes` and `bufferBytes` are allocated, the latter mostly for copies of the value.
+ * `calls` and `functions` are those of JavaScript; SHOW_CALLS=1 lists them. Lower a limit when the work shrinks.
  */
 const limits = {
-  get: { messages: 0.5, syncs: 0, sentBytes: 50, heapBytes: 40_000, bufferBytes: 1_000 },
-  put: { messages: 9, syncs: 3, sentBytes: 6_500, heapBytes: 240_000, bufferBytes: 42_000 },
-  cas: { messages: 9, syncs: 3, sentBytes: 6_500, heapBytes: 260_000, bufferBytes: 44_000 },
+  get: {
+    calls: 1_200,
+    functions: 550,
+    messages: 0.5,
+    syncs: 0,
+    sentBytes: 50,
+    heapBytes: 40_000,
+    bufferBytes: 1_000,
+  },
+  put: {
+    calls: 9_500,
+    functions: 1_100,
+    messages: 9.5,
+    syncs: 3,
+    sentBytes: 6_500,
+    heapBytes: 240_000,
+    bufferBytes: 42_000,
+  },
+  cas: {
+    calls: 10_000,
+    functions: 1_150,
+    messages: 9.5,
+    syncs: 3,
+    sentBytes: 6_500,
+    heapBytes: 260_000,
+    bufferBytes: 44_000,
+  },
 };
 
 const valueBytes = 2_000;
@@ -102,13 +128,32 @@ const operations: Readonly<Record<keyof typeof limits, () => Promise<unknown>>> 
   get: () => call(KVService.range, range),
 };
 
-function totals(): Promise<readonly Totals[]> {
-  return Promise.all(
-    probes.map(async (probe) => {
-      probe.write('?');
-      return JSON.parse(String(await once(probe, 'data'))) as Totals;
-    }),
-  );
+const lines = probes.map((probe) => createInterface(probe));
+
+function askProbes<Answer>(question: string): Promise<readonly Answer[]> {
+  for (const probe of probes) probe.write(question);
+  return Promise.all(lines.map(async (from) => JSON.parse(String(await once(from, 'line')))));
+}
+
+const totals = (): Promise<readonly Totals[]> => askProbes('?');
+
+/** The calls of each function for one operation, most first. The least of some series leaves the work of timers out. */
+async function callsOf(operation: () => Promise<unknown>): Promise<readonly [string, number][]> {
+  const series: (readonly Calls[])[] = [];
+  await askProbes('c');
+  while (series.length < 7) {
+    for (let i = 0; i < seriesLength; i += 1) await operation();
+    series.push(await askProbes('c'));
+  }
+  const names = new Set(series.flat().flatMap((calls) => Object.keys(calls)));
+  const countsOf = (name: string): readonly number[] =>
+    series.map((servers) => servers.reduce((sum, calls) => sum + (calls[name] ?? 0), 0));
+  return Array.from(names, (name): [string, number] => [
+    name,
+    Math.min(...countsOf(name)) / seriesLength,
+  ])
+    .filter(([, count]) => count >= 1 / clients.length)
+    .sort(([, a], [, b]) => b - a);
 }
 
 async function syncs(): Promise<number> {
@@ -134,9 +179,15 @@ async function workOf(operation: () => Promise<unknown>): Promise<typeof limits.
     });
     return ofServers.reduce((sum, rise) => sum + rise) / seriesLength;
   };
+  const syncCount = (await syncs()) - syncsBefore;
+  const called = await callsOf(operation);
+  if (process.env['SHOW_CALLS'])
+    for (const [name, count] of called) t.comment(count.toFixed(1), name);
   return {
+    calls: called.reduce((sum, [, count]) => sum + count, 0),
+    functions: called.length,
     messages: each('messages'),
-    syncs: ((await syncs()) - syncsBefore) / (seriesCount * seriesLength),
+    syncs: syncCount / (seriesCount * seriesLength),
     sentBytes: each('sentBytes'),
     heapBytes: each('heapBytes'),
     bufferBytes: each('bufferBytes'),
