@@ -1,6 +1,6 @@
 import type { BehaviorSubject } from 'rxjs';
 import { checkRestore } from '../backup/restore-mark.js';
-import { dialedHere, isWildcard } from '../base/address.js';
+import { addressOf, dialedHere, isWildcard } from '../base/address.js';
 import { KeychainError } from '../base/errors.js';
 import { exitCodes } from '../base/exit-codes.js';
 import { comparePaceDefault } from '../chain/protocol/comparison.js';
@@ -15,7 +15,7 @@ import type {
 } from '../server/config.js';
 import type { ClientWorkers, Host, WorkersPlan } from '../server/host.js';
 import { roleDirectories } from '../server/place.js';
-import { startServer } from '../server/server.js';
+import { type RunningServer, startServer } from '../server/server.js';
 import type { ProtocolVersion } from '../wire/protocol-version.js';
 import type { FlagsOf } from './flags/command.js';
 import type { CoordinatorFlags, NodeFlags, ProxyFlags, ServerFlags } from './flags/role-flags.js';
@@ -32,12 +32,23 @@ import { Workers } from './workers/workers.js';
 
 /** With --workers other processes serve the clients. Resolves with the exit code. */
 export async function runServer(flags: ServerFlags): Promise<number> {
+  checkOrigin(flags);
+  const signal = untilStopped();
+  for (;;) {
+    const end = await runServerOnce(flags, signal);
+    if (end !== 'restart') return end;
+  }
+}
+
+async function runServerOnce(flags: ServerFlags, signal: StopSignal): Promise<number | 'restart'> {
   const { id, listen, http, peerListen, dataDir } = flags;
-  checkSpare(flags.spare, flags.join !== undefined && flags.initialCluster === undefined);
-  const advertise = dialableAddress({
-    listen: peerListen,
-    advertise: flags.advertise ?? flags.initialCluster?.get(id),
-  });
+  const advertise = dialableAddress(
+    {
+      listen: peerListen,
+      advertise: flags.advertise ?? (flags.cluster ?? flags.initialCluster)?.get(id),
+    },
+    '--peer-listen',
+  );
   const host = realHost({ role: 'server', flags });
   const { log } = host.telemetry;
   await checkOwner(dataDir);
@@ -75,12 +86,12 @@ export async function runServer(flags: ServerFlags): Promise<number> {
     id,
     timing: timingOf(flags),
     peers: { listen: peerListen, advertise },
-    coordinator: { ...coordinatorOf(flags), replace: flags.replace },
+    coordinator: { ...coordinatorOf(flags), cluster: flags.cluster, replace: flags.replace },
     node: nodeOf({ ...flags, join: true }),
     proxy: { ...proxyOf(flags), clientUrls: flags.advertiseClientUrls },
   };
-  await serve(config, (flags.workers ?? 1) > 1 ? { ...host, workers } : host);
-  return exitCode;
+  const end = await serve(config, (flags.workers ?? 1) > 1 ? { ...host, workers } : host, signal);
+  return end === 'restart' ? end : exitCode;
 }
 
 export async function runCoordinator(flags: CoordinatorFlags): Promise<void> {
@@ -104,9 +115,9 @@ export async function runNode(flags: NodeFlags, protocol?: ProtocolVersion): Pro
   await serve({ id, timing: timingOf(flags), peers, coordinators, node: nodeOf(flags) }, host);
 }
 
-export function runProxy(flags: ProxyFlags): Promise<void> {
+export async function runProxy(flags: ProxyFlags): Promise<void> {
   const { config, host } = proxyProcess({ flags });
-  return serve(config, host);
+  await serve(config, host);
 }
 
 /** A proxy, or one of its workers. @param nearReady$ for a worker of a server: whether the node of that server is ready */
@@ -127,12 +138,19 @@ export function proxyProcess(
   return { config: { id, timing: timingOf(flags), coordinators, proxy }, host };
 }
 
-async function serve(config: ServerConfig, host: Host): Promise<void> {
-  const server = await startServer(config, host);
-  // A signal may come as soon as the process says that it is ready.
-  void untilStopped().then((signal) => server.stop({ leaves: signal === 'SIGTERM' }));
+type StopSignal = ReturnType<typeof untilStopped>;
+
+async function serve(
+  config: ServerConfig,
+  host: Host,
+  signal: StopSignal = untilStopped(),
+): RunningServer['exited'] {
+  // A process may wait long for its place, and has nothing to finish until then.
+  const server = await Promise.race([startServer(config, host), signal]);
+  if (typeof server === 'string') process.exit(exitCodes.ok);
+  void signal.then((name) => server.stop({ leaves: name === 'SIGTERM' }));
   void server.ready.then(({ grpc, http }) => announce(host.telemetry.log, grpc, http));
-  await server.exited;
+  return server.exited;
 }
 
 async function hostForPeers(
@@ -147,6 +165,27 @@ async function hostForPeers(
   await checkRestore(dataDir);
   await warnIfReadable(dataDir, host.telemetry.log);
   return host;
+}
+
+function checkOrigin({ cluster, initialCluster, join, replace, spare }: ServerFlags): void {
+  if (cluster === undefined) {
+    checkSpare(spare, join !== undefined && initialCluster === undefined);
+    return;
+  }
+  const refusal = (message: string) =>
+    new KeychainError('BAD_REQUEST', message, { flag: '--cluster' });
+  if ((initialCluster ?? join ?? replace) !== undefined)
+    throw refusal(
+      '--cluster stands in place of --initial-cluster, --join and --replace: leave these out',
+    );
+  const seen = new Set<string>();
+  for (const [id, address] of cluster) {
+    if (isWildcard(address) || addressOf(address).port === 0)
+      throw refusal(`--cluster: nobody can dial ${id} at ${address}: name its host and port`);
+    if (seen.has(address))
+      throw refusal(`--cluster names ${address} twice: each server needs an address of its own`);
+    seen.add(address);
+  }
 }
 
 function checkSpare(spare: boolean | undefined, joins: boolean): void {
@@ -204,16 +243,19 @@ function limitsOf(flags: FlagsOf<typeof limitFlags>): OperationLimits {
  * The address that others dial: as advertised, otherwise the one that this process listens on. Throws KeychainError
  * BAD_REQUEST if nobody can dial it.
  */
-function dialableAddress(flags: {
-  readonly listen: string;
-  readonly advertise?: string | undefined;
-}): string {
+function dialableAddress(
+  flags: {
+    readonly listen: string;
+    readonly advertise?: string | undefined;
+  },
+  listenFlag = '--listen',
+): string {
   const { listen, advertise } = flags;
   const address = advertise ?? listen;
   if (!isWildcard(address)) return address;
   const message =
     advertise === undefined
-      ? `--listen ${listen} needs --advertise HOST:PORT, the address that others dial`
+      ? `${listenFlag} ${listen} needs --advertise HOST:PORT, the address that others dial`
       : `${advertise} is no address that others can dial: name another one in its place`;
   throw new KeychainError('BAD_REQUEST', message, { flag: '--advertise' });
 }

@@ -53,6 +53,8 @@ export interface CoordinatorOptions {
   readonly timing: Timing;
   /** Probes members that no longer have a heartbeat stream. */
   readonly prober: Prober;
+  /** The id of the cluster, if the founders have agreed on it (R35). Otherwise the first leader draws one. */
+  readonly foundedId?: Uint8Array;
   /** Absent: the level of records stays as it is. */
   readonly prepareRecords?: PrepareRecords;
   /** Called once; after it the process must end. */
@@ -187,11 +189,12 @@ export class CoordinatorHandle {
   }
 
   #effects(): Subscribers<CoordinatorEffect> {
-    const { raft, random, prober, prepareRecords, timing } = this.#options;
+    const { raft, random, prober, prepareRecords, timing, foundedId } = this.#options;
     return {
       propose: ({ command }) => this.#propose(command),
       createCluster: () => {
-        const value = { clusterId: random.bytes(16), chainId: 1, strictFlags: true };
+        const clusterId = foundedId?.byteLength ? foundedId : random.bytes(16);
+        const value = { clusterId, chainId: 1, strictFlags: true };
         this.#propose({ command: { $case: 'createCluster', value } });
       },
       push: ({ stream, push }) => {

@@ -38,8 +38,18 @@ export interface Identity {
   /** The `--id` of a coordinator whose damaged store was replaced. The group may have given it another id. */
   readonly startedAs?: string;
   readonly contact?: Contact;
+  readonly founding?: Founding;
   /** Hex of a `Succession`: the server has left its cluster, and its stores have yet to follow (R36). */
   readonly succession?: string | undefined;
+}
+
+/** How far a server with `--cluster` has come in founding a cluster (R35). */
+export interface Founding {
+  /** Hex of 16 random bytes. */
+  readonly token: string;
+  /** The id of the only cluster that this token may found, in hex; id and host:port of its first coordinators. */
+  readonly pledge?: string;
+  readonly voters?: readonly (readonly [string, string])[];
 }
 
 /** How a node finds its cluster again. It stays when the store is emptied. */
@@ -136,6 +146,19 @@ export class DataFolder {
       throw refusal(this.dir, why);
     }
     await this.#write({ clusterId: hex });
+  }
+
+  get founding(): Founding | undefined {
+    return this.#identity.founding;
+  }
+
+  storeFounding(founding: Founding): Promise<void> {
+    return this.#write({ founding });
+  }
+
+  /** Makes an unused store that of the coordinator `id`. @param clusterId hex */
+  joinAs(id: string, clusterId: string): Promise<void> {
+    return this.#write({ id, clusterId });
   }
 
   get contact(): Contact | undefined {

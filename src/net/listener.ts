@@ -44,11 +44,14 @@ export async function listen(options: ListenOptions): Promise<Listener> {
 
   const drop = (socket: Socket): void => void socket.destroy();
   const viewed = firstView(options);
-  const open = (at: string, flag: string, protocols: Protocols): Promise<SharedPort> =>
-    SharedPort.listen(at, flag, {
-      ...(security === undefined ? protocols : secured(protocols, security, viewed)),
+  const alpn = options.isHttp1Only ? ['http/1.1'] : undefined;
+  const open = (at: string, flag: string, all: Protocols): Promise<SharedPort> => {
+    const protocols = options.isHttp1Only ? { ...all, http2: drop, frames: drop } : all;
+    return SharedPort.listen(at, flag, {
+      ...(security === undefined ? protocols : secured(protocols, { ...security, alpn }, viewed)),
       admits: options.admits,
     });
+  };
   const http1 = router?.take ?? drop;
   const httpPort =
     http?.address === undefined

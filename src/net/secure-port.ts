@@ -22,6 +22,8 @@ export interface PortSecurity {
   readonly access: Access;
   /** Connections without TLS are served, too: for a cluster that changes to TLS while it runs. */
   readonly acceptsPlain: boolean;
+  /** By default both versions of HTTP. */
+  readonly alpn?: string[] | undefined;
 }
 
 /** The protocols of an address behind TLS. @param viewed resolves when clients need not wait for the first view any longer */
@@ -35,7 +37,7 @@ export function secured(
 }
 
 function terminator(
-  { certificates, access }: PortSecurity,
+  { certificates, alpn, access }: PortSecurity,
   viewed: Promise<void>,
 ): TlsConnections['open'] {
   /** Connections that are shaking hands, by the address of the client. */
@@ -44,7 +46,7 @@ function terminator(
   const server = createTlsServer({
     ...certificates.contents,
     // A proxy that offers both may carry gRPC, which needs h2. The routes work over both.
-    ALPNProtocols: ['h2', 'http/1.1'],
+    ALPNProtocols: alpn ?? ['h2', 'http/1.1'],
     handshakeTimeout: handshakeMs,
     requestCert: certificates.contents.ca !== undefined,
     // `Access` refuses a wrong certificate with a reason: a client would learn nothing from a handshake that fails.

@@ -170,14 +170,16 @@ export function markSeen(turn: Turn, id: string): void {
   appendGroup(turn, withMember(group, id, { seen: true }));
 }
 
-/** A member's address differs from the one in the group: the leader changes the group, so that all members learn it. */
+/**
+ * A member's address differs from the one in the group: the leader changes the group, so that all members learn it. The group may
+ * still have that address for another member, as when two have swapped theirs.
+ */
 export function followAddress(turn: Turn, id: string, address: string): void {
   const { state } = turn;
   const { group } = currentGroup(state.durable);
   const known = group.members.find((m) => m.id === id);
   if (address === '' || known === undefined || known.address === address) return;
-  const isTaken = group.members.some((m) => m.address === address);
-  if (state.role !== 'leader' || isTaken || notNow(state) !== undefined) return;
+  if (state.role !== 'leader' || notNow(state) !== undefined) return;
   appendGroup(turn, withMember(group, id, { address }));
 }
 

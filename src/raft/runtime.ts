@@ -55,6 +55,8 @@ export interface RaftOptions {
   readonly address: string;
   /** The group that this member founds; empty: it joins one. Once it has known a group, only the addresses are used. */
   readonly founders: ReadonlyMap<string, string>;
+  /** host:port at which the flags expect another member; by default as in `founders`. */
+  readonly listed?: (id: string) => readonly string[];
   /**
    * Called once if the folder is empty. Resolves with the newest term of the other members when it is certain that they depend
    * on nothing that a lost folder may have held. Until then this member takes no part. Absent: it takes part at once.
@@ -156,7 +158,11 @@ export class RaftHandle implements RaftMember {
     this.#link();
     this.accept = this.#watch.acceptor(
       (channel) => ({
-        message: (message) => this.#received(message),
+        message: (message) => {
+          // This member has the former address of another one. The sender then tries the next address that it knows.
+          if (message.to !== '' && message.to !== this.id) channel.close(`this is ${this.id}`);
+          else this.#received(message);
+        },
         closed: () => channel.close('closed by the peer'),
       }),
       emptyMessages.raft,
@@ -364,10 +370,11 @@ export class RaftHandle implements RaftMember {
     const { group } = currentGroup(this.state.durable);
     if (group === this.#linked) return;
     this.#linked = group;
-    // A founder may have been started at a new address: try the one in the flags first.
-    const { founders } = this.#options;
+    // A member may have been started at a new address: try the one in the flags first.
+    const { founders, listed } = this.#options;
     const reached = others(this.state).map(
-      ({ id, address }) => [id, [founders.get(id) ?? address, address]] as const,
+      ({ id, address }) =>
+        [id, [...(listed?.(id) ?? [founders.get(id) ?? address]), address]] as const,
     );
     this.#links.follow(new Map(reached));
   }

@@ -26,8 +26,8 @@ export async function removeServer(
     const ids = [...new Set(nodes.map((node) => node.id))].sort().join(', ');
     throw new KeychainError('MEMBER_NOT_FOUND', `${id} is not a server of this cluster: ${ids}`);
   }
-  const node = nodes.find((each) => each.address === address);
-  const coordinator = coordinators.find((each) => each.address === address);
+  const node = roleOf(id, address, nodes, coordinators);
+  const coordinator = roleOf(id, address, coordinators, nodes);
   if (coordinator?.learner === false) checkMajority(id, coordinator, coordinators);
   if (node !== undefined) await cluster.removeMember({ id: node.id, expectedEpoch: 0 }, timeoutMs);
   if (coordinator === undefined) return;
@@ -39,6 +39,29 @@ export async function removeServer(
     const message = `${id} has left the chain, but may still vote (${KeychainError.from(thrown).message}). To finish: ${rest}`;
     throw new KeychainError('OUTCOME_UNKNOWN', message);
   }
+}
+
+interface Role {
+  readonly id: string;
+  readonly address: string;
+}
+
+/** The role of the server `id`. Another server may have moved to the address of one that is down: then the names decide. */
+function roleOf<Wanted extends Role>(
+  id: string,
+  address: string,
+  wanted: readonly Wanted[],
+  partners: readonly Role[],
+): Wanted | undefined {
+  const fit = (a: string, b: string): boolean =>
+    a === b || a === b.replace(/-\d+$/, '') || b === a.replace(/-\d+$/, '');
+  const here = wanted.filter((role) => role.address === address);
+  const neighbours = partners.filter((role) => role.address === address);
+  return (
+    here.find((role) => role.id === id) ??
+    here.find((role) => fit(role.id, id)) ??
+    here.find((role) => !neighbours.some((other) => fit(other.id, role.id)))
+  );
 }
 
 function checkMajority(

@@ -185,7 +185,7 @@ export function headersOf(said: Said): Readonly<Record<string, string>> {
   };
 }
 
-function saidInHeaders(header: (name: string) => string | undefined): Said {
+export function saidInHeaders(header: (name: string) => string | undefined): Said {
   const [process, address] = [header(processHeader), header(addressHeader)];
   return {
     process: process && decoded(process),

@@ -102,6 +102,11 @@ const rules: ReadonlyMap<string, Rule> = new Map([
     isInternal: true,
   }),
 
+  rule(RaftService.meet, {
+    callers: ['coordinator'],
+    answerers: ['coordinator'],
+    isInternal: true,
+  }),
   rule(RaftService.probeAddress, {
     callers: ['coordinator'],
     answerers: ['coordinator'],

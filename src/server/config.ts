@@ -34,6 +34,15 @@ export interface PeersConfig {
 
 export interface CoordinatorConfig extends Pick<RaftOptions, 'snapshotEntries' | 'keptEntries'> {
   readonly dataDir: string;
+  /** The servers by id (R35). It stands in place of `initialCluster`, `join` and `replace`. */
+  readonly cluster?: ReadonlyMap<string, string> | undefined;
+  /**
+   * Asked when all servers of `cluster` are empty, before this one stores anything. 'restored': it has filled the data directory.
+   * @param isFirst true for one server of the list
+   */
+  readonly beforeFounding?:
+    | ((isFirst: boolean) => Promise<'found' | 'restored' | { readonly wait: string }>)
+    | undefined;
   /** Either the founders by id, or host:port of a running cluster. */
   readonly initialCluster?: ReadonlyMap<string, string> | undefined;
   readonly join?: readonly string[] | undefined;

@@ -24,7 +24,7 @@ import type { EventLog } from '../log/event-log.js';
 import { damageOf, openLog } from '../log/open-log.js';
 import { isBlank, readDurable } from '../raft/durable-record.js';
 import { isVoter } from '../raft/group.js';
-import { type RaftHandle, startRaft } from '../raft/runtime.js';
+import { type RaftHandle, type RaftOptions, startRaft } from '../raft/runtime.js';
 import { currentGroup } from '../raft/state.js';
 import { retriedVerbs } from '../retry/cluster-verbs.js';
 import { type Method, stream } from '../rpc/method.js';
@@ -49,10 +49,12 @@ export interface CoordinatorPlan
   readonly folder: DataFolder;
   /** The id of the node in the same process; undefined: there is none. */
   readonly node?: string | undefined;
+  /** Set with `--cluster`. R35 has then made sure that the id is unused, and the server deals with a removal. */
+  readonly listed?: RaftOptions['listed'];
 }
 
 /** A removed coordinator exits after this time: the request for its removal may have come through it, and waits for the answer. */
-const removedExitMs = 1_000;
+export const removedExitMs = 1_000;
 /** Milliseconds that one try to join may take, and the pause before the next one. */
 const joinTryMs = 10_000;
 const joinPauseMs = 500;
@@ -114,6 +116,7 @@ export class CoordinatorRole {
       timing,
       prober: network,
       fatal,
+      foundedId: folder.clusterId,
       ...(recordLevel > 0 && { prepareRecords }),
     });
     this.coordinator = coordinator;
@@ -193,7 +196,7 @@ function copiesOf({ own, raft }: Voter, { peers }: ServerConfig, host: Host): Co
 }
 
 async function startVoter(plan: CoordinatorPlan, config: ServerConfig, host: Host): Promise<Voter> {
-  const { folder, address, founders } = plan;
+  const { folder, address, founders, listed } = plan;
   const { clock, random, network, telemetry, fatal } = host;
   const { cluster } = host.handshake;
   const { id } = folder;
@@ -202,13 +205,14 @@ async function startVoter(plan: CoordinatorPlan, config: ServerConfig, host: Hos
   // A former address of this coordinator may belong to a namesake in another cluster by now.
   const ask = askStatus(network, toHex(folder.clusterId));
   const log = await openVote({ ...own, ask }, folder, fatal);
+  const warn = (message: string): void => telemetry.log.warn({}, message);
   const registry = new RegistryMachine();
   const raft = await startRaft({
     ...config.coordinator,
     id,
     address,
     founders,
-    admission: () => admission(own, clock, (message) => telemetry.log.warn({}, message)),
+    ...(listed === undefined ? { admission: () => admission(own, clock, warn) } : { listed }),
     clusterId: () => cluster.id,
     clock,
     random,
@@ -228,6 +232,7 @@ async function startVoter(plan: CoordinatorPlan, config: ServerConfig, host: Hos
     if (view.records > 0) folder.raiseFormat(formatOfRecords(view.records)).catch(fatal);
   });
   void raft.removed.then(async () => {
+    if (listed !== undefined) return;
     await pause(clock, removedExitMs);
     const message = `${id} votes no more: another coordinator says that it was removed. If \`keychaindb cluster members\` does not name it, start another one under a new --id with an empty --data-dir`;
     fatal(new KeychainError('MEMBER_REMOVED', message));
@@ -237,7 +242,7 @@ async function startVoter(plan: CoordinatorPlan, config: ServerConfig, host: Hos
 
 /** Opens the log. Rejects if it is damaged, if this id has voted with a directory that is lost, or if it votes in another process. */
 async function openVote(
-  own: FreshCoordinator,
+  own: FreshCoordinator & Pick<CoordinatorPlan, 'listed'>,
   { engine, dir }: DataFolder,
   fatal: Host['fatal'],
 ): Promise<EventLog> {
@@ -249,7 +254,8 @@ async function openVote(
   );
   const known = currentGroup(durable).group.members.find((m) => m.id === own.id)?.address ?? '';
   try {
-    await (isBlank(durable) ? refuseLostFolder(own) : refuseTwin(own, known));
+    const mayBeLost = isBlank(durable) && own.listed === undefined;
+    await (mayBeLost ? refuseLostFolder(own) : refuseTwin(own, known));
     return log;
   } catch (error) {
     await log.close();

@@ -150,8 +150,9 @@ async function newPlace(
 ): Promise<readonly Put[]> {
   const { id, dir, address } = own;
   const { directories, random } = host;
+  const clusterId = host.handshake.cluster.hex;
   const identityOf = (name: string): Put =>
-    recordIdentity({ ...newIdentity('coordinator', name, random), startedAs: id });
+    recordIdentity({ ...newIdentity('coordinator', name, random), clusterId, startedAs: id });
   const answers = await statusesAt(others, host);
   const pair = pairIn(answers, address);
   if (pair !== undefined) {

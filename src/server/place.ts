@@ -65,7 +65,8 @@ function checkOrigin(
   first: 'servers' | 'coordinators',
 ): void {
   if ((initialCluster === undefined) !== (join === undefined)) return;
-  const message = `one of --initial-cluster (the first ${first}) and --join (one more) is wanted`;
+  const usual = first === 'servers' ? ', or --cluster in place of both' : '';
+  const message = `one of --initial-cluster (the first ${first}) and --join (one more) is wanted${usual}`;
   throw new KeychainError('BAD_REQUEST', message);
 }
 
@@ -143,14 +144,15 @@ export async function placeOfServer(options: PlaceOptions): Promise<Place> {
 
 /** host:port of the coordinators that the flags name, or that the node has stored. */
 export function knownCoordinators({
-  initialCluster,
+  cluster,
+  initialCluster = cluster,
   join = [],
   stored,
 }: PlaceOptions): readonly string[] {
   return [...new Set([...(initialCluster?.values() ?? []), ...join, ...storedAddresses(stored)])];
 }
 
-function storedAddresses(stored: StoredCluster | undefined): readonly string[] {
+export function storedAddresses(stored: StoredCluster | undefined): readonly string[] {
   if (stored === undefined) return [];
   return stored.coordinators.length > 0 ? stored.coordinators : stored.members;
 }

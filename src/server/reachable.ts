@@ -25,12 +25,21 @@ export interface JoiningServer {
   readonly host: Host;
 }
 
-/** Rejects with NOT_SERVING if coordinators have tried the address, and none has reached it. Those before 0.4.0 don't try. */
+/** `probeOwnAddress` for a server that does not listen yet. */
 export async function checkReachable(
+  server: JoiningServer,
+  coordinators: readonly string[],
+): Promise<void> {
+  const { listen, host } = server;
+  const listener = await host.listen({ address: listen, flag: '--peer-listen', methods: [] });
+  await probeOwnAddress(server, coordinators).finally(() => listener.close());
+}
+
+/** Rejects with NOT_SERVING if coordinators have tried the address, and none has reached it. Those before 0.4.0 don't try. */
+export async function probeOwnAddress(
   { listen, address, host }: JoiningServer,
   coordinators: readonly string[],
 ): Promise<void> {
-  const listener = await host.listen({ address: listen, flag: '--peer-listen', methods: [] });
   const answers = await Promise.all(
     coordinators.map((coordinator) =>
       host.network
@@ -41,9 +50,8 @@ export async function checkReachable(
         ),
     ),
   );
-  await listener.close();
   const tried = answers.flat();
   if (tried.length === 0 || tried.includes(true)) return;
-  const message = `this server listens on ${listen}, and no coordinator can connect to it at ${address}: correct --advertise, or open the firewall`;
+  const message = `this server listens on ${listen}, and no coordinator can connect to it at ${address}: correct --advertise or its entry in --cluster, or open the firewall`;
   throw new KeychainError('NOT_SERVING', message);
 }

@@ -1,25 +1,30 @@
-import { distinctUntilChanged, filter, map } from 'rxjs';
+import { BehaviorSubject, distinctUntilChanged, filter, firstValueFrom, map } from 'rxjs';
 import { relayedMethods } from '../api/service.js';
 import { addressOf } from '../base/address.js';
 import { assert } from '../base/assert.js';
 import { toHex } from '../base/bytes.js';
+import { pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { etcdGauges, headOf } from '../etcd/metrics.js';
 import { defaultClientUrl } from '../etcd/servers.js';
+import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
 import { type DescribeResponse, ServerService } from '../gen/keychaindb/v1/server.js';
 import type { Listener } from '../net/http/endpoint.js';
 import { type HealthCheck, healthRoutes } from '../net/http/health.js';
 import { bindRoutes } from '../net/http/route.js';
 import type { ProxyHandle } from '../proxy/runtime.js';
-import { unary } from '../rpc/method.js';
+import { type Method, unary } from '../rpc/method.js';
 import { LocalNetwork } from '../rpc/network.js';
 import { ResponseBudget } from '../rpc/response-budget.js';
 import type { Metrics } from '../telemetry/metrics.js';
 import { type TelemetryServiceOptions, telemetryMethods } from '../telemetry/service.js';
 import type { ProxyConfig, ServerConfig } from './config.js';
-import { CoordinatorRole } from './coordinator.js';
+import { CoordinatorRole, removedExitMs } from './coordinator.js';
 import { repairable, replaceNodeStore, startOrReplaceStore } from './damaged-stores.js';
+import { meetMethod } from './empty-server.js';
 import { type Addresses, type Host, hostOfRole } from './host.js';
+import { completePlace, type ListedServer } from './joining-server.js';
+import { placeInList } from './listed-place.js';
 import { NodeRole } from './node.js';
 import {
   knownCoordinators,
@@ -31,13 +36,17 @@ import {
 } from './place.js';
 import { ProxyRole, type RolesHere } from './proxy.js';
 import { adoptStored, storedCluster } from './stored-cluster.js';
+import { listenForProbes } from './waiting.js';
 
 /** A process that listens. It handles no signals. */
 export interface RunningServer {
   /** Resolves when the store is open and clients are served. Stays pending if that fails: `exited` has the error. */
   readonly ready: Promise<Addresses>;
-  /** Resolves when all is closed after `stop`. Rejects if the node can't go on with its store. */
-  readonly exited: Promise<void>;
+  /**
+   * Resolves when all is closed: after `stop`, or because the server is to be started again with a new host. Rejects if the node can't
+   * go on with its store.
+   */
+  readonly exited: Promise<'stopped' | 'restart'>;
   /** `leaves`: the node tells the coordinators that it leaves the chain. */
   stop(how: { readonly leaves: boolean }): void;
 }
@@ -67,6 +76,13 @@ function logStrangers({ handshake: { cluster }, telemetry }: Host): void {
 /** Milliseconds that one step of a stop may take. */
 const stopStepMsMax = 60_000;
 
+/** Why the roles stop. */
+interface Ending {
+  readonly leaves: boolean;
+  /** Runs when all stores are closed. Then the server starts again, unless it was told to stop. */
+  readonly between?: () => Promise<void>;
+}
+
 class Server {
   readonly #config: ServerConfig;
   readonly #host: Host;
@@ -79,6 +95,11 @@ class Server {
   #node: NodeRole | undefined;
   #proxy: ProxyRole | undefined;
   #strictFlags: ProxyConfig['strictFlags'];
+  /** Set with `--cluster`. */
+  #listed: ListedServer | undefined;
+  /** The first ending counts. */
+  readonly #ending$ = new BehaviorSubject<Ending | undefined>(undefined);
+  readonly #isToldToStop$ = new BehaviorSubject(false);
 
   constructor(config: ServerConfig, host: Host) {
     this.#config = config;
@@ -122,6 +143,10 @@ class Server {
         listen: config.peers?.listen ?? address,
       };
       const place = await this.#startCoordinator(options, node && (existing?.id ?? id));
+      if (place === 'restored') {
+        await existing?.engine.close();
+        return this.openRoles(network);
+      }
       spare ||= place.isSpare ?? false;
       network.offer(address, this.#coordinator?.methods ?? []);
       const members = this.#coordinator?.raft.status.group.members ?? [];
@@ -141,29 +166,35 @@ class Server {
       );
       network.offer(address, this.#node.methods);
     }
-    if (proxy !== undefined) {
-      const here = this.#node && {
-        node: this.#node,
-        coordinator: this.#coordinator,
-        address,
-        describe: this.#describe,
-      };
-      this.#proxy = new ProxyRole(
-        { strictFlags: this.#strictFlags, ...proxy, coordinators, here, accepts: this.#accepts },
-        config,
-        hostOf(host, 'proxy', id),
-      );
-      if (here !== undefined) etcdMetrics(host.telemetry.metrics, here, this.#proxy.proxy);
-    }
+    if (proxy !== undefined) this.#openProxy(proxy, hostOf(host, 'proxy', id));
+  }
+
+  #openProxy(proxy: ProxyConfig, ofRole: Host): void {
+    const [address, coordinators] = [this.#address, this.#coordinators];
+    const here = this.#node && {
+      node: this.#node,
+      coordinator: this.#coordinator,
+      address,
+      describe: this.#describe,
+    };
+    this.#proxy = new ProxyRole(
+      { strictFlags: this.#strictFlags, ...proxy, coordinators, here, accepts: this.#accepts },
+      this.#config,
+      ofRole,
+    );
+    if (here !== undefined) etcdMetrics(this.#host.telemetry.metrics, here, this.#proxy.proxy);
   }
 
   /** Finds the place of this process, and starts its coordinator if it has one. @param node the id of the node of a server */
-  #startCoordinator(options: PlaceOptions, node: string | undefined): Promise<Place> {
-    const { id, dataDir: dir, address, host } = options;
+  #startCoordinator(options: PlaceOptions, node: string | undefined): Promise<Place | 'restored'> {
+    const { id, dataDir: dir, address, host, cluster } = options;
+    const { timing, proxy } = this.#config;
+    this.#listed = cluster && { ...options, cluster, detectionMs: timing.detectionMs };
+    const placeOf = node === undefined ? placeOfCoordinator : placeOfServer;
     const own = { id, dir, address, coordinators: knownCoordinators(options) };
     return startOrReplaceStore(own, host, async () => {
-      const place = await (node === undefined ? placeOfCoordinator : placeOfServer)(options);
-      const plan = place.coordinator;
+      const place = await (this.#listed ? placeInList(this.#listed, proxy) : placeOf(options));
+      const plan = place === 'restored' ? undefined : place.coordinator;
       if (plan === undefined) return place;
       const ofRole = node === undefined ? host : hostOfRole(host, 'coordinator', plan.folder.id);
       this.#coordinator = await CoordinatorRole.start({ ...plan, node }, this.#config, ofRole);
@@ -217,10 +248,10 @@ class Server {
 
     const store = node?.openStore();
     const running = store?.then((log) => node?.run(log, this.#address));
-    let stop: RunningServer['stop'] = () => undefined;
-    const stopped = new Promise<{ readonly leaves: boolean }>((resolve) => {
-      stop = resolve;
-    }).then(({ leaves }) =>
+    // Workers that are still starting can't be stopped for a restart.
+    served.then(() => this.#keepPlace()).catch(this.#host.fatal);
+    const ending = firstValueFrom(this.#ending$.pipe(filter((each) => each !== undefined)));
+    const stopped = ending.then(({ leaves }) =>
       this.#stopInOrder({
         // Clients go first, while the node and the coordinator still serve their last calls.
         clients: () => {
@@ -247,9 +278,49 @@ class Server {
             ([{ status }]) => status === 'fulfilled' && resolve(served),
           ),
       ),
-      exited: Promise.all([running, stopped]).then(() => undefined),
-      stop: (how) => stop(how),
+      exited: Promise.all([ending, running, stopped]).then(([how]) => this.#afterStop(how)),
+      stop: (how) => this.#stop(how),
     };
+  }
+
+  #stop(how: Ending): void {
+    this.#isToldToStop$.next(true);
+    this.#ending$.next(how);
+  }
+
+  async #afterStop({ between }: Ending): RunningServer['exited'] {
+    await between?.();
+    return this.#isToldToStop$.value ? 'stopped' : 'restart';
+  }
+
+  /** Stops the roles, and has them started again. */
+  #restart(between: () => Promise<void>, leaves = false): void {
+    this.#ending$.next({ leaves, between });
+  }
+
+  /** R35: a server with `--cluster` completes its place. If it is removed later, it stays out until its next start. */
+  async #keepPlace(): Promise<void> {
+    const [listed, node, coordinator] = [this.#listed, this.#node?.id, this.#coordinator];
+    if (listed === undefined || node === undefined) return;
+    const isStopping = (): boolean => this.#ending$.value !== undefined;
+    const roles = { node, coordinator, coordinators: this.#coordinators, isStopping };
+    const between = await completePlace(listed, roles);
+    if (between !== undefined) this.#restart(between, true);
+    else if (coordinator !== undefined) {
+      await coordinator.raft.removed;
+      await pause(this.#host.clock, removedExitMs);
+      this.#restart(() => this.#stayOut());
+    }
+  }
+
+  /** The process must not exit: its supervisor would start it again, and so undo the removal. */
+  async #stayOut(): Promise<void> {
+    const { id, proxy } = this.#config;
+    const text = `${id} was removed from the cluster: stop it. If it is started again, it joins again`;
+    this.#host.telemetry.log.warn({ reason: 'MEMBER_REMOVED' }, text);
+    const probes = proxy && (await listenForProbes(proxy, { text }, this.#host));
+    await firstValueFrom(this.#isToldToStop$.pipe(filter((isTold) => isTold)));
+    await probes?.close();
   }
 
   /** A step that hangs ends the process: a crash loses nothing that was acknowledged. */
@@ -278,7 +349,8 @@ class Server {
       flag: proxy === undefined ? '--listen' : '--peer-listen',
       methods: [
         // A server without a coordinator passes questions about the cluster on, so that every server can be named in --join.
-        ...(coordinator?.methods ?? (proxy === undefined ? [] : relayedMethods(proxy))),
+        ...(coordinator?.methods ?? (proxy === undefined ? [] : relayedToPeers(proxy))),
+        meetMethod(this.#config.id, this.#host),
         ...(node?.methods ?? []),
         ...telemetryMethods(own),
         ...(node === undefined
@@ -321,6 +393,15 @@ class Server {
       (this.#proxy === undefined || addressOf(listen).port === 0 ? [] : [url]);
     return { clientUrls, ...node.describe() };
   };
+}
+
+/** A question for the local status stays local. The group may have this address for a coordinator, and would ask here without end. */
+function relayedToPeers(proxy: ProxyRole): readonly Method[] {
+  const { clusterStatus } = CoordinatorService;
+  return [
+    ...relayedMethods(proxy).filter(({ definition }) => definition.path !== clusterStatus.path),
+    unary(clusterStatus, (call, { local }) => proxy.cluster.status(call.timeoutMs, local)),
+  ];
 }
 
 function etcdMetrics(

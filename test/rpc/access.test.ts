@@ -156,6 +156,7 @@ const callersOf: Readonly<Record<string, string>> = {
   'Raft/Messages': 'server coordinator',
   'Raft/PrepareRecords': 'server coordinator',
   'Raft/ProbeAddress': 'server coordinator',
+  'Raft/Meet': 'server coordinator',
   'Coordinator/Heartbeat': 'server node',
   'Coordinator/WatchViews': processes,
   'Coordinator/GetMembers': processes,

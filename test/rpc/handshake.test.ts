@@ -52,6 +52,7 @@ const handlers = (heard: string[]): { raft: RaftServer; telemetry: TelemetryServ
   raft: {
     messages: serveBidi(answering(heard)),
     prepareRecords: (_call, callback) => callback(null, {}),
+    meet: () => undefined,
     probeAddress: (_call, callback) => callback(null, { isReachable: true }),
   },
   telemetry: {

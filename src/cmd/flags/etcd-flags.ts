@@ -42,7 +42,7 @@ const advices: readonly (readonly [names: RegExp, advice: string])[] = [
   [/^heartbeat-interval$/, 'use --heartbeat-ms, and see "Timeouts" in docs/deploy.md'],
   [/^election-timeout$/, 'use --detection-ms and --election-ms'],
   [/^initial-cluster-token$/, 'leave it out: each new cluster gets a random id'],
-  [/^discovery/, 'name the servers in --initial-cluster, or use --join'],
+  [/^discovery/, 'name the servers in --cluster'],
   [/^force-new-cluster$/, 'use `keychaindb cluster restore`; `keychaindb status` prints the steps'],
   [/^(listen-metrics-urls|metrics)$/, '/metrics and /health are at --listen, and at --http'],
   [/^wal-dir$/, 'the log is part of the store in --data-dir'],

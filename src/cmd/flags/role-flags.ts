@@ -161,7 +161,7 @@ const compareFlags = {
 
 const spareFlags = {
   '--spare': {
-    help: 'with --join: be a read replica, which enters the chain while that is shorter than `chain length`',
+    help: 'with --cluster or --join: be a read replica, which enters the chain while that is shorter than `chain length`',
     default: false,
   },
   '--zone <name>': {
@@ -278,6 +278,10 @@ export const serverFlags = {
   '--advertise-client-urls <url,…>': {
     help: "where clients reach it, for etcd's member list (default: as --listen)",
     parse: clientUrls,
+  },
+  '--cluster <id=host:port,…>': {
+    help: 'the servers at their --peer-listen, to found, restart, join or replace; in place of --initial-cluster, --join and --replace',
+    parse: initialCluster,
   },
   '--replace <id>': { help: 'take the place of this server, whose disk is lost', parse: processId },
   ...dataDirFlags,

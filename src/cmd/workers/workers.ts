@@ -176,13 +176,12 @@ export class Workers {
   async stop(): Promise<number> {
     this.#phase = 'stopping';
     for (const cancel of this.#restarts.values()) cancel();
-    for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-      process.once(signal, () => {
-        for (const worker of this.#running.values()) worker.process.process.kill('SIGKILL');
-        // No listener is left for this signal, so it ends the process.
-        process.kill(process.pid, signal);
-      });
-    }
+    const killAll = (signal: NodeJS.Signals): void => {
+      for (const worker of this.#running.values()) worker.process.process.kill('SIGKILL');
+      // No listener is left for this signal, so it ends the process.
+      process.kill(process.pid, signal);
+    };
+    process.once('SIGINT', killAll).once('SIGTERM', killAll);
     const all = [...this.#running.values()];
     for (const { listens, process } of all) if (!listens) process.process.kill('SIGTERM');
     const [last, ...others] = all.filter(({ listens }) => listens);
@@ -191,6 +190,7 @@ export class Workers {
     await this.#handoffs.settled();
     if (last !== undefined) this.#dismiss(last);
     await this.#until(() => this.#running.size === 0);
+    process.off('SIGINT', killAll).off('SIGTERM', killAll);
     return this.#exitCode;
   }
 

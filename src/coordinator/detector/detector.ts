@@ -8,7 +8,7 @@ import {
   type RegistryCommand,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { isChainFull, whyFull } from '../registry/member-name.js';
+import { isChainFull, mayShareAddress, whyFull } from '../registry/member-name.js';
 import { highestIncarnation, type RegistryState } from '../registry/registry-state.js';
 import { isSound, isUnreadable, memberToResync } from './evidence.js';
 import { heldForMs } from './flapping.js';
@@ -134,7 +134,8 @@ class Look {
       const { id, incarnation, storeId, address, process, zone } = beat;
       const isKnown = all.some((m) => m.id === id);
       if (isKnown && incarnation > highestIncarnation(this.#registry, id)) {
-        if (all.some((m) => m.address === address && m.id !== id)) continue;
+        const holders = all.filter((m) => m.address === address && m.id !== id);
+        if (holders.some((m) => !mayShareAddress(view) || this.#hears(m))) continue;
         const isMember = this.#serving.some((m) => m.id === id);
         // All members may have died together: this one loses its place only when another is heard that has outlived it.
         const keepsPlace = isMember && !this.#isServedSince(id, since);

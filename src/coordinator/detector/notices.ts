@@ -54,8 +54,9 @@ export function noticeFor(known: Known, beat: NodeHeartbeat): string {
   }
   if (isMember(registry, id)) {
     const user = all(registry.view).find((m) => m.address === address && m.id !== id);
-    if (user === undefined) return whyNoSpare(known, beat);
-    return `${address} is the address of member ${user.id}: start ${id} with another --listen`;
+    const isThere = all(registry.view).some((m) => m.address === address && m.id === id);
+    if (user === undefined || isThere) return whyNoSpare(known, beat);
+    return `${address} is the address of member ${user.id}: start ${id} with another --listen, unless ${user.id} has moved`;
   }
   const wasRemoved = registry.incarnations.has(id);
   const full = whyFull(registry.view);

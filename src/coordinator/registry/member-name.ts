@@ -65,6 +65,14 @@ export function isChainFull({ members, others, length }: View): boolean {
   return length > 0 && full.size >= length;
 }
 
+/**
+ * May a member register at the address that the view has for another one? Two that swap addresses need this. Coordinators before
+ * record level 2 refuse it, and all must decide alike.
+ */
+export function mayShareAddress({ records }: View): boolean {
+  return records >= 2;
+}
+
 /** Why no further member is taken in; '' if there is room. */
 export function whyFull({ members, others }: View): string {
   const count = members.length + others.length;

@@ -19,6 +19,7 @@ import {
   type SetChainLengthRequest,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
+import { mayShareAddress } from './member-name.js';
 import {
   highestIncarnation,
   joinProgress,
@@ -309,7 +310,7 @@ function register(state: RegistryState, command: RegisterIncarnation): RegistryD
     return refused('STALE_EPOCH', `a newer process of ${id} is known`);
   }
   const user = [...members, ...others].find((m) => m.address === address && m.id !== id);
-  if (user !== undefined) {
+  if (user !== undefined && !mayShareAddress(state.view)) {
     return refused('ADDRESS_IN_USE', `${address} is the address of member ${user.id}`);
   }
   const process: Member = {

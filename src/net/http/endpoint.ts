@@ -9,6 +9,8 @@ export interface Endpoint
   readonly address: string;
   /** The flag that the address came from. */
   readonly flag: string;
+  /** Clients of gRPC can't connect, and so turn to another server without a failed call. */
+  readonly isHttp1Only?: true;
   /** Absent: there are no routes, and connections of HTTP/1.1 are closed. */
   readonly http?: HttpEndpoint;
 }

@@ -136,6 +136,9 @@ export class Calls {
 function listen(endpoint: Endpoint, guard: Guard, options: SimHostOptions): Listener {
   const { process, network, wrap, serves } = options;
   const { address, methods, operators } = endpoint;
+  // The simulator has no HTTP.
+  if (endpoint.isHttp1Only)
+    return { address, http: address, serving: () => undefined, close: async () => undefined };
   const calls = new Calls(guard);
   for (const method of methods) {
     if (method.kind !== 'stream') continue;

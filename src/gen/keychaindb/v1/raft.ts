@@ -23,6 +23,22 @@ import { EntryId, GroupMember, RaftSnapshot, RequestId } from "./log.js";
 
 /** Between coordinators. */
 
+export interface MeetRequest {
+}
+
+export interface MeetResponse {
+  /** As --id. */
+  readonly id: string;
+  /** In hex; empty while it has none. */
+  readonly clusterId: string;
+  /** The rest comes only from an empty server: its --cluster, in a fixed order. */
+  readonly list: string;
+  /** Random, and on its disk; empty until it has seen that all named servers are empty. */
+  readonly token: string;
+  /** The id of the only cluster that it may found with this token; empty: none yet. */
+  readonly pledge: string;
+}
+
 export interface ProbeAddressRequest {
   /** host:port. */
   readonly address: string;
@@ -155,6 +171,131 @@ export interface ProposalResult {
   readonly index: number;
   readonly result: Uint8Array;
 }
+
+function createBaseMeetRequest(): MeetRequest {
+  return {};
+}
+
+export const MeetRequest: MessageFns<MeetRequest> = {
+  encode(_: MeetRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MeetRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMeetRequest() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseMeetResponse(): MeetResponse {
+  return { id: "", clusterId: "", list: "", token: "", pledge: "" };
+}
+
+export const MeetResponse: MessageFns<MeetResponse> = {
+  encode(message: MeetResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.clusterId !== "") {
+      writer.uint32(18).string(message.clusterId);
+    }
+    if (message.list !== "") {
+      writer.uint32(26).string(message.list);
+    }
+    if (message.token !== "") {
+      writer.uint32(34).string(message.token);
+    }
+    if (message.pledge !== "") {
+      writer.uint32(42).string(message.pledge);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MeetResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMeetResponse() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.clusterId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.list = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.token = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.pledge = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
 
 function createBaseProbeAddressRequest(): ProbeAddressRequest {
   return { address: "" };
@@ -1362,6 +1503,16 @@ export const RaftService = {
       encoded(ProbeAddressResponse, value),
     responseDeserialize: (value: Buffer): ProbeAddressResponse => ProbeAddressResponse.decode(value),
   },
+  /** An empty server asks each server that --cluster names (R35). */
+  meet: {
+    path: "/keychaindb.v1.Raft/Meet" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: MeetRequest): Buffer => encoded(MeetRequest, value),
+    requestDeserialize: (value: Buffer): MeetRequest => MeetRequest.decode(value),
+    responseSerialize: (value: MeetResponse): Buffer => encoded(MeetResponse, value),
+    responseDeserialize: (value: Buffer): MeetResponse => MeetResponse.decode(value),
+  },
 } as const;
 
 export interface RaftServer extends UntypedServiceImplementation {
@@ -1371,6 +1522,8 @@ export interface RaftServer extends UntypedServiceImplementation {
   prepareRecords: handleUnaryCall<PrepareRecordsRequest, PrepareRecordsResponse>;
   /** A server that is about to join asks whether the coordinator can connect to it. */
   probeAddress: handleUnaryCall<ProbeAddressRequest, ProbeAddressResponse>;
+  /** An empty server asks each server that --cluster names (R35). */
+  meet: handleUnaryCall<MeetRequest, MeetResponse>;
 }
 
 export interface RaftClient extends Client {
@@ -1409,6 +1562,19 @@ export interface RaftClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ProbeAddressResponse) => void,
+  ): ClientUnaryCall;
+  /** An empty server asks each server that --cluster names (R35). */
+  meet(request: MeetRequest, callback: (error: ServiceError | null, response: MeetResponse) => void): ClientUnaryCall;
+  meet(
+    request: MeetRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: MeetResponse) => void,
+  ): ClientUnaryCall;
+  meet(
+    request: MeetRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: MeetResponse) => void,
   ): ClientUnaryCall;
 }
 

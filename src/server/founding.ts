@@ -1,0 +1,105 @@
+import { createHash } from 'node:crypto';
+import type { MeetResponse } from '../gen/keychaindb/v1/raft.js';
+
+/*
+ * R35: what an empty server does with the answers of the servers that `--cluster` names. Pure.
+ *
+ * Founding has three steps, and each needs an answer from every named server. A server stores a random token. When all have one, it
+ * pledges its token to the cluster whose id is the hash of the list and all tokens. When all have pledged the same, it founds that
+ * cluster. A token is pledged once: if another server loses its disk meanwhile, all begin again with new tokens.
+ *
+ * So a vote of a founder belongs to one store, and a store that replaces it can't claim that vote. Nor can two stores X and Y found
+ * different clusters, if each took part in both foundings. X has pledged to Y's cluster before it drew its last token, and Y to X's
+ * before it drew its own. But each of these pledges covers the last token of the other, so each token would be older than the other.
+ */
+
+/** host:port by server id, from `--cluster`. */
+export type ServerList = ReadonlyMap<string, string>;
+
+export interface Survey {
+  readonly own: MeetResponse;
+  readonly list: ServerList;
+  /** By the id in the list, for every other server. A text says why there is no answer. */
+  readonly answers: ReadonlyMap<string, MeetResponse | string>;
+  /** A member of some cluster that has called this server lately. */
+  readonly caller: string | undefined;
+  /** The server has listened for so long that a member would have called it. */
+  readonly hasListened: boolean;
+  readonly isSpare: boolean;
+}
+
+export type FoundingStep =
+  | { readonly type: 'wait'; readonly why: string }
+  | { readonly type: 'drawToken' }
+  | { readonly type: 'pledge'; readonly clusterId: string }
+  | { readonly type: 'found' }
+  | { readonly type: 'join'; readonly clusterId: string; readonly addresses: readonly string[] };
+
+/** The same order on every machine, with s2 before s10. */
+export function inOrder(list: ServerList): readonly (readonly [string, string])[] {
+  return [...list].sort(([a], [b]) => a.length - b.length || (a < b ? -1 : 1));
+}
+
+export function listText(list: ServerList): string {
+  return inOrder(list)
+    .map((entry) => entry.join('='))
+    .join(',');
+}
+
+export function foundingStep(survey: Survey): FoundingStep {
+  const { own, list } = survey;
+  const others = [...survey.answers].flatMap(([named, answer]) =>
+    typeof answer === 'string' ? [] : { ...answer, named, address: list.get(named) ?? '' },
+  );
+  const members = others.filter(({ clusterId }) => clusterId !== '');
+  if (members.some(({ clusterId }) => clusterId === own.pledge)) return { type: 'found' };
+  if (new Set(members.map(({ clusterId }) => clusterId)).size > 1) {
+    const found = members.map(({ address, clusterId }) => `${address} to ${clusterId}`).join(', ');
+    const why = `the named servers belong to different clusters (${found}): name only those of one cluster`;
+    return { type: 'wait', why };
+  }
+  // A server of another name may be a stranger at a recycled address.
+  const member = members.find(({ id, named }) => id === named);
+  if (member !== undefined)
+    return { type: 'join', clusterId: member.clusterId, addresses: members.map((m) => m.address) };
+  const why = whyNotFound(survey);
+  return why === '' ? agree(own, others) : { type: 'wait', why };
+}
+
+/** '' if all named servers are empty, have equal lists, and may found a cluster. */
+function whyNotFound({ own, list, answers, caller, hasListened, isSpare }: Survey): string {
+  const obstacles = [...answers].flatMap(([id, answer]) => {
+    const server = `${id} at ${list.get(id)}`;
+    if (typeof answer === 'string') return `${server} does not answer (${answer})`;
+    if (answer.id !== id) return `${server} has --id ${answer.id}`;
+    if (answer.list === '') return `${server} has data, or runs without --cluster`;
+    return answer.list === own.list ? [] : `${server} has another list (${answer.list})`;
+  });
+  const found = ['no named server has a cluster', ...obstacles].join('; ');
+  if (isSpare) return `${found}. A server with --spare founds none`;
+  if (!list.has(own.id)) return `${found}. ${own.id} founds none, as --cluster does not name it`;
+  if (caller !== undefined)
+    return `${found}. ${caller} belongs to a cluster and calls this address, so ${own.id} founds none: add that server to --cluster, or stop it`;
+  if (obstacles.length > 0)
+    return `${found}. A new cluster needs all named servers, empty and with equal lists`;
+  return hasListened ? '' : 'it listens for members of a former cluster';
+}
+
+function agree(own: MeetResponse, others: readonly MeetResponse[]): FoundingStep {
+  const waitFor = (late: readonly MeetResponse[]): FoundingStep => ({
+    type: 'wait',
+    why: `not ready to found the cluster: ${late.map(({ id }) => id).join(', ')}. If this lasts, read the log there`,
+  });
+  if (own.token === '') return { type: 'drawToken' };
+  const tokenless = others.filter(({ token }) => token === '');
+  if (tokenless.length > 0) return waitFor(tokenless);
+  const tokens = [own, ...others].map(({ id, token }) => `${id}=${token}`).sort();
+  const clusterId = createHash('sha256').update(`${own.list} ${tokens}`).digest('hex').slice(0, 32);
+  const unpledged = others.filter(({ pledge }) => pledge !== clusterId);
+  if (own.pledge === clusterId)
+    return unpledged.length > 0 ? waitFor(unpledged) : { type: 'found' };
+  if (own.pledge !== '') return { type: 'drawToken' };
+  // These servers are about to draw new tokens.
+  const outdated = unpledged.filter(({ pledge }) => pledge !== '');
+  return outdated.length > 0 ? waitFor(outdated) : { type: 'pledge', clusterId };
+}

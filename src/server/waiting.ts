@@ -1,0 +1,99 @@
+import { BehaviorSubject } from 'rxjs';
+import { KeychainError } from '../base/errors.js';
+import { plain } from '../base/terminal-text.js';
+import { ChainService } from '../gen/keychaindb/v1/chain.js';
+import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
+import { KVService } from '../gen/keychaindb/v1/kv.js';
+import { RaftService } from '../gen/keychaindb/v1/raft.js';
+import { ServerService } from '../gen/keychaindb/v1/server.js';
+import type { Listener } from '../net/http/endpoint.js';
+import { healthRoutes } from '../net/http/health.js';
+import { bindRoutes, type Route } from '../net/http/route.js';
+import type { Call } from '../rpc/call.js';
+import type { StrictFlags } from '../rpc/client-auth.js';
+import { saidInHeaders } from '../rpc/handshake.js';
+import { type Definition, type Method, stream, unary } from '../rpc/method.js';
+import type { ProxyConfig } from './config.js';
+import type { Host } from './host.js';
+
+/* What operators, clients and peers see of a server that has no place in a cluster. */
+
+/** Milliseconds of waiting before the first line in the log, and between lines with different reasons. */
+const newReasonMs = 3_000;
+/** Milliseconds between lines with the same reason. */
+const sameReasonMs = 30_000;
+
+/** Why a server waits. It is logged if the wait lasts. */
+export class WaitReason {
+  text: string;
+  readonly #id: string;
+  readonly #host: Host;
+  #logged: { readonly text: string; readonly at: number };
+
+  constructor(id: string, host: Host) {
+    this.#id = id;
+    this.#host = host;
+    this.text = `${id} looks for its cluster`;
+    this.#logged = { text: '', at: host.clock.monotonic() };
+  }
+
+  set(why: string): void {
+    const text = `${this.#id} waits: ${plain(why)}`;
+    const at = this.#host.clock.monotonic();
+    this.text = text;
+    if (at - this.#logged.at < (text === this.#logged.text ? sameReasonMs : newReasonMs)) return;
+    this.#logged = { text, at };
+    this.#host.telemetry.log.warn(text);
+  }
+}
+
+/** Answers at the address for clients: alive, and not ready. */
+export function listenForProbes(
+  { listen, http }: ProxyConfig,
+  reason: Pick<WaitReason, 'text'>,
+  host: Host,
+): Promise<Listener> {
+  const refuse = (): never => {
+    throw new KeychainError('NOT_SERVING', reason.text);
+  };
+  const checks = () => [{ name: 'cluster', failed: reason.text }];
+  // A client could take 404 for a missing key.
+  const refusals = (['GET', 'POST', 'PUT', 'DELETE'] as const).flatMap((method) =>
+    ['/', '/health', '/v1/', '/v3/'].map(
+      (path): Route => ({ method, path, isHealth: true, run: refuse }),
+    ),
+  );
+  const probes = bindRoutes(healthRoutes, { checks, metrics: host.telemetry.metrics });
+  return host.listen({
+    address: listen,
+    flag: '--listen',
+    methods: [],
+    isHttp1Only: true,
+    operators: { permit: refuse },
+    strictFlags$: new BehaviorSubject<StrictFlags>(true),
+    http: { address: http, routes: [...probes, ...refusals] },
+  });
+}
+
+/**
+ * Refuses the calls of other processes, so that they turn to the next server.
+ * @param memberCalls gets the name of each coordinator or node of some cluster that calls
+ */
+export function peerRefusals(id: string, memberCalls: (who: string) => void): readonly Method[] {
+  const services = [RaftService, CoordinatorService, ChainService, KVService, ServerService];
+  const definitions = services.flatMap((service) => Object.values(service) as Definition[]);
+  return definitions.map((definition) => {
+    const refuse = (call: Call): never => {
+      const said = saidInHeaders((name) => call.header(name));
+      const { path } = definition;
+      // Before 0.4.0 no process names its cluster.
+      const isMember =
+        path === RaftService.messages.path ||
+        (path === CoordinatorService.heartbeat.path && said.cluster !== undefined);
+      const address = said.address ?? call.connection.peer.address.replace(/:\d+$/, '');
+      if (isMember) memberCalls(`${said.process ?? 'a process'} at ${address}`);
+      throw new KeychainError('NO_LEADER', `${id} is empty, and has no place in a cluster yet`);
+    };
+    return definition.responseStream ? stream(definition, refuse) : unary(definition, refuse);
+  });
+}

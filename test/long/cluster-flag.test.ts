@@ -1,0 +1,138 @@
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import t, { type Test } from 'tap';
+import { connect } from '../../src/client/client.js';
+import { until } from '../../tools/lab/base/until.js';
+import { Lab, main } from '../../tools/lab/processes/cluster.js';
+import { filesOf } from '../../tools/lab/processes/command-lines.js';
+import { mainOf, needsHistory } from '../support/release-builds.js';
+
+/* R35 on real processes. */
+
+/** Gives every server the same list for its next start. */
+function list(lab: Lab, ids = lab.ids): void {
+  const entries = ids.map((id) => `${id}=${lab.peer(id)}`);
+  for (const server of lab.processes) server.group = [`--cluster=${entries}`];
+}
+
+async function hasVoters(t: Test, lab: Lab, names: readonly string[], what: string): Promise<void> {
+  const client = lab.clientOf('s1');
+  await until(what, async () => {
+    const { coordinators } = await client.status();
+    const voters = coordinators.flatMap((c) => (c.answered && !c.learner ? c.id : `no ${c.id}`));
+    if (voters.sort().join() === names.join()) return true;
+    throw new Error(voters.join());
+  });
+  await t.resolves(lab.ready(), what);
+}
+
+async function isAliveAndUnready(t: Test, lab: Lab, id: string, why: RegExp): Promise<void> {
+  await lab.logs(id, why);
+  await until(`${id} is alive`, async () => (await lab.fetch(id, '/livez')).ok);
+  for (const path of ['/readyz', '/v1/kv/key']) {
+    const response = await lab.fetch(id, path);
+    t.match([response.status, await response.text()], [503, why], path);
+  }
+}
+
+async function removeMember(lab: Lab, id: string): Promise<void> {
+  const { ca, cert, key } = filesOf(lab, 'admin');
+  const access = [`--cacert=${ca}`, `--cert=${cert}`, `--key=${key}`, '--user=root:a password'];
+  const flags = [`--endpoints=${lab.named('s1').grpc}`, '--timeout=30s', ...access];
+  await promisify(execFile)(process.execPath, [main, 'member', 'remove', id, ...flags]);
+}
+
+t.test('one command line serves a whole life, with TLS and users', async (t) => {
+  const lab = await Lab.plan({ isSecure: true });
+  t.teardown(() => lab.stop());
+  list(lab);
+  lab.named('s3').flags = ['--workers=2'];
+  lab.start('s1');
+  await isAliveAndUnready(t, lab, 's1', /s1 waits: .*s3 at \S+ does not answer/);
+  await lab.kill('s1', 'SIGTERM');
+  await lab.launch();
+
+  const { auth } = lab.client();
+  await auth.addUser('root', 'a password');
+  await auth.grantRole('root', 'root');
+  await auth.enable();
+  const tls = filesOf(lab, 'root');
+  lab.tls = tls;
+  const endpoints = lab.processes.map(({ grpc }) => grpc);
+  const client = connect({ endpoints, tls, user: 'root', password: 'a password' });
+  t.teardown(() => client.close());
+  const written: string[] = [];
+  const write = async (key: string): Promise<void> => {
+    await client.put(key, key, { timeoutMs: 30_000 });
+    written.push(key);
+  };
+
+  await write('founded');
+  await lab.wipe('s2');
+  lab.start('s2');
+  await write('one is empty');
+  await hasVoters(t, lab, ['s1', 's2-2', 's3'], 'a lost disk');
+
+  const [s2, s3] = [lab.named('s2'), lab.named('s3')];
+  const [peer2, peer3] = [lab.peer('s2'), lab.peer('s3')];
+  await Promise.all([lab.kill('s2'), lab.kill('s3', 'SIGINT')]);
+  await lab.addServer('s2', { grpc: s2.grpc, peer: peer3 });
+  await lab.addServer('s3', { grpc: s3.grpc, peer: peer2, flags: ['--workers=2'] });
+  list(lab);
+  await lab.launch('s2', 's3');
+  await hasVoters(t, lab, ['s1', 's2-2', 's3'], 'swapped addresses');
+  await write('swapped');
+
+  await removeMember(lab, 's3');
+  await isAliveAndUnready(t, lab, 's3', /s3 was removed from the cluster/);
+  await write('removed');
+  await lab.kill('s3', 'SIGTERM');
+  lab.start('s3');
+  await hasVoters(t, lab, ['s1', 's2-2', 's3-2'], 'a removed server returns with its data');
+
+  await lab.killAll();
+  for (const { id, grpc } of [...lab.processes]) await lab.addServer(id, { grpc });
+  await lab.addServer('r1', { flags: ['--spare'] });
+  list(lab, ['s1', 's2', 's3']);
+  await lab.launch();
+  await hasVoters(t, lab, ['s1', 's2-2', 's3-2'], 'new addresses, and a replica');
+  await write('moved');
+  for (const id of lab.ids) {
+    const reader = lab.clientOf(id);
+    const values = await Promise.all(written.map((key) => reader.get(key)));
+    t.same(
+      values.map((each) => Buffer.from(each?.value ?? []).toString()),
+      written,
+      id,
+    );
+  }
+});
+
+t.test('a cluster of 0.3.0 changes to --cluster, server by server', needsHistory, async (t) => {
+  const old = mainOf('0.3.0');
+  const lab = await Lab.found({ program: old });
+  t.teardown(() => lab.stop());
+  await lab.client().put('key', 'value');
+  list(lab);
+  for (const id of ['s3', 's2', 's1']) {
+    await (id === 's3' ? lab.wipe(id) : lab.kill(id, 'SIGTERM'));
+    lab.named(id).argv = lab.named(id).argv.map((word) => (word === old ? main : word));
+    await lab.launch(id);
+    await hasVoters(t, lab, ['s1', 's2', 's3-2'], `${id} has the new flag`);
+  }
+  t.ok(await lab.clientOf('s3').get('key', { local: true }));
+});
+
+t.test('a list that cannot work is a usage error', async (t) => {
+  const lab = await Lab.plan({ count: 1 });
+  t.teardown(() => lab.stop());
+  const own = lab.peer('s1');
+  for (const [flags, stderr] of [
+    [[`--cluster=s1=${own},s2=${own}`], /twice: each server needs an address of its own/],
+    [['--cluster=s1=127.0.0.1:0'], /nobody can dial s1/],
+    [[`--cluster=s1=${own}`, `--join=${own}`], /--cluster stands in place of/],
+  ] as const) {
+    const args = [...lab.named('s1').argv.slice(1), ...flags];
+    await t.rejects(promisify(execFile)(process.execPath, args), { code: 2, stderr });
+  }
+});
