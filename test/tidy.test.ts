@@ -74,6 +74,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   client: ['auth', 'data', 'wire', 'rpc', 'retry', 'locks', 'net'],
   import: ['auth', 'data', 'etcd', 'client'],
   backup: ['auth', 'data', 'log', 'raft', 'coordinator', 'chain', 'client', 'import'],
+  archive: ['auth', 'data', 'log', 'telemetry', 'chain', 'backup'],
   server: [
     'data',
     'wire',
@@ -90,6 +91,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
     'etcd',
     'console',
     'backup',
+    'archive',
     'client',
     'net/http',
   ],

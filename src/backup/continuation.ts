@@ -12,7 +12,6 @@ import { ChainRecord, EntryId, type Envelope } from '../gen/keychaindb/v1/log.js
 import type { Identity } from '../log/data-folder.js';
 import type { EventLog, LogBlock } from '../log/event-log.js';
 import { type RestoredPart, restoredEntry } from './restored-node.js';
-import type { Part } from './snapshot-format.js';
 
 /** The folder of a node of the old cluster, as the log tools open it. */
 export interface SurvivingLog extends SearchedLog, Pick<EventLog, 'get'> {
@@ -67,28 +66,57 @@ export async function continuationOf(log: SurvivingLog, wanted?: number): Promis
 }
 
 /** The parts of a backup, as if it had been saved at the later revision. Throws BAD_REQUEST if the log does not fit the backup. */
-export async function* continued(
-  parts: AsyncIterable<Part>,
+export function continued(
+  parts: AsyncIterable<RestoredPart>,
   by: Continuation,
+): AsyncIterable<RestoredPart> {
+  const checked = async function* (): AsyncIterable<RestoredPart> {
+    for await (const part of parts) {
+      if (part.$case === 'begin') checkCluster(by.log, toHex(part.value.clusterId));
+      yield part;
+    }
+  };
+  return extended(checked(), async ({ revision }) => ({
+    entries: entriesFrom(by, await firstIndex(by, revision)),
+    savedRevision: revision,
+  }));
+}
+
+/** The same for a snapshot of one exact entry. The caller checks that the entries follow it without a gap. */
+export function followedBy(
+  parts: AsyncIterable<RestoredPart>,
+  entries: AsyncIterable<Envelope>,
+): AsyncIterable<RestoredPart> {
+  return extended(parts, async () => ({ entries }));
+}
+
+interface LaterEntries {
+  readonly entries: AsyncIterable<Envelope>;
+  /** The entries begin with those of this revision, whose keys the backup has already. */
+  readonly savedRevision?: number;
+}
+
+async function* extended(
+  parts: AsyncIterable<RestoredPart>,
+  after: (end: SnapshotEnd) => Promise<LaterEntries>,
 ): AsyncIterable<RestoredPart> {
   let others: SavedOthers = { leases: [], users: undefined };
   for await (const part of parts) {
-    if (part.$case === 'begin') checkCluster(by.log, toHex(part.value.clusterId));
     if (part.$case === 'others') others = part.value;
-    else if (part.$case === 'end') yield* laterParts(by, others, part.value);
+    else if (part.$case === 'end') yield* laterParts(await after(part.value), others, part.value);
     else yield part;
   }
 }
 
 async function* laterParts(
-  by: Continuation,
+  later: LaterEntries,
   others: SavedOthers,
   end: SnapshotEnd,
 ): AsyncIterable<RestoredPart> {
-  const state = new ContinuedState(others, end);
+  const state = new ContinuedState(others, end, later.savedRevision);
   const entries: Envelope[] = [];
   let bytes = 0;
-  for await (const entry of entriesFrom(by, await firstIndex(by, end.revision))) {
+  for await (const entry of later.entries) {
     entries.push(entry);
     bytes += entry.payload.byteLength;
     if (bytes < partBytes) continue;
@@ -174,11 +202,17 @@ class ContinuedState {
   /** Seconds to live, by id. */
   readonly #leases: Map<string, number>;
   readonly #at: number;
+  readonly #savedRevision: number | undefined;
   #users: Users;
   #revision: number;
   #keys: number;
 
-  constructor({ leases, users }: SavedOthers, { revision, keys, at }: SnapshotEnd) {
+  constructor(
+    { leases, users }: SavedOthers,
+    { revision, keys, at }: SnapshotEnd,
+    savedRevision: number | undefined,
+  ) {
+    this.#savedRevision = savedRevision;
     this.#leases = new Map(leases.map(({ id, ttlSeconds }) => [id, ttlSeconds]));
     this.#users = users === undefined ? noUsers : fromState(users);
     this.#revision = revision;
@@ -209,7 +243,7 @@ class ContinuedState {
     for (const entry of entries) {
       const [record, revision] = [recordIn(entry), revisionOf(entry)];
       this.#takeOthers(record);
-      if (revision === this.#revision) continue;
+      if (revision === this.#savedRevision) continue;
       this.#revision = revision;
       for (const value of deletedRangesOf(record)) {
         this.#keys -= value.keys;

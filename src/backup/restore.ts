@@ -8,12 +8,15 @@ import type { SnapshotEnd } from '../gen/keychaindb/v1/backup.js';
 import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
 import { type Continuation, continued } from './continuation.js';
 import { restoreInto } from './restore-mark.js';
-import { type RestoredNodeOptions, restoreNode } from './restored-node.js';
+import { type RestoredNodeOptions, type RestoredPart, restoreNode } from './restored-node.js';
 import { readSnapshot } from './snapshot-file.js';
 
 export interface RestoreOptions
   extends Pick<RestoredNodeOptions, 'id' | 'random' | 'fatal' | 'progress'> {
-  readonly file: string;
+  /** Its name, or the parts of a state from an archive. */
+  readonly file: string | AsyncIterable<RestoredPart>;
+  /** The highest revision that clients may know, if neither file nor log has it. */
+  readonly lastRevision?: number;
   /** The folder of the first server of the new cluster. It is empty, or is made. */
   readonly dataDir: string;
   /** host:port at which the other servers will reach this one. */
@@ -46,13 +49,13 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
   return restoreInto(dataDir, ['node', 'coordinator'], async (place) => {
     const clusterId = random.bytes(16);
     const revisionAfter = (end: SnapshotEnd): number => {
-      const used = continuation?.lastRevision ?? end.revision;
+      const used = Math.max(options.lastRevision ?? continuation?.lastRevision ?? 0, end.revision);
       if (bumpRevision !== undefined) return used + bumpRevision;
       return revisionAfterRestore(used, clock.wall() - end.at);
     };
     let strictFlags: boolean | undefined;
     const saved = (async function* () {
-      for await (const part of readSnapshot(file)) {
+      for await (const part of typeof file === 'string' ? readSnapshot(file) : file) {
         if (part.$case === 'begin') strictFlags = part.value.strictFlags;
         yield part;
       }

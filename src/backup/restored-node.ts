@@ -57,7 +57,7 @@ export interface RestoredNodeOptions {
 export type RestoredPart = Part | { readonly $case: 'deletedRange'; readonly value: DeletedRange };
 
 /** The keys that belong to a lease, by their names. */
-type Leased = Map<
+export type Leased = Map<
   string,
   { readonly key: Uint8Array; readonly lease: string; readonly revision: number }
 >;
@@ -181,7 +181,7 @@ async function finish(
   await log.settled();
 }
 
-function* leaseRecords({ leases }: SavedOthers, leased: Leased): Iterable<SnapshotRecord> {
+export function* leaseRecords({ leases }: SavedOthers, leased: Leased): Iterable<SnapshotRecord> {
   const ttls = new Map(leases.map(({ id, ttlSeconds }) => [id, ttlSeconds]));
   for (const { lease, key, revision } of leased.values()) {
     if (!ttls.has(lease)) ttls.set(lease, endedLeaseTtlSeconds);

@@ -22,6 +22,7 @@ import {
 import { shell } from './shell/shell.js';
 import { print } from './terminal/output.js';
 import { collectGarbageRarely, failed, keepDebuggerShut } from './terminal/process.js';
+import { archive } from './verbs/archive-verbs.js';
 import { auth, role, user } from './verbs/auth-verbs.js';
 import { check } from './verbs/check-perf.js';
 import { chain, cluster, member } from './verbs/cluster-verbs.js';
@@ -183,6 +184,7 @@ const commands: readonly CommandSpec[] = [
   importVerb,
   exportVerb,
   snapshot,
+  archive,
   status,
   wait,
   chain,
@@ -209,7 +211,7 @@ const groups: Readonly<Record<string, string>> = {
   'Keys:': 'get ls history watch put del cas incr append txn',
   'Leases and locks:': 'lease lock elect',
   'Users and certificates:': 'user role auth certs',
-  'Backups and data:': 'undo compact import export snapshot',
+  'Backups and data:': 'undo compact import export snapshot archive',
   'Cluster:': 'status wait chain cluster member endpoint',
   'Diagnosis:': 'trace log-level log check',
 };

@@ -1,13 +1,15 @@
 import { constants, setPriority } from 'node:os';
+import { isArchive } from '../../src/archive/open.js';
 import { exitCodes } from '../../src/base/exit-codes.js';
 import type { LogBlock } from '../../src/log/event-log.js';
+import { ArchiveLog, type ArchiveLogFlags } from './archive-log.js';
 import { entryHeader, entryJson, entryRow, viewOf } from './entry.js';
-import { type FilterFlags, filterOf } from './filter.js';
+import { badFlag, type FilterFlags, filterOf } from './filter.js';
 import { describeDamage, LogFolder } from './folder.js';
 import { follow } from './follow.js';
 import type { LogIo } from './verb.js';
 
-export interface DumpFlags extends FilterFlags {
+export interface DumpFlags extends FilterFlags, ArchiveLogFlags {
   readonly follow: boolean;
   readonly skipDamaged: boolean;
   readonly output: 'table' | 'json';
@@ -15,7 +17,9 @@ export interface DumpFlags extends FilterFlags {
 
 /** Prints the entries of a log. */
 export async function dump(dir: string, flags: DumpFlags, io: LogIo): Promise<number> {
-  const folder = await LogFolder.open(dir);
+  if (flags.follow && isArchive(dir))
+    throw badFlag('--follow', 'it needs a data directory, not an archive');
+  const folder = await (isArchive(dir) ? ArchiveLog.open(dir, flags, io.say) : LogFolder.open(dir));
   const { kind } = folder.identity;
   const filter = filterOf(kind, flags);
   const skipped = flags.skipDamaged ? io.damaged(describeDamage) : undefined;
@@ -35,7 +39,7 @@ export async function dump(dir: string, flags: DumpFlags, io: LogIo): Promise<nu
     setPriority(constants.priority.PRIORITY_LOW);
     await io.out.flush();
     await folder.close();
-    for await (const batch of follow(folder.dir, { from, skipped, say: io.say })) {
+    for await (const batch of follow(dir, { from, skipped, say: io.say })) {
       for (const block of batch) await print(block);
       await io.out.flush();
     }

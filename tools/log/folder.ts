@@ -1,5 +1,6 @@
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { isArchive } from '../../src/archive/open.js';
 import { fromMapKey, toHex } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { readBase } from '../../src/chain/store/base.js';
@@ -56,6 +57,23 @@ export interface LogDamage {
 export type Found =
   | { readonly type: 'block'; readonly block: LogBlock }
   | { readonly type: 'damage'; readonly damage: LogDamage };
+
+/** A log as `dump`, `history` and `replay` read it: that of a data directory, or of an archive. */
+export interface LogSource
+  extends Pick<
+    LogFolder,
+    | 'name'
+    | 'start'
+    | 'base'
+    | 'tellStart'
+    | 'lastIndex'
+    | 'blocks'
+    | 'beginReplay'
+    | 'get'
+    | 'close'
+  > {
+  readonly identity: Pick<Identity, 'id' | 'kind'>;
+}
 
 /** Times that a folder is opened again because its writer was at work. */
 const triesMax = 20;
@@ -318,6 +336,11 @@ async function clusterSeen(folder: LogFolder): Promise<string> {
 }
 
 async function refuseForeign(dir: string): Promise<void> {
+  if (isArchive(dir)) {
+    const message =
+      'this needs a data directory: an archive is read by `log dump`, `history` and `replay`, and by `archive verify` and `restore`';
+    throw new KeychainError('BAD_REQUEST', message);
+  }
   const entries = await readdir(dir).catch((error: NodeJS.ErrnoException) => {
     const why = error.code === 'ENOENT' ? 'there is no such directory' : error.message;
     throw foreign(dir, why);

@@ -1,14 +1,16 @@
+import { isArchive } from '../../src/archive/open.js';
 import { equalBytes, toHex } from '../../src/base/bytes.js';
 import { exitCodes } from '../../src/base/exit-codes.js';
 import type { FolderKind } from '../../src/log/data-folder.js';
 import { traceIdOf } from '../../src/wire/trace-context.js';
+import { ArchiveLog, type ArchiveLogFlags } from './archive-log.js';
 import { type EntryView, entryJson, partsOf, viewOf, whatOf } from './entry.js';
 import { type FilterFlags, filterOf } from './filter.js';
 import { describeDamage, LogFolder } from './folder.js';
 import { filled, shown, timeOf } from './text.js';
 import type { LogIo } from './verb.js';
 
-export interface HistoryFlags extends FilterFlags {
+export interface HistoryFlags extends FilterFlags, ArchiveLogFlags {
   readonly key: Uint8Array;
   readonly skipDamaged: boolean;
   readonly output: 'table' | 'json';
@@ -16,7 +18,7 @@ export interface HistoryFlags extends FilterFlags {
 
 /** Prints every write to a key, or every change of a member; exit code 3 if there is none. */
 export async function history(dir: string, flags: HistoryFlags, io: LogIo): Promise<number> {
-  const folder = await LogFolder.open(dir);
+  const folder = await (isArchive(dir) ? ArchiveLog.open(dir, flags, io.say) : LogFolder.open(dir));
   const { kind } = folder.identity;
   const filter = filterOf(kind, flags);
   const skipped = flags.skipDamaged ? io.damaged(describeDamage) : undefined;

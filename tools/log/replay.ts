@@ -1,4 +1,5 @@
 import { Metadata } from '@grpc/grpc-js';
+import { isArchive } from '../../src/archive/open.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { exitCodes } from '../../src/base/exit-codes.js';
 import { watermarkKey } from '../../src/chain/store/node-store.js';
@@ -7,13 +8,14 @@ import { EntryId, type Envelope } from '../../src/gen/keychaindb/v1/log.js';
 import { origin } from '../../src/log/event-log.js';
 import { credentialsOf } from '../../src/net/tls/grpc-credentials.js';
 import { clientConnector } from '../../src/net/tls/secure-connector.js';
+import { ArchiveLog, type ArchiveLogFlags } from './archive-log.js';
 import { entryHeader, entryObject, entryRow, nobody, viewOf } from './entry.js';
 import { badFlag, filterOf } from './filter.js';
-import { LogFolder } from './folder.js';
+import { LogFolder, type LogSource } from './folder.js';
 import { type LogState, type StateChange, stateOf } from './state.js';
 import type { LogIo } from './verb.js';
 
-export interface ReplayFlags {
+export interface ReplayFlags extends ArchiveLogFlags {
   /** The last entry that is applied. */
   readonly until?: number;
   readonly step: boolean;
@@ -37,14 +39,16 @@ export async function replay(dir: string, flags: ReplayFlags, io: LogIo): Promis
   if (flags.live !== undefined && flags.until !== undefined) {
     throw badFlag('--live', 'the node names the revision; --until does too');
   }
+  if (flags.live !== undefined && isArchive(dir))
+    throw badFlag('--live', "an archive's snapshots lack the sessions that a node's hash covers");
   // Ask before the folder is opened: the folder then has everything that the node has hashed.
   const live = flags.live === undefined ? undefined : await hashOf(flags.live, flags);
-  const folder = await LogFolder.open(dir);
+  const folder = await (isArchive(dir) ? ArchiveLog.forReplay(dir, flags) : LogFolder.open(dir));
   const { kind } = folder.identity;
   if (live !== undefined && kind !== 'node') {
     throw badFlag('--live', "a coordinator's log has no watermark");
   }
-  const committed = await watermarkOf(folder);
+  const committed = folder instanceof LogFolder ? await watermarkOf(folder) : undefined;
   const until = flags.until ?? live?.hashedAt?.index ?? committed?.index ?? Number.MAX_SAFE_INTEGER;
   const filter = filterOf(kind, flags);
   const state = await stateOf(folder, {
@@ -88,7 +92,7 @@ export async function replay(dir: string, flags: ReplayFlags, io: LogIo): Promis
 
 /** Applies every entry through `until`. Throws at damage: a state that lacks some entries would be wrong. */
 export async function fold(
-  folder: LogFolder,
+  folder: LogSource,
   state: LogState,
   { until }: { readonly until: number },
   io: LogIo,
@@ -116,14 +120,14 @@ export async function watermarkOf(folder: LogFolder): Promise<EntryId | undefine
   return bytes === undefined ? origin : EntryId.decode(bytes);
 }
 
-function forgotten(folder: LogFolder, wanted: number, from: number): KeychainError {
+function forgotten(folder: LogSource, wanted: number, from: number): KeychainError {
   return new KeychainError(
     'REVISION_NOT_FOUND',
     `the state at entry ${wanted} is not known any more: what can be replayed of ${folder.name} begins at ${from}, with a snapshot`,
   );
 }
 
-export function missing(folder: LogFolder, { at }: LogState, wanted: number): KeychainError {
+export function missing(folder: LogSource, { at }: LogState, wanted: number): KeychainError {
   return new KeychainError(
     'REVISION_NOT_FOUND',
     `entry ${wanted} is not in the log of ${folder.name}: it ends at ${at.index}`,
@@ -131,7 +135,7 @@ export function missing(folder: LogFolder, { at }: LogState, wanted: number): Ke
 }
 
 async function summary(
-  folder: LogFolder,
+  folder: LogSource,
   state: LogState,
   { key, output }: ReplayFlags,
   io: LogIo,

@@ -13,7 +13,7 @@ import { type LogBlock, origin } from '../../src/log/event-log.js';
 import { readSnapshot } from '../../src/raft/durable-record.js';
 import { snapshotId } from '../../src/raft/state.js';
 import { stateName } from '../../src/telemetry/view-spans.js';
-import type { LogFolder } from './folder.js';
+import type { LogSource } from './folder.js';
 import { some } from './progress.js';
 import { jsonOf, shown } from './text.js';
 
@@ -49,7 +49,7 @@ export interface LogState {
 
 /** The state before the first kept entry: the empty one, or a snapshot if the log has lost its beginning. */
 export async function stateOf(
-  folder: LogFolder,
+  folder: LogSource,
   options: { readonly keepsValues?: boolean } = {},
 ): Promise<LogState> {
   if (folder.identity.kind === 'node') {

@@ -66,8 +66,8 @@ const { metafile } = await build({
   platform: 'node',
   format: 'esm',
   target: 'node20',
-  // Native code, and a package that starts files of its own as threads.
-  external: ['rocksdb', 'pino'],
+  // Native code, a package that starts files of its own as threads, and a large one that few processes load.
+  external: ['rocksdb', 'pino', '@aws-sdk/client-s3'],
   // Its main file is UMD, and esbuild cannot follow the calls of `require` there.
   alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' },
   banner: {

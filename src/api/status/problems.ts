@@ -44,6 +44,7 @@ export const problemKinds = [
   'store-damaged',
   'state-differs',
   'client-auth-unset',
+  'archive-behind',
   'stranger',
   'node-missing',
   'certificate-expiring',

@@ -9,6 +9,7 @@ import {
   type Slowness,
 } from '../../gen/keychaindb/v1/coordinator.js';
 import { stateName } from '../../telemetry/view-spans.js';
+import { type ArchiveReport, archiveProblems, archiveReport } from './archive.js';
 import {
   isReplica,
   isServing,
@@ -34,6 +35,8 @@ export interface StatusReport {
   readonly term: string;
   /** Why writes that grow the data are refused; '' if they are taken. */
   readonly noSpace: string;
+  /** `null`: no node has an archive. */
+  readonly archive: ArchiveReport | null;
   /** Empty if the roles run as separate processes. */
   readonly servers: readonly ServerRow[];
   readonly nodes: readonly NodeRow[];
@@ -161,10 +164,11 @@ export function statusReport(
     leader: cluster.leader,
     term: String(cluster.term),
     noSpace: noSpaceOf(chain),
+    archive: archiveReport(situation),
     servers: servers.map((server) => serverRow(server, members)),
     nodes: participants.map((participant) => nodeRow(participant, chain)),
     coordinators: cluster.coordinators.map(coordinatorRow),
-    problems: [...problems, ...securityProblems(situation)],
+    problems: [...problems, ...securityProblems(situation), ...archiveProblems(situation)],
     advice: [...adviceIn(situation), ...strangerAdvice(situation)],
   };
 }

@@ -54,6 +54,8 @@ export const holdMs = 60_000;
 /** The states that lists are reading: for each second of the last minute, the oldest one. */
 class Holds {
   readonly #revisions = new Map<number, number>();
+  /** R37: the oldest revision that the archive needs. It is asked each time, so that this hold can end at once. */
+  ofArchive = (): number => Infinity;
 
   add(revision: number, now: number): void {
     const second = Math.ceil(now / 1_000) * 1_000;
@@ -63,7 +65,8 @@ class Holds {
 
   /** The oldest revision that was read since a time; Infinity: none was. */
   oldest(since: number): number {
-    return Math.min(...[...this.#revisions].flatMap(([at, read]) => (at >= since ? read : [])));
+    const ofLists = [...this.#revisions].flatMap(([at, read]) => (at >= since ? read : []));
+    return Math.min(this.ofArchive(), ...ofLists);
   }
 }
 

@@ -5,6 +5,7 @@ import { fromBase64 } from '../../api/json/json.js';
 import { fromHex } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { parseTraceId } from '../../wire/trace-context.js';
+import { archiveReadFlags } from '../flags/archive-flags.js';
 import type { FlagsOf } from '../flags/command.js';
 import { command, group } from '../flags/command.js';
 import {
@@ -23,6 +24,7 @@ import { outputFlags } from './client-command.js';
 
 const entryNumber = wholeNumber(0);
 const dirArgument = { '<dir>': { help: 'data directory of a node or a coordinator' } } as const;
+const logArgument = { '<dir>': { help: 'data directory or archive' } } as const;
 const skipFlags = { '--skip-damaged': { help: 'skip damaged records', default: false } } as const;
 
 /** Keys are bytes; on a command line they are text, or base64 with `--base64`. */
@@ -45,7 +47,7 @@ const filterFlags = {
 
 const dump = command('dump', {
   help: 'print the entries of a log',
-  args: dirArgument,
+  args: logArgument,
   flags: {
     '--type <type,…>': { help: 'of these types: put, delete, …', parse: list },
     '--follow': { help: 'keep printing new entries', default: false },
@@ -53,6 +55,7 @@ const dump = command('dump', {
     ...filterFlags,
     ...outputFlags,
     ...skipFlags,
+    ...archiveReadFlags,
   },
   async run({ dir }, flags) {
     const { dump } = await import('../../../tools/log/dump.js');
@@ -75,7 +78,7 @@ const verify = command('verify', {
 
 const replay = command('replay', {
   help: 'rebuild the state at an entry, and show its hash',
-  args: dirArgument,
+  args: logArgument,
   flags: {
     '--until <entry>': {
       help: 'through this log index; else all that is committed',
@@ -92,6 +95,7 @@ const replay = command('replay', {
     '--live-key <file>': { help: 'the key of --live-cert' },
     ...keyFlags,
     ...outputFlags,
+    ...archiveReadFlags,
   },
   async run({ dir }, flags) {
     const { replay } = await import('../../../tools/log/replay.js');
@@ -139,12 +143,13 @@ const bisect = command('bisect', {
 
 const history = command('history', {
   help: 'every write to a key, or change of a member',
-  args: { ...dirArgument, '<key>': {} },
+  args: { ...logArgument, '<key>': {} },
   flags: {
     '--base64': { help: 'the key is given in base64', default: false },
     ...filterFlags,
     ...outputFlags,
     ...skipFlags,
+    ...archiveReadFlags,
   },
   async run({ dir, key }, flags) {
     const { history } = await import('../../../tools/log/history.js');

@@ -13,7 +13,7 @@ import { continuationOf } from '../../backup/continuation.js';
 import type { CopyOptions } from '../../backup/copy.js';
 import { copyState, readShareDefault } from '../../backup/copy.js';
 import { copyLocalState } from '../../backup/local-copy.js';
-import { restoreSnapshot } from '../../backup/restore.js';
+import { type Restored, restoreSnapshot } from '../../backup/restore.js';
 import {
   isStream,
   sendSnapshot,
@@ -100,7 +100,7 @@ const status = command('status', {
   },
 });
 
-const restoreFlags = {
+export const newServerFlags = {
   '--data-dir <dir>': { help: 'data directory of the server; must be empty', required: true },
   '--id <id>': { help: 'of the server', parse: processId, required: true },
   '--peer-listen <host:port>': {
@@ -112,6 +112,10 @@ const restoreFlags = {
     help: 'added to the saved revision; without it more than the old cluster can have made since',
     parse: wholeNumber(1, 2 ** 50),
   },
+} as const;
+
+const restoreFlags = {
+  ...newServerFlags,
   '--continue-from <dir>': {
     help: 'data directory of an old server or node: apply its log after the backup',
   },
@@ -211,32 +215,40 @@ function makeServerFolder(
 ): Promise<number> {
   const { dataDir, id, peerListen: address, bumpRevision } = flags;
   return inSteps('keys restored', async (progress) => {
-    const { keys, revision, newRevision, clusterId, mayBeBehind } = await restoreSnapshot({
+    const restored = await restoreSnapshot({
       ...{ file, dataDir, id, address, bumpRevision, continuation },
       ...{ clock: systemClock, random: systemRandom, progress },
       fatal: (error) => process.exit(failed(error)),
     });
-    const start = commandLine([
-      'server',
-      ...option('--id', id),
-      ...option('--data-dir', dataDir),
-      ...option('--peer-listen', address),
-      ...option('--initial-cluster', `${id}=${address}`),
-    ]);
-    say(
-      `${dataDir}: ${keys} keys as of revision ${revision}, in the new cluster ${toHex(clusterId)}`,
-    );
-    if (mayBeBehind === true) say(behindNote);
-    say(`new revisions begin after ${newRevision}`);
-    if (process.getuid?.() === 0)
-      say(
-        `the files belong to root; if ${id} runs as another user: chown -R USER: ${quoted(dataDir)}`,
-      );
-    say(`start ${id} now: ${start} --listen HOST:PORT`);
-    say(
-      `then start the other servers, each with an empty data directory and --join ${quoted(address)}`,
-    );
+    sayRestored(restored, flags);
   });
+}
+
+/** Says what a restore has made, and what to do next. */
+export function sayRestored(
+  { keys, revision, newRevision, clusterId, mayBeBehind }: Restored,
+  { dataDir, id, peerListen: address }: FlagsOf<typeof newServerFlags>,
+): void {
+  const start = commandLine([
+    'server',
+    ...option('--id', id),
+    ...option('--data-dir', dataDir),
+    ...option('--peer-listen', address),
+    ...option('--initial-cluster', `${id}=${address}`),
+  ]);
+  say(
+    `${dataDir}: ${keys} keys as of revision ${revision}, in the new cluster ${toHex(clusterId)}`,
+  );
+  if (mayBeBehind === true) say(behindNote);
+  say(`new revisions begin after ${newRevision}`);
+  if (process.getuid?.() === 0)
+    say(
+      `the files belong to root; if ${id} runs as another user: chown -R USER: ${quoted(dataDir)}`,
+    );
+  say(`start ${id} now: ${start} --listen HOST:PORT`);
+  say(
+    `then start the other servers, each with an empty data directory and --join ${quoted(address)}`,
+  );
 }
 
 /** Shows the progress of long work, and returns its exit code. After an interrupt `step` throws, so that the work tidies up. */

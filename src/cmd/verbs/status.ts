@@ -1,3 +1,4 @@
+import { archiveText } from '../../api/status/archive.js';
 import type { NodeRow, StatusReport } from '../../api/status/report.js';
 import { statusReport } from '../../api/status/report.js';
 import { pause, systemClock } from '../../base/clock.js';
@@ -189,6 +190,7 @@ function print({ report, table: text }: Seen, { watch, wide, output }: StatusFla
     return;
   }
   process.stdout.write(`${headline(report)}\n\n${text}`);
+  if (report.archive) say(`archive ${archiveText(report.archive)}`);
   for (const { message, command } of report.problems) say(`problem: ${message}: ${command}`);
   for (const { message, command } of report.advice) say(`advice: ${message}: ${command}`);
 }

@@ -76,6 +76,8 @@ export const mustMeet = [
   'snapshot to a spare',
   'spare promoted',
   'spare makes room',
+  'restored from the archived log',
+  'gap in the archive',
 ] as const;
 
 export type Met = (typeof mustMeet)[number];

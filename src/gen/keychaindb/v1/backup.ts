@@ -59,6 +59,25 @@ export interface SnapshotEnd {
   readonly mayBeBehind?: boolean | undefined;
 }
 
+/** A part of the committed log in an archive (src/archive/README.md). */
+export interface ArchiveSegment {
+  /** Of the entry before the first block; absent: the writer had compacted that entry. */
+  readonly previousFingerprint?:
+    | number
+    | undefined;
+  /** No segment was written for the entry before: the archive begins here, or has a gap. */
+  readonly beginsRun: boolean;
+  /** Consecutive Blocks, as the chain sends them. */
+  readonly blocks: readonly Uint8Array[];
+}
+
+/** The last object of a snapshot in an archive. It describes the snapshot's entry. */
+export interface ArchiveSnapshotEnd {
+  readonly generation: number;
+  /** Absent: the writer had compacted the entry. */
+  readonly fingerprint?: number | undefined;
+}
+
 function createBaseSnapshotPart(): SnapshotPart {
   return { part: undefined };
 }
@@ -465,6 +484,131 @@ export const SnapshotEnd: MessageFns<SnapshotEnd> = {
             }
 
             message.mayBeBehind = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseArchiveSegment(): ArchiveSegment {
+  return { previousFingerprint: undefined, beginsRun: false, blocks: [] };
+}
+
+export const ArchiveSegment: MessageFns<ArchiveSegment> = {
+  encode(message: ArchiveSegment, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.previousFingerprint !== undefined) {
+      writer.uint32(13).fixed32(message.previousFingerprint);
+    }
+    if (message.beginsRun !== false) {
+      writer.uint32(16).bool(message.beginsRun);
+    }
+    for (const v of message.blocks) {
+      writer.uint32(26).bytes(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ArchiveSegment {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseArchiveSegment() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 13) {
+              break;
+            }
+
+            message.previousFingerprint = reader.fixed32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.beginsRun = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.blocks.push(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseArchiveSnapshotEnd(): ArchiveSnapshotEnd {
+  return { generation: 0, fingerprint: undefined };
+}
+
+export const ArchiveSnapshotEnd: MessageFns<ArchiveSnapshotEnd> = {
+  encode(message: ArchiveSnapshotEnd, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.generation !== 0) {
+      writer.uint32(8).uint64(message.generation);
+    }
+    if (message.fingerprint !== undefined) {
+      writer.uint32(21).fixed32(message.fingerprint);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ArchiveSnapshotEnd {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseArchiveSnapshotEnd() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.generation = reader.uint64Number();
+            continue;
+          }
+          case 2: {
+            if (tag !== 21) {
+              break;
+            }
+
+            message.fingerprint = reader.fixed32();
             continue;
           }
         }

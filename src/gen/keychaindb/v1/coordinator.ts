@@ -404,7 +404,32 @@ export interface NodeVitals {
     | number
     | undefined;
   /** Its server has --trusted-ca-file, and neither --client-cert-auth nor --client-cert-optional. */
-  readonly clientAuthUnset?: boolean | undefined;
+  readonly clientAuthUnset?:
+    | boolean
+    | undefined;
+  /** Absent: the node runs without --archive. */
+  readonly archive?: ArchiveVitals | undefined;
+}
+
+export interface ArchiveVitals {
+  readonly url: string;
+  /** Absent: another node writes the archive (R37). */
+  readonly shipping: ShippingStatus | undefined;
+}
+
+export interface ShippingStatus {
+  readonly timeline: string;
+  /** Of the newest state that can be restored; absent: none is known. Times are wall milliseconds. */
+  readonly revision?: number | undefined;
+  readonly newestAt?: number | undefined;
+  readonly snapshotAt?:
+    | number
+    | undefined;
+  /** The age of the oldest commit that can't be restored; 0: there is none. */
+  readonly lagMs: number;
+  readonly gaps: number;
+  /** Why the last attempt has failed; empty: it has succeeded. */
+  readonly error: string;
 }
 
 export interface RoundTrip {
@@ -3004,6 +3029,7 @@ function createBaseNodeVitals(): NodeVitals {
     quotaBytes: 0,
     transferShare: undefined,
     clientAuthUnset: undefined,
+    archive: undefined,
   };
 }
 
@@ -3065,6 +3091,9 @@ export const NodeVitals: MessageFns<NodeVitals> = {
     }
     if (message.clientAuthUnset !== undefined) {
       writer.uint32(240).bool(message.clientAuthUnset);
+    }
+    if (message.archive !== undefined) {
+      ArchiveVitals.encode(message.archive, writer.uint32(250).fork()).join();
     }
     return writer;
   },
@@ -3232,6 +3261,191 @@ export const NodeVitals: MessageFns<NodeVitals> = {
             }
 
             message.clientAuthUnset = reader.bool();
+            continue;
+          }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.archive = ArchiveVitals.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseArchiveVitals(): ArchiveVitals {
+  return { url: "", shipping: undefined };
+}
+
+export const ArchiveVitals: MessageFns<ArchiveVitals> = {
+  encode(message: ArchiveVitals, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.url !== "") {
+      writer.uint32(10).string(message.url);
+    }
+    if (message.shipping !== undefined) {
+      ShippingStatus.encode(message.shipping, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ArchiveVitals {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseArchiveVitals() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.url = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.shipping = ShippingStatus.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseShippingStatus(): ShippingStatus {
+  return {
+    timeline: "",
+    revision: undefined,
+    newestAt: undefined,
+    snapshotAt: undefined,
+    lagMs: 0,
+    gaps: 0,
+    error: "",
+  };
+}
+
+export const ShippingStatus: MessageFns<ShippingStatus> = {
+  encode(message: ShippingStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.timeline !== "") {
+      writer.uint32(10).string(message.timeline);
+    }
+    if (message.revision !== undefined) {
+      writer.uint32(16).uint64(message.revision);
+    }
+    if (message.newestAt !== undefined) {
+      writer.uint32(24).uint64(message.newestAt);
+    }
+    if (message.snapshotAt !== undefined) {
+      writer.uint32(32).uint64(message.snapshotAt);
+    }
+    if (message.lagMs !== 0) {
+      writer.uint32(40).uint64(message.lagMs);
+    }
+    if (message.gaps !== 0) {
+      writer.uint32(48).uint32(message.gaps);
+    }
+    if (message.error !== "") {
+      writer.uint32(58).string(message.error);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ShippingStatus {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseShippingStatus() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.timeline = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.revision = reader.uint64Number();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.newestAt = reader.uint64Number();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.snapshotAt = reader.uint64Number();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.lagMs = reader.uint64Number();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.gaps = reader.uint32();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.error = reader.string();
             continue;
           }
         }
