@@ -11,10 +11,10 @@ import {
 import { Access, type AuthChange, type Permission } from '../gen/keychaindb/v1/auth.js';
 import type { GetAuthResponse } from '../gen/keychaindb/v1/kv.js';
 import type { Definition } from '../rpc/method.js';
-import { type Call, type Translation, translation } from './call.js';
+import { type EtcdCall, type Translation, translation } from './call.js';
 import { EtcdError, etcdError, isUnanswered } from './errors.js';
 import { type AskedKeys, isEmptyRange, rangeOf } from './keys.js';
-import { serializable, type Way } from './revision.js';
+import { type ReadOptions, serializable } from './revision.js';
 
 export const authTranslations: readonly Translation[] = [
   translation(AuthService.authenticate, authenticate),
@@ -95,19 +95,22 @@ function change<Request>(
 }
 
 /** The users and roles that the caller may see; one user or role if the request names it. */
-function read(call: Call, named: { user?: string; role?: string } = {}): Promise<GetAuthResponse> {
+function read(
+  call: EtcdCall,
+  named: { user?: string; role?: string } = {},
+): Promise<GetAuthResponse> {
   return call.run('getAuth', { ...named, local: false, summary: false });
 }
 
 /** etcd lists users and roles for operators alone. */
-async function readAll(call: Call): Promise<GetAuthResponse> {
+async function readAll(call: EtcdCall): Promise<GetAuthResponse> {
   const found = await read(call);
   if (found.isRoot) return found;
   throw noRoot(found);
 }
 
 async function authenticate(
-  call: Call,
+  call: EtcdCall,
   { name: user, password }: AuthenticateRequest,
 ): Promise<AuthenticateResponse> {
   // A login without a password would ask a node for a key.
@@ -125,7 +128,7 @@ function retryIfOverloaded(thrown: unknown): never {
     : thrown;
 }
 
-async function whyNoLogin(call: Call): Promise<Error> {
+async function whyNoLogin(call: EtcdCall): Promise<Error> {
   const { enabled } = await call.run('getAuth', { local: false, summary: true }).catch((thrown) => {
     // Clients send their old token with the login.
     if (KeychainError.from(thrown).status === 'UNAUTHENTICATED') return { enabled: true };
@@ -162,8 +165,8 @@ function shown({ access, from: key, to }: Permission): Shown {
 const identifyMs = 500;
 
 /** Without the chain, any node answers from its own copy of the users. Undefined: no node answers. */
-function callerOf(call: Call): Promise<GetAuthResponse | undefined> {
-  const ask = ({ local = false, withinMs = identifyMs }: Way) =>
+function callerOf(call: EtcdCall): Promise<GetAuthResponse | undefined> {
+  const ask = ({ local = false, withinMs = identifyMs }: ReadOptions) =>
     call.run('getAuth', { local, summary: true }, withinMs);
   return serializable(call, ask, identifyMs).catch((thrown: unknown) => {
     if (!isUnanswered(thrown)) throw thrown;
@@ -172,19 +175,19 @@ function callerOf(call: Call): Promise<GetAuthResponse | undefined> {
 }
 
 /** Throws if the cluster needs users, and the caller is none. */
-export async function needUser(call: Call): Promise<void> {
+export async function needUser(call: EtcdCall): Promise<void> {
   const known = await callerOf(call);
   if (known?.isRoot === false && known.caller === '') throw etcdError('userEmpty');
 }
 
 /** Throws if the caller is no operator. */
-export async function needRoot(call: Call): Promise<void> {
+export async function needRoot(call: EtcdCall): Promise<void> {
   const known = await callerOf(call);
   if (known?.isRoot === false) throw noRoot(known);
 }
 
 /** For changes of the cluster: also throws if the chain cannot identify the caller. */
-export async function needConfirmedRoot(call: Call): Promise<void> {
+export async function needConfirmedRoot(call: EtcdCall): Promise<void> {
   const known = await call.run('getAuth', { local: false, summary: true });
   if (!known.isRoot) throw noRoot(known);
 }

@@ -6,7 +6,7 @@ import { askedOf, isRead, responseTo } from '../data/lookup.js';
 import type { RequestOf, ResponseOf, Verb } from '../data/operation.js';
 import type { ResponseHeader } from '../gen/etcdserverpb/header.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
-import { type Call as RpcCall, timeoutOf } from '../rpc/call.js';
+import { type Call, timeoutOf } from '../rpc/call.js';
 import type { Definition } from '../rpc/method.js';
 import { type Executor, failureOf } from '../rpc/operations.js';
 import { LacksMemory, type Reservation } from '../rpc/response-budget.js';
@@ -21,7 +21,7 @@ export const storageVersion = '3.6.0';
 export interface Translation {
   readonly definition: Definition;
   /** Throws, or rejects with, EtcdError and KeychainError. */
-  run(call: Call, request: unknown): Promise<object>;
+  run(call: EtcdCall, request: unknown): Promise<object>;
   /** True: the request may run again, if its response finds no memory. */
   onlyReads?(request: unknown): boolean;
 }
@@ -29,7 +29,7 @@ export interface Translation {
 /** @param run may answer with the pieces of an encoded response */
 export function translation<Request, Response extends object>(
   definition: Definition<Request, Response>,
-  run: (call: Call, request: Request) => Promise<NoInfer<Response> | readonly Piece[]>,
+  run: (call: EtcdCall, request: Request) => Promise<NoInfer<Response> | readonly Piece[]>,
 ): Translation {
   return { definition: definition as Definition, run };
 }
@@ -56,12 +56,12 @@ export class Calls {
   }
 
   /** A call with the token, the trace and the deadline that a transport has brought. */
-  of(origin: RpcCall, memory?: Reservation): Call {
-    return new Call(this, origin.token, (memory ?? origin).leftMs, origin, memory);
+  of(origin: Call, memory?: Reservation): EtcdCall {
+    return new EtcdCall(this, origin.token, (memory ?? origin).leftMs, origin, memory);
   }
 
   /** A call for one request of a stream. It has a deadline of its own. */
-  readonly begin = (token?: string): Call => new Call(this, token);
+  readonly begin = (token?: string): EtcdCall => new EtcdCall(this, token);
 
   header(revision: number): ResponseHeader {
     const view = this.options.view();
@@ -73,7 +73,7 @@ export class Calls {
 }
 
 /** One call of a client. It is the port of all translations. */
-export class Call {
+export class EtcdCall {
   /** Of the user; undefined: none has logged in. */
   readonly token: string | undefined;
   /** Set if the call only reads, and so may run again. */
@@ -81,7 +81,7 @@ export class Call {
   /** Memory that the lists of the answer keep so far. A transaction may have many. */
   readonly kept = { keys: 0, valueBytes: 0 };
   readonly #calls: Calls;
-  readonly #origin: RpcCall | undefined;
+  readonly #origin: Call | undefined;
   /** Monotonic milliseconds: the client's own deadline, and the end of the time for operations. */
   readonly #deadline: number | undefined;
   readonly #until: number;
@@ -91,7 +91,7 @@ export class Call {
     calls: Calls,
     token: string | undefined,
     leftMs?: number,
-    origin?: RpcCall,
+    origin?: Call,
     memory?: Reservation,
   ) {
     const now = calls.options.clock.monotonic();
@@ -157,8 +157,8 @@ export class Call {
   }
 
   /** Another call of the same client, which may outlast this one. */
-  renewed(leftMs?: number): Call {
-    return new Call(this.#calls, this.token, leftMs, this.#origin);
+  renewed(leftMs?: number): EtcdCall {
+    return new EtcdCall(this.#calls, this.token, leftMs, this.#origin);
   }
 
   /** The client has gone away. */

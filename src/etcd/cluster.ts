@@ -20,7 +20,7 @@ import { removeServer } from '../retry/remove-server.js';
 import type { Definition } from '../rpc/method.js';
 import { needConfirmedRoot, needRoot, needUser } from './auth.js';
 import {
-  type Call,
+  type EtcdCall,
   etcdVersion,
   memberIdOf,
   storageVersion,
@@ -109,7 +109,7 @@ function refused<Request, Response extends object>(
  * Clients replace their endpoints by the URLs in this list. A client that came through a load balancer or a forwarded port may reach
  * none of the servers' URLs, so the asked server also lists the address that the client has used.
  */
-async function listMembers(call: Call, options: ClusterOptions): Promise<MemberListResponse> {
+async function listMembers(call: EtcdCall, options: ClusterOptions): Promise<MemberListResponse> {
   await needUser(call);
   const { node, directory, clock } = options;
   const { name, address, hasTls, view } = call.server;
@@ -152,21 +152,20 @@ function servingOf(view: View | undefined): View['members'] {
 type OwnState = Omit<DescribeResponse, 'clientUrls'>;
 
 /** A separate proxy has no store. It answers for the head, or for the next node that answers. */
-async function ownState(call: Call, { node, describe }: ClusterOptions): Promise<OwnState> {
+async function ownState(call: EtcdCall, { node, describe }: ClusterOptions): Promise<OwnState> {
   if (node !== undefined) return describe(node);
   const asked = servingOf(call.server.view).map((each) => describe(each).catch(() => undefined));
   for (const answer of asked) {
     const described = await answer;
     if (described !== undefined) return described;
   }
-  // Nodes of 0.2.0 do not describe themselves.
-  const { revision, watermark } = await serializable(call, (way) => newestState(call, way), waitMs);
+  const { revision, watermark } = await serializable(call, (how) => newestState(call, how), waitMs);
   const unknown = { historyFrom: 0, hasReadLease: false, storeBytes: 0, liveBytes: 0 };
   return { ...unknown, revision, watermark, index: watermark };
 }
 
-/** A separate proxy asks each serving node and each replica. A node that does not describe itself is gone, or runs 0.2.0, which lacks the call. */
-async function defragment(call: Call, options: ClusterOptions): Promise<DefragmentResponse> {
+/** A separate proxy asks each serving node and each replica that describes itself. */
+async function defragment(call: EtcdCall, options: ClusterOptions): Promise<DefragmentResponse> {
   await needRoot(call);
   const { node, describe, reclaim } = options;
   if (node !== undefined) await reclaim(node.address);
@@ -178,7 +177,7 @@ async function defragment(call: Call, options: ClusterOptions): Promise<Defragme
 }
 
 /** etcd's leader takes the writes, and so does the head. */
-async function status(call: Call, options: ClusterOptions): Promise<StatusResponse> {
+async function status(call: EtcdCall, options: ClusterOptions): Promise<StatusResponse> {
   await needUser(call);
   // The strong read comes first: it lets a serving node commit what was acknowledged before this call.
   const [isAnswered, space] = await Promise.all([chainAnswers(call, waitMs), spaceOfHead(options)]);
@@ -208,7 +207,7 @@ async function status(call: Call, options: ClusterOptions): Promise<StatusRespon
 
 /** @param asked the revision to hash; 0: the newest one of the server */
 async function hashOwnKeys(
-  call: Call,
+  call: EtcdCall,
   asked: number,
   options: ClusterOptions,
 ): Promise<HashKVResponse> {
@@ -228,7 +227,7 @@ async function hashOwnKeys(
 
 /** Makes a serving member the head. The others keep their order. */
 async function moveLeader(
-  call: Call,
+  call: EtcdCall,
   target: string,
   { coordinators }: ClusterOptions,
 ): Promise<MoveLeaderResponse> {
@@ -242,7 +241,7 @@ async function moveLeader(
 }
 
 async function removeMember(
-  call: Call,
+  call: EtcdCall,
   target: string,
   options: ClusterOptions,
 ): Promise<MemberRemoveResponse> {

@@ -30,7 +30,7 @@ function tagOf(field: number): number {
 }
 
 /** A message as a field of another one. */
-export function asField(field: number, message: readonly Piece[]): readonly Piece[] {
+export function asField<P extends Piece>(field: number, message: readonly P[]): (P | Uint8Array)[] {
   return [new BinaryWriter().uint32(tagOf(field)).uint32(lengthOf(message)).finish(), ...message];
 }
 

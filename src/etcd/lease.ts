@@ -7,7 +7,7 @@ import {
   LeaseService,
 } from '../gen/etcdserverpb/lease.js';
 import type { Acceptor } from '../wire/channel.js';
-import { type Call, type Translation, translation } from './call.js';
+import { type EtcdCall, type Translation, translation } from './call.js';
 import { etcdError, failStream, reasonOf } from './errors.js';
 import { etcdLease, ownLease } from './keys.js';
 import { newestRevision } from './revision.js';
@@ -48,7 +48,7 @@ export const leaseTranslations: readonly Translation[] = [
 ];
 
 export async function grantLease(
-  call: Call,
+  call: EtcdCall,
   { ID, TTL }: LeaseGrantRequest,
 ): Promise<LeaseGrantResponse> {
   if (TTL > ttlSecondsMax) throw etcdError('ttlTooLarge');
@@ -60,12 +60,11 @@ export async function grantLease(
 
 /** A lease that has ended is no error: its time is 0. */
 async function keepAlive(
-  call: Call,
+  call: EtcdCall,
   { ID }: LeaseKeepAliveRequest,
 ): Promise<LeaseKeepAliveResponse> {
   const id = ownLease(ID);
   const lease = id === undefined ? id : await call.run('keepLeaseAlive', { id }).catch(noLease);
-  // A head of 0.2.0 names no revision.
   const revision = lease?.served?.revision ?? (await newestRevision(call));
   return { header: call.header(revision), ID, TTL: lease?.ttlSeconds ?? 0 };
 }
@@ -78,7 +77,7 @@ const end = Symbol('end');
 
 /** Answers keepalives in their order. The stream ends after the last answer to a client that sends nothing more. */
 export function acceptKeepAlives(
-  begin: (token: string | undefined) => Call,
+  begin: (token: string | undefined) => EtcdCall,
 ): Acceptor<LeaseKeepAliveResponse, LeaseKeepAliveRequest> {
   return (channel) => {
     const add = inBatches<LeaseKeepAliveRequest | typeof end>(channel, async (messages) => {

@@ -19,7 +19,7 @@ import { type WatchedChanges, watchedChanges } from '../retry/watched-changes.js
 import type { Watching } from '../retry/watches.js';
 import type { Definition } from '../rpc/method.js';
 import type { Acceptor } from '../wire/channel.js';
-import { type Call, type Translation, translation } from './call.js';
+import { type EtcdCall, type Translation, translation } from './call.js';
 import { EtcdError, failStream, reasonOf, toEtcdError } from './errors.js';
 import { checkKey, etcdLease, keyValueOf, ownLease, plainPage } from './keys.js';
 import { grantLease } from './lease.js';
@@ -36,7 +36,7 @@ const noPlace = new EtcdError(status.UNKNOWN, '"leader" field must be provided')
 export function lockTranslations(watches: Watching): readonly Translation[] {
   const served = <Request, Response extends object>(
     definition: Definition<Request, Response>,
-    run: (call: Call, request: Request, store: CallStore) => Promise<NoInfer<Response>>,
+    run: (call: EtcdCall, request: Request, store: CallStore) => Promise<NoInfer<Response>>,
   ): Translation =>
     translation(definition, (call, request) =>
       run(call, request, new CallStore(call, watches)).catch(withoutCode),
@@ -97,7 +97,7 @@ function placeOf(leader: LeaderKey | undefined): Place {
 
 /** Serves streams that show the leaders of an election. */
 export function acceptObservers(
-  begin: (token: string | undefined) => Call,
+  begin: (token: string | undefined) => EtcdCall,
   watches: Watching,
 ): Acceptor<LeaderResponse, LeaderRequest> {
   return (channel) => {
@@ -131,7 +131,7 @@ interface Turn {
  * @param lost the answer if the place is lost, because its lease has ended
  */
 async function takeTurn(
-  call: Call,
+  call: EtcdCall,
   store: CallStore,
   { name, lease: asked, value }: LockRequest & Partial<CampaignRequest>,
   lost: Error,
@@ -155,7 +155,7 @@ async function takeTurn(
 }
 
 /** The lease that a client names, or a new one. */
-async function leaseFor(call: Call, id: string): Promise<string> {
+async function leaseFor(call: EtcdCall, id: string): Promise<string> {
   const lease = ownLease(id);
   if (lease !== undefined) return lease;
   const { ID } = await grantLease(call, { ID: id, TTL: ttlSecondsDefault });
@@ -164,14 +164,14 @@ async function leaseFor(call: Call, id: string): Promise<string> {
 
 /** The data as locks need it. A client may wait for a lock much longer than one call may take, so each operation is a call of its own. */
 class CallStore implements LockStore {
-  readonly #call: Call;
+  readonly #call: EtcdCall;
   readonly #watches: Watching;
   readonly #leftMs: number | undefined;
   /** The newest revision that it has heard of. */
   newest = 0;
 
   /** @param leftMs milliseconds that each operation may take; undefined: those of a call without a deadline */
-  constructor(call: Call, watches: Watching, leftMs?: number) {
+  constructor(call: EtcdCall, watches: Watching, leftMs?: number) {
     this.#call = call;
     this.#watches = watches;
     this.#leftMs = leftMs;

@@ -15,7 +15,7 @@ import {
 import type { ClusterVerbs } from '../retry/cluster-verbs.js';
 import type { Acceptor, Channel } from '../wire/channel.js';
 import { needRoot, needUser } from './auth.js';
-import { type Call, memberIdOf, storageVersion } from './call.js';
+import { type EtcdCall, memberIdOf, storageVersion } from './call.js';
 import { EtcdError, etcdError, failStream } from './errors.js';
 import { plainPage } from './keys.js';
 import { newestRevision } from './revision.js';
@@ -49,7 +49,7 @@ export async function spaceOfHead({ coordinators }: AlarmOptions): Promise<{
  * therefore waits a moment for the alarm to end, and names it if it did.
  */
 export async function alarm(
-  call: Call,
+  call: EtcdCall,
   { action }: AlarmRequest,
   options: AlarmOptions,
 ): Promise<AlarmResponse> {
@@ -73,7 +73,7 @@ export async function alarm(
  * Hashes the keys and values of one revision in the store of one node. Equal data has equal hashes; etcd hashes other bytes.
  * @param node '': any node
  */
-export async function hashKeys(call: Call, revision: number, node: string): Promise<number> {
+export async function hashKeys(call: EtcdCall, revision: number, node: string): Promise<number> {
   const first = { ...plainPage, limit: 10_000, revision, node, local: node !== '' };
   const sum = createHash('sha256');
   let page: Uint8Array = noBytes;
@@ -91,7 +91,7 @@ export async function hashKeys(call: Call, revision: number, node: string): Prom
 
 /** Writes a backup with the rights of the caller, and resolves with its trailer. Rejects if `send` does. */
 export type SaveBackup = (
-  call: Call,
+  call: EtcdCall,
   send: (bytes: Uint8Array) => Promise<void>,
 ) => Promise<Uint8Array>;
 
@@ -104,7 +104,7 @@ const backupsMax = 4;
 
 /** Maintenance.Snapshot sends a backup in our own format, as fast as the client takes it. */
 export function acceptSnapshots(
-  begin: (token: string | undefined) => Call,
+  begin: (token: string | undefined) => EtcdCall,
   save: SaveBackup,
 ): Acceptor<SnapshotResponse, SnapshotRequest> {
   let running = 0;

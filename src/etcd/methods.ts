@@ -23,7 +23,7 @@ import { acceptObservers, lockTranslations } from './locks.js';
 import { acceptSnapshots, type SaveBackup } from './maintenance.js';
 import { callMetrics, MethodCounts } from './metrics.js';
 import { range } from './range.js';
-import { acceptRange } from './range-stream.js';
+import { acceptRange, encodePart } from './range-stream.js';
 import { lacksLeader } from './revision.js';
 import { LeaderCheck } from './streams.js';
 import { txn, txnOnlyReads } from './txn.js';
@@ -61,7 +61,7 @@ export function etcdMethods(calls: Calls, options: EtcdOptions): readonly Method
   ];
   const counted = [
     ...translations.map((each) => unaryMethod(calls, each)),
-    streamMethod(KVService.rangeStream, (call, channel) =>
+    streamMethod({ ...KVService.rangeStream, responseSerialize: encodePart }, (call, channel) =>
       acceptRange(calls.of(call), channel, call, clock),
     ),
     streamMethod(

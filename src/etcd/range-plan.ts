@@ -13,10 +13,11 @@ import type {
   RangeEntry,
   TxnObject,
 } from '../gen/keychaindb/v1/kv.js';
-import type { Call } from './call.js';
+import type { EtcdCall } from './call.js';
 import { etcdError } from './errors.js';
 import { checkKey, keyValueOf, plainPage, rangeOf } from './keys.js';
-import type { Way } from './revision.js';
+import { withSizes } from './legacy.js';
+import type { ReadOptions } from './revision.js';
 
 /** The objects that a request needs. Ours are in the order of their keys; `shown` puts them into every other order. */
 export interface RangePlan {
@@ -115,32 +116,40 @@ export function entryOf(key: Uint8Array, object: TxnObject): RangeEntry {
   return { key, value, revision, createRevision, version, lease };
 }
 
+interface PagePlan extends RangePlan {
+  readonly isEncoded?: boolean;
+  /** The first encoded page names the bytes of the whole list. */
+  readonly needsLength?: boolean;
+  /** Entries without values name their sizes. */
+  readonly needsSizes?: boolean;
+}
+
 /** Keys that one of our answers has at most. */
 const pageMax = 10_000;
 
 /** Reads a range in pages, all as of one revision. The node of the first page holds that state, so no compaction ends the list. */
 export class Pages {
   isDone = false;
-  readonly #call: Call;
+  readonly #call: EtcdCall;
   readonly #request: RangeRequest;
-  readonly #way: Way;
+  readonly #how: ReadOptions;
   #first: { readonly revision: number; readonly node: string } | undefined;
   #next: Uint8Array = noBytes;
   #keys = 0;
 
-  constructor(call: Call, request: RangeRequest, way: Way) {
+  constructor(call: EtcdCall, request: RangeRequest, how: ReadOptions) {
     this.#call = call;
     this.#request = request;
-    this.#way = way;
+    this.#how = how;
   }
 
   /** The first page has the number of all keys. */
-  async next(plan: RangePlan & { readonly isEncoded?: boolean }, keysMax = pageMax): Promise<Page> {
+  async next(plan: PagePlan, keysMax = pageMax): Promise<Page> {
     const { descending, keysOnly, isEncoded = false } = plan;
     const isFirst = this.#first === undefined;
     const left = (plan.limit || Number.MAX_SAFE_INTEGER) - this.#keys;
-    const encodedLimit = isFirst ? left : 0;
-    const page = await this.#read({
+    const encodedLimit = isFirst && plan.needsLength ? left : 0;
+    const asked = {
       ...rangeOf(this.#request),
       limit: Math.min(left, keysMax),
       descending,
@@ -148,7 +157,10 @@ export class Pages {
       count: isFirst,
       page: this.#next,
       encodedLimit: isEncoded ? encodedLimit : undefined,
-    });
+    };
+    let page = await this.#read(asked);
+    if (keysOnly && plan.needsSizes)
+      page = await withSizes(page, () => this.#read({ ...asked, keysOnly: false }));
     const keys = page.encoded?.keys ?? page.entries.length;
     this.#first ??= { revision: page.revision, node: page.served?.node ?? '' };
     this.#next = page.page;
@@ -174,7 +186,7 @@ export class Pages {
   async #read(part: Omit<PageRequest, 'revision' | 'node' | 'local'>): Promise<Page> {
     if (this.#call.isGone) throw etcdError('timedOut');
     const first = this.#first;
-    const { withinMs, local = false, isHeld = false } = this.#way;
+    const { withinMs, local = false, isHeld = false } = this.#how;
     const revision = first?.revision ?? Math.max(0, this.#request.revision);
     const hold = !this.#request.countOnly;
     const asked = { ...part, revision, node: '', local, hold, held: isHeld || first !== undefined };

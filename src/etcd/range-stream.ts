@@ -1,51 +1,67 @@
 import { status } from '@grpc/grpc-js';
+import { noBytes } from '../base/bytes.js';
 import type { Clock } from '../base/clock.js';
+import { encoded } from '../base/message-writer.js';
 import { pageBytesMax } from '../data/limits.js';
 import {
   RangeRequest_SortOrder as Order,
   type RangeRequest,
+  RangeResponse,
   type RangeStreamResponse,
   RangeRequest_SortTarget as Target,
 } from '../gen/etcdserverpb/kv.js';
-import type { Call as RpcCall } from '../rpc/call.js';
+import type { Call } from '../rpc/call.js';
 import { stallMsMax } from '../rpc/response-budget.js';
 import type { Channel, ChannelHandler } from '../wire/channel.js';
-import type { Call } from './call.js';
+import type { EtcdCall } from './call.js';
+import { asField } from './encoded.js';
 import { EtcdError, failStream } from './errors.js';
 import { isOneKey } from './keys.js';
-import { smallRange } from './range.js';
-import { checkRange, hasFilters, Pages, planOf, shown } from './range-plan.js';
-import { newestRevision, serializable, type Way } from './revision.js';
+import { encodedKeys, smallRange } from './range.js';
+import { checkRange, hasFilters, hasMore, Pages, planOf } from './range-plan.js';
+import { newestRevision, type ReadOptions, serializable } from './revision.js';
 
 /** Keys in the first part: the client can begin early. */
 const firstMax = 10;
+
+/** A message of the stream, with further keys as a node has encoded them. */
+export interface RangePart extends RangeStreamResponse {
+  readonly kvs?: Uint8Array;
+}
+
+export function encodePart({ rangeResponse = noKeys, kvs = noBytes }: RangePart): Buffer {
+  return Buffer.concat(asField(1, [encoded(RangeResponse, rangeResponse), kvs]));
+}
+
+const noKeys = RangeResponse.decode(noBytes);
 
 /**
  * A range in parts, which show one state. The last part has the header and the count, beside its keys: the API server of Kubernetes stops
  * reading at the last key that it asked for.
  */
 export async function* rangeStream(
-  call: Call,
+  call: EtcdCall,
   request: RangeRequest,
-): AsyncGenerator<RangeStreamResponse, void> {
+): AsyncGenerator<RangePart, void> {
   checkStream(request);
-  // The parts that have left cannot be taken back, so the way is chosen before the first one.
-  const choose = (way: Way) => newestRevision(call, way).then(() => way.local === true);
-  const way = { local: request.serializable && (await serializable(call, choose)) };
+  // The parts that have left cannot be taken back, so a local read is chosen before the first one.
+  const choose = (how: ReadOptions) => newestRevision(call, how).then(() => how.local === true);
+  const how = { local: request.serializable && (await serializable(call, choose)) };
   if (request.countOnly || isOneKey(request)) {
-    yield { rangeResponse: await smallRange(call, request, way) };
+    yield { rangeResponse: await smallRange(call, request, how) };
     return;
   }
-  const newest = request.revision > 0 ? await newestRevision(call, way) : 0;
-  const pages = new Pages(call, request, way);
-  const plan = planOf(request);
+  const newest = request.revision > 0 ? await newestRevision(call, how) : 0;
+  const pages = new Pages(call, request, how);
+  const plan = { ...planOf(request), isEncoded: true };
   let page = await pages.next(plan, firstMax);
   const { count } = page;
   const header = call.header(Math.max(newest, page.revision));
   for (; !pages.isDone; page = await pages.next(plan)) {
-    yield { rangeResponse: { ...shown(request, page.entries, 0), header: undefined } };
+    yield { rangeResponse: noKeys, kvs: encodedKeys(page) };
   }
-  yield { rangeResponse: { ...shown(request, page.entries, count), header } };
+  const more = hasMore(request, count, count);
+  yield { rangeResponse: { header, kvs: [], more, count }, kvs: encodedKeys(page) };
 }
 
 function checkStream(request: RangeRequest): void {
@@ -61,11 +77,11 @@ function notOffered(message: string): EtcdError {
   return new EtcdError(status.UNIMPLEMENTED, message);
 }
 
-/** Reads the next part of a range when the client has taken the one before, and the budget has room for a page. */
+/** Reads the next part of a range when the client has taken the one before, and the budget has memory for a page. */
 export function acceptRange(
-  call: Call,
-  channel: Channel<RangeStreamResponse>,
-  origin: RpcCall,
+  call: EtcdCall,
+  channel: Channel<RangePart>,
+  origin: Call,
   clock: Clock,
 ): ChannelHandler<RangeRequest> {
   const send = async (request: RangeRequest): Promise<void> => {

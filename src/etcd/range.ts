@@ -15,7 +15,7 @@ import type {
   TxnOperation,
   TxnResult,
 } from '../gen/keychaindb/v1/kv.js';
-import type { Call } from './call.js';
+import type { EtcdCall } from './call.js';
 import { fieldBytes, numberBytes, type Piece } from './encoded.js';
 import { type AskedKeys, isOneKey, keyValueOf, rangeOf } from './keys.js';
 import {
@@ -30,13 +30,17 @@ import {
   sort,
   withoutValue,
 } from './range-plan.js';
-import { findKey, newestRevision, serializable, type Way } from './revision.js';
+import { findKey, newestRevision, type ReadOptions, serializable } from './revision.js';
 import { sortedByValue } from './value-sort.js';
 
 /*
- * A node's records are the bytes of etcd's answer, and its index knows their total length. So a list in the order of its keys is never
- * decoded, and never whole in memory. Any other list is selected from the keys and their revisions first. Its values are read
- * afterwards, as the client takes the answer.
+ * A list takes one of two ways, and is never whole in memory on either.
+ *
+ * In key order: a node's records are the bytes of etcd's response, and its index knows their total length, which gRPC needs first. So
+ * the pages are passed on without being decoded, each when the client has taken the one before.
+ *
+ * In any other order, or with a filter: the list is selected from keys, revisions and the sizes of values. Missing values are read one by
+ * one afterwards. That costs an operation for each key, so pages bring their values along while most are shown and memory lasts.
  */
 
 /** Bytes of values that all lists of one call keep from their first pass, about. */
@@ -57,21 +61,21 @@ export interface List extends Pick<RangeResponse, 'count' | 'more'> {
 }
 
 export function range(
-  call: Call,
+  call: EtcdCall,
   request: RangeRequest,
 ): Promise<RangeResponse | readonly Piece[]> {
   checkRange(request);
   if (!request.serializable) return answer(call, request, {});
-  return serializable(call, (way) => answer(call, request, way));
+  return serializable(call, (how) => answer(call, request, how));
 }
 
 function answer(
-  call: Call,
+  call: EtcdCall,
   request: RangeRequest,
-  way: Way,
+  how: ReadOptions,
 ): Promise<RangeResponse | readonly Piece[]> {
-  if (isOneKey(request) || request.countOnly) return smallRange(call, request, way);
-  return withNewest(call, request, way, listOf(call, request, way)).then((list) => {
+  if (isOneKey(request) || request.countOnly) return smallRange(call, request, how);
+  return withNewest(call, request, how, listOf(call, request, how)).then((list) => {
     const { revision, more, count, kvs } = list;
     return [encoded(RangeResponse, { header: call.header(revision), kvs: [], more, count }), kvs];
   });
@@ -79,19 +83,19 @@ function answer(
 
 /** The answer for one key, or a count. */
 export async function smallRange(
-  call: Call,
+  call: EtcdCall,
   request: RangeRequest,
-  way: Way = {},
+  how: ReadOptions = {},
 ): Promise<RangeResponse> {
   if (!isOneKey(request)) {
-    const page = new Pages(call, request, way).next(planOf(request));
-    const { revision, count } = await withNewest(call, request, way, page);
+    const page = new Pages(call, request, how).next(planOf(request));
+    const { revision, count } = await withNewest(call, request, how, page);
     return { header: call.header(revision), kvs: [], more: false, count };
   }
   const { key } = request;
-  const finding = findKey(call, key, request.revision, way);
-  const { object, revision } = await (way.local
-    ? withNewest(call, request, way, finding)
+  const finding = findKey(call, key, request.revision, how);
+  const { object, revision } = await (how.local
+    ? withNewest(call, request, how, finding)
     : finding);
   const header = call.header(revision);
   if (object === undefined) return { header, kvs: [], more: false, count: 0 };
@@ -103,59 +107,48 @@ export async function smallRange(
 
 /** The header names the newest revision, also if the state is older. */
 async function withNewest<Found extends { readonly revision: number }>(
-  call: Call,
+  call: EtcdCall,
   { revision }: RangeRequest,
-  way: Way,
+  how: ReadOptions,
   finding: Promise<Found>,
 ): Promise<Found> {
   if (revision <= 0) return finding;
-  const [newest, found] = await Promise.all([newestRevision(call, way), finding]);
+  const [newest, found] = await Promise.all([newestRevision(call, how), finding]);
   return { ...found, revision: Math.max(newest, found.revision) };
 }
 
 /** The answer to a range of any size. Transactions use it for the reads that a node has deferred. */
-async function listOf(call: Call, request: RangeRequest, way: Way): Promise<List> {
+async function listOf(call: EtcdCall, request: RangeRequest, how: ReadOptions): Promise<List> {
   const { countOnly, keysOnly, sortTarget, limit } = request;
   const isPlain = !(countOnly || keysOnly || hasFilters(request)) && sortTarget === Target.KEY;
-  if (!isPlain) return selection(call, request, way);
-  const pages = new Pages(call, request, way);
-  const plan = { ...planOf(request), isEncoded: true };
+  if (!isPlain) return selection(call, request, how);
+  const pages = new Pages(call, request, how);
+  const plan = { ...planOf(request), isEncoded: true, needsLength: true };
   const isFull = call.kept.valueBytes >= keptBytesMax;
   const first = await pages.next(plan, isFull ? 1 : undefined);
-  // A node of 0.2.0 does not know the length of a list.
-  if (first.encoded === undefined) return selection(call, request, way, true);
-  if (isFull && pages.isDone) return selection(call, request, way);
+  if (first.encoded === undefined || (isFull && pages.isDone)) return selection(call, request, how);
   const { revision, count } = first;
   const { kvs, totalBytes: length } = first.encoded;
   call.kept.valueBytes += kvs.length;
   reserve(call, 0);
   async function* parts(): AsyncIterable<Uint8Array> {
     yield kvs;
-    while (!pages.isDone) {
-      const { encoded: page, entries } = await pages.next(plan);
-      yield page?.kvs ?? kvsOf(entries);
-    }
+    while (!pages.isDone) yield encodedKeys(await pages.next(plan));
   }
   const more = limit > 0 && count > limit;
   return { revision, count, more, kvs: pages.isDone ? kvs : { length, parts } };
 }
 
 /** Reserves the memory that the lists of a call keep, and these further bytes. */
-function reserve({ memory, kept }: Call, bytes: number): void {
+function reserve({ memory, kept }: EtcdCall, bytes: number): void {
   memory?.grow(kept.valueBytes + kept.keys * entryBytes + bytes);
 }
 
-/** @param lacksSizes a node of 0.2.0 tells the size of a value only by sending it */
-async function selection(
-  call: Call,
-  request: RangeRequest,
-  way: Way,
-  lacksSizes = false,
-): Promise<List> {
+async function selection(call: EtcdCall, request: RangeRequest, how: ReadOptions): Promise<List> {
   const { keysOnly, countOnly, sortTarget, sortOrder } = request;
   const limit = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
   const plan = planOf(request);
-  const pages = new Pages(call, request, way);
+  const pages = new Pages(call, request, how);
   const isByValue = sortTarget === Target.VALUE && !countOnly;
   const showsMost = sortTarget === Target.KEY || plan.limit > 0 || request.limit <= 0;
   let [withValues, isSorted] = [showsMost && !hasFilters(request), true];
@@ -164,16 +157,14 @@ async function selection(
   const kept: RangeEntry[] = [];
   do {
     const keepsValues = (isByValue || withValues) && bytes < keptBytesMax;
-    const skipsValues = plan.keysOnly || !(keepsValues || lacksSizes);
+    const skipsValues = plan.keysOnly || !keepsValues;
     const keysMax = first ? undefined : firstKeysMax;
-    const page = await pages.next({ ...plan, keysOnly: skipsValues }, keysMax);
+    const page = await pages.next(
+      { ...plan, keysOnly: skipsValues, needsSizes: !plan.keysOnly },
+      keysMax,
+    );
     let passing = page.entries.filter((entry) => passes(request, entry));
-    if (skipsValues && !plan.keysOnly && passing.some((each) => each.valueBytes === undefined)) {
-      return selection(call, request, way, true);
-    }
-    if (!skipsValues && (isByValue || lacksSizes)) {
-      passing = passing.map((entry) => copyOfEntry(entry, keepsValues));
-    }
+    if (isByValue && !skipsValues) passing = passing.map(copyOfEntry);
     first ??= page;
     // If all pages are like this one, the selection keeps so many times the entries that pass here.
     const times = Math.min(first.count / page.entries.length, (limit + 1) / passing.length);
@@ -198,17 +189,19 @@ async function selection(
 }
 
 /** A decoded entry points into its page, and would keep all of that in memory. */
-function copyOfEntry(entry: RangeEntry, withValue: boolean): RangeEntry {
-  const key = Buffer.from(entry.key);
-  if (withValue) return { ...entry, key, value: Buffer.from(entry.value) };
-  return { ...entry, key, value: noBytes, valueBytes: entry.value.length };
+function copyOfEntry(entry: RangeEntry): RangeEntry {
+  return { ...entry, key: Buffer.from(entry.key), value: Buffer.from(entry.value) };
 }
 
 function valueBytesOf(entries: readonly RangeEntry[]): number {
   return entries.reduce((sum, { value }) => sum + value.length, 0);
 }
 
-async function pieceOf(call: Call, entries: readonly RangeEntry[], pages: Pages): Promise<Piece> {
+async function pieceOf(
+  call: EtcdCall,
+  entries: readonly RangeEntry[],
+  pages: Pages,
+): Promise<Piece> {
   const { kept } = call;
   const groups = [...groupsOf(entries)];
   const length = entries.reduce((sum, entry) => sum + encodedBytes(entry), 0);
@@ -251,6 +244,11 @@ function encodedBytes(entry: RangeEntry): number {
   return fieldBytes(fieldBytes(key.length) + fieldBytes(valueBytes) + ofNumbers + ofLease);
 }
 
+/** The keys of a page as the field `kvs` of a RangeResponse. */
+export function encodedKeys(page: Page): Uint8Array {
+  return page.encoded?.kvs ?? kvsOf(page.entries);
+}
+
 function kvsOf(entries: readonly RangeEntry[]): Uint8Array {
   const kvs = entries.map((entry) => keyValueOf(entry.key, entry));
   return encoded(RangeResponse, { header: undefined, kvs, more: false, count: 0 });
@@ -266,7 +264,7 @@ export function readOperation(asked: AskedKeys, plan = all): TxnOperation {
   return { operation: { $case: 'range', value: { keys: rangeOf(asked), ...plan, limit } } };
 }
 
-/** The node checks the revision, and reads nothing. A head of 0.2.0 ignores the revision, and reads one key of the present. */
+/** The node checks the revision, and reads nothing. For the limit see legacy.ts. */
 export function pastReadOperation(request: RangeRequest): TxnOperation {
   const { revision } = request;
   const value = { keys: rangeOf(request), limit: 1, descending: false, keysOnly: true, revision };
@@ -289,13 +287,13 @@ export function entriesIn({ key }: AskedKeys, result: TxnResult | undefined): Re
 
 /** Does a read that a transaction has deferred to a revision. @param isApplied the transaction has changed keys */
 export async function deferredRead(
-  call: Call,
+  call: EtcdCall,
   asked: AskedKeys | RangeRequest,
   { revision, isApplied }: { readonly revision: number; readonly isApplied: boolean },
-  way: Way = {},
+  how: ReadOptions = {},
 ): Promise<List> {
   try {
-    return await listOf(call, { ...plainRange, ...asked, revision }, { ...way, isHeld: true });
+    return await listOf(call, { ...plainRange, ...asked, revision }, { ...how, isHeld: true });
   } catch (thrown) {
     if (!isApplied) throw thrown;
     const { message } = KeychainError.from(thrown);

@@ -1,6 +1,6 @@
 import { KeychainError } from '../base/errors.js';
 import type { GetResponse } from '../gen/keychaindb/v1/kv.js';
-import type { Call } from './call.js';
+import type { EtcdCall } from './call.js';
 import { isUnanswered, reasonOf } from './errors.js';
 
 export interface FoundKey {
@@ -13,7 +13,7 @@ export interface FoundKey {
 }
 
 /** How a read is done. */
-export interface Way {
+export interface ReadOptions {
   readonly withinMs?: number;
   /** Any node answers from the state that it has. */
   readonly local?: boolean;
@@ -30,8 +30,8 @@ export const stalledWaitMs = 100;
  * @param strongMs after this time the read takes any state that a node has
  */
 export async function serializable<Result>(
-  { isStalled }: Call,
-  read: (way: Way) => Promise<Result>,
+  { isStalled }: EtcdCall,
+  read: (how: ReadOptions) => Promise<Result>,
   strongMs = 1_000,
 ): Promise<Result> {
   try {
@@ -44,10 +44,10 @@ export async function serializable<Result>(
 
 /** @param revision of the state to read; 0: the newest one */
 export async function findKey(
-  call: Call,
+  call: EtcdCall,
   key: Uint8Array,
   revision = 0,
-  { withinMs, local = false }: Way = {},
+  { withinMs, local = false }: ReadOptions = {},
 ): Promise<FoundKey> {
   const at = revision > 0 ? revision : undefined;
   const asked = { key, node: '', revision: at, local, withRevision: !local };
@@ -67,29 +67,32 @@ export async function findKey(
 const anyKey = Uint8Array.of(0);
 
 /** Tells the newest revision of the data, and the place of the chain. */
-export async function newestState(call: Call, way: Way = {}): Promise<Omit<FoundKey, 'object'>> {
+export async function newestState(
+  call: EtcdCall,
+  how: ReadOptions = {},
+): Promise<Omit<FoundKey, 'object'>> {
   try {
-    return await findKey(call, anyKey, 0, way);
+    return await findKey(call, anyKey, 0, how);
   } catch (thrown) {
     const reason = reasonOf(thrown);
     if (reason !== 'NOT_PERMITTED' && reason !== 'LOGIN_NEEDED') throw thrown;
     // Everybody may know the revision. But this read takes longer.
     const { revision, served } = await call.run(
       'getAuth',
-      { local: way.local === true, summary: true },
-      way.withinMs,
+      { local: how.local === true, summary: true },
+      how.withinMs,
     );
     return { revision, watermark: served?.watermark ?? 0 };
   }
 }
 
 /** The newest revision of the data: every write that was acknowledged before the call is in it. */
-export async function newestRevision(call: Call, way?: Way): Promise<number> {
-  return (await newestState(call, way)).revision;
+export async function newestRevision(call: EtcdCall, how?: ReadOptions): Promise<number> {
+  return (await newestState(call, how)).revision;
 }
 
 /** Does the chain answer a strong read in time? A refusal of the caller is an answer. */
-export function chainAnswers(call: Call, withinMs: number): Promise<boolean> {
+export function chainAnswers(call: EtcdCall, withinMs: number): Promise<boolean> {
   return newestState(call, { withinMs: call.isStalled ? stalledWaitMs : withinMs }).then(
     () => true,
     (thrown: unknown) => !isUnanswered(thrown),
@@ -97,6 +100,6 @@ export function chainAnswers(call: Call, withinMs: number): Promise<boolean> {
 }
 
 /** For calls that require a leader. It asks only a stalled chain. */
-export async function lacksLeader(call: Call): Promise<boolean> {
+export async function lacksLeader(call: EtcdCall): Promise<boolean> {
   return call.isStalled && !(await chainAnswers(call, stalledWaitMs));
 }

@@ -2,7 +2,7 @@ import { isWildcard } from '../base/address.js';
 import { type Member, MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
 import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
 
-/** Asks the server of a member to describe itself. Rejects if it is down, runs 0.2.0, or is a separate node. */
+/** Asks the server of a member to describe itself. Rejects if it is down, or is a separate node. */
 export type Describe = (member: Pick<Member, 'id' | 'address'>) => Promise<DescribeResponse>;
 
 /** One entry for each id. While a node restarts, the view names both of its incarnations. */

@@ -1,7 +1,7 @@
 import { type Cancel, type Clock, every } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { type Acceptor, type Channel, channelQueueMax } from '../wire/channel.js';
-import type { Call } from './call.js';
+import type { EtcdCall } from './call.js';
 import { etcdError, failStream } from './errors.js';
 import { chainAnswers, lacksLeader } from './revision.js';
 
@@ -47,13 +47,13 @@ const unansweredMax = { stalled: 3, busy: 10 };
  */
 export class LeaderCheck {
   readonly #clock: Clock;
-  readonly #begin: () => Call;
+  readonly #begin: () => EtcdCall;
   readonly #streams = new Set<() => void>();
   #cancel: Cancel | undefined;
   #isAsking = false;
   #unanswered = 0;
 
-  constructor(clock: Clock, begin: () => Call) {
+  constructor(clock: Clock, begin: () => EtcdCall) {
     this.#clock = clock;
     this.#begin = begin;
   }

@@ -22,13 +22,13 @@ import {
   type TxnOperation,
   type TxnResult,
 } from '../gen/keychaindb/v1/kv.js';
-import type { Call } from './call.js';
+import type { EtcdCall } from './call.js';
 import { asField, type Piece, renumbered } from './encoded.js';
 import { reasonOf } from './errors.js';
 import { type AskedKeys, isOneKey, ownLease, rangeOf } from './keys.js';
 import { deferredRead, entriesIn, type List, pastReadOperation, readOperation } from './range.js';
 import { planOf, shown } from './range-plan.js';
-import { serializable, type Way } from './revision.js';
+import { type ReadOptions, serializable } from './revision.js';
 import { checkTxn } from './txn-check.js';
 import {
   deletedBy,
@@ -44,12 +44,12 @@ import {
  * state the keys are. They are then read like a Range, and spliced into the encoded answer.
  */
 
-export function txn(call: Call, request: TxnRequest): Promise<TxnResponse | readonly Piece[]> {
+export function txn(call: EtcdCall, request: TxnRequest): Promise<TxnResponse | readonly Piece[]> {
   checkTxn(request, call.limits.txnOperationsMax);
   if (!request.success.every(isSerializable) || !request.failure.every(isSerializable)) {
     return answer(call, request, {});
   }
-  return serializable(call, (way) => answer(call, request, way));
+  return serializable(call, (how) => answer(call, request, how));
 }
 
 export function txnOnlyReads({ success, failure }: TxnRequest): boolean {
@@ -66,11 +66,11 @@ function isSerializable({ request }: RequestOp): boolean {
 }
 
 async function answer(
-  call: Call,
+  call: EtcdCall,
   request: TxnRequest,
-  way: Way,
+  how: ReadOptions,
 ): Promise<TxnResponse | readonly Piece[]> {
-  const { succeeded, revision, results } = await run(call, transactionOf(request), way);
+  const { succeeded, revision, results } = await run(call, transactionOf(request), how);
   const answers = new Answers(revision);
   const responses = answers.responses(succeeded ? request.success : request.failure, results);
   const response = { header: call.header(revision), succeeded, responses };
@@ -78,12 +78,16 @@ async function answer(
   if (deferred.length === 0) return response;
   const lists = new Map<ResponseOp, List>();
   for (const { op, asked, revision: at } of deferred) {
-    lists.set(op, await deferredRead(call, asked, { revision: at, isApplied }, way));
+    lists.set(op, await deferredRead(call, asked, { revision: at, isApplied }, how));
   }
   return piecesOf(response, lists);
 }
 
-function run(call: Call, transaction: TxnNested, { local, withinMs }: Way): Promise<Answer> {
+function run(
+  call: EtcdCall,
+  transaction: TxnNested,
+  { local, withinMs }: ReadOptions,
+): Promise<Answer> {
   const { compare, success, failure } = transaction;
   const atHead = { compare, success, failure, deferLargeReads: true, request: undefined };
   if (!isReadOnly(transaction)) return call.run('txn', atHead);

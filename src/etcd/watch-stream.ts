@@ -9,7 +9,7 @@ import {
 import type { Keys, WatchStart } from '../gen/keychaindb/v1/kv.js';
 import type { ClientWatches } from '../retry/watches.js';
 import type { Acceptor, Channel, ChannelHandler } from '../wire/channel.js';
-import type { Call } from './call.js';
+import type { EtcdCall } from './call.js';
 import {
   etcdError,
   failStream,
@@ -37,7 +37,7 @@ export interface WatchStreamOptions {
   /** Milliseconds between two notifications of progress, for quiet watches that ask for them. */
   readonly progressNotifyMs?: number | undefined;
   /** Begins a call for a question of the stream. */
-  begin(token: string | undefined): Call;
+  begin(token: string | undefined): EtcdCall;
 }
 
 /** Serves watches to clients of etcd. */
@@ -80,7 +80,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
     this.#stopNotifying?.();
   }
 
-  #begin(): Call {
+  #begin(): EtcdCall {
     return this.#options.begin(this.#channel.token);
   }
 
@@ -111,7 +111,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
   }
 
   /** A watch that names its first revision needs the newest one only for its headers, so it can begin without the chain. */
-  async #newestFor(requests: readonly WatchRequest[], call: Call): Promise<number> {
+  async #newestFor(requests: readonly WatchRequest[], call: EtcdCall): Promise<number> {
     const namesRevision = ({ requestUnion }: WatchRequest): boolean =>
       requestUnion?.$case === 'createRequest' && requestUnion.value.startRevision > 0;
     const isLocal = call.isStalled && requests.every(namesRevision) && (await lacksLeader(call));
@@ -119,7 +119,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
   }
 
   /** A token that is refused costs the new watches, not those that are open. Everybody may know the revision. */
-  #newestRevision(call: Call): Promise<number> {
+  #newestRevision(call: EtcdCall): Promise<number> {
     return newestRevision(call).catch((thrown: unknown) => {
       if (!isAboutUser(thrown)) throw thrown;
       return newestRevision(this.#options.begin(undefined));
@@ -143,7 +143,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
     failStream(this.#channel, isBusy ? new KeychainError('NOT_SERVING', 'overloaded') : thrown);
   }
 
-  #create(request: WatchCreateRequest, call: Call, refusal: string | undefined): void {
+  #create(request: WatchCreateRequest, call: EtcdCall, refusal: string | undefined): void {
     const newest = this.#newest;
     const header = call.header(newest);
     const cancelReason = refusal ?? this.#whyInvalid(request);
@@ -248,7 +248,7 @@ function keysOf({ key, rangeEnd }: WatchCreateRequest): AskedKeys {
  * Why the user may not watch these keys; undefined: nothing speaks against it. The first answer to a watch has to say so. Therefore a read
  * of the same keys is tried before.
  */
-async function whyNoWatch(call: Call, keys: Keys): Promise<string | undefined> {
+async function whyNoWatch(call: EtcdCall, keys: Keys): Promise<string | undefined> {
   if (call.token === undefined) return undefined;
   try {
     await call.run('range', { ...plainPage, ...keys, limit: 1, keysOnly: true });

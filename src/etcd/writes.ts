@@ -9,7 +9,7 @@ import {
   type PutResponse,
 } from '../gen/etcdserverpb/kv.js';
 import type { TxnOperation, TxnResult } from '../gen/keychaindb/v1/kv.js';
-import type { Call } from './call.js';
+import type { EtcdCall } from './call.js';
 import { type Piece, renumbered } from './encoded.js';
 import { etcdError, reasonOf } from './errors.js';
 import { checkKey, isOneKey, keyValueOf, ownLease, rangeOf } from './keys.js';
@@ -23,7 +23,7 @@ export function checkPut({ key, value, lease, ignoreValue, ignoreLease }: PutReq
   if (ignoreLease && lease !== '0') throw etcdError('leaseProvided');
 }
 
-export async function put(call: Call, request: PutRequest): Promise<PutResponse> {
+export async function put(call: EtcdCall, request: PutRequest): Promise<PutResponse> {
   checkPut(request);
   const { key, value, lease, prevKv, ignoreValue, ignoreLease } = request;
   if (prevKv || ignoreValue || ignoreLease) {
@@ -39,7 +39,7 @@ export async function put(call: Call, request: PutRequest): Promise<PutResponse>
 }
 
 /** If key and lease are both absent, a transaction of etcd tells of the key, and a put tells of the lease. */
-async function refuseLease(call: Call, lease: string, thrown: unknown): Promise<never> {
+async function refuseLease(call: EtcdCall, lease: string, thrown: unknown): Promise<never> {
   const id = ownLease(lease);
   const isKey = reasonOf(thrown) === 'KEY_NOT_FOUND';
   if (isKey && id !== undefined) await call.run('getLease', { id, withKeys: false });
@@ -77,7 +77,7 @@ export function putAnswer(
 export const prevKvsField = 3;
 
 export async function deleteRange(
-  call: Call,
+  call: EtcdCall,
   request: DeleteRangeRequest,
 ): Promise<DeleteRangeResponse | readonly Piece[]> {
   const { key, prevKv } = request;
@@ -132,7 +132,7 @@ export function deletedBy(results: readonly TxnResult[]): number {
 
 /** etcd refuses a compaction that changes nothing. Ours never waits for the space, so `physical` makes no difference. */
 export async function compact(
-  call: Call,
+  call: EtcdCall,
   { revision: from }: CompactionRequest,
 ): Promise<CompactionResponse> {
   if (from <= 0) throw etcdError('compacted');

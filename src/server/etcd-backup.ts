@@ -4,7 +4,7 @@ import { PartEncoder } from '../backup/snapshot-format.js';
 import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { rangeRequestOf, watchStartOf } from '../client/read-requests.js';
-import type { Call } from '../etcd/call.js';
+import type { EtcdCall } from '../etcd/call.js';
 import type { SaveBackup } from '../etcd/maintenance.js';
 import { chainAnswers } from '../etcd/revision.js';
 import { watchedChanges } from '../retry/watched-changes.js';
@@ -39,7 +39,7 @@ export function etcdBackup(watches: Watching, clock: Clock): SaveBackup {
 }
 
 /** Each operation has a deadline of its own, and the token of the caller. */
-function clusterOf(call: Call, watches: Watching): CopiedCluster {
+function clusterOf(call: EtcdCall, watches: Watching): CopiedCluster {
   return {
     range: (options = {}) => call.renewed(options.timeoutMs).run('range', rangeRequestOf(options)),
     watch: (options = {}) =>

@@ -1,5 +1,5 @@
 import t from 'tap';
-import type { Call } from '../../src/etcd/call.js';
+import type { EtcdCall } from '../../src/etcd/call.js';
 import { acceptKeepAlives } from '../../src/etcd/lease.js';
 import type {
   LeaseKeepAliveRequest,
@@ -10,7 +10,7 @@ import { FakeChannel } from '../support/fake-channel.js';
 const call = {
   run: async () => ({ ttlSeconds: 10, served: { revision: 7 } }),
   header: (revision: number) => ({ clusterId: '1', memberId: '1', revision, raftTerm: 1 }),
-} as unknown as Call;
+} as unknown as EtcdCall;
 
 t.test('a client may keep thousands of leases alive at once', async (t) => {
   const nobody = { message: () => undefined, closed: () => undefined };

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { KeychainError } from '../../src/base/errors.js';
-import type { Call } from '../../src/etcd/call.js';
+import type { EtcdCall } from '../../src/etcd/call.js';
 import { LeaderCheck } from '../../src/etcd/streams.js';
 import type { Channel, ChannelHandler } from '../../src/wire/channel.js';
 import { ManualClock } from '../support/manual-clock.js';
@@ -13,7 +13,7 @@ function start(isStalled = false) {
     if (!chain.isThere) throw new KeychainError('NOT_SERVING', 'the chain is away');
     return { served: { revision: 1, watermark: 1 } };
   };
-  const call = { run, isStalled, renewed: () => call } as unknown as Call;
+  const call = { run, isStalled, renewed: () => call } as unknown as EtcdCall;
   const check = new LeaderCheck(clock, () => call);
   const open = () => {
     const ends: (string | undefined)[] = [];

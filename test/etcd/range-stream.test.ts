@@ -1,8 +1,8 @@
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
-import type { Call } from '../../src/etcd/call.js';
-import { acceptRange, rangeStream } from '../../src/etcd/range-stream.js';
-import type { RangeRequest, RangeStreamResponse } from '../../src/gen/etcdserverpb/kv.js';
+import type { EtcdCall } from '../../src/etcd/call.js';
+import { acceptRange, encodePart, rangeStream } from '../../src/etcd/range-stream.js';
+import { type RangeRequest, RangeStreamResponse } from '../../src/gen/etcdserverpb/kv.js';
 import type { RangeRequest as PageRequest, RangeResponse } from '../../src/gen/keychaindb/v1/kv.js';
 import { type Connection, PlainCall } from '../../src/rpc/call.js';
 import { ResponseBudget, ResponseMemory } from '../../src/rpc/response-budget.js';
@@ -25,10 +25,10 @@ const call = {
     return Promise.resolve({ entries, revision: 7, count: all, page: next, served: undefined });
   },
   header: (revision: number) => ({ clusterId: '1', memberId: '1', revision, raftTerm: 1 }),
-  renewed: (): Call => call,
+  renewed: (): EtcdCall => call,
   leftMs: 600_000,
   whenGone: () => () => undefined,
-} as unknown as Call;
+} as unknown as EtcdCall;
 
 const request: RangeRequest = {
   ...{ key: Buffer.from('a'), rangeEnd: Buffer.from('b'), limit: 0, revision: 0, sortOrder: 0 },
@@ -38,7 +38,8 @@ const request: RangeRequest = {
 
 async function partsOf(asked: Partial<RangeRequest>): Promise<RangeStreamResponse[]> {
   const parts: RangeStreamResponse[] = [];
-  for await (const part of rangeStream(call, { ...request, ...asked })) parts.push(part);
+  for await (const part of rangeStream(call, { ...request, ...asked }))
+    parts.push(RangeStreamResponse.decode(encodePart(part)));
   return parts;
 }
 

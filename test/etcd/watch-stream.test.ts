@@ -1,7 +1,7 @@
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
-import type { Call } from '../../src/etcd/call.js';
+import type { EtcdCall } from '../../src/etcd/call.js';
 import { acceptWatches } from '../../src/etcd/watch-stream.js';
 import type { WatchRequest, WatchResponse } from '../../src/gen/etcdserverpb/watch.js';
 import type { KeyChange, WatchStart } from '../../src/gen/keychaindb/v1/kv.js';
@@ -16,7 +16,7 @@ let now = newest;
 const call = {
   run: () => Promise.reject(new KeychainError('KEY_NOT_FOUND', '', { revision: `${now}` })),
   header: (revision: number) => ({ clusterId: '1', memberId: '1', revision, raftTerm: 1 }),
-} as unknown as Call;
+} as unknown as EtcdCall;
 
 interface Opened {
   readonly start: WatchStart;
@@ -28,7 +28,7 @@ interface Opened {
 class Stream {
   readonly opened: Opened[] = [];
   /** Begins the calls of the stream. */
-  begin: (token: string | undefined) => Call = () => call;
+  begin: (token: string | undefined) => EtcdCall = () => call;
   readonly clock = new ManualClock();
   readonly channel: FakeChannel<WatchResponse, WatchRequest>;
   readonly #handler: ReturnType<ReturnType<typeof acceptWatches>>;
@@ -248,10 +248,10 @@ t.test('a quiet watch that asks for it hears of its progress every five seconds'
 });
 
 /** A call of a user, in which these operations fail. */
-function failingCall(error: KeychainError, ...verbs: readonly string[]): Call {
-  const run: Call['run'] = (verb, request) =>
+function failingCall(error: KeychainError, ...verbs: readonly string[]): EtcdCall {
+  const run: EtcdCall['run'] = (verb, request) =>
     verbs.includes(verb) ? Promise.reject(error) : call.run(verb, request);
-  return { run, header: call.header, token: 'token' } as Call;
+  return { run, header: call.header, token: 'token' } as EtcdCall;
 }
 
 t.test('a new watch with an expired token is refused alone', async (t) => {

@@ -214,8 +214,8 @@ export const serving: readonly Mutant[] = [
     'a call of etcd loses its token',
     'R28',
     'etcd/call.ts',
-    'new Call(this, origin.token,',
-    'new Call(this, undefined,',
+    'new EtcdCall(this, origin.token,',
+    'new EtcdCall(this, undefined,',
   ),
   one(
     'the second in the queue gets the lock, too',
