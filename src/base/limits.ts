@@ -1,3 +1,5 @@
+import { memoryBounds } from './memory-bounds.js';
+
 /** Limits on what clients send. Configurable by flags of the same name (docs/limits.md). */
 export const keyBytesMaxDefault = 4 << 10;
 /** 1.5 MiB, the largest request of etcd. */
@@ -14,6 +16,6 @@ export const messageBytesMax = 24 << 20;
 export const deadlineMsDefault = 5_000;
 export const deadlineMsMax = 60_000;
 /** Bytes of objects that a node keeps in memory. */
-export const objectCacheBytesDefault = 64 << 20;
+export const objectCacheBytesDefault = memoryBounds.valueCache.all;
 /** Operations on one stream of a client that wait for their answer. A proxy refuses further ones; our client holds them back. */
 export const streamOperationsMax = 4_096;

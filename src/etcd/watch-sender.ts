@@ -1,13 +1,12 @@
 import { KeychainError } from '../base/errors.js';
+import { memoryBounds } from '../base/memory-bounds.js';
 import type { WatchResponse } from '../gen/etcdserverpb/watch.js';
 import { type Channel, channelQueueMax } from '../wire/channel.js';
 import { SendWindow, type WatchMemory } from '../wire/send-window.js';
 
+const { watchWindows, watchReserve, watchReplays } = memoryBounds;
 /** Beyond its window, the watches of a full stream share so many further windows equally. */
-const reserveWindows = 2;
-/** Bytes of past changes that may be gathered for larger answers: by the watches of a stream, and of a process. */
-const gatheredBytesMax = 4 << 20;
-const gatheredBytesOfAll = 16 << 20;
+const reserveWindows = watchReserve.all / watchWindows.all;
 /** Bytes that an answer takes besides its changes, about. */
 const answerBytes = 256;
 /** Answers that may wait besides those in the channel: a client may open, or end, all its watches at once. */
@@ -70,7 +69,7 @@ export class WatchSender {
     this.#gatheredBytes += bytes;
     this.#memory.gatheredBytes += bytes;
     return (
-      this.#gatheredBytes <= gatheredBytesMax && this.#memory.gatheredBytes <= gatheredBytesOfAll
+      this.#gatheredBytes <= watchReplays.each && this.#memory.gatheredBytes <= watchReplays.all
     );
   }
 

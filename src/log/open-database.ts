@@ -3,6 +3,7 @@ import { open, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises
 import { join } from 'node:path';
 import type { RocksDatabase, RocksOptions } from 'rocksdb';
 import { asBuffer, fromHex, noBytes, toHex } from '../base/bytes.js';
+import { memoryBounds } from '../base/memory-bounds.js';
 import { storeBytes } from './disk-space.js';
 import { everything, type Put, put } from './engine.js';
 import { metaPrefix } from './keys.js';
@@ -15,7 +16,8 @@ import { checkCatalogue, checkTables } from './store-files.js';
 
 /** Bytes of RocksDB's block cache, which holds little that is read twice: a node caches its values itself. */
 const cacheBytes = 1 << 20;
-export const writeBufferBytes = 16 << 20;
+/** One buffer fills while the other is flushed. */
+export const writeBufferBytes = memoryBounds.writeBuffers.all / 2;
 /**
  * A reader beside the process that writes a store opens all tables at once and keeps them open: the writer removes tables that it
  * has merged, and only an open table can still be read. The binding takes -1, all, as an unsigned number.

@@ -1,7 +1,8 @@
+import { memoryBounds } from '../base/memory-bounds.js';
 import { decodeBlock, type LogBlock } from './block.js';
 
 /** Bytes of newest blocks kept in memory, so that a follower that keeps up reads no disk. */
-export const recentBytesMax = 4 << 20;
+export const recentBytesMax = memoryBounds.recentBlocks.all;
 /** The number of these blocks: a small block keeps a buffer of 64 KiB alive, which it shares with other messages. */
 export const recentBlocksMax = 256;
 /** The newest block keeps its decoded entries, and so do earlier blocks up to this many bytes. */

@@ -1,6 +1,7 @@
 import { afterTurn, type Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { streamOperationsMax } from '../base/limits.js';
+import { memoryBounds } from '../base/memory-bounds.js';
 import { TimeSlices } from '../base/time-slices.js';
 import { isRead, valueBytesOf } from '../data/lookup.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
@@ -39,7 +40,7 @@ export const nodePolicy: StreamPolicy = {
   operationsMax: Number.POSITIVE_INFINITY,
   waitingMax: 65_536,
   readsMax: 1_024,
-  unfetchedBytesMax: 16 << 20,
+  unfetchedBytesMax: memoryBounds.nodeResults.each,
   resultsMax: 256,
   servesProxy: true,
 };

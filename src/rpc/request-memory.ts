@@ -1,5 +1,6 @@
 import { type Cancel, type Clock, every } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
+import { memoryBounds } from '../base/memory-bounds.js';
 import { copyEvery, youngSet } from '../base/young-copy.js';
 
 /*
@@ -14,8 +15,6 @@ import { copyEvery, youngSet } from '../base/young-copy.js';
  * whatever clients do. It also lets the process give away a reservation a second time, if its owner hardly uses it.
  */
 
-/** Bytes of requests that have begun and do not run yet, of all connections of a process. */
-const arrivingBytesMax = 64 << 20;
 /** Parts of the limit that may be reserved: by all connections, and by one. A single request may exceed both. */
 const reservedPart = 3 / 8;
 const connectionPart = 1 / 8;
@@ -82,7 +81,7 @@ export class RequestMemory {
   #begun = 0;
   #stopTicks: Cancel | undefined;
 
-  constructor(clock: Clock, limit = arrivingBytesMax) {
+  constructor(clock: Clock, limit = memoryBounds.requests.all) {
     this.#clock = clock;
     this.limit = limit;
   }

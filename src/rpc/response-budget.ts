@@ -1,6 +1,7 @@
 import { type Cancel, type Clock, every } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { deadlineMsMax } from '../base/limits.js';
+import { memoryBounds } from '../base/memory-bounds.js';
 import { pageBytesMax } from '../data/limits.js';
 
 /*
@@ -16,20 +17,13 @@ import { pageBytesMax } from '../data/limits.js';
 export const smallBytes = 4 << 10;
 /** Bytes of values that all reads of a process may be waiting for at a time. */
 const askedBytesMax = 16 << 20;
-/** Bytes of unfetched answers that a process may hold for all its clients, and for one connection. */
-const heldBytesMax = 128 << 20;
-export const unfetchedBytesMax = 16 << 20;
-/** The same for the pages of one connection's streams. */
-const streamedBytesMax = 64 << 20;
+const { responses, streamedPages, overdraft } = memoryBounds;
 /** Encoded responses of at most this many bytes are not counted. */
 export const smallMessageBytes = 16 << 10;
 /** Bytes that one read reserves at most, so that it neither fills its connection nor waits for an idle process. */
 const reservedBytesMax = 12 << 20;
 /** A read of at most this many bytes passes the waiting ones if it fits: a get must not wait for a long sort. */
 const passingBytesMax = 256 << 10;
-/** Bytes by which responses that can't be made again may exceed the limits: of a connection, and of the process. */
-const overdraftBytes = 64 << 20;
-const overdraftBytesOfAll = 128 << 20;
 /** Seconds in which a connection may fetch nothing while others wait for the memory that it holds. */
 const idleSecondsMax = 10;
 /** Milliseconds in which a client must take the next part of a long answer. */
@@ -48,7 +42,7 @@ export class ResponseMemory {
   #heldBytes = 0;
   #stopTicks: Cancel | undefined;
 
-  constructor(clock: Clock, limits = { heldBytesMax, askedBytesMax }) {
+  constructor(clock: Clock, limits = { heldBytesMax: responses.all, askedBytesMax }) {
     this.clock = clock;
     this.#limits = limits;
   }
@@ -250,7 +244,7 @@ export class ResponseBudget {
   constructor(
     memory: ResponseMemory,
     end: (error: KeychainError) => void,
-    bytesMax = unfetchedBytesMax,
+    bytesMax = responses.each,
   ) {
     this.#bytesMax = bytesMax;
     this.#memory = memory;
@@ -263,7 +257,7 @@ export class ResponseBudget {
 
   /** A budget of their own for streams of pages: a client may pause them while it waits for another answer. */
   get streams(): Pick<ResponseBudget, 'reserve'> {
-    this.#streams ??= new ResponseBudget(this.#memory, this.#end, streamedBytesMax);
+    this.#streams ??= new ResponseBudget(this.#memory, this.#end, streamedPages.each);
     return this.#streams;
   }
 
@@ -350,8 +344,8 @@ export class ResponseBudget {
   }
 
   #checkOverdraft(bytes: number): void {
-    const isOver = this.#bytes > 0 && this.#bytes + bytes > unfetchedBytesMax + overdraftBytes;
-    if (isOver || this.#memory.bytes + bytes > this.#memory.limit + overdraftBytesOfAll) {
+    const isOver = this.#bytes > 0 && this.#bytes + bytes > responses.each + overdraft.each;
+    if (isOver || this.#memory.bytes + bytes > this.#memory.limit + overdraft.all) {
       const message = 'the call has run, and its response finds no memory';
       throw new KeychainError('OUTCOME_UNKNOWN', message);
     }
@@ -448,7 +442,7 @@ export class ResponseBudget {
 }
 
 function unfetched(): KeychainError {
-  const limit = String(unfetchedBytesMax);
+  const limit = String(responses.each);
   return new KeychainError(
     'DEADLINE',
     `no answer in time: values of ${limit} bytes waited to be fetched from this connection, or from others, before this one; fetch faster, or read less at once`,

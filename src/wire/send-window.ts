@@ -1,3 +1,4 @@
+import { memoryBounds } from '../base/memory-bounds.js';
 import { type Channel, channelQueueMax } from './channel.js';
 
 /*
@@ -5,11 +6,6 @@ import { type Channel, channelQueueMax } from './channel.js';
  * Beyond that its watches pause, and get their changes from the log when the reader has taken everything. So nobody keeps
  * changes for a slow reader. The windows of a process shrink as more of its streams wait.
  */
-
-/** Bytes of changes that may wait for one reader; one message may exceed this. */
-const windowBytesMax = 1 << 20;
-/** The same for all streams that share their memory, about. */
-const windowBytesOfAll = 64 << 20;
 
 /** What the streams of a node, or of all clients of a proxy, hold together. */
 export class WatchMemory {
@@ -36,9 +32,12 @@ export class SendWindow {
     this.#onDrain = onDrain;
   }
 
-  /** The present size of the window. */
+  /** The present size of the window; one message may exceed it. */
   get bytes(): number {
-    return Math.min(windowBytesMax, windowBytesOfAll / this.#memory.waiting);
+    return Math.min(
+      memoryBounds.watchWindows.each,
+      memoryBounds.watchWindows.all / this.#memory.waiting,
+    );
   }
 
   /** Send no more changes until `onDrain` is called. */

@@ -1,5 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import t from 'tap';
+import { memoryBoundsSum } from '../../src/base/memory-bounds.js';
+import { limitsPage, memoryTable } from '../../tools/docs/memory.js';
 import { referenceDir, referencePages } from '../../tools/docs/reference.js';
 
 t.test('docs/reference has only generated pages', async (t) => {
@@ -12,3 +14,8 @@ for (const [file, pageOf] of Object.entries(referencePages)) {
     t.equal(written, await pageOf(), 'if not, run `npm run docs`');
   });
 }
+
+t.test('docs/limits.md shows the bounds on memory, which fit a server of 1 GiB', async (t) => {
+  t.ok(readFileSync(limitsPage, 'utf8').includes(memoryTable), 'if not, run `npm run docs`');
+  t.ok(memoryBoundsSum < 2 ** 30);
+});

@@ -8,6 +8,7 @@ import t from 'tap';
 import { addressOf } from '../../src/base/address.js';
 import { noBytes } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
+import { memoryBounds } from '../../src/base/memory-bounds.js';
 import { timingDefault } from '../../src/base/timing.js';
 import { realHost } from '../../src/cmd/host/host.js';
 import { httpPaths, methodPath } from '../../src/etcd/http/paths.js';
@@ -20,7 +21,6 @@ import type { Route } from '../../src/net/http/route.js';
 import { noPages } from '../../src/net/http/web-pages.js';
 import type { Call, Connection } from '../../src/rpc/call.js';
 import { LocalNetwork } from '../../src/rpc/network.js';
-import { unfetchedBytesMax } from '../../src/rpc/response-budget.js';
 import { startServer } from '../../src/server/server.js';
 import { traceIdOf } from '../../src/wire/trace-context.js';
 
@@ -278,7 +278,10 @@ t.test(
     ] as const) {
       const reads = Array.from({ length: 40 }, () => overGrpc(address, path, request));
       await until(() => responses.bytes > 14 << 20);
-      t.ok(responses.bytes <= unfetchedBytesMax, `${path} holds ${responses.bytes} bytes`);
+      t.ok(
+        responses.bytes <= memoryBounds.responses.each,
+        `${path} holds ${responses.bytes} bytes`,
+      );
       t.same(new Set(await Promise.all(reads.map(({ status }) => status()))), new Set(['0']), path);
       await until(() => responses.bytes === 0);
     }

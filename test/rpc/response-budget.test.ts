@@ -1,5 +1,6 @@
 import t from 'tap';
 import type { KeychainError } from '../../src/base/errors.js';
+import { memoryBounds } from '../../src/base/memory-bounds.js';
 import { askedOf } from '../../src/data/lookup.js';
 import type { OperationResult } from '../../src/gen/keychaindb/v1/kv.js';
 import { PlainCall } from '../../src/rpc/call.js';
@@ -11,7 +12,6 @@ import {
   ResponseBudget,
   type ResponseKind,
   ResponseMemory,
-  unfetchedBytesMax,
 } from '../../src/rpc/response-budget.js';
 import { errorResult } from '../../src/wire/operation-error.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
@@ -86,8 +86,8 @@ t.test('of many reads at once no more values are sent than there is room for', a
   const { read, answers, fetch } = connect();
   for (let i = 0; i < 1_000; i += 1) read();
   await settled();
-  t.equal(answers.length, unfetchedBytesMax / megabyte);
-  t.ok(sentBytes() <= 2 * unfetchedBytesMax, 'the others were asked for their size only');
+  t.equal(answers.length, memoryBounds.responses.each / megabyte);
+  t.ok(sentBytes() <= 2 * memoryBounds.responses.each, 'the others were asked for their size only');
   for (let i = 0; i < 984; i += 1) {
     fetch();
     await settled();
@@ -107,14 +107,14 @@ t.test('a range that finds no room is read again when an earlier call is gone', 
   };
   let answered = 0;
   for (let i = 0; i < 2; i += 1) {
-    const loading = room.load(call, call.leftMs, sized, async () => unfetchedBytesMax);
+    const loading = room.load(call, call.leftMs, sized, async () => memoryBounds.responses.each);
     void loading.then(() => (answered += 1));
   }
   await settled();
-  t.same([answered, room.bytes], [1, unfetchedBytesMax]);
+  t.same([answered, room.bytes], [1, memoryBounds.responses.each]);
   for (const end of ends.splice(0)) end();
   await settled();
-  t.same([answered, room.bytes], [2, unfetchedBytesMax]);
+  t.same([answered, room.bytes], [2, memoryBounds.responses.each]);
 });
 
 t.test(
@@ -126,7 +126,7 @@ t.test(
     const run = (): void => {
       const ask = async (): Promise<OperationResult> => {
         asked += 1;
-        return found(unfetchedBytesMax);
+        return found(memoryBounds.responses.each);
       };
       void operate(room, ask, txn).then((answer) => answers.push(answer));
     };
@@ -226,8 +226,8 @@ t.test('of many ranges at once only those with memory get their values', async (
     return megabyte;
   });
   await settled();
-  t.equal(room.bytes, unfetchedBytesMax);
-  t.ok(sentBytes <= 2 * unfetchedBytesMax, 'the others were asked for their size only');
+  t.equal(room.bytes, memoryBounds.responses.each);
+  t.ok(sentBytes <= 2 * memoryBounds.responses.each, 'the others were asked for their size only');
   for (; ends.length > 0; await settled()) ends.shift()?.();
   await all;
   t.equal(room.bytes, 0);

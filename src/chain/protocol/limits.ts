@@ -1,7 +1,8 @@
 import { deadlineMsMax } from '../../base/limits.js';
+import { memoryBounds } from '../../base/memory-bounds.js';
 
 /** Bytes of staged, uncommitted entries at a head before it answers OVERLOADED. */
-export const stagedBytesMax = 64 << 20;
+export const stagedBytesMax = memoryBounds.staged.all;
 /** Staged, uncommitted entries at a head before it answers OVERLOADED. */
 export const stagedEntriesMax = 65_536;
 export const blockBytesMax = 1 << 20;

@@ -1,3 +1,4 @@
+import { memoryBounds } from '../../base/memory-bounds.js';
 import type { Pace } from '../../base/pace.js';
 import type { CatchUp, FollowDown } from '../../gen/keychaindb/v1/chain.js';
 import type { EntryId, SnapshotChunk } from '../../gen/keychaindb/v1/log.js';
@@ -6,7 +7,7 @@ import type { Channel } from '../../wire/channel.js';
 import { joinLagEntriesMax } from '../protocol/limits.js';
 
 /** Unacknowledged bytes on one link before the sender waits. */
-export const linkWindowBytesMax = 16 << 20;
+export const linkWindowBytesMax = memoryBounds.link.each;
 /** A message ends once its blocks have so many bytes: on a slow line the follower hears nothing until a message is whole. */
 const messageBytes = 256 << 10;
 /** The same for entries: a follower stages all of them in one turn. */

@@ -1,3 +1,5 @@
+import { memoryBounds } from '../../base/memory-bounds.js';
+
 /** Operations of callers that wait for their answer at one proxy. */
 export const operationsMax = 8_192;
 /** Bytes and operations of one message to a node; one operation may be larger. */
@@ -13,7 +15,7 @@ export const connectedAfterMs = 100;
 /** Milliseconds that `close` waits for running operations. */
 export const drainMs = 2_000;
 /** Bytes of operations that wait for their answer: 8,192 operations with the largest values would not fit in memory. */
-export const operationBytesMax = 128 << 20;
+export const operationBytesMax = memoryBounds.operations.all;
 /** Part of a retry that each operation adds to the budget for slow or full nodes, and the most retries that are saved. */
 export const retryPart = 0.1;
 export const retriesSavedMax = 100;

@@ -1,0 +1,40 @@
+/*
+ * The buffers of a server that grow with its load, and their bounds in bytes. docs/limits.md shows this table and its sum
+ * (`npm run docs`). The index and the queues that count items are not in it: they grow with the data, and with the number of clients.
+ */
+
+export interface MemoryBound {
+  readonly what: string;
+  /** For a process. Absent: only `each` bounds it. */
+  readonly all?: number;
+  /** For one connection or stream. */
+  readonly each?: number;
+}
+
+const MiB = 1 << 20;
+/** The proxy and the node of a server each have send windows of their own. */
+const windowsBytes = 64 * MiB;
+
+export const memoryBounds = {
+  requests: { what: 'unfinished requests', all: 64 * MiB },
+  operations: { what: 'waiting operations', all: 128 * MiB },
+  responses: { what: 'large responses', all: 128 * MiB, each: 16 * MiB },
+  streamedPages: { what: 'of these, `RangeStream` pages', each: 64 * MiB },
+  overdraft: { what: 'responses to writes, on top', all: 128 * MiB, each: 64 * MiB },
+  nodeResults: { what: 'results for a proxy', each: 16 * MiB },
+  watchWindows: { what: 'changes for slow watchers', all: windowsBytes, each: MiB },
+  watchReserve: { what: "on top, in etcd's API", all: 128 * MiB },
+  watchReplays: { what: 'replayed changes', all: 16 * MiB, each: 4 * MiB },
+  nodeWindows: { what: 'changes for slow proxies', all: windowsBytes },
+  staged: { what: 'uncommitted writes', all: 64 * MiB },
+  link: { what: 'blocks on a link', each: 16 * MiB },
+  recentBlocks: { what: 'newest blocks', all: 4 * MiB },
+  writeBuffers: { what: 'write buffers of the store', all: 32 * MiB },
+  valueCache: { what: '`--object-cache-bytes`', all: 64 * MiB },
+} as const satisfies Record<string, MemoryBound>;
+
+/** No load fills all buffers at once, but their sum must stay below the memory that docs/deploy.md asks for. */
+export const memoryBoundsSum: number = Object.values<MemoryBound>(memoryBounds).reduce(
+  (sum, { all = 0 }) => sum + all,
+  0,
+);
