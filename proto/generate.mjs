@@ -10,7 +10,7 @@ execFileSync('npx', ['buf', 'generate'], { stdio: 'inherit' });
 const root = 'src/gen/';
 const library = 'import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";';
 for (const name of readdirSync(root, { recursive: true })) {
-  if (!name.endsWith('.ts') || name.startsWith('google/')) continue;
+  if (!name.endsWith('.ts')) continue;
   const base = `${'../'.repeat(name.split('/').length)}base`;
   const made = readFileSync(root + name, 'utf8');
   if (!made.includes(library)) throw new Error(`${name}: ts-proto's code isn't as we know it`);
@@ -19,10 +19,18 @@ for (const name of readdirSync(root, { recursive: true })) {
     .replaceAll('new Uint8Array(0)', 'noBytes')
     .replaceAll(/longToNumber\(reader\.(u?int64)\(\)\)/g, 'reader.$1Number()')
     .replaceAll(/Buffer\.from\((\w+)\.encode\(value\)\.finish\(\)\)/g, 'encoded($1, value)')
+    // Our writer takes the tag with the value. The items of a packed field have none.
+    .replaceAll(/writer\.(\w+)\(v\)/g, 'writer.$1(0, v)')
+    .replaceAll(/writer\.uint32\((\d+)\)\.fork\(\)/g, 'writer.fork($1)')
+    .replaceAll(/writer\.uint32\((\d+)\)\.(\w+)\(/g, 'writer.$2($1, ')
+    .replace(/(const Header: MessageFns<Header> = )(\{[\s\S]*?\n\});/, '$1cachedCodec<Header>($2);')
     .replace(/\nfunction longToNumber[\s\S]*?\n}\n/, '');
   const writer = text.includes('encoded(') ? 'encoded, MessageWriter' : 'MessageWriter';
   const ours = [
     ...(text.includes('noBytes') ? [`import { noBytes } from "${base}/bytes.js";`] : []),
+    ...(text.includes('cachedCodec')
+      ? [`import { cachedCodec } from "${base}/cached-codec.js";`]
+      : []),
     `import { MessageReader as BinaryReader } from "${base}/message-reader.js";`,
     `import { ${writer} as BinaryWriter } from "${base}/message-writer.js";`,
   ];

@@ -32,6 +32,14 @@ export function copyOf(bytes: Uint8Array): Buffer {
   return copy;
 }
 
+/** As `Buffer.writeUInt32BE`, whose checks take seven more calls. The caller has made room. */
+export function setUint32(bytes: Uint8Array, at: number, value: number): void {
+  bytes[at] = value >>> 24;
+  bytes[at + 1] = value >>> 16;
+  bytes[at + 2] = value >>> 8;
+  bytes[at + 3] = value;
+}
+
 /** A string that stands for the bytes as a Map key: one char a byte, so that order is kept. */
 export function toMapKey(bytes: Uint8Array): string {
   return asBuffer(bytes).toString('latin1');

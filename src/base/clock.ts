@@ -1,3 +1,4 @@
+import { performance } from 'node:perf_hooks';
 import { Rounds } from './rounds.js';
 
 /** Cancels a timer; calling it twice is harmless. */

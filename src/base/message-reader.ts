@@ -1,14 +1,96 @@
 import { BinaryReader } from '@bufbuild/protobuf/wire';
+import { asBuffer } from './bytes.js';
 
-/** Reads messages. Reads a uint64 directly as a number, without a BigInt and a text in between. Used by the generated code. */
-export class MessageReader extends BinaryReader {
+/** Up to this length V8 joins strings by copying them, and that is faster than a call into Node. */
+const shortTextMax = 12;
+
+/**
+ * Reads Protobuf for the generated code (proto/generate.mjs). One call reads a value, and a uint64 becomes a number without a BigInt in
+ * between. The library's reader, which costs a DataView for each message, gets the rare and the invalid values.
+ */
+export class MessageReader {
   readonly #bytes: Uint8Array;
+  #library: BinaryReader | undefined;
+  readonly len: number;
+  pos = 0;
   /** Nesting depth of the message. Set by the generated code; declared here so that all readers have the same shape. */
   __tsProtoDecodeDepth = 0;
 
   constructor(bytes: Uint8Array) {
-    super(bytes);
     this.#bytes = bytes;
+    this.len = bytes.length;
+  }
+
+  uint32(): number {
+    let value = 0;
+    for (let at = this.pos, shift = 0; at < this.len && shift < 28; at += 1, shift += 7) {
+      const byte = this.#bytes[at] ?? 0;
+      value |= (byte & 0x7f) << shift;
+      if (byte < 0x80) {
+        this.pos = at + 1;
+        return value;
+      }
+    }
+    return this.#byLibrary((reader) => reader.uint32());
+  }
+
+  int32(): number {
+    return this.uint32() | 0;
+  }
+
+  bool(): boolean {
+    return this.int64Number() !== 0;
+  }
+
+  uint64(): bigint | string {
+    return this.#byLibrary((reader) => reader.uint64());
+  }
+
+  int64(): bigint | string {
+    return this.#byLibrary((reader) => reader.int64());
+  }
+
+  fixed32(): number {
+    return this.#copied(4).getUint32(0, true);
+  }
+
+  float(): number {
+    return this.#copied(4).getFloat32(0, true);
+  }
+
+  double(): number {
+    return this.#copied(8).getFloat64(0, true);
+  }
+
+  /** A view, not a copy. */
+  bytes(length = this.uint32()): Uint8Array {
+    return this.#bytes.subarray(this.#advance(length), this.pos);
+  }
+
+  string(): string {
+    const begin = this.#advance(this.uint32());
+    const bytes = this.#bytes;
+    const end = this.pos;
+    let text = '';
+    for (let at = begin; at < end; at += 1) {
+      const byte = bytes[at] ?? 0;
+      if (byte > 0x7f || end - begin > shortTextMax)
+        return asBuffer(bytes).toString('utf8', begin, end);
+      text += String.fromCharCode(byte);
+    }
+    return text;
+  }
+
+  skip(wireType: number): void {
+    this.#byLibrary((reader) => reader.skip(wireType));
+  }
+
+  /** Skips the next bytes if they are these. */
+  skipIfEqual(known: Uint8Array): boolean {
+    for (let i = 0; i < known.length; i += 1)
+      if (this.#bytes[this.pos + i] !== known[i]) return false;
+    this.pos += known.length;
+    return true;
   }
 
   /** Reads a uint64. Throws RangeError if it is larger than Number.MAX_SAFE_INTEGER, or ends too early. */
@@ -44,4 +126,28 @@ export class MessageReader extends BinaryReader {
     const large = Number(this.int64());
     return Math.max(Number.MIN_SAFE_INTEGER, Math.min(large, Number.MAX_SAFE_INTEGER));
   }
+
+  /** Returns the position before. */
+  #advance(length: number): number {
+    const begin = this.pos;
+    if (begin + length > this.len) throw new RangeError('premature EOF');
+    this.pos += length;
+    return begin;
+  }
+
+  #copied(length: number): DataView {
+    const begin = this.#advance(length);
+    for (let i = 0; i < length; i += 1) scratch.setUint8(i, this.#bytes[begin + i] ?? 0);
+    return scratch;
+  }
+
+  #byLibrary<Value>(read: (reader: BinaryReader) => Value): Value {
+    this.#library ??= new BinaryReader(this.#bytes);
+    this.#library.pos = this.pos;
+    const value = read(this.#library);
+    this.pos = this.#library.pos;
+    return value;
+  }
 }
+
+const scratch = new DataView(new ArrayBuffer(8));

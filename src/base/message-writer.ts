@@ -1,50 +1,171 @@
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
 
-/** Below this number a uint64 is written like a uint32. */
-const uint32End = 2 ** 32;
-/** The low 28 bits of a larger number, seven in each byte. The bits above them are written like a uint32. */
-const low = new Uint8Array(4);
-const lowEnd = 2 ** 28;
+/** Bytes of a tag and a varint, at most. */
+const numberBytesMax = 15;
+/** Up to this length, a loop copies ASCII text faster than a call into Node. */
+const shortTextMax = 32;
 
-/** Writes messages; a uint64 without a BigInt. */
-export class MessageWriter extends BinaryWriter {
-  override uint64(value: string | number | bigint): this {
-    if (typeof value === 'string') return this.raw(varintOf(value));
+/**
+ * Writes Protobuf for the generated code (proto/generate.mjs). One call writes a field with its tag, where the library's writer makes
+ * six or more; it still encodes the rare values, and refuses the invalid ones. The tag 0 stands for none: an item of a packed field.
+ */
+export class MessageWriter {
+  #bytes = new Uint8Array(64);
+  #end = 0;
+  /** Where each open field's content begins. One byte before it is kept for its length. */
+  readonly #forks: number[] = [];
+
+  uint64(tag: number, value: number | string): this {
     if (typeof value !== 'number' || value < 0 || !Number.isSafeInteger(value)) {
-      return super.uint64(value);
+      return this.#field(tag, varintOf(value));
     }
-    if (value < uint32End) return this.uint32(value);
-    const bits = value % lowEnd;
-    low[0] = (bits & 0x7f) | 0x80;
-    low[1] = ((bits >>> 7) & 0x7f) | 0x80;
-    low[2] = ((bits >>> 14) & 0x7f) | 0x80;
-    low[3] = (bits >>> 21) | 0x80;
-    this.raw(low);
-    return this.uint32(Math.floor(value / lowEnd));
+    if (this.#end + numberBytesMax > this.#bytes.length) this.#grow(numberBytesMax);
+    const bytes = this.#bytes;
+    let at = this.#end;
+    for (let rest = tag; rest > 0; rest >>>= 7) bytes[at++] = rest > 0x7f ? rest | 0x80 : rest;
+    let rest = value;
+    // A shift would lose the bits above 32.
+    for (; rest > 0x7f; rest = Math.floor(rest / 0x80)) bytes[at++] = rest | 0x80;
+    bytes[at] = rest;
+    this.#end = at + 1;
+    return this;
   }
 
-  override int64(value: string | number | bigint): this {
+  int64(tag: number, value: number | string): this {
     const isNegative = typeof value === 'string' ? value.startsWith('-') : value < 0;
-    return isNegative ? super.int64(value) : this.uint64(value);
+    if (!isNegative) return this.uint64(tag, value);
+    return this.#field(tag, new BinaryWriter().int64(value).finish());
+  }
+
+  uint32(tag: number, value: number): this {
+    if (value >>> 0 === value) return this.uint64(tag, value);
+    return this.#field(tag, new BinaryWriter().uint32(value).finish());
+  }
+
+  int32(tag: number, value: number): this {
+    if ((value & 0x7fff_ffff) === value) return this.uint64(tag, value);
+    return this.#field(tag, new BinaryWriter().int32(value).finish());
+  }
+
+  bool(tag: number, value: boolean): this {
+    return this.uint64(tag, value ? 1 : 0);
+  }
+
+  fixed32(tag: number, value: number): this {
+    if (value >>> 0 !== value) throw new RangeError(`invalid uint32: ${value}`);
+    scratch.setUint32(0, value, true);
+    return this.#field(tag, fourBytes);
+  }
+
+  float(tag: number, value: number): this {
+    scratch.setFloat32(0, value, true);
+    return this.#field(tag, fourBytes);
+  }
+
+  double(tag: number, value: number): this {
+    scratch.setFloat64(0, value, true);
+    return this.#field(tag, eightBytes);
+  }
+
+  bytes(tag: number, value: Uint8Array): this {
+    return this.uint64(tag, value.byteLength).raw(value);
+  }
+
+  string(tag: number, value: string): this {
+    const text = String(value);
+    const { length } = text;
+    if (length > shortTextMax) return this.bytes(tag, Buffer.from(text));
+    const before = this.#end;
+    this.uint64(tag, length);
+    if (this.#end + length > this.#bytes.length) this.#grow(length);
+    let allBits = 0;
+    for (let i = 0; i < length; i += 1) {
+      const code = text.charCodeAt(i);
+      this.#bytes[this.#end++] = code;
+      allBits |= code;
+    }
+    if (allBits < 0x80) return this;
+    this.#end = before;
+    return this.bytes(tag, Buffer.from(text));
+  }
+
+  /** Opens a field whose length is not known yet; `join` closes it. */
+  fork(tag: number): this {
+    this.#forks.push(this.uint64(tag, 0).#end);
+    return this;
+  }
+
+  join(): this {
+    const begin = this.#forks.pop();
+    if (begin === undefined) throw new Error('no field is open');
+    const length = this.#end - begin;
+    if (length < 0x80) {
+      this.#bytes[begin - 1] = length;
+      return this;
+    }
+    const moreBytes = Math.floor((31 - Math.clz32(length)) / 7);
+    if (this.#end + moreBytes > this.#bytes.length) this.#grow(moreBytes);
+    this.#bytes.copyWithin(begin + moreBytes, begin, this.#end);
+    this.#end = begin - 1;
+    this.uint64(0, length);
+    this.#end += length;
+    return this;
+  }
+
+  raw(bytes: Uint8Array): this {
+    if (this.#end + bytes.length > this.#bytes.length) this.#grow(bytes.length);
+    this.#bytes.set(bytes, this.#end);
+    this.#end += bytes.length;
+    return this;
+  }
+
+  /** Returns the message in memory of its own, and empties the writer. */
+  finish(): Uint8Array<ArrayBuffer> {
+    const bytes = this.#bytes.slice(0, this.#end);
+    this.#end = 0;
+    return bytes;
+  }
+
+  /** As `finish`, but small messages share Node's pool: memory of its own costs a message more than its encoding. */
+  finishInPool(): Buffer {
+    const bytes = Buffer.allocUnsafe(this.#end);
+    bytes.set(this.#bytes.subarray(0, this.#end));
+    this.#end = 0;
+    return bytes;
+  }
+
+  #field(tag: number, content: Uint8Array): this {
+    return (tag === 0 ? this : this.uint64(0, tag)).raw(content);
+  }
+
+  #grow(more: number): void {
+    const needed = this.#end + more + 4 * numberBytesMax;
+    const larger = new Uint8Array(Math.max(2 * this.#bytes.length, needed));
+    larger.set(this.#bytes);
+    this.#bytes = larger;
   }
 }
 
+const eightBytes = new Uint8Array(8);
+const fourBytes = eightBytes.subarray(0, 4);
+const scratch = new DataView(eightBytes.buffer);
+
 /** Ids of 64 bits are decimal text, and every answer of etcd's API has the same few. */
-const varints = new Map<string, Uint8Array>();
+const varints = new Map<number | string, Uint8Array>();
 const varintsMax = 256;
 
-function varintOf(decimal: string): Uint8Array {
-  let bytes = varints.get(decimal);
+function varintOf(value: number | string): Uint8Array {
+  let bytes = varints.get(value);
   if (bytes === undefined) {
     if (varints.size >= varintsMax) varints.clear();
-    bytes = new BinaryWriter().uint64(decimal).finish();
-    varints.set(decimal, bytes);
+    bytes = new BinaryWriter().uint64(value).finish();
+    varints.set(value, bytes);
   }
   return bytes;
 }
 
 export interface Encoder<Message> {
-  encode(message: Message, writer: BinaryWriter): BinaryWriter;
+  encode(message: Message, writer: MessageWriter): MessageWriter;
 }
 
 /** After a message above this many bytes the writer is dropped, to free its buffer. A page of keys has a little over 1 MiB. */
@@ -64,17 +185,7 @@ export function encoded<Message>(
   const writer = free ?? new MessageWriter();
   free = undefined;
   if (head !== undefined) writer.raw(head);
-  const bytes = finishInPool(type.encode(message, writer));
+  const bytes = type.encode(message, writer).finishInPool();
   if (bytes.length <= keptBytesMax) free = writer;
-  return bytes;
-}
-
-/** As `writer.finish()`, but small messages share Node's pool: memory of its own costs a message more than its encoding. */
-function finishInPool(writer: BinaryWriter): Buffer {
-  // The library has no public way to its bytes that makes no copy.
-  const written = writer as unknown as { readonly buffer: Uint8Array; pos: number };
-  const bytes = Buffer.allocUnsafe(written.pos);
-  bytes.set(written.buffer.subarray(0, written.pos));
-  written.pos = 0;
   return bytes;
 }

@@ -55,7 +55,7 @@ export class Ticks {
   turned(input: ChainInput): void {
     if (this.#isClosed) return;
     if (!routine.has(input.type)) this.#setPace(input);
-    this.#awaitActivation();
+    if (this.#due !== undefined || this.#state.active !== this.#state.seen) this.#awaitActivation();
   }
 
   #setPace({ type, now }: ChainInput): void {

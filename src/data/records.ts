@@ -139,7 +139,12 @@ function rangeText({ from, to, keys }: DeletedRange): string {
 }
 
 function changesData(record: LogRecord): boolean {
-  return deletedRangesOf(record).length > 0 || writesOf(record).some(changesKey);
+  if (record.$case !== 'txn') return writesOf(record).some(changesKey);
+  // Each node asks this several times for an entry, so no list of the writes is made.
+  const { changes, deletedRanges } = record.value;
+  for (const { change } of changes)
+    if (change !== undefined && changesKey(change.value)) return true;
+  return deletedRanges.length > 0;
 }
 
 /** Does this write give its key another state? The deletion of an absent key does not. */

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { asBuffer } from '../base/bytes.js';
+import { asBuffer, setUint32 } from '../base/bytes.js';
 import { encoded } from '../base/message-writer.js';
 import { EntryId } from '../gen/keychaindb/v1/log.js';
 
@@ -31,7 +31,8 @@ export function decodeHighWater(file: Uint8Array | undefined): SyncedThrough | u
 
 export function encodeHighWater({ entry, marker }: SyncedThrough): Uint8Array {
   const bytes = encoded(EntryId, entry, emptyHead);
-  bytes.writeBigUInt64BE(BigInt(marker), checksumBytes);
-  bytes.writeUInt32BE(crc32(bytes.subarray(checksumBytes)), 0);
+  setUint32(bytes, checksumBytes, Math.floor(marker / 2 ** 32));
+  setUint32(bytes, checksumBytes + 4, marker >>> 0);
+  setUint32(bytes, 0, crc32(bytes.subarray(checksumBytes)));
   return bytes;
 }

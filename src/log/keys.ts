@@ -1,4 +1,4 @@
-import { asBuffer, noBytes } from '../base/bytes.js';
+import { asBuffer, noBytes, setUint32 } from '../base/bytes.js';
 import { EntryId } from '../gen/keychaindb/v1/log.js';
 import type { ScanRange } from './engine.js';
 
@@ -214,7 +214,7 @@ export function endOfPrefix(of: Uint8Array): Uint8Array {
 function numbered(prefix: Uint8Array, number: number, moreBytes = 0): Buffer {
   const bytes = Buffer.allocUnsafe(prefix.length + 8 + moreBytes);
   bytes.set(prefix);
-  bytes.writeUInt32BE(Math.floor(number / 2 ** 32), prefix.length);
-  bytes.writeUInt32BE(number >>> 0, prefix.length + 4);
+  setUint32(bytes, prefix.length, Math.floor(number / 2 ** 32));
+  setUint32(bytes, prefix.length + 4, number >>> 0);
   return bytes;
 }

@@ -1,8 +1,7 @@
 import { crc32 } from 'node:zlib';
-import type { BinaryWriter } from '@bufbuild/protobuf/wire';
-import { asBuffer } from '../base/bytes.js';
+import { asBuffer, setUint32 } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
-import { encoded } from '../base/message-writer.js';
+import { type Encoder, encoded } from '../base/message-writer.js';
 import { type Put, put, type StorageEngine } from './engine.js';
 
 /*
@@ -15,14 +14,14 @@ const room = new Uint8Array(checksumBytes);
 export function seal(key: Uint8Array, value: Uint8Array): Uint8Array {
   const sealed = Buffer.allocUnsafe(value.length + checksumBytes);
   sealed.set(value);
-  sealed.writeUInt32BE(checksumOf(key, value), value.length);
+  setUint32(sealed, value.length, checksumOf(key, value));
   return sealed;
 }
 
 /** Encodes a message with room for its checksum, so that sealing copies no value. `bytes` is a view of `sealed`. */
 export function encodeSealed<Message>(
   key: Uint8Array,
-  type: { encode(message: Message, writer: BinaryWriter): BinaryWriter },
+  type: Encoder<Message>,
   message: Message,
 ): { readonly bytes: Uint8Array; readonly sealed: Uint8Array } {
   const sealed = encoded(
@@ -30,7 +29,7 @@ export function encodeSealed<Message>(
     message,
   );
   const bytes = sealed.subarray(0, -checksumBytes);
-  sealed.writeUInt32BE(checksumOf(key, bytes), bytes.length);
+  setUint32(sealed, bytes.length, checksumOf(key, bytes));
   return { bytes, sealed };
 }
 

@@ -97,9 +97,8 @@ export class StreamChannel<Out, In> implements Channel<Out> {
 
   #pump(): void {
     const stream = this.#stream;
-    while (stream !== undefined && !this.#closed && stream.hasRoom(this.#underway)) {
-      const message = this.#waiting.shift();
-      if (message === undefined) return;
+    while (this.#waiting.length > 0 && !this.#closed && stream?.hasRoom(this.#underway) === true) {
+      const message = this.#waiting.shift() as Out;
       this.#underway += 1;
       stream.write(message, this.#taken);
     }
@@ -107,8 +106,8 @@ export class StreamChannel<Out, In> implements Channel<Out> {
 
   readonly #taken = (): void => {
     this.#underway -= 1;
-    if (this.queued === 0) this.#wake();
-    this.#pump();
+    if (this.#waiting.length > 0) this.#pump();
+    else if (this.#underway === 0 && this.#drained.length > 0) this.#wake();
   };
 
   #wake(): void {

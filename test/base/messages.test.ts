@@ -1,7 +1,9 @@
 import { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
+import fc from 'fast-check';
 import t from 'tap';
 import { MessageReader } from '../../src/base/message-reader.js';
 import { encoded, MessageWriter } from '../../src/base/message-writer.js';
+import { FollowUp } from '../../src/gen/keychaindb/v1/chain.js';
 import { EntryId, Outcome } from '../../src/gen/keychaindb/v1/log.js';
 
 const numbers = [0, 1, 127, 128, 300, 2 ** 28, 2 ** 32 - 1, 2 ** 32, 2 ** 35, 2 ** 41 + 12_345];
@@ -13,7 +15,7 @@ t.test(
   async (t) => {
     for (const number of numbers) {
       const theirs = new BinaryWriter().uint64(number).finish();
-      t.same([...new MessageWriter().uint64(number).finish()], [...theirs], String(number));
+      t.same([...new MessageWriter().uint64(0, number).finish()], [...theirs], String(number));
       const reader = new MessageReader(theirs);
       t.equal(reader.uint64Number(), number);
       t.equal(reader.pos, theirs.byteLength);
@@ -33,9 +35,14 @@ t.test('a uint64 that is too large for a number, or ends too early, is refused',
 });
 
 t.test('what is too large or negative is left to the library', async (t) => {
-  t.equal(new BinaryReader(new MessageWriter().uint64(2n ** 60n).finish()).uint64(), 2n ** 60n);
-  t.throws(() => new MessageWriter().uint64(-1));
-  t.throws(() => new MessageWriter().uint64(1.5));
+  t.equal(
+    new BinaryReader(new MessageWriter().uint64(0, String(2n ** 60n)).finish()).uint64(),
+    2n ** 60n,
+  );
+  t.throws(() => new MessageWriter().uint64(0, -1));
+  t.throws(() => new MessageWriter().uint64(0, 1.5));
+  t.throws(() => new MessageWriter().uint32(0, 2 ** 32));
+  t.throws(() => new MessageWriter().int32(0, 2 ** 31));
 });
 
 t.test('messages share a writer, and none has anything of another', async (t) => {
@@ -63,8 +70,83 @@ t.test('messages share a writer, and none has anything of another', async (t) =>
 t.test('after a message that could not be written the next one is whole', async (t) => {
   t.throws(() => encoded(EntryId, { generation: 5, index: -1 }));
   const next = encoded(EntryId, { generation: 1, index: 2 });
-  t.same(
-    [...next],
-    [...EntryId.encode({ generation: 1, index: 2 }, new BinaryWriter() as MessageWriter).finish()],
+  t.same([...next], [8, 1, 16, 2]);
+});
+
+const anyUint32 = fc.integer({ min: 0, max: 2 ** 32 - 1 });
+const values = {
+  uint32: anyUint32,
+  int32: fc.integer(),
+  uint64: fc.oneof(fc.maxSafeNat(), fc.bigInt(0n, 2n ** 64n - 1n).map(String)),
+  int64: fc.oneof(fc.maxSafeInteger(), fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n).map(String)),
+  bool: fc.boolean(),
+  fixed32: anyUint32,
+  float: fc.float({ noNaN: true }),
+  double: fc.double({ noNaN: true }),
+  bytes: fc
+    .oneof(fc.nat(200), fc.integer({ min: 16_370, max: 16_390 }))
+    .map((length) => new Uint8Array(length).fill(length)),
+  string: fc.oneof(
+    fc.string({ size: 'medium' }),
+    fc.string({ unit: 'binary' }),
+    fc.constantFrom('\ufeffa', '\ud800', 'é'),
+  ),
+};
+const types = Object.keys(values) as (keyof typeof values)[];
+
+t.test('nested fields of every type have the bytes that the library writes', async (t) => {
+  const field = fc.oneof(
+    ...types.map((type) => fc.tuple(fc.constant(type), values[type] as fc.Arbitrary<unknown>)),
   );
+  const fields = fc.array(fc.tuple(fc.integer({ min: 8, max: 20_000 }), field));
+  const property = fc.property(fields, (all) => {
+    const [ours, theirs] = [new MessageWriter(), new BinaryWriter()];
+    for (const [tag, [type, value]] of all) {
+      ours.fork(tag)[type](tag, value as never);
+      theirs
+        .uint32(tag)
+        .fork()
+        .uint32(tag)
+        [type](value as never);
+    }
+    for (const _ of all) for (const writer of [ours, theirs]) writer.join();
+    return Buffer.compare(ours.finish(), theirs.finish()) === 0;
+  });
+  t.doesNotThrow(() => fc.assert(property, { numRuns: 1_000 }));
+});
+
+t.test('any bytes are read, or refused, as the library does', async (t) => {
+  const outcome = (reader: MessageReader | BinaryReader, type: keyof typeof values): string => {
+    try {
+      return `${reader[type]()} until ${reader.pos}`;
+    } catch {
+      return 'refused';
+    }
+  };
+  const ascii = fc.uint8Array({ max: 0x7f, maxLength: 20, size: 'max' });
+  const content = fc.oneof(fc.uint8Array(), fc.uint8Array({ min: 0x70 }), ascii);
+  const input = fc.oneof(
+    content,
+    content.map((bytes) => Uint8Array.of(bytes.length, ...bytes)),
+  );
+  const property = fc.property(input, (bytes) =>
+    types.every(
+      (type) => outcome(new MessageReader(bytes), type) === outcome(new BinaryReader(bytes), type),
+    ),
+  );
+  t.doesNotThrow(() => fc.assert(property, { numRuns: 2_000 }));
+});
+
+t.test('a header is decoded once, and never taken for another one', async (t) => {
+  const name = { id: 'a', incarnation: 1 };
+  const sent = (seenEpoch: number): FollowUp => {
+    const header = { chainId: 1, lineage: 1, epoch: 1, from: name, to: name, seenEpoch };
+    return { header, dial: 3, message: undefined };
+  };
+  const received = (seenEpoch: number): FollowUp =>
+    FollowUp.decode(encoded(FollowUp, sent(seenEpoch)));
+  t.equal(received(1).header, received(1).header);
+  // The header with 0 is a prefix of the others.
+  for (const seenEpoch of [0, 2, 1, 300, 0]) t.same(received(seenEpoch), sent(seenEpoch));
+  t.throws(() => FollowUp.decode(encoded(FollowUp, sent(1)).subarray(0, 12)), RangeError);
 });

@@ -27,7 +27,7 @@ import type { Calls, Totals } from './work-probe.js';
  */
 const limits = {
   get: {
-    calls: 1_200,
+    calls: 1_100,
     functions: 550,
     messages: 0.5,
     syncs: 0,
@@ -36,7 +36,7 @@ const limits = {
     bufferBytes: 1_000,
   },
   put: {
-    calls: 9_500,
+    calls: 6_300,
     functions: 1_100,
     messages: 9.5,
     syncs: 3,
@@ -45,7 +45,7 @@ const limits = {
     bufferBytes: 42_000,
   },
   cas: {
-    calls: 10_000,
+    calls: 6_600,
     functions: 1_150,
     messages: 9.5,
     syncs: 3,

@@ -1,10 +1,7 @@
 import type { Socket } from 'node:net';
 import fc from 'fast-check';
 import t from 'tap';
-import { noBytes } from '../../src/base/bytes.js';
 import { messageBytesMax } from '../../src/base/limits.js';
-import { MessageWriter } from '../../src/base/message-writer.js';
-import { GetResponse } from '../../src/gen/keychaindb/v1/kv.js';
 import { parseGrpcTimeout } from '../../src/net/grpc/call.js';
 import { serveGrpc } from '../../src/net/grpc/server.js';
 import { headerField } from '../../src/net/hpack/header-table.js';
@@ -78,17 +75,6 @@ t.test('a message too large is refused by its head, before its bytes are kept', 
   head.writeUInt32BE(messageBytesMax + 1, 1);
   t.match(called([head]).trailers, /larger than max/);
   t.match(called([head.subarray(0, 3), head.subarray(3)]).trailers, /larger than max/);
-});
-
-t.test('a number is written as the generated code writes it', async () => {
-  const any = fc.oneof(fc.nat(), fc.maxSafeNat(), fc.constantFrom(0, 2 ** 32 - 1, 2 ** 32));
-  fc.assert(
-    fc.property(any, any, (revision, version) => {
-      const message = { value: noBytes, revision, createRevision: 1, version, served: undefined };
-      const ours = GetResponse.encode(message, new MessageWriter()).finish();
-      return Buffer.from(GetResponse.encode(message).finish()).equals(ours);
-    }),
-  );
 });
 
 t.test('grpc-timeout: at most eight digits and a unit', async (t) => {

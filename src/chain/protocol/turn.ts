@@ -62,16 +62,30 @@ export function positionOf({ active }: NodeState, { generation, index }: EntryId
   return { lineage: active?.lineage ?? 0, generation, index };
 }
 
+/** The last header for each recipient. It only saves work: an unchanged header is not encoded again. */
+const headers = new WeakMap<Name, { readonly self: Name; readonly header: Header }>();
+
 /** The header of every chain message (R1). */
 export function headerTo(state: NodeState, to: Name): Header {
-  return {
-    chainId: state.chainId,
-    lineage: state.seen?.lineage ?? 0,
-    epoch: state.active?.epoch ?? 0,
-    seenEpoch: state.seen?.epoch ?? 0,
-    from: { id: state.self.id, incarnation: state.self.incarnation },
+  const epoch = state.active?.epoch ?? 0;
+  const seenEpoch = state.seen?.epoch ?? 0;
+  const lineage = state.seen?.lineage ?? 0;
+  const { self, chainId } = state;
+  const last = headers.get(to);
+  const known = last?.self === self ? last.header : undefined;
+  if (known?.epoch === epoch && known.seenEpoch === seenEpoch && known.lineage === lineage)
+    return known;
+  const from = { id: self.id, incarnation: self.incarnation };
+  const header = {
+    chainId,
+    lineage,
+    epoch,
+    seenEpoch,
+    from,
     to: { id: to.id, incarnation: to.incarnation },
   };
+  headers.set(to, { self, header });
+  return header;
 }
 
 /** Is the message for this incarnation of this node, of this chain and lineage? */

@@ -21,7 +21,9 @@ export function servingOf(view: Pick<View, 'members'>): readonly Member[] {
 }
 
 export function tailOf(view: View): Member | undefined {
-  return view.members.findLast(isServing);
+  let tail: Member | undefined;
+  for (const member of view.members) if (member.state === MemberState.SERVING) tail = member;
+  return tail;
 }
 
 function isServing({ state }: Member): boolean {
@@ -40,7 +42,8 @@ export function joiningOf(view: View): Member | undefined {
 }
 
 export function memberOf(view: View, name: Name): Member | undefined {
-  for (const member of view.members) if (sameName(member, name)) return member;
+  for (const member of view.members)
+    if (member.id === name.id && member.incarnation === name.incarnation) return member;
   return undefined;
 }
 
@@ -129,8 +132,9 @@ export function sourceOf(view: View, name: Name, failures: number): Member | und
 }
 
 export function isHead(view: View, name: Name): boolean {
-  const head = view.members.find(isServing);
-  return head !== undefined && sameName(head, name);
+  for (const member of view.members)
+    if (member.state === MemberState.SERVING) return sameName(member, name);
+  return false;
 }
 
 export function isTail(view: View, name: Name): boolean {

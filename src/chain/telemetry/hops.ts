@@ -222,19 +222,22 @@ export class Hops {
   }
 
   #get(n: number, column: number): number {
-    return this.#numbers[this.#at(n) + column] ?? Number.NaN;
+    return this.#numbers[(n % this.#capacity) * columns + column] ?? Number.NaN;
   }
 
   /** If the next block of a stage was overwritten, the stage goes on with the oldest block that is left. */
   #nextAt(stage: number): number {
-    return Math.max(this.#next[stage] ?? 0, this.#oldest);
+    return Math.max(this.#next[stage] ?? 0, this.#count - this.#capacity);
   }
 
   /** The blocks through an index, and before the number `end`, pass a stage. Returns the number of the next block. */
   #pass(stage: number, through: number, now: number, end = this.#count): number {
     let n = this.#nextAt(stage);
-    for (; n < end && this.#get(n, last) <= through; n += 1)
-      this.#numbers[this.#at(n) + stage] = now;
+    for (; n < end; n += 1) {
+      const at = this.#at(n);
+      if ((this.#numbers[at + last] ?? 0) > through) break;
+      this.#numbers[at + stage] = now;
+    }
     this.#next[stage] = n;
     return n;
   }

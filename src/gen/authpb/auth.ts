@@ -35,7 +35,7 @@ function createBaseUserAddOptions(): UserAddOptions {
 export const UserAddOptions: MessageFns<UserAddOptions> = {
   encode(message: UserAddOptions, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.noPassword !== false) {
-      writer.uint32(8).bool(message.noPassword);
+      writer.bool(8, message.noPassword);
     }
     return writer;
   },
@@ -81,13 +81,13 @@ function createBasePermission(): Permission {
 export const Permission: MessageFns<Permission> = {
   encode(message: Permission, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.permType !== 0) {
-      writer.uint32(8).int32(message.permType);
+      writer.int32(8, message.permType);
     }
     if (message.key.length !== 0) {
-      writer.uint32(18).bytes(message.key);
+      writer.bytes(18, message.key);
     }
     if (message.rangeEnd.length !== 0) {
-      writer.uint32(26).bytes(message.rangeEnd);
+      writer.bytes(26, message.rangeEnd);
     }
     return writer;
   },

@@ -213,7 +213,7 @@ function createBaseAuthEnableResponse(): AuthEnableResponse {
 export const AuthEnableResponse: MessageFns<AuthEnableResponse> = {
   encode(message: AuthEnableResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     return writer;
   },
@@ -294,7 +294,7 @@ function createBaseAuthDisableResponse(): AuthDisableResponse {
 export const AuthDisableResponse: MessageFns<AuthDisableResponse> = {
   encode(message: AuthDisableResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     return writer;
   },
@@ -375,13 +375,13 @@ function createBaseAuthStatusResponse(): AuthStatusResponse {
 export const AuthStatusResponse: MessageFns<AuthStatusResponse> = {
   encode(message: AuthStatusResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     if (message.enabled !== false) {
-      writer.uint32(16).bool(message.enabled);
+      writer.bool(16, message.enabled);
     }
     if (message.authRevision !== 0) {
-      writer.uint32(24).uint64(message.authRevision);
+      writer.uint64(24, message.authRevision);
     }
     return writer;
   },
@@ -443,10 +443,10 @@ function createBaseAuthenticateRequest(): AuthenticateRequest {
 export const AuthenticateRequest: MessageFns<AuthenticateRequest> = {
   encode(message: AuthenticateRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
-      writer.uint32(10).string(message.name);
+      writer.string(10, message.name);
     }
     if (message.password !== "") {
-      writer.uint32(18).string(message.password);
+      writer.string(18, message.password);
     }
     return writer;
   },
@@ -500,10 +500,10 @@ function createBaseAuthenticateResponse(): AuthenticateResponse {
 export const AuthenticateResponse: MessageFns<AuthenticateResponse> = {
   encode(message: AuthenticateResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     if (message.token !== "") {
-      writer.uint32(18).string(message.token);
+      writer.string(18, message.token);
     }
     return writer;
   },
@@ -557,16 +557,16 @@ function createBaseAuthUserAddRequest(): AuthUserAddRequest {
 export const AuthUserAddRequest: MessageFns<AuthUserAddRequest> = {
   encode(message: AuthUserAddRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
-      writer.uint32(10).string(message.name);
+      writer.string(10, message.name);
     }
     if (message.password !== "") {
-      writer.uint32(18).string(message.password);
+      writer.string(18, message.password);
     }
     if (message.options !== undefined) {
-      UserAddOptions.encode(message.options, writer.uint32(26).fork()).join();
+      UserAddOptions.encode(message.options, writer.fork(26)).join();
     }
     if (message.hashedPassword !== undefined) {
-      writer.uint32(34).string(message.hashedPassword);
+      writer.string(34, message.hashedPassword);
     }
     return writer;
   },
@@ -636,7 +636,7 @@ function createBaseAuthUserAddResponse(): AuthUserAddResponse {
 export const AuthUserAddResponse: MessageFns<AuthUserAddResponse> = {
   encode(message: AuthUserAddResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     return writer;
   },
@@ -682,7 +682,7 @@ function createBaseAuthUserGetRequest(): AuthUserGetRequest {
 export const AuthUserGetRequest: MessageFns<AuthUserGetRequest> = {
   encode(message: AuthUserGetRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
-      writer.uint32(10).string(message.name);
+      writer.string(10, message.name);
     }
     return writer;
   },
@@ -728,10 +728,10 @@ function createBaseAuthUserGetResponse(): AuthUserGetResponse {
 export const AuthUserGetResponse: MessageFns<AuthUserGetResponse> = {
   encode(message: AuthUserGetResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     for (const v of message.roles) {
-      writer.uint32(18).string(v!);
+      writer.string(18, v!);
     }
     return writer;
   },
@@ -820,10 +820,10 @@ function createBaseAuthUserListResponse(): AuthUserListResponse {
 export const AuthUserListResponse: MessageFns<AuthUserListResponse> = {
   encode(message: AuthUserListResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     for (const v of message.users) {
-      writer.uint32(18).string(v!);
+      writer.string(18, v!);
     }
     return writer;
   },
@@ -877,7 +877,7 @@ function createBaseAuthUserDeleteRequest(): AuthUserDeleteRequest {
 export const AuthUserDeleteRequest: MessageFns<AuthUserDeleteRequest> = {
   encode(message: AuthUserDeleteRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
-      writer.uint32(10).string(message.name);
+      writer.string(10, message.name);
     }
     return writer;
   },
@@ -923,7 +923,7 @@ function createBaseAuthUserDeleteResponse(): AuthUserDeleteResponse {
 export const AuthUserDeleteResponse: MessageFns<AuthUserDeleteResponse> = {
   encode(message: AuthUserDeleteResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     return writer;
   },
@@ -969,13 +969,13 @@ function createBaseAuthUserChangePasswordRequest(): AuthUserChangePasswordReques
 export const AuthUserChangePasswordRequest: MessageFns<AuthUserChangePasswordRequest> = {
   encode(message: AuthUserChangePasswordRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
-      writer.uint32(10).string(message.name);
+      writer.string(10, message.name);
     }
     if (message.password !== "") {
-      writer.uint32(18).string(message.password);
+      writer.string(18, message.password);
     }
     if (message.hashedPassword !== undefined) {
-      writer.uint32(26).string(message.hashedPassword);
+      writer.string(26, message.hashedPassword);
     }
     return writer;
   },
@@ -1037,7 +1037,7 @@ function createBaseAuthUserChangePasswordResponse(): AuthUserChangePasswordRespo
 export const AuthUserChangePasswordResponse: MessageFns<AuthUserChangePasswordResponse> = {
   encode(message: AuthUserChangePasswordResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     return writer;
   },
@@ -1083,10 +1083,10 @@ function createBaseAuthUserGrantRoleRequest(): AuthUserGrantRoleRequest {
 export const AuthUserGrantRoleRequest: MessageFns<AuthUserGrantRoleRequest> = {
   encode(message: AuthUserGrantRoleRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.user !== "") {
-      writer.uint32(10).string(message.user);
+      writer.string(10, message.user);
     }
     if (message.role !== "") {
-      writer.uint32(18).string(message.role);
+      writer.string(18, message.role);
     }
     return writer;
   },
@@ -1140,7 +1140,7 @@ function createBaseAuthUserGrantRoleResponse(): AuthUserGrantRoleResponse {
 export const AuthUserGrantRoleResponse: MessageFns<AuthUserGrantRoleResponse> = {
   encode(message: AuthUserGrantRoleResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     return writer;
   },
@@ -1186,10 +1186,10 @@ function createBaseAuthUserRevokeRoleRequest(): AuthUserRevokeRoleRequest {
 export const AuthUserRevokeRoleRequest: MessageFns<AuthUserRevokeRoleRequest> = {
   encode(message: AuthUserRevokeRoleRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
-      writer.uint32(10).string(message.name);
+      writer.string(10, message.name);
     }
     if (message.role !== "") {
-      writer.uint32(18).string(message.role);
+      writer.string(18, message.role);
     }
     return writer;
   },
@@ -1243,7 +1243,7 @@ function createBaseAuthUserRevokeRoleResponse(): AuthUserRevokeRoleResponse {
 export const AuthUserRevokeRoleResponse: MessageFns<AuthUserRevokeRoleResponse> = {
   encode(message: AuthUserRevokeRoleResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     return writer;
   },
@@ -1289,7 +1289,7 @@ function createBaseAuthRoleAddRequest(): AuthRoleAddRequest {
 export const AuthRoleAddRequest: MessageFns<AuthRoleAddRequest> = {
   encode(message: AuthRoleAddRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
-      writer.uint32(10).string(message.name);
+      writer.string(10, message.name);
     }
     return writer;
   },
@@ -1335,7 +1335,7 @@ function createBaseAuthRoleAddResponse(): AuthRoleAddResponse {
 export const AuthRoleAddResponse: MessageFns<AuthRoleAddResponse> = {
   encode(message: AuthRoleAddResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     return writer;
   },
@@ -1381,7 +1381,7 @@ function createBaseAuthRoleGetRequest(): AuthRoleGetRequest {
 export const AuthRoleGetRequest: MessageFns<AuthRoleGetRequest> = {
   encode(message: AuthRoleGetRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.role !== "") {
-      writer.uint32(10).string(message.role);
+      writer.string(10, message.role);
     }
     return writer;
   },
@@ -1427,10 +1427,10 @@ function createBaseAuthRoleGetResponse(): AuthRoleGetResponse {
 export const AuthRoleGetResponse: MessageFns<AuthRoleGetResponse> = {
   encode(message: AuthRoleGetResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     for (const v of message.perm) {
-      Permission.encode(v!, writer.uint32(18).fork()).join();
+      Permission.encode(v!, writer.fork(18)).join();
     }
     return writer;
   },
@@ -1519,10 +1519,10 @@ function createBaseAuthRoleListResponse(): AuthRoleListResponse {
 export const AuthRoleListResponse: MessageFns<AuthRoleListResponse> = {
   encode(message: AuthRoleListResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     for (const v of message.roles) {
-      writer.uint32(18).string(v!);
+      writer.string(18, v!);
     }
     return writer;
   },
@@ -1576,7 +1576,7 @@ function createBaseAuthRoleDeleteRequest(): AuthRoleDeleteRequest {
 export const AuthRoleDeleteRequest: MessageFns<AuthRoleDeleteRequest> = {
   encode(message: AuthRoleDeleteRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.role !== "") {
-      writer.uint32(10).string(message.role);
+      writer.string(10, message.role);
     }
     return writer;
   },
@@ -1622,7 +1622,7 @@ function createBaseAuthRoleDeleteResponse(): AuthRoleDeleteResponse {
 export const AuthRoleDeleteResponse: MessageFns<AuthRoleDeleteResponse> = {
   encode(message: AuthRoleDeleteResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     return writer;
   },
@@ -1668,10 +1668,10 @@ function createBaseAuthRoleGrantPermissionRequest(): AuthRoleGrantPermissionRequ
 export const AuthRoleGrantPermissionRequest: MessageFns<AuthRoleGrantPermissionRequest> = {
   encode(message: AuthRoleGrantPermissionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
-      writer.uint32(10).string(message.name);
+      writer.string(10, message.name);
     }
     if (message.perm !== undefined) {
-      Permission.encode(message.perm, writer.uint32(18).fork()).join();
+      Permission.encode(message.perm, writer.fork(18)).join();
     }
     return writer;
   },
@@ -1725,7 +1725,7 @@ function createBaseAuthRoleGrantPermissionResponse(): AuthRoleGrantPermissionRes
 export const AuthRoleGrantPermissionResponse: MessageFns<AuthRoleGrantPermissionResponse> = {
   encode(message: AuthRoleGrantPermissionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     return writer;
   },
@@ -1771,13 +1771,13 @@ function createBaseAuthRoleRevokePermissionRequest(): AuthRoleRevokePermissionRe
 export const AuthRoleRevokePermissionRequest: MessageFns<AuthRoleRevokePermissionRequest> = {
   encode(message: AuthRoleRevokePermissionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.role !== "") {
-      writer.uint32(10).string(message.role);
+      writer.string(10, message.role);
     }
     if (message.key.length !== 0) {
-      writer.uint32(18).bytes(message.key);
+      writer.bytes(18, message.key);
     }
     if (message.rangeEnd.length !== 0) {
-      writer.uint32(26).bytes(message.rangeEnd);
+      writer.bytes(26, message.rangeEnd);
     }
     return writer;
   },
@@ -1839,7 +1839,7 @@ function createBaseAuthRoleRevokePermissionResponse(): AuthRoleRevokePermissionR
 export const AuthRoleRevokePermissionResponse: MessageFns<AuthRoleRevokePermissionResponse> = {
   encode(message: AuthRoleRevokePermissionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     return writer;
   },

@@ -70,19 +70,19 @@ function createBaseMember(): Member {
 export const Member: MessageFns<Member> = {
   encode(message: Member, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ID !== "0") {
-      writer.uint32(8).uint64(message.ID);
+      writer.uint64(8, message.ID);
     }
     if (message.name !== "") {
-      writer.uint32(18).string(message.name);
+      writer.string(18, message.name);
     }
     for (const v of message.peerURLs) {
-      writer.uint32(26).string(v!);
+      writer.string(26, v!);
     }
     for (const v of message.clientURLs) {
-      writer.uint32(34).string(v!);
+      writer.string(34, v!);
     }
     if (message.isLearner !== false) {
-      writer.uint32(40).bool(message.isLearner);
+      writer.bool(40, message.isLearner);
     }
     return writer;
   },
@@ -160,7 +160,7 @@ function createBaseMemberListRequest(): MemberListRequest {
 export const MemberListRequest: MessageFns<MemberListRequest> = {
   encode(message: MemberListRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.linearizable !== false) {
-      writer.uint32(8).bool(message.linearizable);
+      writer.bool(8, message.linearizable);
     }
     return writer;
   },
@@ -206,10 +206,10 @@ function createBaseMemberListResponse(): MemberListResponse {
 export const MemberListResponse: MessageFns<MemberListResponse> = {
   encode(message: MemberListResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     for (const v of message.members) {
-      Member.encode(v!, writer.uint32(18).fork()).join();
+      Member.encode(v!, writer.fork(18)).join();
     }
     return writer;
   },
@@ -263,7 +263,7 @@ function createBaseMemberRemoveRequest(): MemberRemoveRequest {
 export const MemberRemoveRequest: MessageFns<MemberRemoveRequest> = {
   encode(message: MemberRemoveRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ID !== "0") {
-      writer.uint32(8).uint64(message.ID);
+      writer.uint64(8, message.ID);
     }
     return writer;
   },
@@ -309,10 +309,10 @@ function createBaseMemberRemoveResponse(): MemberRemoveResponse {
 export const MemberRemoveResponse: MessageFns<MemberRemoveResponse> = {
   encode(message: MemberRemoveResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     for (const v of message.members) {
-      Member.encode(v!, writer.uint32(18).fork()).join();
+      Member.encode(v!, writer.fork(18)).join();
     }
     return writer;
   },

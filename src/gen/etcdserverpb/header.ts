@@ -20,16 +20,16 @@ function createBaseResponseHeader(): ResponseHeader {
 export const ResponseHeader: MessageFns<ResponseHeader> = {
   encode(message: ResponseHeader, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.clusterId !== "0") {
-      writer.uint32(8).uint64(message.clusterId);
+      writer.uint64(8, message.clusterId);
     }
     if (message.memberId !== "0") {
-      writer.uint32(16).uint64(message.memberId);
+      writer.uint64(16, message.memberId);
     }
     if (message.revision !== 0) {
-      writer.uint32(24).int64(message.revision);
+      writer.int64(24, message.revision);
     }
     if (message.raftTerm !== 0) {
-      writer.uint32(32).uint64(message.raftTerm);
+      writer.uint64(32, message.raftTerm);
     }
     return writer;
   },

@@ -197,43 +197,43 @@ function createBaseRangeRequest(): RangeRequest {
 export const RangeRequest: MessageFns<RangeRequest> = {
   encode(message: RangeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     if (message.rangeEnd.length !== 0) {
-      writer.uint32(18).bytes(message.rangeEnd);
+      writer.bytes(18, message.rangeEnd);
     }
     if (message.limit !== 0) {
-      writer.uint32(24).int64(message.limit);
+      writer.int64(24, message.limit);
     }
     if (message.revision !== 0) {
-      writer.uint32(32).int64(message.revision);
+      writer.int64(32, message.revision);
     }
     if (message.sortOrder !== 0) {
-      writer.uint32(40).int32(message.sortOrder);
+      writer.int32(40, message.sortOrder);
     }
     if (message.sortTarget !== 0) {
-      writer.uint32(48).int32(message.sortTarget);
+      writer.int32(48, message.sortTarget);
     }
     if (message.serializable !== false) {
-      writer.uint32(56).bool(message.serializable);
+      writer.bool(56, message.serializable);
     }
     if (message.keysOnly !== false) {
-      writer.uint32(64).bool(message.keysOnly);
+      writer.bool(64, message.keysOnly);
     }
     if (message.countOnly !== false) {
-      writer.uint32(72).bool(message.countOnly);
+      writer.bool(72, message.countOnly);
     }
     if (message.minModRevision !== 0) {
-      writer.uint32(80).int64(message.minModRevision);
+      writer.int64(80, message.minModRevision);
     }
     if (message.maxModRevision !== 0) {
-      writer.uint32(88).int64(message.maxModRevision);
+      writer.int64(88, message.maxModRevision);
     }
     if (message.minCreateRevision !== 0) {
-      writer.uint32(96).int64(message.minCreateRevision);
+      writer.int64(96, message.minCreateRevision);
     }
     if (message.maxCreateRevision !== 0) {
-      writer.uint32(104).int64(message.maxCreateRevision);
+      writer.int64(104, message.maxCreateRevision);
     }
     return writer;
   },
@@ -375,16 +375,16 @@ function createBaseRangeResponse(): RangeResponse {
 export const RangeResponse: MessageFns<RangeResponse> = {
   encode(message: RangeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     for (const v of message.kvs) {
-      KeyValue.encode(v!, writer.uint32(18).fork()).join();
+      KeyValue.encode(v!, writer.fork(18)).join();
     }
     if (message.more !== false) {
-      writer.uint32(24).bool(message.more);
+      writer.bool(24, message.more);
     }
     if (message.count !== 0) {
-      writer.uint32(32).int64(message.count);
+      writer.int64(32, message.count);
     }
     return writer;
   },
@@ -454,7 +454,7 @@ function createBaseRangeStreamResponse(): RangeStreamResponse {
 export const RangeStreamResponse: MessageFns<RangeStreamResponse> = {
   encode(message: RangeStreamResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.rangeResponse !== undefined) {
-      RangeResponse.encode(message.rangeResponse, writer.uint32(10).fork()).join();
+      RangeResponse.encode(message.rangeResponse, writer.fork(10)).join();
     }
     return writer;
   },
@@ -507,22 +507,22 @@ function createBasePutRequest(): PutRequest {
 export const PutRequest: MessageFns<PutRequest> = {
   encode(message: PutRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     if (message.value.length !== 0) {
-      writer.uint32(18).bytes(message.value);
+      writer.bytes(18, message.value);
     }
     if (message.lease !== "0") {
-      writer.uint32(24).int64(message.lease);
+      writer.int64(24, message.lease);
     }
     if (message.prevKv !== false) {
-      writer.uint32(32).bool(message.prevKv);
+      writer.bool(32, message.prevKv);
     }
     if (message.ignoreValue !== false) {
-      writer.uint32(40).bool(message.ignoreValue);
+      writer.bool(40, message.ignoreValue);
     }
     if (message.ignoreLease !== false) {
-      writer.uint32(48).bool(message.ignoreLease);
+      writer.bool(48, message.ignoreLease);
     }
     return writer;
   },
@@ -608,10 +608,10 @@ function createBasePutResponse(): PutResponse {
 export const PutResponse: MessageFns<PutResponse> = {
   encode(message: PutResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     if (message.prevKv !== undefined) {
-      KeyValue.encode(message.prevKv, writer.uint32(18).fork()).join();
+      KeyValue.encode(message.prevKv, writer.fork(18)).join();
     }
     return writer;
   },
@@ -665,13 +665,13 @@ function createBaseDeleteRangeRequest(): DeleteRangeRequest {
 export const DeleteRangeRequest: MessageFns<DeleteRangeRequest> = {
   encode(message: DeleteRangeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     if (message.rangeEnd.length !== 0) {
-      writer.uint32(18).bytes(message.rangeEnd);
+      writer.bytes(18, message.rangeEnd);
     }
     if (message.prevKv !== false) {
-      writer.uint32(24).bool(message.prevKv);
+      writer.bool(24, message.prevKv);
     }
     return writer;
   },
@@ -733,13 +733,13 @@ function createBaseDeleteRangeResponse(): DeleteRangeResponse {
 export const DeleteRangeResponse: MessageFns<DeleteRangeResponse> = {
   encode(message: DeleteRangeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     if (message.deleted !== 0) {
-      writer.uint32(16).int64(message.deleted);
+      writer.int64(16, message.deleted);
     }
     for (const v of message.prevKvs) {
-      KeyValue.encode(v!, writer.uint32(26).fork()).join();
+      KeyValue.encode(v!, writer.fork(26)).join();
     }
     return writer;
   },
@@ -802,16 +802,16 @@ export const RequestOp: MessageFns<RequestOp> = {
   encode(message: RequestOp, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.request?.$case) {
       case "requestRange":
-        RangeRequest.encode(message.request.value, writer.uint32(10).fork()).join();
+        RangeRequest.encode(message.request.value, writer.fork(10)).join();
         break;
       case "requestPut":
-        PutRequest.encode(message.request.value, writer.uint32(18).fork()).join();
+        PutRequest.encode(message.request.value, writer.fork(18)).join();
         break;
       case "requestDeleteRange":
-        DeleteRangeRequest.encode(message.request.value, writer.uint32(26).fork()).join();
+        DeleteRangeRequest.encode(message.request.value, writer.fork(26)).join();
         break;
       case "requestTxn":
-        TxnRequest.encode(message.request.value, writer.uint32(34).fork()).join();
+        TxnRequest.encode(message.request.value, writer.fork(34)).join();
         break;
     }
     return writer;
@@ -886,16 +886,16 @@ export const ResponseOp: MessageFns<ResponseOp> = {
   encode(message: ResponseOp, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.response?.$case) {
       case "responseRange":
-        RangeResponse.encode(message.response.value, writer.uint32(10).fork()).join();
+        RangeResponse.encode(message.response.value, writer.fork(10)).join();
         break;
       case "responsePut":
-        PutResponse.encode(message.response.value, writer.uint32(18).fork()).join();
+        PutResponse.encode(message.response.value, writer.fork(18)).join();
         break;
       case "responseDeleteRange":
-        DeleteRangeResponse.encode(message.response.value, writer.uint32(26).fork()).join();
+        DeleteRangeResponse.encode(message.response.value, writer.fork(26)).join();
         break;
       case "responseTxn":
-        TxnResponse.encode(message.response.value, writer.uint32(34).fork()).join();
+        TxnResponse.encode(message.response.value, writer.fork(34)).join();
         break;
     }
     return writer;
@@ -969,33 +969,33 @@ function createBaseCompare(): Compare {
 export const Compare: MessageFns<Compare> = {
   encode(message: Compare, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.result !== 0) {
-      writer.uint32(8).int32(message.result);
+      writer.int32(8, message.result);
     }
     if (message.target !== 0) {
-      writer.uint32(16).int32(message.target);
+      writer.int32(16, message.target);
     }
     if (message.key.length !== 0) {
-      writer.uint32(26).bytes(message.key);
+      writer.bytes(26, message.key);
     }
     switch (message.targetUnion?.$case) {
       case "version":
-        writer.uint32(32).int64(message.targetUnion.value);
+        writer.int64(32, message.targetUnion.value);
         break;
       case "createRevision":
-        writer.uint32(40).int64(message.targetUnion.value);
+        writer.int64(40, message.targetUnion.value);
         break;
       case "modRevision":
-        writer.uint32(48).int64(message.targetUnion.value);
+        writer.int64(48, message.targetUnion.value);
         break;
       case "value":
-        writer.uint32(58).bytes(message.targetUnion.value);
+        writer.bytes(58, message.targetUnion.value);
         break;
       case "lease":
-        writer.uint32(64).int64(message.targetUnion.value);
+        writer.int64(64, message.targetUnion.value);
         break;
     }
     if (message.rangeEnd.length !== 0) {
-      writer.uint32(514).bytes(message.rangeEnd);
+      writer.bytes(514, message.rangeEnd);
     }
     return writer;
   },
@@ -1105,13 +1105,13 @@ function createBaseTxnRequest(): TxnRequest {
 export const TxnRequest: MessageFns<TxnRequest> = {
   encode(message: TxnRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.compare) {
-      Compare.encode(v!, writer.uint32(10).fork()).join();
+      Compare.encode(v!, writer.fork(10)).join();
     }
     for (const v of message.success) {
-      RequestOp.encode(v!, writer.uint32(18).fork()).join();
+      RequestOp.encode(v!, writer.fork(18)).join();
     }
     for (const v of message.failure) {
-      RequestOp.encode(v!, writer.uint32(26).fork()).join();
+      RequestOp.encode(v!, writer.fork(26)).join();
     }
     return writer;
   },
@@ -1173,13 +1173,13 @@ function createBaseTxnResponse(): TxnResponse {
 export const TxnResponse: MessageFns<TxnResponse> = {
   encode(message: TxnResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     if (message.succeeded !== false) {
-      writer.uint32(16).bool(message.succeeded);
+      writer.bool(16, message.succeeded);
     }
     for (const v of message.responses) {
-      ResponseOp.encode(v!, writer.uint32(26).fork()).join();
+      ResponseOp.encode(v!, writer.fork(26)).join();
     }
     return writer;
   },
@@ -1241,10 +1241,10 @@ function createBaseCompactionRequest(): CompactionRequest {
 export const CompactionRequest: MessageFns<CompactionRequest> = {
   encode(message: CompactionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
-      writer.uint32(8).int64(message.revision);
+      writer.int64(8, message.revision);
     }
     if (message.physical !== false) {
-      writer.uint32(16).bool(message.physical);
+      writer.bool(16, message.physical);
     }
     return writer;
   },
@@ -1298,7 +1298,7 @@ function createBaseCompactionResponse(): CompactionResponse {
 export const CompactionResponse: MessageFns<CompactionResponse> = {
   encode(message: CompactionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     return writer;
   },

@@ -83,10 +83,10 @@ function createBaseLeaseGrantRequest(): LeaseGrantRequest {
 export const LeaseGrantRequest: MessageFns<LeaseGrantRequest> = {
   encode(message: LeaseGrantRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.TTL !== 0) {
-      writer.uint32(8).int64(message.TTL);
+      writer.int64(8, message.TTL);
     }
     if (message.ID !== "0") {
-      writer.uint32(16).int64(message.ID);
+      writer.int64(16, message.ID);
     }
     return writer;
   },
@@ -140,16 +140,16 @@ function createBaseLeaseGrantResponse(): LeaseGrantResponse {
 export const LeaseGrantResponse: MessageFns<LeaseGrantResponse> = {
   encode(message: LeaseGrantResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     if (message.ID !== "0") {
-      writer.uint32(16).int64(message.ID);
+      writer.int64(16, message.ID);
     }
     if (message.TTL !== 0) {
-      writer.uint32(24).int64(message.TTL);
+      writer.int64(24, message.TTL);
     }
     if (message.error !== "") {
-      writer.uint32(34).string(message.error);
+      writer.string(34, message.error);
     }
     return writer;
   },
@@ -219,7 +219,7 @@ function createBaseLeaseRevokeRequest(): LeaseRevokeRequest {
 export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
   encode(message: LeaseRevokeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ID !== "0") {
-      writer.uint32(8).int64(message.ID);
+      writer.int64(8, message.ID);
     }
     return writer;
   },
@@ -265,7 +265,7 @@ function createBaseLeaseRevokeResponse(): LeaseRevokeResponse {
 export const LeaseRevokeResponse: MessageFns<LeaseRevokeResponse> = {
   encode(message: LeaseRevokeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     return writer;
   },
@@ -311,7 +311,7 @@ function createBaseLeaseKeepAliveRequest(): LeaseKeepAliveRequest {
 export const LeaseKeepAliveRequest: MessageFns<LeaseKeepAliveRequest> = {
   encode(message: LeaseKeepAliveRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ID !== "0") {
-      writer.uint32(8).int64(message.ID);
+      writer.int64(8, message.ID);
     }
     return writer;
   },
@@ -357,13 +357,13 @@ function createBaseLeaseKeepAliveResponse(): LeaseKeepAliveResponse {
 export const LeaseKeepAliveResponse: MessageFns<LeaseKeepAliveResponse> = {
   encode(message: LeaseKeepAliveResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     if (message.ID !== "0") {
-      writer.uint32(16).int64(message.ID);
+      writer.int64(16, message.ID);
     }
     if (message.TTL !== 0) {
-      writer.uint32(24).int64(message.TTL);
+      writer.int64(24, message.TTL);
     }
     return writer;
   },
@@ -425,10 +425,10 @@ function createBaseLeaseTimeToLiveRequest(): LeaseTimeToLiveRequest {
 export const LeaseTimeToLiveRequest: MessageFns<LeaseTimeToLiveRequest> = {
   encode(message: LeaseTimeToLiveRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ID !== "0") {
-      writer.uint32(8).int64(message.ID);
+      writer.int64(8, message.ID);
     }
     if (message.keys !== false) {
-      writer.uint32(16).bool(message.keys);
+      writer.bool(16, message.keys);
     }
     return writer;
   },
@@ -482,19 +482,19 @@ function createBaseLeaseTimeToLiveResponse(): LeaseTimeToLiveResponse {
 export const LeaseTimeToLiveResponse: MessageFns<LeaseTimeToLiveResponse> = {
   encode(message: LeaseTimeToLiveResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     if (message.ID !== "0") {
-      writer.uint32(16).int64(message.ID);
+      writer.int64(16, message.ID);
     }
     if (message.TTL !== 0) {
-      writer.uint32(24).int64(message.TTL);
+      writer.int64(24, message.TTL);
     }
     if (message.grantedTTL !== 0) {
-      writer.uint32(32).int64(message.grantedTTL);
+      writer.int64(32, message.grantedTTL);
     }
     for (const v of message.keys) {
-      writer.uint32(42).bytes(v!);
+      writer.bytes(42, v!);
     }
     return writer;
   },
@@ -607,7 +607,7 @@ function createBaseLeaseStatus(): LeaseStatus {
 export const LeaseStatus: MessageFns<LeaseStatus> = {
   encode(message: LeaseStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ID !== "0") {
-      writer.uint32(8).int64(message.ID);
+      writer.int64(8, message.ID);
     }
     return writer;
   },
@@ -653,10 +653,10 @@ function createBaseLeaseLeasesResponse(): LeaseLeasesResponse {
 export const LeaseLeasesResponse: MessageFns<LeaseLeasesResponse> = {
   encode(message: LeaseLeasesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     for (const v of message.leases) {
-      LeaseStatus.encode(v!, writer.uint32(18).fork()).join();
+      LeaseStatus.encode(v!, writer.fork(18)).join();
     }
     return writer;
   },

@@ -141,13 +141,13 @@ function createBaseAlarmRequest(): AlarmRequest {
 export const AlarmRequest: MessageFns<AlarmRequest> = {
   encode(message: AlarmRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.action !== 0) {
-      writer.uint32(8).int32(message.action);
+      writer.int32(8, message.action);
     }
     if (message.memberID !== "0") {
-      writer.uint32(16).uint64(message.memberID);
+      writer.uint64(16, message.memberID);
     }
     if (message.alarm !== 0) {
-      writer.uint32(24).int32(message.alarm);
+      writer.int32(24, message.alarm);
     }
     return writer;
   },
@@ -209,10 +209,10 @@ function createBaseAlarmMember(): AlarmMember {
 export const AlarmMember: MessageFns<AlarmMember> = {
   encode(message: AlarmMember, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.memberID !== "0") {
-      writer.uint32(8).uint64(message.memberID);
+      writer.uint64(8, message.memberID);
     }
     if (message.alarm !== 0) {
-      writer.uint32(16).int32(message.alarm);
+      writer.int32(16, message.alarm);
     }
     return writer;
   },
@@ -266,10 +266,10 @@ function createBaseAlarmResponse(): AlarmResponse {
 export const AlarmResponse: MessageFns<AlarmResponse> = {
   encode(message: AlarmResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     for (const v of message.alarms) {
-      AlarmMember.encode(v!, writer.uint32(18).fork()).join();
+      AlarmMember.encode(v!, writer.fork(18)).join();
     }
     return writer;
   },
@@ -372,43 +372,43 @@ function createBaseStatusResponse(): StatusResponse {
 export const StatusResponse: MessageFns<StatusResponse> = {
   encode(message: StatusResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     if (message.version !== "") {
-      writer.uint32(18).string(message.version);
+      writer.string(18, message.version);
     }
     if (message.dbSize !== 0) {
-      writer.uint32(24).int64(message.dbSize);
+      writer.int64(24, message.dbSize);
     }
     if (message.leader !== "0") {
-      writer.uint32(32).uint64(message.leader);
+      writer.uint64(32, message.leader);
     }
     if (message.raftIndex !== 0) {
-      writer.uint32(40).uint64(message.raftIndex);
+      writer.uint64(40, message.raftIndex);
     }
     if (message.raftTerm !== 0) {
-      writer.uint32(48).uint64(message.raftTerm);
+      writer.uint64(48, message.raftTerm);
     }
     if (message.raftAppliedIndex !== 0) {
-      writer.uint32(56).uint64(message.raftAppliedIndex);
+      writer.uint64(56, message.raftAppliedIndex);
     }
     for (const v of message.errors) {
-      writer.uint32(66).string(v!);
+      writer.string(66, v!);
     }
     if (message.dbSizeInUse !== 0) {
-      writer.uint32(72).int64(message.dbSizeInUse);
+      writer.int64(72, message.dbSizeInUse);
     }
     if (message.isLearner !== false) {
-      writer.uint32(80).bool(message.isLearner);
+      writer.bool(80, message.isLearner);
     }
     if (message.storageVersion !== "") {
-      writer.uint32(90).string(message.storageVersion);
+      writer.string(90, message.storageVersion);
     }
     if (message.dbSizeQuota !== 0) {
-      writer.uint32(96).int64(message.dbSizeQuota);
+      writer.int64(96, message.dbSizeQuota);
     }
     if (message.downgradeInfo !== undefined) {
-      DowngradeInfo.encode(message.downgradeInfo, writer.uint32(106).fork()).join();
+      DowngradeInfo.encode(message.downgradeInfo, writer.fork(106)).join();
     }
     return writer;
   },
@@ -550,10 +550,10 @@ function createBaseDowngradeInfo(): DowngradeInfo {
 export const DowngradeInfo: MessageFns<DowngradeInfo> = {
   encode(message: DowngradeInfo, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.enabled !== false) {
-      writer.uint32(8).bool(message.enabled);
+      writer.bool(8, message.enabled);
     }
     if (message.targetVersion !== "") {
-      writer.uint32(18).string(message.targetVersion);
+      writer.string(18, message.targetVersion);
     }
     return writer;
   },
@@ -642,7 +642,7 @@ function createBaseDefragmentResponse(): DefragmentResponse {
 export const DefragmentResponse: MessageFns<DefragmentResponse> = {
   encode(message: DefragmentResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     return writer;
   },
@@ -723,10 +723,10 @@ function createBaseHashResponse(): HashResponse {
 export const HashResponse: MessageFns<HashResponse> = {
   encode(message: HashResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     if (message.hash !== 0) {
-      writer.uint32(16).uint32(message.hash);
+      writer.uint32(16, message.hash);
     }
     return writer;
   },
@@ -780,7 +780,7 @@ function createBaseHashKVRequest(): HashKVRequest {
 export const HashKVRequest: MessageFns<HashKVRequest> = {
   encode(message: HashKVRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
-      writer.uint32(8).int64(message.revision);
+      writer.int64(8, message.revision);
     }
     return writer;
   },
@@ -826,16 +826,16 @@ function createBaseHashKVResponse(): HashKVResponse {
 export const HashKVResponse: MessageFns<HashKVResponse> = {
   encode(message: HashKVResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     if (message.hash !== 0) {
-      writer.uint32(16).uint32(message.hash);
+      writer.uint32(16, message.hash);
     }
     if (message.compactRevision !== 0) {
-      writer.uint32(24).int64(message.compactRevision);
+      writer.int64(24, message.compactRevision);
     }
     if (message.hashRevision !== 0) {
-      writer.uint32(32).int64(message.hashRevision);
+      writer.int64(32, message.hashRevision);
     }
     return writer;
   },
@@ -905,7 +905,7 @@ function createBaseMoveLeaderRequest(): MoveLeaderRequest {
 export const MoveLeaderRequest: MessageFns<MoveLeaderRequest> = {
   encode(message: MoveLeaderRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.targetID !== "0") {
-      writer.uint32(8).uint64(message.targetID);
+      writer.uint64(8, message.targetID);
     }
     return writer;
   },
@@ -951,7 +951,7 @@ function createBaseMoveLeaderResponse(): MoveLeaderResponse {
 export const MoveLeaderResponse: MessageFns<MoveLeaderResponse> = {
   encode(message: MoveLeaderResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     return writer;
   },
@@ -1032,16 +1032,16 @@ function createBaseSnapshotResponse(): SnapshotResponse {
 export const SnapshotResponse: MessageFns<SnapshotResponse> = {
   encode(message: SnapshotResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     if (message.remainingBytes !== 0) {
-      writer.uint32(16).uint64(message.remainingBytes);
+      writer.uint64(16, message.remainingBytes);
     }
     if (message.blob.length !== 0) {
-      writer.uint32(26).bytes(message.blob);
+      writer.bytes(26, message.blob);
     }
     if (message.version !== "") {
-      writer.uint32(34).string(message.version);
+      writer.string(34, message.version);
     }
     return writer;
   },

@@ -75,13 +75,13 @@ export const WatchRequest: MessageFns<WatchRequest> = {
   encode(message: WatchRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.requestUnion?.$case) {
       case "createRequest":
-        WatchCreateRequest.encode(message.requestUnion.value, writer.uint32(10).fork()).join();
+        WatchCreateRequest.encode(message.requestUnion.value, writer.fork(10)).join();
         break;
       case "cancelRequest":
-        WatchCancelRequest.encode(message.requestUnion.value, writer.uint32(18).fork()).join();
+        WatchCancelRequest.encode(message.requestUnion.value, writer.fork(18)).join();
         break;
       case "progressRequest":
-        WatchProgressRequest.encode(message.requestUnion.value, writer.uint32(26).fork()).join();
+        WatchProgressRequest.encode(message.requestUnion.value, writer.fork(26)).join();
         break;
     }
     return writer;
@@ -162,32 +162,32 @@ function createBaseWatchCreateRequest(): WatchCreateRequest {
 export const WatchCreateRequest: MessageFns<WatchCreateRequest> = {
   encode(message: WatchCreateRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     if (message.rangeEnd.length !== 0) {
-      writer.uint32(18).bytes(message.rangeEnd);
+      writer.bytes(18, message.rangeEnd);
     }
     if (message.startRevision !== 0) {
-      writer.uint32(24).int64(message.startRevision);
+      writer.int64(24, message.startRevision);
     }
     if (message.progressNotify !== false) {
-      writer.uint32(32).bool(message.progressNotify);
+      writer.bool(32, message.progressNotify);
     }
     if (message.filters.length !== 0) {
-      writer.uint32(42).fork();
+      writer.fork(42);
       for (const v of message.filters) {
-        writer.int32(v);
+        writer.int32(0, v);
       }
       writer.join();
     }
     if (message.prevKv !== false) {
-      writer.uint32(48).bool(message.prevKv);
+      writer.bool(48, message.prevKv);
     }
     if (message.watchId !== "0") {
-      writer.uint32(56).int64(message.watchId);
+      writer.int64(56, message.watchId);
     }
     if (message.fragment !== false) {
-      writer.uint32(64).bool(message.fragment);
+      writer.bool(64, message.fragment);
     }
     return writer;
   },
@@ -299,7 +299,7 @@ function createBaseWatchCancelRequest(): WatchCancelRequest {
 export const WatchCancelRequest: MessageFns<WatchCancelRequest> = {
   encode(message: WatchCancelRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.watchId !== "0") {
-      writer.uint32(8).int64(message.watchId);
+      writer.int64(8, message.watchId);
     }
     return writer;
   },
@@ -389,28 +389,28 @@ function createBaseWatchResponse(): WatchResponse {
 export const WatchResponse: MessageFns<WatchResponse> = {
   encode(message: WatchResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     if (message.watchId !== "0") {
-      writer.uint32(16).int64(message.watchId);
+      writer.int64(16, message.watchId);
     }
     if (message.created !== false) {
-      writer.uint32(24).bool(message.created);
+      writer.bool(24, message.created);
     }
     if (message.canceled !== false) {
-      writer.uint32(32).bool(message.canceled);
+      writer.bool(32, message.canceled);
     }
     if (message.compactRevision !== 0) {
-      writer.uint32(40).int64(message.compactRevision);
+      writer.int64(40, message.compactRevision);
     }
     if (message.cancelReason !== "") {
-      writer.uint32(50).string(message.cancelReason);
+      writer.string(50, message.cancelReason);
     }
     if (message.fragment !== false) {
-      writer.uint32(56).bool(message.fragment);
+      writer.bool(56, message.fragment);
     }
     for (const v of message.events) {
-      Event.encode(v!, writer.uint32(90).fork()).join();
+      Event.encode(v!, writer.fork(90)).join();
     }
     return writer;
   },

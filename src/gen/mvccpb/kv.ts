@@ -46,22 +46,22 @@ function createBaseKeyValue(): KeyValue {
 export const KeyValue: MessageFns<KeyValue> = {
   encode(message: KeyValue, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     if (message.createRevision !== 0) {
-      writer.uint32(16).int64(message.createRevision);
+      writer.int64(16, message.createRevision);
     }
     if (message.modRevision !== 0) {
-      writer.uint32(24).int64(message.modRevision);
+      writer.int64(24, message.modRevision);
     }
     if (message.version !== 0) {
-      writer.uint32(32).int64(message.version);
+      writer.int64(32, message.version);
     }
     if (message.value.length !== 0) {
-      writer.uint32(42).bytes(message.value);
+      writer.bytes(42, message.value);
     }
     if (message.lease !== "0") {
-      writer.uint32(48).int64(message.lease);
+      writer.int64(48, message.lease);
     }
     return writer;
   },
@@ -147,13 +147,13 @@ function createBaseEvent(): Event {
 export const Event: MessageFns<Event> = {
   encode(message: Event, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.type !== 0) {
-      writer.uint32(8).int32(message.type);
+      writer.int32(8, message.type);
     }
     if (message.kv !== undefined) {
-      KeyValue.encode(message.kv, writer.uint32(18).fork()).join();
+      KeyValue.encode(message.kv, writer.fork(18)).join();
     }
     if (message.prevKv !== undefined) {
-      KeyValue.encode(message.prevKv, writer.uint32(26).fork()).join();
+      KeyValue.encode(message.prevKv, writer.fork(26)).join();
     }
     return writer;
   },

@@ -76,13 +76,13 @@ function createBaseCampaignRequest(): CampaignRequest {
 export const CampaignRequest: MessageFns<CampaignRequest> = {
   encode(message: CampaignRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name.length !== 0) {
-      writer.uint32(10).bytes(message.name);
+      writer.bytes(10, message.name);
     }
     if (message.lease !== "0") {
-      writer.uint32(16).int64(message.lease);
+      writer.int64(16, message.lease);
     }
     if (message.value.length !== 0) {
-      writer.uint32(26).bytes(message.value);
+      writer.bytes(26, message.value);
     }
     return writer;
   },
@@ -144,10 +144,10 @@ function createBaseCampaignResponse(): CampaignResponse {
 export const CampaignResponse: MessageFns<CampaignResponse> = {
   encode(message: CampaignResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     if (message.leader !== undefined) {
-      LeaderKey.encode(message.leader, writer.uint32(18).fork()).join();
+      LeaderKey.encode(message.leader, writer.fork(18)).join();
     }
     return writer;
   },
@@ -201,16 +201,16 @@ function createBaseLeaderKey(): LeaderKey {
 export const LeaderKey: MessageFns<LeaderKey> = {
   encode(message: LeaderKey, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name.length !== 0) {
-      writer.uint32(10).bytes(message.name);
+      writer.bytes(10, message.name);
     }
     if (message.key.length !== 0) {
-      writer.uint32(18).bytes(message.key);
+      writer.bytes(18, message.key);
     }
     if (message.rev !== 0) {
-      writer.uint32(24).int64(message.rev);
+      writer.int64(24, message.rev);
     }
     if (message.lease !== "0") {
-      writer.uint32(32).int64(message.lease);
+      writer.int64(32, message.lease);
     }
     return writer;
   },
@@ -280,10 +280,10 @@ function createBaseProclaimRequest(): ProclaimRequest {
 export const ProclaimRequest: MessageFns<ProclaimRequest> = {
   encode(message: ProclaimRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.leader !== undefined) {
-      LeaderKey.encode(message.leader, writer.uint32(10).fork()).join();
+      LeaderKey.encode(message.leader, writer.fork(10)).join();
     }
     if (message.value.length !== 0) {
-      writer.uint32(18).bytes(message.value);
+      writer.bytes(18, message.value);
     }
     return writer;
   },
@@ -337,7 +337,7 @@ function createBaseProclaimResponse(): ProclaimResponse {
 export const ProclaimResponse: MessageFns<ProclaimResponse> = {
   encode(message: ProclaimResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     return writer;
   },
@@ -383,7 +383,7 @@ function createBaseLeaderRequest(): LeaderRequest {
 export const LeaderRequest: MessageFns<LeaderRequest> = {
   encode(message: LeaderRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name.length !== 0) {
-      writer.uint32(10).bytes(message.name);
+      writer.bytes(10, message.name);
     }
     return writer;
   },
@@ -429,10 +429,10 @@ function createBaseLeaderResponse(): LeaderResponse {
 export const LeaderResponse: MessageFns<LeaderResponse> = {
   encode(message: LeaderResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     if (message.kv !== undefined) {
-      KeyValue.encode(message.kv, writer.uint32(18).fork()).join();
+      KeyValue.encode(message.kv, writer.fork(18)).join();
     }
     return writer;
   },
@@ -486,7 +486,7 @@ function createBaseResignRequest(): ResignRequest {
 export const ResignRequest: MessageFns<ResignRequest> = {
   encode(message: ResignRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.leader !== undefined) {
-      LeaderKey.encode(message.leader, writer.uint32(10).fork()).join();
+      LeaderKey.encode(message.leader, writer.fork(10)).join();
     }
     return writer;
   },
@@ -532,7 +532,7 @@ function createBaseResignResponse(): ResignResponse {
 export const ResignResponse: MessageFns<ResignResponse> = {
   encode(message: ResignResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     return writer;
   },

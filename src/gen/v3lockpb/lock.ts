@@ -49,10 +49,10 @@ function createBaseLockRequest(): LockRequest {
 export const LockRequest: MessageFns<LockRequest> = {
   encode(message: LockRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name.length !== 0) {
-      writer.uint32(10).bytes(message.name);
+      writer.bytes(10, message.name);
     }
     if (message.lease !== "0") {
-      writer.uint32(16).int64(message.lease);
+      writer.int64(16, message.lease);
     }
     return writer;
   },
@@ -106,10 +106,10 @@ function createBaseLockResponse(): LockResponse {
 export const LockResponse: MessageFns<LockResponse> = {
   encode(message: LockResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     if (message.key.length !== 0) {
-      writer.uint32(18).bytes(message.key);
+      writer.bytes(18, message.key);
     }
     return writer;
   },
@@ -163,7 +163,7 @@ function createBaseUnlockRequest(): UnlockRequest {
 export const UnlockRequest: MessageFns<UnlockRequest> = {
   encode(message: UnlockRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     return writer;
   },
@@ -209,7 +209,7 @@ function createBaseUnlockResponse(): UnlockResponse {
 export const UnlockResponse: MessageFns<UnlockResponse> = {
   encode(message: UnlockResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
     }
     return writer;
   },

@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { setUint32 } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { messageBytesMax } from '../../base/limits.js';
 import { type ProcessIntroduction, StreamClosing } from '../../gen/keychaindb/v1/stream.js';
@@ -32,7 +33,7 @@ export function isFrameKind(byte: number | undefined): boolean {
 /** Writes a head at the start of `target`. */
 export function writeHead(target: Buffer, kind: FrameKind, bodyBytes: number): void {
   target[0] = kind;
-  target.writeUInt32BE(bodyBytes, 1);
+  setUint32(target, 1, bodyBytes);
 }
 
 /** Its `next` throws BAD_REQUEST if the bytes can't be read any further. */
@@ -70,6 +71,22 @@ const copiedBytesMax = 16 << 10;
 /** Milliseconds of silence after which the kernel asks whether the other machine is still there. */
 const keepAliveMs = 10_000;
 
+/** A turn often sends on several connections. They share one callback of Node, which costs more than a small frame. */
+function shared(schedule: (run: () => void) => void): (work: () => void) => void {
+  let due: (() => void)[] = [];
+  const run = (): void => {
+    const all = due;
+    due = [];
+    for (const work of all) work();
+  };
+  return (work) => {
+    if (due.push(work) === 1) schedule(run);
+  };
+}
+
+const atEndOfTurn = shared(process.nextTick);
+const inLaterTurn = shared(setImmediate);
+
 /** A TCP connection that carries frames. The frames of one turn leave in one write. */
 export class FrameConnection {
   readonly socket: Socket;
@@ -103,7 +120,7 @@ export class FrameConnection {
    * this call puts all that it has in one turn into one message
    */
   send(kind: FrameKind, body: Uint8Array, taken?: () => void): void {
-    if (this.#unsent.length === 0) process.nextTick(this.#flush);
+    if (this.#unsent.length === 0) atEndOfTurn(this.#flush);
     const isCopied = body.length < copiedBytesMax;
     const head = Buffer.allocUnsafe(frameHeadBytes + (isCopied ? body.length : 0));
     writeHead(head, kind, body.length);
@@ -122,9 +139,7 @@ export class FrameConnection {
     this.#taken = [];
     this.#unsentBytes = 0;
     const written = (): void => {
-      setImmediate(() => {
-        for (const each of taken) each();
-      });
+      for (const each of taken) inLaterTurn(each);
     };
     if (write(this.socket, parts, written)) written();
   };

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { writevSync } from 'node:fs';
 import { type OnReadOpts, Socket, type SocketConstructorOpts } from 'node:net';
 import { TLSSocket } from 'node:tls';
+import { copyOf } from '../../base/bytes.js';
 
 /*
  * All connections of frames and of HTTP/2 read into one piece of memory. If each read of a small message got 64 KiB of its own, as it usually
@@ -14,7 +15,7 @@ export type TakeChunk = (chunk: Buffer) => void;
 
 /** Bytes of a chunk that may be kept. */
 export function owned(part: Buffer): Buffer {
-  return part.buffer === memory.buffer ? Buffer.from(part) : part;
+  return part.buffer === memory.buffer ? copyOf(part) : part;
 }
 
 /** An option for a new socket. */

@@ -2,7 +2,8 @@
 // source: google/protobuf/struct.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { MessageReader as BinaryReader } from "../../../base/message-reader.js";
+import { MessageWriter as BinaryWriter } from "../../../base/message-writer.js";
 
 /**
  * Represents a JSON `null`.
@@ -102,7 +103,7 @@ export const Struct: MessageFns<Struct> & StructWrapperFns = {
   encode(message: Struct, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     globalThis.Object.entries(message.fields).forEach(([key, value]: [string, any | undefined]) => {
       if (value !== undefined) {
-        Struct_FieldsEntry.encode({ key: key as any, value }, writer.uint32(10).fork()).join();
+        Struct_FieldsEntry.encode({ key: key as any, value }, writer.fork(10)).join();
       }
     });
     return writer;
@@ -173,10 +174,10 @@ function createBaseStruct_FieldsEntry(): Struct_FieldsEntry {
 export const Struct_FieldsEntry: MessageFns<Struct_FieldsEntry> = {
   encode(message: Struct_FieldsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key !== "") {
-      writer.uint32(10).string(message.key);
+      writer.string(10, message.key);
     }
     if (message.value !== undefined) {
-      Value.encode(Value.wrap(message.value), writer.uint32(18).fork()).join();
+      Value.encode(Value.wrap(message.value), writer.fork(18)).join();
     }
     return writer;
   },
@@ -231,22 +232,22 @@ export const Value: MessageFns<Value> & AnyValueWrapperFns = {
   encode(message: Value, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.kind?.$case) {
       case "nullValue":
-        writer.uint32(8).int32(message.kind.value);
+        writer.int32(8, message.kind.value);
         break;
       case "numberValue":
-        writer.uint32(17).double(message.kind.value);
+        writer.double(17, message.kind.value);
         break;
       case "stringValue":
-        writer.uint32(26).string(message.kind.value);
+        writer.string(26, message.kind.value);
         break;
       case "boolValue":
-        writer.uint32(32).bool(message.kind.value);
+        writer.bool(32, message.kind.value);
         break;
       case "structValue":
-        Struct.encode(Struct.wrap(message.kind.value), writer.uint32(42).fork()).join();
+        Struct.encode(Struct.wrap(message.kind.value), writer.fork(42)).join();
         break;
       case "listValue":
-        ListValue.encode(ListValue.wrap(message.kind.value), writer.uint32(50).fork()).join();
+        ListValue.encode(ListValue.wrap(message.kind.value), writer.fork(50)).join();
         break;
     }
     return writer;
@@ -357,7 +358,7 @@ function createBaseListValue(): ListValue {
 export const ListValue: MessageFns<ListValue> & ListValueWrapperFns = {
   encode(message: ListValue, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.values) {
-      Value.encode(Value.wrap(v!), writer.uint32(10).fork()).join();
+      Value.encode(Value.wrap(v!), writer.fork(10)).join();
     }
     return writer;
   },

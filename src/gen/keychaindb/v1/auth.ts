@@ -154,19 +154,19 @@ function createBaseAuthState(): AuthState {
 export const AuthState: MessageFns<AuthState> = {
   encode(message: AuthState, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
-      writer.uint32(8).uint64(message.revision);
+      writer.uint64(8, message.revision);
     }
     if (message.enabled !== false) {
-      writer.uint32(16).bool(message.enabled);
+      writer.bool(16, message.enabled);
     }
     if (message.tokenKey.length !== 0) {
-      writer.uint32(26).bytes(message.tokenKey);
+      writer.bytes(26, message.tokenKey);
     }
     for (const v of message.users) {
-      User.encode(v!, writer.uint32(34).fork()).join();
+      User.encode(v!, writer.fork(34)).join();
     }
     for (const v of message.roles) {
-      Role.encode(v!, writer.uint32(42).fork()).join();
+      Role.encode(v!, writer.fork(42)).join();
     }
     return writer;
   },
@@ -244,16 +244,16 @@ function createBaseUser(): User {
 export const User: MessageFns<User> = {
   encode(message: User, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
-      writer.uint32(10).string(message.name);
+      writer.string(10, message.name);
     }
     if (message.password !== undefined) {
-      PasswordHash.encode(message.password, writer.uint32(18).fork()).join();
+      PasswordHash.encode(message.password, writer.fork(18)).join();
     }
     if (message.since !== 0) {
-      writer.uint32(24).uint64(message.since);
+      writer.uint64(24, message.since);
     }
     for (const v of message.roles) {
-      writer.uint32(34).string(v!);
+      writer.string(34, v!);
     }
     return writer;
   },
@@ -323,10 +323,10 @@ function createBaseRole(): Role {
 export const Role: MessageFns<Role> = {
   encode(message: Role, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
-      writer.uint32(10).string(message.name);
+      writer.string(10, message.name);
     }
     for (const v of message.permissions) {
-      Permission.encode(v!, writer.uint32(18).fork()).join();
+      Permission.encode(v!, writer.fork(18)).join();
     }
     return writer;
   },
@@ -380,13 +380,13 @@ function createBasePermission(): Permission {
 export const Permission: MessageFns<Permission> = {
   encode(message: Permission, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.access !== 0) {
-      writer.uint32(8).int32(message.access);
+      writer.int32(8, message.access);
     }
     if (message.from.length !== 0) {
-      writer.uint32(18).bytes(message.from);
+      writer.bytes(18, message.from);
     }
     if (message.to !== undefined) {
-      writer.uint32(26).bytes(message.to);
+      writer.bytes(26, message.to);
     }
     return writer;
   },
@@ -448,10 +448,10 @@ function createBasePasswordHash(): PasswordHash {
 export const PasswordHash: MessageFns<PasswordHash> = {
   encode(message: PasswordHash, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.salt !== undefined) {
-      PasswordSalt.encode(message.salt, writer.uint32(10).fork()).join();
+      PasswordSalt.encode(message.salt, writer.fork(10)).join();
     }
     if (message.keyHash.length !== 0) {
-      writer.uint32(18).bytes(message.keyHash);
+      writer.bytes(18, message.keyHash);
     }
     return writer;
   },
@@ -505,16 +505,16 @@ function createBasePasswordSalt(): PasswordSalt {
 export const PasswordSalt: MessageFns<PasswordSalt> = {
   encode(message: PasswordSalt, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.salt.length !== 0) {
-      writer.uint32(10).bytes(message.salt);
+      writer.bytes(10, message.salt);
     }
     if (message.cost !== 0) {
-      writer.uint32(16).uint32(message.cost);
+      writer.uint32(16, message.cost);
     }
     if (message.blockSize !== 0) {
-      writer.uint32(24).uint32(message.blockSize);
+      writer.uint32(24, message.blockSize);
     }
     if (message.parallel !== 0) {
-      writer.uint32(32).uint32(message.parallel);
+      writer.uint32(32, message.parallel);
     }
     return writer;
   },
@@ -584,10 +584,10 @@ function createBaseNewPassword(): NewPassword {
 export const NewPassword: MessageFns<NewPassword> = {
   encode(message: NewPassword, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.text !== "") {
-      writer.uint32(10).string(message.text);
+      writer.string(10, message.text);
     }
     if (message.hash !== undefined) {
-      PasswordHash.encode(message.hash, writer.uint32(18).fork()).join();
+      PasswordHash.encode(message.hash, writer.fork(18)).join();
     }
     return writer;
   },
@@ -642,37 +642,37 @@ export const AuthChange: MessageFns<AuthChange> = {
   encode(message: AuthChange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.change?.$case) {
       case "addUser":
-        AddUser.encode(message.change.value, writer.uint32(10).fork()).join();
+        AddUser.encode(message.change.value, writer.fork(10)).join();
         break;
       case "removeUser":
-        RemoveUser.encode(message.change.value, writer.uint32(18).fork()).join();
+        RemoveUser.encode(message.change.value, writer.fork(18)).join();
         break;
       case "setPassword":
-        SetPassword.encode(message.change.value, writer.uint32(26).fork()).join();
+        SetPassword.encode(message.change.value, writer.fork(26)).join();
         break;
       case "grantRole":
-        GrantRole.encode(message.change.value, writer.uint32(34).fork()).join();
+        GrantRole.encode(message.change.value, writer.fork(34)).join();
         break;
       case "revokeRole":
-        RevokeRole.encode(message.change.value, writer.uint32(42).fork()).join();
+        RevokeRole.encode(message.change.value, writer.fork(42)).join();
         break;
       case "addRole":
-        AddRole.encode(message.change.value, writer.uint32(50).fork()).join();
+        AddRole.encode(message.change.value, writer.fork(50)).join();
         break;
       case "removeRole":
-        RemoveRole.encode(message.change.value, writer.uint32(58).fork()).join();
+        RemoveRole.encode(message.change.value, writer.fork(58)).join();
         break;
       case "grantPermission":
-        GrantPermission.encode(message.change.value, writer.uint32(66).fork()).join();
+        GrantPermission.encode(message.change.value, writer.fork(66)).join();
         break;
       case "revokePermission":
-        RevokePermission.encode(message.change.value, writer.uint32(74).fork()).join();
+        RevokePermission.encode(message.change.value, writer.fork(74)).join();
         break;
       case "enable":
-        EnableAuth.encode(message.change.value, writer.uint32(82).fork()).join();
+        EnableAuth.encode(message.change.value, writer.fork(82)).join();
         break;
       case "disable":
-        DisableAuth.encode(message.change.value, writer.uint32(90).fork()).join();
+        DisableAuth.encode(message.change.value, writer.fork(90)).join();
         break;
     }
     return writer;
@@ -799,10 +799,10 @@ function createBaseAddUser(): AddUser {
 export const AddUser: MessageFns<AddUser> = {
   encode(message: AddUser, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
-      writer.uint32(10).string(message.name);
+      writer.string(10, message.name);
     }
     if (message.password !== undefined) {
-      NewPassword.encode(message.password, writer.uint32(18).fork()).join();
+      NewPassword.encode(message.password, writer.fork(18)).join();
     }
     return writer;
   },
@@ -856,7 +856,7 @@ function createBaseRemoveUser(): RemoveUser {
 export const RemoveUser: MessageFns<RemoveUser> = {
   encode(message: RemoveUser, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
-      writer.uint32(10).string(message.name);
+      writer.string(10, message.name);
     }
     return writer;
   },
@@ -902,10 +902,10 @@ function createBaseSetPassword(): SetPassword {
 export const SetPassword: MessageFns<SetPassword> = {
   encode(message: SetPassword, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
-      writer.uint32(10).string(message.name);
+      writer.string(10, message.name);
     }
     if (message.password !== undefined) {
-      NewPassword.encode(message.password, writer.uint32(18).fork()).join();
+      NewPassword.encode(message.password, writer.fork(18)).join();
     }
     return writer;
   },
@@ -959,10 +959,10 @@ function createBaseGrantRole(): GrantRole {
 export const GrantRole: MessageFns<GrantRole> = {
   encode(message: GrantRole, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.user !== "") {
-      writer.uint32(10).string(message.user);
+      writer.string(10, message.user);
     }
     if (message.role !== "") {
-      writer.uint32(18).string(message.role);
+      writer.string(18, message.role);
     }
     return writer;
   },
@@ -1016,10 +1016,10 @@ function createBaseRevokeRole(): RevokeRole {
 export const RevokeRole: MessageFns<RevokeRole> = {
   encode(message: RevokeRole, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.user !== "") {
-      writer.uint32(10).string(message.user);
+      writer.string(10, message.user);
     }
     if (message.role !== "") {
-      writer.uint32(18).string(message.role);
+      writer.string(18, message.role);
     }
     return writer;
   },
@@ -1073,7 +1073,7 @@ function createBaseAddRole(): AddRole {
 export const AddRole: MessageFns<AddRole> = {
   encode(message: AddRole, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
-      writer.uint32(10).string(message.name);
+      writer.string(10, message.name);
     }
     return writer;
   },
@@ -1119,7 +1119,7 @@ function createBaseRemoveRole(): RemoveRole {
 export const RemoveRole: MessageFns<RemoveRole> = {
   encode(message: RemoveRole, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
-      writer.uint32(10).string(message.name);
+      writer.string(10, message.name);
     }
     return writer;
   },
@@ -1165,10 +1165,10 @@ function createBaseGrantPermission(): GrantPermission {
 export const GrantPermission: MessageFns<GrantPermission> = {
   encode(message: GrantPermission, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.role !== "") {
-      writer.uint32(10).string(message.role);
+      writer.string(10, message.role);
     }
     if (message.permission !== undefined) {
-      Permission.encode(message.permission, writer.uint32(18).fork()).join();
+      Permission.encode(message.permission, writer.fork(18)).join();
     }
     return writer;
   },
@@ -1222,13 +1222,13 @@ function createBaseRevokePermission(): RevokePermission {
 export const RevokePermission: MessageFns<RevokePermission> = {
   encode(message: RevokePermission, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.role !== "") {
-      writer.uint32(10).string(message.role);
+      writer.string(10, message.role);
     }
     if (message.from.length !== 0) {
-      writer.uint32(18).bytes(message.from);
+      writer.bytes(18, message.from);
     }
     if (message.to !== undefined) {
-      writer.uint32(26).bytes(message.to);
+      writer.bytes(26, message.to);
     }
     return writer;
   },
@@ -1290,7 +1290,7 @@ function createBaseEnableAuth(): EnableAuth {
 export const EnableAuth: MessageFns<EnableAuth> = {
   encode(message: EnableAuth, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.tokenKey.length !== 0) {
-      writer.uint32(10).bytes(message.tokenKey);
+      writer.bytes(10, message.tokenKey);
     }
     return writer;
   },

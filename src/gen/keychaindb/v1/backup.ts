@@ -86,16 +86,16 @@ export const SnapshotPart: MessageFns<SnapshotPart> = {
   encode(message: SnapshotPart, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.part?.$case) {
       case "begin":
-        SnapshotBegin.encode(message.part.value, writer.uint32(10).fork()).join();
+        SnapshotBegin.encode(message.part.value, writer.fork(10)).join();
         break;
       case "keys":
-        SavedKeys.encode(message.part.value, writer.uint32(18).fork()).join();
+        SavedKeys.encode(message.part.value, writer.fork(18)).join();
         break;
       case "others":
-        SavedOthers.encode(message.part.value, writer.uint32(26).fork()).join();
+        SavedOthers.encode(message.part.value, writer.fork(26)).join();
         break;
       case "end":
-        SnapshotEnd.encode(message.part.value, writer.uint32(34).fork()).join();
+        SnapshotEnd.encode(message.part.value, writer.fork(34)).join();
         break;
     }
     return writer;
@@ -166,13 +166,13 @@ function createBaseSnapshotBegin(): SnapshotBegin {
 export const SnapshotBegin: MessageFns<SnapshotBegin> = {
   encode(message: SnapshotBegin, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.clusterId.length !== 0) {
-      writer.uint32(10).bytes(message.clusterId);
+      writer.bytes(10, message.clusterId);
     }
     if (message.version !== "") {
-      writer.uint32(18).string(message.version);
+      writer.string(18, message.version);
     }
     if (message.strictFlags !== undefined) {
-      writer.uint32(24).bool(message.strictFlags);
+      writer.bool(24, message.strictFlags);
     }
     return writer;
   },
@@ -234,10 +234,10 @@ function createBaseSavedKeys(): SavedKeys {
 export const SavedKeys: MessageFns<SavedKeys> = {
   encode(message: SavedKeys, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.put) {
-      RangeEntry.encode(v!, writer.uint32(10).fork()).join();
+      RangeEntry.encode(v!, writer.fork(10)).join();
     }
     for (const v of message.deleted) {
-      writer.uint32(18).bytes(v!);
+      writer.bytes(18, v!);
     }
     return writer;
   },
@@ -291,10 +291,10 @@ function createBaseSavedOthers(): SavedOthers {
 export const SavedOthers: MessageFns<SavedOthers> = {
   encode(message: SavedOthers, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.leases) {
-      SavedLease.encode(v!, writer.uint32(10).fork()).join();
+      SavedLease.encode(v!, writer.fork(10)).join();
     }
     if (message.users !== undefined) {
-      AuthState.encode(message.users, writer.uint32(18).fork()).join();
+      AuthState.encode(message.users, writer.fork(18)).join();
     }
     return writer;
   },
@@ -348,10 +348,10 @@ function createBaseSavedLease(): SavedLease {
 export const SavedLease: MessageFns<SavedLease> = {
   encode(message: SavedLease, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
-      writer.uint32(8).uint64(message.id);
+      writer.uint64(8, message.id);
     }
     if (message.ttlSeconds !== 0) {
-      writer.uint32(16).uint64(message.ttlSeconds);
+      writer.uint64(16, message.ttlSeconds);
     }
     return writer;
   },
@@ -405,22 +405,22 @@ function createBaseSnapshotEnd(): SnapshotEnd {
 export const SnapshotEnd: MessageFns<SnapshotEnd> = {
   encode(message: SnapshotEnd, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
-      writer.uint32(8).uint64(message.revision);
+      writer.uint64(8, message.revision);
     }
     if (message.keys !== 0) {
-      writer.uint32(16).uint64(message.keys);
+      writer.uint64(16, message.keys);
     }
     if (message.leases !== 0) {
-      writer.uint32(24).uint64(message.leases);
+      writer.uint64(24, message.leases);
     }
     if (message.users !== 0) {
-      writer.uint32(32).uint64(message.users);
+      writer.uint64(32, message.users);
     }
     if (message.at !== 0) {
-      writer.uint32(40).uint64(message.at);
+      writer.uint64(40, message.at);
     }
     if (message.mayBeBehind !== undefined) {
-      writer.uint32(48).bool(message.mayBeBehind);
+      writer.bool(48, message.mayBeBehind);
     }
     return writer;
   },
@@ -506,13 +506,13 @@ function createBaseArchiveSegment(): ArchiveSegment {
 export const ArchiveSegment: MessageFns<ArchiveSegment> = {
   encode(message: ArchiveSegment, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.previousFingerprint !== undefined) {
-      writer.uint32(13).fixed32(message.previousFingerprint);
+      writer.fixed32(13, message.previousFingerprint);
     }
     if (message.beginsRun !== false) {
-      writer.uint32(16).bool(message.beginsRun);
+      writer.bool(16, message.beginsRun);
     }
     for (const v of message.blocks) {
-      writer.uint32(26).bytes(v!);
+      writer.bytes(26, v!);
     }
     return writer;
   },
@@ -574,10 +574,10 @@ function createBaseArchiveSnapshotEnd(): ArchiveSnapshotEnd {
 export const ArchiveSnapshotEnd: MessageFns<ArchiveSnapshotEnd> = {
   encode(message: ArchiveSnapshotEnd, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.generation !== 0) {
-      writer.uint32(8).uint64(message.generation);
+      writer.uint64(8, message.generation);
     }
     if (message.fingerprint !== undefined) {
-      writer.uint32(21).fixed32(message.fingerprint);
+      writer.fixed32(21, message.fingerprint);
     }
     return writer;
   },

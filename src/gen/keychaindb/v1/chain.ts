@@ -3,6 +3,7 @@
 
 /* eslint-disable */
 import { noBytes } from "../../../base/bytes.js";
+import { cachedCodec } from "../../../base/cached-codec.js";
 import { MessageReader as BinaryReader } from "../../../base/message-reader.js";
 import { encoded, MessageWriter as BinaryWriter } from "../../../base/message-writer.js";
 import {
@@ -297,10 +298,10 @@ function createBaseNodeName(): NodeName {
 export const NodeName: MessageFns<NodeName> = {
   encode(message: NodeName, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
-      writer.uint32(10).string(message.id);
+      writer.string(10, message.id);
     }
     if (message.incarnation !== 0) {
-      writer.uint32(16).uint64(message.incarnation);
+      writer.uint64(16, message.incarnation);
     }
     return writer;
   },
@@ -351,25 +352,25 @@ function createBaseHeader(): Header {
   return { chainId: 0, lineage: 0, epoch: 0, from: undefined, to: undefined, seenEpoch: 0 };
 }
 
-export const Header: MessageFns<Header> = {
+export const Header: MessageFns<Header> = cachedCodec<Header>({
   encode(message: Header, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.chainId !== 0) {
-      writer.uint32(8).uint32(message.chainId);
+      writer.uint32(8, message.chainId);
     }
     if (message.lineage !== 0) {
-      writer.uint32(16).uint64(message.lineage);
+      writer.uint64(16, message.lineage);
     }
     if (message.epoch !== 0) {
-      writer.uint32(24).uint64(message.epoch);
+      writer.uint64(24, message.epoch);
     }
     if (message.from !== undefined) {
-      NodeName.encode(message.from, writer.uint32(34).fork()).join();
+      NodeName.encode(message.from, writer.fork(34)).join();
     }
     if (message.to !== undefined) {
-      NodeName.encode(message.to, writer.uint32(42).fork()).join();
+      NodeName.encode(message.to, writer.fork(42)).join();
     }
     if (message.seenEpoch !== 0) {
-      writer.uint32(48).uint64(message.seenEpoch);
+      writer.uint64(48, message.seenEpoch);
     }
     return writer;
   },
@@ -446,7 +447,7 @@ export const Header: MessageFns<Header> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-};
+});
 
 function createBaseFollowUp(): FollowUp {
   return { header: undefined, dial: 0, message: undefined };
@@ -455,17 +456,17 @@ function createBaseFollowUp(): FollowUp {
 export const FollowUp: MessageFns<FollowUp> = {
   encode(message: FollowUp, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      Header.encode(message.header, writer.uint32(10).fork()).join();
+      Header.encode(message.header, writer.fork(10)).join();
     }
     if (message.dial !== 0) {
-      writer.uint32(16).uint64(message.dial);
+      writer.uint64(16, message.dial);
     }
     switch (message.message?.$case) {
       case "hello":
-        FollowHello.encode(message.message.value, writer.uint32(26).fork()).join();
+        FollowHello.encode(message.message.value, writer.fork(26)).join();
         break;
       case "ack":
-        FollowAck.encode(message.message.value, writer.uint32(34).fork()).join();
+        FollowAck.encode(message.message.value, writer.fork(34)).join();
         break;
     }
     return writer;
@@ -536,13 +537,13 @@ function createBaseFollowHello(): FollowHello {
 export const FollowHello: MessageFns<FollowHello> = {
   encode(message: FollowHello, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.ends) {
-      EntryId.encode(v!, writer.uint32(10).fork()).join();
+      EntryId.encode(v!, writer.fork(10)).join();
     }
     if (message.watermark !== undefined) {
-      EntryId.encode(message.watermark, writer.uint32(18).fork()).join();
+      EntryId.encode(message.watermark, writer.fork(18)).join();
     }
     if (message.spare !== undefined) {
-      writer.uint32(24).bool(message.spare);
+      writer.bool(24, message.spare);
     }
     return writer;
   },
@@ -604,13 +605,13 @@ function createBaseFollowAck(): FollowAck {
 export const FollowAck: MessageFns<FollowAck> = {
   encode(message: FollowAck, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.synced !== undefined) {
-      EntryId.encode(message.synced, writer.uint32(10).fork()).join();
+      EntryId.encode(message.synced, writer.fork(10)).join();
     }
     if (message.watermark !== undefined) {
-      EntryId.encode(message.watermark, writer.uint32(18).fork()).join();
+      EntryId.encode(message.watermark, writer.fork(18)).join();
     }
     if (message.snapshotChunks !== 0) {
-      writer.uint32(24).uint64(message.snapshotChunks);
+      writer.uint64(24, message.snapshotChunks);
     }
     return writer;
   },
@@ -681,28 +682,28 @@ function createBaseFollowDown(): FollowDown {
 export const FollowDown: MessageFns<FollowDown> = {
   encode(message: FollowDown, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      Header.encode(message.header, writer.uint32(10).fork()).join();
+      Header.encode(message.header, writer.fork(10)).join();
     }
     if (message.dial !== 0) {
-      writer.uint32(16).uint64(message.dial);
+      writer.uint64(16, message.dial);
     }
     if (message.common !== undefined) {
-      EntryId.encode(message.common, writer.uint32(26).fork()).join();
+      EntryId.encode(message.common, writer.fork(26)).join();
     }
     if (message.syncedThrough !== undefined) {
-      EntryId.encode(message.syncedThrough, writer.uint32(34).fork()).join();
+      EntryId.encode(message.syncedThrough, writer.fork(34)).join();
     }
     if (message.watermark !== undefined) {
-      EntryId.encode(message.watermark, writer.uint32(42).fork()).join();
+      EntryId.encode(message.watermark, writer.fork(42)).join();
     }
     for (const v of message.items) {
-      CatchUp.encode(v!, writer.uint32(50).fork()).join();
+      CatchUp.encode(v!, writer.fork(50)).join();
     }
     if (message.snapshot !== undefined) {
-      SnapshotBase.encode(message.snapshot, writer.uint32(58).fork()).join();
+      SnapshotBase.encode(message.snapshot, writer.fork(58)).join();
     }
     if (message.damaged !== undefined) {
-      writer.uint32(64).bool(message.damaged);
+      writer.bool(64, message.damaged);
     }
     return writer;
   },
@@ -805,10 +806,10 @@ export const CatchUp: MessageFns<CatchUp> = {
   encode(message: CatchUp, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.item?.$case) {
       case "block":
-        writer.uint32(10).bytes(message.item.value);
+        writer.bytes(10, message.item.value);
         break;
       case "snapshot":
-        SnapshotChunk.encode(message.item.value, writer.uint32(18).fork()).join();
+        SnapshotChunk.encode(message.item.value, writer.fork(18)).join();
         break;
     }
     return writer;
@@ -863,56 +864,56 @@ function createBasePeerMessage(): PeerMessage {
 export const PeerMessage: MessageFns<PeerMessage> = {
   encode(message: PeerMessage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
-      Header.encode(message.header, writer.uint32(10).fork()).join();
+      Header.encode(message.header, writer.fork(10)).join();
     }
     switch (message.message?.$case) {
       case "promiseRequest":
-        PromiseRequest.encode(message.message.value, writer.uint32(18).fork()).join();
+        PromiseRequest.encode(message.message.value, writer.fork(18)).join();
         break;
       case "promiseGrant":
-        PromiseGrant.encode(message.message.value, writer.uint32(26).fork()).join();
+        PromiseGrant.encode(message.message.value, writer.fork(26)).join();
         break;
       case "watermarkQuery":
-        WatermarkQuery.encode(message.message.value, writer.uint32(34).fork()).join();
+        WatermarkQuery.encode(message.message.value, writer.fork(34)).join();
         break;
       case "watermarkAnswer":
-        WatermarkAnswer.encode(message.message.value, writer.uint32(42).fork()).join();
+        WatermarkAnswer.encode(message.message.value, writer.fork(42)).join();
         break;
       case "view":
-        View.encode(message.message.value, writer.uint32(50).fork()).join();
+        View.encode(message.message.value, writer.fork(50)).join();
         break;
       case "viewRequest":
-        ViewRequest.encode(message.message.value, writer.uint32(58).fork()).join();
+        ViewRequest.encode(message.message.value, writer.fork(58)).join();
         break;
       case "stopped":
-        Stopped.encode(message.message.value, writer.uint32(66).fork()).join();
+        Stopped.encode(message.message.value, writer.fork(66)).join();
         break;
       case "stateQuery":
-        StateQuery.encode(message.message.value, writer.uint32(130).fork()).join();
+        StateQuery.encode(message.message.value, writer.fork(130)).join();
         break;
       case "stateAnswer":
-        StateAnswer.encode(message.message.value, writer.uint32(138).fork()).join();
+        StateAnswer.encode(message.message.value, writer.fork(138)).join();
         break;
       case "tokensUsed":
-        TokensUsed.encode(message.message.value, writer.uint32(146).fork()).join();
+        TokensUsed.encode(message.message.value, writer.fork(146)).join();
         break;
       case "replicaQuery":
-        WatermarkQuery.encode(message.message.value, writer.uint32(154).fork()).join();
+        WatermarkQuery.encode(message.message.value, writer.fork(154)).join();
         break;
       case "replicaAnswer":
-        WatermarkAnswer.encode(message.message.value, writer.uint32(162).fork()).join();
+        WatermarkAnswer.encode(message.message.value, writer.fork(162)).join();
         break;
       case "feedOffer":
-        FeedOffer.encode(message.message.value, writer.uint32(170).fork()).join();
+        FeedOffer.encode(message.message.value, writer.fork(170)).join();
         break;
       case "outlierFound":
-        OutlierFound.encode(message.message.value, writer.uint32(178).fork()).join();
+        OutlierFound.encode(message.message.value, writer.fork(178)).join();
         break;
       case "disputed":
-        Disputed.encode(message.message.value, writer.uint32(186).fork()).join();
+        Disputed.encode(message.message.value, writer.fork(186)).join();
         break;
       case "committed":
-        EntryId.encode(message.message.value, writer.uint32(194).fork()).join();
+        EntryId.encode(message.message.value, writer.fork(194)).join();
         break;
     }
     return writer;
@@ -1087,7 +1088,7 @@ function createBaseTokensUsed(): TokensUsed {
 export const TokensUsed: MessageFns<TokensUsed> = {
   encode(message: TokensUsed, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.uses) {
-      TokenUse.encode(v!, writer.uint32(10).fork()).join();
+      TokenUse.encode(v!, writer.fork(10)).join();
     }
     return writer;
   },
@@ -1133,13 +1134,13 @@ function createBaseTokenUse(): TokenUse {
 export const TokenUse: MessageFns<TokenUse> = {
   encode(message: TokenUse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
-      writer.uint32(10).string(message.id);
+      writer.string(10, message.id);
     }
     if (message.neededUntil !== 0) {
-      writer.uint32(16).uint64(message.neededUntil);
+      writer.uint64(16, message.neededUntil);
     }
     if (message.expiresAt !== 0) {
-      writer.uint32(24).uint64(message.expiresAt);
+      writer.uint64(24, message.expiresAt);
     }
     return writer;
   },
@@ -1201,10 +1202,10 @@ function createBasePromiseRequest(): PromiseRequest {
 export const PromiseRequest: MessageFns<PromiseRequest> = {
   encode(message: PromiseRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.readLeaseMs !== 0) {
-      writer.uint32(8).uint32(message.readLeaseMs);
+      writer.uint32(8, message.readLeaseMs);
     }
     if (message.nonce !== 0) {
-      writer.uint32(16).uint64(message.nonce);
+      writer.uint64(16, message.nonce);
     }
     return writer;
   },
@@ -1258,10 +1259,10 @@ function createBasePromiseGrant(): PromiseGrant {
 export const PromiseGrant: MessageFns<PromiseGrant> = {
   encode(message: PromiseGrant, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.nonce !== 0) {
-      writer.uint32(8).uint64(message.nonce);
+      writer.uint64(8, message.nonce);
     }
     if (message.diskRoomBytes !== undefined) {
-      writer.uint32(16).uint64(message.diskRoomBytes);
+      writer.uint64(16, message.diskRoomBytes);
     }
     return writer;
   },
@@ -1315,7 +1316,7 @@ function createBaseWatermarkQuery(): WatermarkQuery {
 export const WatermarkQuery: MessageFns<WatermarkQuery> = {
   encode(message: WatermarkQuery, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.nonce !== 0) {
-      writer.uint32(8).uint64(message.nonce);
+      writer.uint64(8, message.nonce);
     }
     return writer;
   },
@@ -1361,10 +1362,10 @@ function createBaseWatermarkAnswer(): WatermarkAnswer {
 export const WatermarkAnswer: MessageFns<WatermarkAnswer> = {
   encode(message: WatermarkAnswer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.nonce !== 0) {
-      writer.uint32(8).uint64(message.nonce);
+      writer.uint64(8, message.nonce);
     }
     if (message.watermark !== undefined) {
-      EntryId.encode(message.watermark, writer.uint32(18).fork()).join();
+      EntryId.encode(message.watermark, writer.fork(18)).join();
     }
     return writer;
   },
@@ -1418,16 +1419,16 @@ function createBaseStateQuery(): StateQuery {
 export const StateQuery: MessageFns<StateQuery> = {
   encode(message: StateQuery, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.nonce !== 0) {
-      writer.uint32(8).uint64(message.nonce);
+      writer.uint64(8, message.nonce);
     }
     if (message.from.length !== 0) {
-      writer.uint32(18).bytes(message.from);
+      writer.bytes(18, message.from);
     }
     if (message.to.length !== 0) {
-      writer.uint32(26).bytes(message.to);
+      writer.bytes(26, message.to);
     }
     if (message.atLeast !== undefined) {
-      EntryId.encode(message.atLeast, writer.uint32(34).fork()).join();
+      EntryId.encode(message.atLeast, writer.fork(34)).join();
     }
     return writer;
   },
@@ -1497,22 +1498,22 @@ function createBaseStateAnswer(): StateAnswer {
 export const StateAnswer: MessageFns<StateAnswer> = {
   encode(message: StateAnswer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.nonce !== 0) {
-      writer.uint32(8).uint64(message.nonce);
+      writer.uint64(8, message.nonce);
     }
     if (message.at !== undefined) {
-      EntryId.encode(message.at, writer.uint32(18).fork()).join();
+      EntryId.encode(message.at, writer.fork(18)).join();
     }
     if (message.to.length !== 0) {
-      writer.uint32(26).bytes(message.to);
+      writer.bytes(26, message.to);
     }
     if (message.hash !== "") {
-      writer.uint32(34).string(message.hash);
+      writer.string(34, message.hash);
     }
     if (message.selfCheck !== undefined) {
-      writer.uint32(40).int32(message.selfCheck);
+      writer.int32(40, message.selfCheck);
     }
     if (message.abstains !== undefined) {
-      writer.uint32(48).bool(message.abstains);
+      writer.bool(48, message.abstains);
     }
     return writer;
   },
@@ -1606,25 +1607,25 @@ function createBaseDisputed(): Disputed {
 export const Disputed: MessageFns<Disputed> = {
   encode(message: Disputed, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.from.length !== 0) {
-      writer.uint32(10).bytes(message.from);
+      writer.bytes(10, message.from);
     }
     if (message.to.length !== 0) {
-      writer.uint32(18).bytes(message.to);
+      writer.bytes(18, message.to);
     }
     if (message.epoch !== 0) {
-      writer.uint32(24).uint64(message.epoch);
+      writer.uint64(24, message.epoch);
     }
     for (const v of message.voters) {
-      writer.uint32(34).string(v!);
+      writer.string(34, v!);
     }
     for (const v of message.allies) {
-      writer.uint32(42).string(v!);
+      writer.string(42, v!);
     }
     for (const v of message.rivals) {
-      writer.uint32(50).string(v!);
+      writer.string(50, v!);
     }
     if (message.chosen !== false) {
-      writer.uint32(56).bool(message.chosen);
+      writer.bool(56, message.chosen);
     }
     return writer;
   },
@@ -1753,10 +1754,10 @@ function createBaseOutlierFound(): OutlierFound {
 export const OutlierFound: MessageFns<OutlierFound> = {
   encode(message: OutlierFound, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.index !== 0) {
-      writer.uint32(8).uint64(message.index);
+      writer.uint64(8, message.index);
     }
     if (message.dispute !== undefined) {
-      Disputed.encode(message.dispute, writer.uint32(18).fork()).join();
+      Disputed.encode(message.dispute, writer.fork(18)).join();
     }
     return writer;
   },
@@ -1845,7 +1846,7 @@ function createBaseStopped(): Stopped {
 export const Stopped: MessageFns<Stopped> = {
   encode(message: Stopped, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.seenEpoch !== 0) {
-      writer.uint32(8).uint64(message.seenEpoch);
+      writer.uint64(8, message.seenEpoch);
     }
     return writer;
   },
@@ -1891,7 +1892,7 @@ function createBaseInspectRequest(): InspectRequest {
 export const InspectRequest: MessageFns<InspectRequest> = {
   encode(message: InspectRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.hash !== false) {
-      writer.uint32(8).bool(message.hash);
+      writer.bool(8, message.hash);
     }
     return writer;
   },
@@ -1956,58 +1957,58 @@ function createBaseInspectResponse(): InspectResponse {
 export const InspectResponse: MessageFns<InspectResponse> = {
   encode(message: InspectResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.node !== undefined) {
-      NodeName.encode(message.node, writer.uint32(10).fork()).join();
+      NodeName.encode(message.node, writer.fork(10)).join();
     }
     if (message.seen !== undefined) {
-      View.encode(message.seen, writer.uint32(18).fork()).join();
+      View.encode(message.seen, writer.fork(18)).join();
     }
     if (message.activeEpoch !== 0) {
-      writer.uint32(24).uint64(message.activeEpoch);
+      writer.uint64(24, message.activeEpoch);
     }
     if (message.last !== undefined) {
-      EntryId.encode(message.last, writer.uint32(34).fork()).join();
+      EntryId.encode(message.last, writer.fork(34)).join();
     }
     if (message.synced !== undefined) {
-      EntryId.encode(message.synced, writer.uint32(42).fork()).join();
+      EntryId.encode(message.synced, writer.fork(42)).join();
     }
     if (message.watermark !== undefined) {
-      EntryId.encode(message.watermark, writer.uint32(50).fork()).join();
+      EntryId.encode(message.watermark, writer.fork(50)).join();
     }
     if (message.authority !== false) {
-      writer.uint32(56).bool(message.authority);
+      writer.bool(56, message.authority);
     }
     if (message.hasReadLease !== false) {
-      writer.uint32(64).bool(message.hasReadLease);
+      writer.bool(64, message.hasReadLease);
     }
     if (message.queriesAnswered !== 0) {
-      writer.uint32(72).uint64(message.queriesAnswered);
+      writer.uint64(72, message.queriesAnswered);
     }
     if (message.queriesSent !== 0) {
-      writer.uint32(80).uint64(message.queriesSent);
+      writer.uint64(80, message.queriesSent);
     }
     if (message.stateHash !== "") {
-      writer.uint32(90).string(message.stateHash);
+      writer.string(90, message.stateHash);
     }
     if (message.reads !== 0) {
-      writer.uint32(96).uint64(message.reads);
+      writer.uint64(96, message.reads);
     }
     if (message.writes !== 0) {
-      writer.uint32(104).uint64(message.writes);
+      writer.uint64(104, message.writes);
     }
     if (message.syncedBatches !== 0) {
-      writer.uint32(112).uint64(message.syncedBatches);
+      writer.uint64(112, message.syncedBatches);
     }
     if (message.entriesAppended !== 0) {
-      writer.uint32(120).uint64(message.entriesAppended);
+      writer.uint64(120, message.entriesAppended);
     }
     if (message.linkMessages !== 0) {
-      writer.uint32(128).uint64(message.linkMessages);
+      writer.uint64(128, message.linkMessages);
     }
     if (message.entriesForwarded !== 0) {
-      writer.uint32(136).uint64(message.entriesForwarded);
+      writer.uint64(136, message.entriesForwarded);
     }
     if (message.hashedAt !== undefined) {
-      EntryId.encode(message.hashedAt, writer.uint32(146).fork()).join();
+      EntryId.encode(message.hashedAt, writer.fork(146)).join();
     }
     return writer;
   },

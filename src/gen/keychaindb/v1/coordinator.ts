@@ -777,34 +777,34 @@ function createBaseMember(): Member {
 export const Member: MessageFns<Member> = {
   encode(message: Member, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
-      writer.uint32(10).string(message.id);
+      writer.string(10, message.id);
     }
     if (message.incarnation !== 0) {
-      writer.uint32(16).uint64(message.incarnation);
+      writer.uint64(16, message.incarnation);
     }
     if (message.address !== "") {
-      writer.uint32(26).string(message.address);
+      writer.string(26, message.address);
     }
     if (message.state !== 0) {
-      writer.uint32(32).int32(message.state);
+      writer.int32(32, message.state);
     }
     if (message.storeId.length !== 0) {
-      writer.uint32(42).bytes(message.storeId);
+      writer.bytes(42, message.storeId);
     }
     if (message.since !== 0) {
-      writer.uint32(80).uint64(message.since);
+      writer.uint64(80, message.since);
     }
     if (message.drained !== false) {
-      writer.uint32(48).bool(message.drained);
+      writer.bool(48, message.drained);
     }
     if (message.spare !== false) {
-      writer.uint32(56).bool(message.spare);
+      writer.bool(56, message.spare);
     }
     if (message.note !== "") {
-      writer.uint32(66).string(message.note);
+      writer.string(66, message.note);
     }
     if (message.zone !== undefined) {
-      writer.uint32(90).string(message.zone);
+      writer.string(90, message.zone);
     }
     return writer;
   },
@@ -934,37 +934,37 @@ function createBaseView(): View {
 export const View: MessageFns<View> = {
   encode(message: View, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.chainId !== 0) {
-      writer.uint32(8).uint32(message.chainId);
+      writer.uint32(8, message.chainId);
     }
     if (message.epoch !== 0) {
-      writer.uint32(16).uint64(message.epoch);
+      writer.uint64(16, message.epoch);
     }
     if (message.lineage !== 0) {
-      writer.uint32(24).uint64(message.lineage);
+      writer.uint64(24, message.lineage);
     }
     if (message.clusterId.length !== 0) {
-      writer.uint32(34).bytes(message.clusterId);
+      writer.bytes(34, message.clusterId);
     }
     for (const v of message.members) {
-      Member.encode(v!, writer.uint32(42).fork()).join();
+      Member.encode(v!, writer.fork(42)).join();
     }
     for (const v of message.others) {
-      Member.encode(v!, writer.uint32(50).fork()).join();
+      Member.encode(v!, writer.fork(50)).join();
     }
     if (message.length !== 0) {
-      writer.uint32(56).uint32(message.length);
+      writer.uint32(56, message.length);
     }
     if (message.records !== 0) {
-      writer.uint32(64).uint32(message.records);
+      writer.uint32(64, message.records);
     }
     if (message.recoveredEpoch !== undefined) {
-      writer.uint32(72).uint64(message.recoveredEpoch);
+      writer.uint64(72, message.recoveredEpoch);
     }
     if (message.strictFlags !== undefined) {
-      writer.uint32(80).bool(message.strictFlags);
+      writer.bool(80, message.strictFlags);
     }
     if (message.recoveredFrom !== undefined) {
-      Predecessors.encode(message.recoveredFrom, writer.uint32(98).fork()).join();
+      Predecessors.encode(message.recoveredFrom, writer.fork(98)).join();
     }
     return writer;
   },
@@ -1090,7 +1090,7 @@ function createBasePredecessors(): Predecessors {
 export const Predecessors: MessageFns<Predecessors> = {
   encode(message: Predecessors, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.clusterIds) {
-      writer.uint32(10).bytes(v!);
+      writer.bytes(10, v!);
     }
     return writer;
   },
@@ -1136,7 +1136,7 @@ function createBaseGetMembersRequest(): GetMembersRequest {
 export const GetMembersRequest: MessageFns<GetMembersRequest> = {
   encode(message: GetMembersRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.stale !== false) {
-      writer.uint32(8).bool(message.stale);
+      writer.bool(8, message.stale);
     }
     return writer;
   },
@@ -1182,7 +1182,7 @@ function createBaseGetMembersResponse(): GetMembersResponse {
 export const GetMembersResponse: MessageFns<GetMembersResponse> = {
   encode(message: GetMembersResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.view !== undefined) {
-      View.encode(message.view, writer.uint32(10).fork()).join();
+      View.encode(message.view, writer.fork(10)).join();
     }
     return writer;
   },
@@ -1228,16 +1228,16 @@ function createBaseAddMemberRequest(): AddMemberRequest {
 export const AddMemberRequest: MessageFns<AddMemberRequest> = {
   encode(message: AddMemberRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
-      writer.uint32(10).string(message.id);
+      writer.string(10, message.id);
     }
     if (message.address !== "") {
-      writer.uint32(18).string(message.address);
+      writer.string(18, message.address);
     }
     if (message.expectedEpoch !== 0) {
-      writer.uint32(24).uint64(message.expectedEpoch);
+      writer.uint64(24, message.expectedEpoch);
     }
     if (message.spare !== false) {
-      writer.uint32(32).bool(message.spare);
+      writer.bool(32, message.spare);
     }
     return writer;
   },
@@ -1342,10 +1342,10 @@ function createBaseRemoveMemberRequest(): RemoveMemberRequest {
 export const RemoveMemberRequest: MessageFns<RemoveMemberRequest> = {
   encode(message: RemoveMemberRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
-      writer.uint32(10).string(message.id);
+      writer.string(10, message.id);
     }
     if (message.expectedEpoch !== 0) {
-      writer.uint32(16).uint64(message.expectedEpoch);
+      writer.uint64(16, message.expectedEpoch);
     }
     return writer;
   },
@@ -1434,10 +1434,10 @@ function createBaseDrainMemberRequest(): DrainMemberRequest {
 export const DrainMemberRequest: MessageFns<DrainMemberRequest> = {
   encode(message: DrainMemberRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
-      writer.uint32(10).string(message.id);
+      writer.string(10, message.id);
     }
     if (message.expectedEpoch !== 0) {
-      writer.uint32(16).uint64(message.expectedEpoch);
+      writer.uint64(16, message.expectedEpoch);
     }
     return writer;
   },
@@ -1526,10 +1526,10 @@ function createBaseReorderChainRequest(): ReorderChainRequest {
 export const ReorderChainRequest: MessageFns<ReorderChainRequest> = {
   encode(message: ReorderChainRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.ids) {
-      writer.uint32(10).string(v!);
+      writer.string(10, v!);
     }
     if (message.expectedEpoch !== 0) {
-      writer.uint32(16).uint64(message.expectedEpoch);
+      writer.uint64(16, message.expectedEpoch);
     }
     return writer;
   },
@@ -1618,13 +1618,13 @@ function createBaseRecoverChainRequest(): RecoverChainRequest {
 export const RecoverChainRequest: MessageFns<RecoverChainRequest> = {
   encode(message: RecoverChainRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
-      writer.uint32(10).string(message.id);
+      writer.string(10, message.id);
     }
     for (const v of message.lostIds) {
-      writer.uint32(18).string(v!);
+      writer.string(18, v!);
     }
     if (message.expectedEpoch !== 0) {
-      writer.uint32(24).uint64(message.expectedEpoch);
+      writer.uint64(24, message.expectedEpoch);
     }
     return writer;
   },
@@ -1721,10 +1721,10 @@ function createBaseChooseCopyRequest(): ChooseCopyRequest {
 export const ChooseCopyRequest: MessageFns<ChooseCopyRequest> = {
   encode(message: ChooseCopyRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
-      writer.uint32(10).string(message.id);
+      writer.string(10, message.id);
     }
     if (message.expectedEpoch !== 0) {
-      writer.uint32(16).uint64(message.expectedEpoch);
+      writer.uint64(16, message.expectedEpoch);
     }
     return writer;
   },
@@ -1813,10 +1813,10 @@ function createBaseSetChainLengthRequest(): SetChainLengthRequest {
 export const SetChainLengthRequest: MessageFns<SetChainLengthRequest> = {
   encode(message: SetChainLengthRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.length !== 0) {
-      writer.uint32(8).uint32(message.length);
+      writer.uint32(8, message.length);
     }
     if (message.expectedEpoch !== 0) {
-      writer.uint32(16).uint64(message.expectedEpoch);
+      writer.uint64(16, message.expectedEpoch);
     }
     return writer;
   },
@@ -1905,10 +1905,10 @@ function createBaseJoinClusterRequest(): JoinClusterRequest {
 export const JoinClusterRequest: MessageFns<JoinClusterRequest> = {
   encode(message: JoinClusterRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
-      writer.uint32(10).string(message.id);
+      writer.string(10, message.id);
     }
     if (message.address !== "") {
-      writer.uint32(18).string(message.address);
+      writer.string(18, message.address);
     }
     return writer;
   },
@@ -1997,7 +1997,7 @@ function createBaseRemoveFromClusterRequest(): RemoveFromClusterRequest {
 export const RemoveFromClusterRequest: MessageFns<RemoveFromClusterRequest> = {
   encode(message: RemoveFromClusterRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
-      writer.uint32(10).string(message.id);
+      writer.string(10, message.id);
     }
     return writer;
   },
@@ -2078,7 +2078,7 @@ function createBaseTransferLeadershipRequest(): TransferLeadershipRequest {
 export const TransferLeadershipRequest: MessageFns<TransferLeadershipRequest> = {
   encode(message: TransferLeadershipRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
-      writer.uint32(10).string(message.id);
+      writer.string(10, message.id);
     }
     return writer;
   },
@@ -2124,7 +2124,7 @@ function createBaseTransferLeadershipResponse(): TransferLeadershipResponse {
 export const TransferLeadershipResponse: MessageFns<TransferLeadershipResponse> = {
   encode(message: TransferLeadershipResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.leader !== "") {
-      writer.uint32(10).string(message.leader);
+      writer.string(10, message.leader);
     }
     return writer;
   },
@@ -2205,19 +2205,19 @@ function createBaseChainStatusResponse(): ChainStatusResponse {
 export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
   encode(message: ChainStatusResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.view !== undefined) {
-      View.encode(message.view, writer.uint32(10).fork()).join();
+      View.encode(message.view, writer.fork(10)).join();
     }
     for (const v of message.nodes) {
-      NodeStatus.encode(v!, writer.uint32(18).fork()).join();
+      NodeStatus.encode(v!, writer.fork(18)).join();
     }
     for (const v of message.refused) {
-      RefusedProcess.encode(v!, writer.uint32(26).fork()).join();
+      RefusedProcess.encode(v!, writer.fork(26)).join();
     }
     if (message.clientAuthUnset !== undefined) {
-      writer.uint32(82).string(message.clientAuthUnset);
+      writer.string(82, message.clientAuthUnset);
     }
     for (const v of message.strangers) {
-      Stranger.encode(v!, writer.uint32(34).fork()).join();
+      Stranger.encode(v!, writer.fork(34)).join();
     }
     return writer;
   },
@@ -2295,13 +2295,13 @@ function createBaseStranger(): Stranger {
 export const Stranger: MessageFns<Stranger> = {
   encode(message: Stranger, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.process !== "") {
-      writer.uint32(10).string(message.process);
+      writer.string(10, message.process);
     }
     if (message.address !== "") {
-      writer.uint32(18).string(message.address);
+      writer.string(18, message.address);
     }
     if (message.cluster !== "") {
-      writer.uint32(26).string(message.cluster);
+      writer.string(26, message.cluster);
     }
     return writer;
   },
@@ -2363,16 +2363,16 @@ function createBaseRefusedProcess(): RefusedProcess {
 export const RefusedProcess: MessageFns<RefusedProcess> = {
   encode(message: RefusedProcess, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.process !== "") {
-      writer.uint32(10).string(message.process);
+      writer.string(10, message.process);
     }
     if (message.version !== "") {
-      writer.uint32(18).string(message.version);
+      writer.string(18, message.version);
     }
     if (message.message !== "") {
-      writer.uint32(26).string(message.message);
+      writer.string(26, message.message);
     }
     if (message.remedy !== "") {
-      writer.uint32(34).string(message.remedy);
+      writer.string(34, message.remedy);
     }
     return writer;
   },
@@ -2468,79 +2468,79 @@ function createBaseNodeStatus(): NodeStatus {
 export const NodeStatus: MessageFns<NodeStatus> = {
   encode(message: NodeStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
-      writer.uint32(10).string(message.id);
+      writer.string(10, message.id);
     }
     if (message.incarnation !== 0) {
-      writer.uint32(16).uint64(message.incarnation);
+      writer.uint64(16, message.incarnation);
     }
     if (message.silentMs !== 0) {
-      writer.uint32(24).uint64(message.silentMs);
+      writer.uint64(24, message.silentMs);
     }
     if (message.activeEpoch !== 0) {
-      writer.uint32(32).uint64(message.activeEpoch);
+      writer.uint64(32, message.activeEpoch);
     }
     if (message.index !== 0) {
-      writer.uint32(40).uint64(message.index);
+      writer.uint64(40, message.index);
     }
     if (message.watermark !== 0) {
-      writer.uint32(48).uint64(message.watermark);
+      writer.uint64(48, message.watermark);
     }
     if (message.revision !== 0) {
-      writer.uint32(120).uint64(message.revision);
+      writer.uint64(120, message.revision);
     }
     if (message.lag !== 0) {
-      writer.uint32(56).uint64(message.lag);
+      writer.uint64(56, message.lag);
     }
     if (message.stagedKeys !== 0) {
-      writer.uint32(64).uint32(message.stagedKeys);
+      writer.uint32(64, message.stagedKeys);
     }
     if (message.readLeaseMs !== 0) {
-      writer.uint32(72).uint32(message.readLeaseMs);
+      writer.uint32(72, message.readLeaseMs);
     }
     if (message.bootWaitMs !== 0) {
-      writer.uint32(80).uint32(message.bootWaitMs);
+      writer.uint32(80, message.bootWaitMs);
     }
     for (const v of message.silentPeers) {
-      writer.uint32(90).string(v!);
+      writer.string(90, v!);
     }
     if (message.version !== "") {
-      writer.uint32(98).string(message.version);
+      writer.string(98, message.version);
     }
     if (message.damage !== "") {
-      writer.uint32(162).string(message.damage);
+      writer.string(162, message.damage);
     }
     if (message.outlier !== "") {
-      writer.uint32(170).string(message.outlier);
+      writer.string(170, message.outlier);
     }
     if (message.comparedIndex !== 0) {
-      writer.uint32(176).uint64(message.comparedIndex);
+      writer.uint64(176, message.comparedIndex);
     }
     if (message.stuckMs !== 0) {
-      writer.uint32(104).uint32(message.stuckMs);
+      writer.uint32(104, message.stuckMs);
     }
     if (message.idleMs !== 0) {
-      writer.uint32(112).uint32(message.idleMs);
+      writer.uint32(112, message.idleMs);
     }
     if (message.vitals !== undefined) {
-      NodeVitals.encode(message.vitals, writer.uint32(186).fork()).join();
+      NodeVitals.encode(message.vitals, writer.fork(186)).join();
     }
     if (message.slow !== undefined) {
-      Slowness.encode(message.slow, writer.uint32(194).fork()).join();
+      Slowness.encode(message.slow, writer.fork(194)).join();
     }
     if (message.replica !== undefined) {
-      ReplicaStatus.encode(message.replica, writer.uint32(202).fork()).join();
+      ReplicaStatus.encode(message.replica, writer.fork(202)).join();
     }
     if (message.store !== undefined) {
-      StoreHealth.encode(message.store, writer.uint32(242).fork()).join();
+      StoreHealth.encode(message.store, writer.fork(242)).join();
     }
     if (message.health !== undefined) {
-      ProcessHealth.encode(message.health, writer.uint32(322).fork()).join();
+      ProcessHealth.encode(message.health, writer.fork(322)).join();
     }
     if (message.wallMs !== undefined) {
-      writer.uint32(329).double(message.wallMs);
+      writer.double(329, message.wallMs);
     }
     if (message.clockAheadMs !== undefined) {
-      writer.uint32(337).double(message.clockAheadMs);
+      writer.double(337, message.clockAheadMs);
     }
     return writer;
   },
@@ -2778,22 +2778,22 @@ function createBaseProcessHealth(): ProcessHealth {
 export const ProcessHealth: MessageFns<ProcessHealth> = {
   encode(message: ProcessHealth, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.connections !== 0) {
-      writer.uint32(8).uint64(message.connections);
+      writer.uint64(8, message.connections);
     }
     if (message.connectionsMax !== 0) {
-      writer.uint32(16).uint64(message.connectionsMax);
+      writer.uint64(16, message.connectionsMax);
     }
     if (message.heapBytes !== 0) {
-      writer.uint32(24).uint64(message.heapBytes);
+      writer.uint64(24, message.heapBytes);
     }
     if (message.heapBytesMax !== 0) {
-      writer.uint32(32).uint64(message.heapBytesMax);
+      writer.uint64(32, message.heapBytesMax);
     }
     if (message.certificateFrom !== 0) {
-      writer.uint32(40).uint64(message.certificateFrom);
+      writer.uint64(40, message.certificateFrom);
     }
     if (message.certificateTo !== 0) {
-      writer.uint32(48).uint64(message.certificateTo);
+      writer.uint64(48, message.certificateTo);
     }
     return writer;
   },
@@ -2879,10 +2879,10 @@ function createBaseReplicaStatus(): ReplicaStatus {
 export const ReplicaStatus: MessageFns<ReplicaStatus> = {
   encode(message: ReplicaStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.current !== false) {
-      writer.uint32(8).bool(message.current);
+      writer.bool(8, message.current);
     }
     if (message.source !== "") {
-      writer.uint32(18).string(message.source);
+      writer.string(18, message.source);
     }
     return writer;
   },
@@ -2936,16 +2936,16 @@ function createBaseSlowness(): Slowness {
 export const Slowness: MessageFns<Slowness> = {
   encode(message: Slowness, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.cause !== "") {
-      writer.uint32(10).string(message.cause);
+      writer.string(10, message.cause);
     }
     if (message.delayMs !== 0) {
-      writer.uint32(21).float(message.delayMs);
+      writer.float(21, message.delayMs);
     }
     if (message.othersMs !== 0) {
-      writer.uint32(29).float(message.othersMs);
+      writer.float(29, message.othersMs);
     }
     if (message.probationSeconds !== 0) {
-      writer.uint32(32).uint32(message.probationSeconds);
+      writer.uint32(32, message.probationSeconds);
     }
     return writer;
   },
@@ -3036,64 +3036,64 @@ function createBaseNodeVitals(): NodeVitals {
 export const NodeVitals: MessageFns<NodeVitals> = {
   encode(message: NodeVitals, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.diskFreeBytes !== 0) {
-      writer.uint32(8).uint64(message.diskFreeBytes);
+      writer.uint64(8, message.diskFreeBytes);
     }
     if (message.diskTotalBytes !== 0) {
-      writer.uint32(16).uint64(message.diskTotalBytes);
+      writer.uint64(16, message.diskTotalBytes);
     }
     if (message.uptimeMs !== 0) {
-      writer.uint32(24).uint64(message.uptimeMs);
+      writer.uint64(24, message.uptimeMs);
     }
     if (message.residentBytes !== 0) {
-      writer.uint32(32).uint64(message.residentBytes);
+      writer.uint64(32, message.residentBytes);
     }
     if (message.syncMs !== 0) {
-      writer.uint32(45).float(message.syncMs);
+      writer.float(45, message.syncMs);
     }
     if (message.syncIsRecent !== false) {
-      writer.uint32(48).bool(message.syncIsRecent);
+      writer.bool(48, message.syncIsRecent);
     }
     for (const v of message.roundTrips) {
-      RoundTrip.encode(v!, writer.uint32(58).fork()).join();
+      RoundTrip.encode(v!, writer.fork(58)).join();
     }
     if (message.tickGapMs !== 0) {
-      writer.uint32(69).float(message.tickGapMs);
+      writer.float(69, message.tickGapMs);
     }
     if (message.busy !== false) {
-      writer.uint32(72).bool(message.busy);
+      writer.bool(72, message.busy);
     }
     if (message.pauses !== 0) {
-      writer.uint32(80).uint32(message.pauses);
+      writer.uint32(80, message.pauses);
     }
     if (message.pauseMs !== 0) {
-      writer.uint32(93).float(message.pauseMs);
+      writer.float(93, message.pauseMs);
     }
     if (message.syncPeakMs !== 0) {
-      writer.uint32(101).float(message.syncPeakMs);
+      writer.float(101, message.syncPeakMs);
     }
     if (message.throttled !== false) {
-      writer.uint32(104).bool(message.throttled);
+      writer.bool(104, message.throttled);
     }
     if (message.diskRoomBytes !== undefined) {
-      writer.uint32(112).uint64(message.diskRoomBytes);
+      writer.uint64(112, message.diskRoomBytes);
     }
     if (message.noSpace !== "") {
-      writer.uint32(122).string(message.noSpace);
+      writer.string(122, message.noSpace);
     }
     if (message.dataBytes !== 0) {
-      writer.uint32(128).uint64(message.dataBytes);
+      writer.uint64(128, message.dataBytes);
     }
     if (message.quotaBytes !== 0) {
-      writer.uint32(136).uint64(message.quotaBytes);
+      writer.uint64(136, message.quotaBytes);
     }
     if (message.transferShare !== undefined) {
-      writer.uint32(149).float(message.transferShare);
+      writer.float(149, message.transferShare);
     }
     if (message.clientAuthUnset !== undefined) {
-      writer.uint32(240).bool(message.clientAuthUnset);
+      writer.bool(240, message.clientAuthUnset);
     }
     if (message.archive !== undefined) {
-      ArchiveVitals.encode(message.archive, writer.uint32(250).fork()).join();
+      ArchiveVitals.encode(message.archive, writer.fork(250)).join();
     }
     return writer;
   },
@@ -3291,10 +3291,10 @@ function createBaseArchiveVitals(): ArchiveVitals {
 export const ArchiveVitals: MessageFns<ArchiveVitals> = {
   encode(message: ArchiveVitals, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.url !== "") {
-      writer.uint32(10).string(message.url);
+      writer.string(10, message.url);
     }
     if (message.shipping !== undefined) {
-      ShippingStatus.encode(message.shipping, writer.uint32(18).fork()).join();
+      ShippingStatus.encode(message.shipping, writer.fork(18)).join();
     }
     return writer;
   },
@@ -3356,25 +3356,25 @@ function createBaseShippingStatus(): ShippingStatus {
 export const ShippingStatus: MessageFns<ShippingStatus> = {
   encode(message: ShippingStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.timeline !== "") {
-      writer.uint32(10).string(message.timeline);
+      writer.string(10, message.timeline);
     }
     if (message.revision !== undefined) {
-      writer.uint32(16).uint64(message.revision);
+      writer.uint64(16, message.revision);
     }
     if (message.newestAt !== undefined) {
-      writer.uint32(24).uint64(message.newestAt);
+      writer.uint64(24, message.newestAt);
     }
     if (message.snapshotAt !== undefined) {
-      writer.uint32(32).uint64(message.snapshotAt);
+      writer.uint64(32, message.snapshotAt);
     }
     if (message.lagMs !== 0) {
-      writer.uint32(40).uint64(message.lagMs);
+      writer.uint64(40, message.lagMs);
     }
     if (message.gaps !== 0) {
-      writer.uint32(48).uint32(message.gaps);
+      writer.uint32(48, message.gaps);
     }
     if (message.error !== "") {
-      writer.uint32(58).string(message.error);
+      writer.string(58, message.error);
     }
     return writer;
   },
@@ -3468,10 +3468,10 @@ function createBaseRoundTrip(): RoundTrip {
 export const RoundTrip: MessageFns<RoundTrip> = {
   encode(message: RoundTrip, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.peer !== "") {
-      writer.uint32(10).string(message.peer);
+      writer.string(10, message.peer);
     }
     if (message.ms !== 0) {
-      writer.uint32(21).float(message.ms);
+      writer.float(21, message.ms);
     }
     return writer;
   },
@@ -3525,10 +3525,10 @@ function createBaseClusterStatusRequest(): ClusterStatusRequest {
 export const ClusterStatusRequest: MessageFns<ClusterStatusRequest> = {
   encode(message: ClusterStatusRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.local !== false) {
-      writer.uint32(8).bool(message.local);
+      writer.bool(8, message.local);
     }
     if (message.caller !== undefined) {
-      CoordinatorProcess.encode(message.caller, writer.uint32(18).fork()).join();
+      CoordinatorProcess.encode(message.caller, writer.fork(18)).join();
     }
     return writer;
   },
@@ -3582,13 +3582,13 @@ function createBaseCoordinatorProcess(): CoordinatorProcess {
 export const CoordinatorProcess: MessageFns<CoordinatorProcess> = {
   encode(message: CoordinatorProcess, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
-      writer.uint32(10).string(message.id);
+      writer.string(10, message.id);
     }
     if (message.nonce.length !== 0) {
-      writer.uint32(18).bytes(message.nonce);
+      writer.bytes(18, message.nonce);
     }
     if (message.place !== "") {
-      writer.uint32(26).string(message.place);
+      writer.string(26, message.place);
     }
     return writer;
   },
@@ -3650,22 +3650,22 @@ function createBaseClusterStatusResponse(): ClusterStatusResponse {
 export const ClusterStatusResponse: MessageFns<ClusterStatusResponse> = {
   encode(message: ClusterStatusResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     globalThis.Object.entries(message.members).forEach(([key, value]: [string, string]) => {
-      ClusterStatusResponse_MembersEntry.encode({ key: key as any, value }, writer.uint32(10).fork()).join();
+      ClusterStatusResponse_MembersEntry.encode({ key: key as any, value }, writer.fork(10)).join();
     });
     if (message.leader !== "") {
-      writer.uint32(18).string(message.leader);
+      writer.string(18, message.leader);
     }
     if (message.term !== 0) {
-      writer.uint32(24).uint64(message.term);
+      writer.uint64(24, message.term);
     }
     for (const v of message.coordinators) {
-      CoordinatorStatus.encode(v!, writer.uint32(34).fork()).join();
+      CoordinatorStatus.encode(v!, writer.fork(34)).join();
     }
     for (const v of message.heard) {
-      writer.uint32(122).string(v!);
+      writer.string(122, v!);
     }
     if (message.isCopy !== undefined) {
-      writer.uint32(48).bool(message.isCopy);
+      writer.bool(48, message.isCopy);
     }
     return writer;
   },
@@ -3754,10 +3754,10 @@ function createBaseClusterStatusResponse_MembersEntry(): ClusterStatusResponse_M
 export const ClusterStatusResponse_MembersEntry: MessageFns<ClusterStatusResponse_MembersEntry> = {
   encode(message: ClusterStatusResponse_MembersEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key !== "") {
-      writer.uint32(10).string(message.key);
+      writer.string(10, message.key);
     }
     if (message.value !== "") {
-      writer.uint32(18).string(message.value);
+      writer.string(18, message.value);
     }
     return writer;
   },
@@ -3828,52 +3828,52 @@ function createBaseCoordinatorStatus(): CoordinatorStatus {
 export const CoordinatorStatus: MessageFns<CoordinatorStatus> = {
   encode(message: CoordinatorStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
-      writer.uint32(10).string(message.id);
+      writer.string(10, message.id);
     }
     if (message.address !== "") {
-      writer.uint32(18).string(message.address);
+      writer.string(18, message.address);
     }
     if (message.learner !== false) {
-      writer.uint32(24).bool(message.learner);
+      writer.bool(24, message.learner);
     }
     if (message.answered !== false) {
-      writer.uint32(32).bool(message.answered);
+      writer.bool(32, message.answered);
     }
     if (message.role !== "") {
-      writer.uint32(42).string(message.role);
+      writer.string(42, message.role);
     }
     if (message.term !== 0) {
-      writer.uint32(48).uint64(message.term);
+      writer.uint64(48, message.term);
     }
     if (message.leader !== "") {
-      writer.uint32(58).string(message.leader);
+      writer.string(58, message.leader);
     }
     if (message.commit !== 0) {
-      writer.uint32(64).uint64(message.commit);
+      writer.uint64(64, message.commit);
     }
     if (message.applied !== 0) {
-      writer.uint32(72).uint64(message.applied);
+      writer.uint64(72, message.applied);
     }
     if (message.last !== 0) {
-      writer.uint32(80).uint64(message.last);
+      writer.uint64(80, message.last);
     }
     if (message.first !== 0) {
-      writer.uint32(88).uint64(message.first);
+      writer.uint64(88, message.first);
     }
     if (message.snapshot !== 0) {
-      writer.uint32(96).uint64(message.snapshot);
+      writer.uint64(96, message.snapshot);
     }
     if (message.lag !== 0) {
-      writer.uint32(104).uint64(message.lag);
+      writer.uint64(104, message.lag);
     }
     if (message.version !== "") {
-      writer.uint32(114).string(message.version);
+      writer.string(114, message.version);
     }
     if (message.copy !== undefined) {
-      writer.uint32(122).string(message.copy);
+      writer.string(122, message.copy);
     }
     if (message.node !== undefined) {
-      writer.uint32(130).string(message.node);
+      writer.string(130, message.node);
     }
     return writer;
   },
@@ -4074,10 +4074,10 @@ function createBaseSnapshotClusterResponse(): SnapshotClusterResponse {
 export const SnapshotClusterResponse: MessageFns<SnapshotClusterResponse> = {
   encode(message: SnapshotClusterResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.snapshot !== undefined) {
-      RaftSnapshot.encode(message.snapshot, writer.uint32(10).fork()).join();
+      RaftSnapshot.encode(message.snapshot, writer.fork(10)).join();
     }
     if (message.clusterId.length !== 0) {
-      writer.uint32(18).bytes(message.clusterId);
+      writer.bytes(18, message.clusterId);
     }
     return writer;
   },
@@ -4203,112 +4203,112 @@ function createBaseNodeHeartbeat(): NodeHeartbeat {
 export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
   encode(message: NodeHeartbeat, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.chainId !== 0) {
-      writer.uint32(8).uint32(message.chainId);
+      writer.uint32(8, message.chainId);
     }
     if (message.clusterId.length !== 0) {
-      writer.uint32(18).bytes(message.clusterId);
+      writer.bytes(18, message.clusterId);
     }
     if (message.lineage !== 0) {
-      writer.uint32(24).uint64(message.lineage);
+      writer.uint64(24, message.lineage);
     }
     if (message.id !== "") {
-      writer.uint32(34).string(message.id);
+      writer.string(34, message.id);
     }
     if (message.incarnation !== 0) {
-      writer.uint32(40).uint64(message.incarnation);
+      writer.uint64(40, message.incarnation);
     }
     if (message.storeId.length !== 0) {
-      writer.uint32(50).bytes(message.storeId);
+      writer.bytes(50, message.storeId);
     }
     if (message.address !== "") {
-      writer.uint32(58).string(message.address);
+      writer.string(58, message.address);
     }
     if (message.seenEpoch !== 0) {
-      writer.uint32(64).uint64(message.seenEpoch);
+      writer.uint64(64, message.seenEpoch);
     }
     if (message.activeEpoch !== 0) {
-      writer.uint32(72).uint64(message.activeEpoch);
+      writer.uint64(72, message.activeEpoch);
     }
     if (message.last !== undefined) {
-      EntryId.encode(message.last, writer.uint32(82).fork()).join();
+      EntryId.encode(message.last, writer.fork(82)).join();
     }
     if (message.watermark !== undefined) {
-      EntryId.encode(message.watermark, writer.uint32(90).fork()).join();
+      EntryId.encode(message.watermark, writer.fork(90)).join();
     }
     if (message.incomplete !== false) {
-      writer.uint32(96).bool(message.incomplete);
+      writer.bool(96, message.incomplete);
     }
     for (const v of message.silentPeers) {
-      writer.uint32(106).string(v!);
+      writer.string(106, v!);
     }
     if (message.join !== false) {
-      writer.uint32(112).bool(message.join);
+      writer.bool(112, message.join);
     }
     if (message.report !== undefined) {
-      JoinReport.encode(message.report, writer.uint32(122).fork()).join();
+      JoinReport.encode(message.report, writer.fork(122)).join();
     }
     if (message.bootWaitMs !== 0) {
-      writer.uint32(128).uint32(message.bootWaitMs);
+      writer.uint32(128, message.bootWaitMs);
     }
     if (message.stagedKeys !== 0) {
-      writer.uint32(160).uint32(message.stagedKeys);
+      writer.uint32(160, message.stagedKeys);
     }
     if (message.readLeaseMs !== 0) {
-      writer.uint32(168).uint32(message.readLeaseMs);
+      writer.uint32(168, message.readLeaseMs);
     }
     if (message.version !== "") {
-      writer.uint32(178).string(message.version);
+      writer.string(178, message.version);
     }
     if (message.process !== 0) {
-      writer.uint32(136).uint64(message.process);
+      writer.uint64(136, message.process);
     }
     if (message.stuckMs !== 0) {
-      writer.uint32(144).uint32(message.stuckMs);
+      writer.uint32(144, message.stuckMs);
     }
     if (message.damage !== "") {
-      writer.uint32(210).string(message.damage);
+      writer.string(210, message.damage);
     }
     if (message.outlier !== "") {
-      writer.uint32(218).string(message.outlier);
+      writer.string(218, message.outlier);
     }
     if (message.comparedIndex !== 0) {
-      writer.uint32(224).uint64(message.comparedIndex);
+      writer.uint64(224, message.comparedIndex);
     }
     if (message.records !== 0) {
-      writer.uint32(232).uint32(message.records);
+      writer.uint32(232, message.records);
     }
     if (message.servedEpoch !== 0) {
-      writer.uint32(248).uint64(message.servedEpoch);
+      writer.uint64(248, message.servedEpoch);
     }
     if (message.revision !== 0) {
-      writer.uint32(256).uint64(message.revision);
+      writer.uint64(256, message.revision);
     }
     if (message.lateMs !== 0) {
-      writer.uint32(240).uint32(message.lateMs);
+      writer.uint32(240, message.lateMs);
     }
     if (message.vitals !== undefined) {
-      NodeVitals.encode(message.vitals, writer.uint32(266).fork()).join();
+      NodeVitals.encode(message.vitals, writer.fork(266)).join();
     }
     if (message.spare !== undefined) {
-      writer.uint32(272).bool(message.spare);
+      writer.bool(272, message.spare);
     }
     if (message.zone !== undefined) {
-      writer.uint32(282).string(message.zone);
+      writer.string(282, message.zone);
     }
     if (message.replica !== undefined) {
-      ReplicaStatus.encode(message.replica, writer.uint32(290).fork()).join();
+      ReplicaStatus.encode(message.replica, writer.fork(290)).join();
     }
     if (message.health !== undefined) {
-      ProcessHealth.encode(message.health, writer.uint32(402).fork()).join();
+      ProcessHealth.encode(message.health, writer.fork(402)).join();
     }
     if (message.wallMs !== undefined) {
-      writer.uint32(409).double(message.wallMs);
+      writer.double(409, message.wallMs);
     }
     if (message.clockCorrectionMs !== undefined) {
-      writer.uint32(417).double(message.clockCorrectionMs);
+      writer.double(417, message.clockCorrectionMs);
     }
     if (message.store !== undefined) {
-      StoreHealth.encode(message.store, writer.uint32(322).fork()).join();
+      StoreHealth.encode(message.store, writer.fork(322)).join();
     }
     return writer;
   },
@@ -4634,16 +4634,16 @@ function createBaseJoinReport(): JoinReport {
 export const JoinReport: MessageFns<JoinReport> = {
   encode(message: JoinReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.epoch !== 0) {
-      writer.uint32(8).uint64(message.epoch);
+      writer.uint64(8, message.epoch);
     }
     if (message.id !== "") {
-      writer.uint32(18).string(message.id);
+      writer.string(18, message.id);
     }
     if (message.incarnation !== 0) {
-      writer.uint32(24).uint64(message.incarnation);
+      writer.uint64(24, message.incarnation);
     }
     if (message.next !== 0) {
-      writer.uint32(32).int32(message.next);
+      writer.int32(32, message.next);
     }
     return writer;
   },
@@ -4722,28 +4722,28 @@ function createBaseCoordinatorPush(): CoordinatorPush {
 export const CoordinatorPush: MessageFns<CoordinatorPush> = {
   encode(message: CoordinatorPush, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.view !== undefined) {
-      View.encode(message.view, writer.uint32(10).fork()).join();
+      View.encode(message.view, writer.fork(10)).join();
     }
     if (message.clusterId.length !== 0) {
-      writer.uint32(18).bytes(message.clusterId);
+      writer.bytes(18, message.clusterId);
     }
     if (message.notice !== "") {
-      writer.uint32(26).string(message.notice);
+      writer.string(26, message.notice);
     }
     if (message.gone !== false) {
-      writer.uint32(32).bool(message.gone);
+      writer.bool(32, message.gone);
     }
     if (message.newestIncarnation !== 0) {
-      writer.uint32(40).uint64(message.newestIncarnation);
+      writer.uint64(40, message.newestIncarnation);
     }
     for (const v of message.coordinators) {
-      writer.uint32(50).string(v!);
+      writer.string(50, v!);
     }
     if (message.clockCorrectionMs !== undefined) {
-      writer.uint32(161).double(message.clockCorrectionMs);
+      writer.double(161, message.clockCorrectionMs);
     }
     if (message.chosen !== undefined) {
-      writer.uint32(80).bool(message.chosen);
+      writer.bool(80, message.chosen);
     }
     return writer;
   },
@@ -4846,37 +4846,37 @@ export const RegistryCommand: MessageFns<RegistryCommand> = {
   encode(message: RegistryCommand, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.command?.$case) {
       case "createCluster":
-        CreateCluster.encode(message.command.value, writer.uint32(10).fork()).join();
+        CreateCluster.encode(message.command.value, writer.fork(10)).join();
         break;
       case "addMember":
-        AddMemberRequest.encode(message.command.value, writer.uint32(18).fork()).join();
+        AddMemberRequest.encode(message.command.value, writer.fork(18)).join();
         break;
       case "removeMember":
-        RemoveMemberRequest.encode(message.command.value, writer.uint32(26).fork()).join();
+        RemoveMemberRequest.encode(message.command.value, writer.fork(26)).join();
         break;
       case "register":
-        RegisterIncarnation.encode(message.command.value, writer.uint32(34).fork()).join();
+        RegisterIncarnation.encode(message.command.value, writer.fork(34)).join();
         break;
       case "changeView":
-        ChangeView.encode(message.command.value, writer.uint32(42).fork()).join();
+        ChangeView.encode(message.command.value, writer.fork(42)).join();
         break;
       case "drainMember":
-        DrainMemberRequest.encode(message.command.value, writer.uint32(50).fork()).join();
+        DrainMemberRequest.encode(message.command.value, writer.fork(50)).join();
         break;
       case "reorderChain":
-        ReorderChainRequest.encode(message.command.value, writer.uint32(58).fork()).join();
+        ReorderChainRequest.encode(message.command.value, writer.fork(58)).join();
         break;
       case "recoverChain":
-        RecoverChainRequest.encode(message.command.value, writer.uint32(66).fork()).join();
+        RecoverChainRequest.encode(message.command.value, writer.fork(66)).join();
         break;
       case "setChainLength":
-        SetChainLengthRequest.encode(message.command.value, writer.uint32(74).fork()).join();
+        SetChainLengthRequest.encode(message.command.value, writer.fork(74)).join();
         break;
       case "raiseRecords":
-        RaiseRecords.encode(message.command.value, writer.uint32(82).fork()).join();
+        RaiseRecords.encode(message.command.value, writer.fork(82)).join();
         break;
       case "noteProgress":
-        NoteProgress.encode(message.command.value, writer.uint32(90).fork()).join();
+        NoteProgress.encode(message.command.value, writer.fork(90)).join();
         break;
     }
     return writer;
@@ -5003,10 +5003,10 @@ function createBaseRaiseRecords(): RaiseRecords {
 export const RaiseRecords: MessageFns<RaiseRecords> = {
   encode(message: RaiseRecords, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.records !== 0) {
-      writer.uint32(8).uint32(message.records);
+      writer.uint32(8, message.records);
     }
     if (message.expectedEpoch !== 0) {
-      writer.uint32(16).uint64(message.expectedEpoch);
+      writer.uint64(16, message.expectedEpoch);
     }
     return writer;
   },
@@ -5060,13 +5060,13 @@ function createBaseNoteProgress(): NoteProgress {
 export const NoteProgress: MessageFns<NoteProgress> = {
   encode(message: NoteProgress, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.lineage !== 0) {
-      writer.uint32(8).uint64(message.lineage);
+      writer.uint64(8, message.lineage);
     }
     if (message.committed !== undefined) {
-      EntryId.encode(message.committed, writer.uint32(18).fork()).join();
+      EntryId.encode(message.committed, writer.fork(18)).join();
     }
     globalThis.Object.entries(message.served).forEach(([key, value]: [string, number]) => {
-      NoteProgress_ServedEntry.encode({ key: key as any, value }, writer.uint32(26).fork()).join();
+      NoteProgress_ServedEntry.encode({ key: key as any, value }, writer.fork(26)).join();
     });
     return writer;
   },
@@ -5131,10 +5131,10 @@ function createBaseNoteProgress_ServedEntry(): NoteProgress_ServedEntry {
 export const NoteProgress_ServedEntry: MessageFns<NoteProgress_ServedEntry> = {
   encode(message: NoteProgress_ServedEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key !== "") {
-      writer.uint32(10).string(message.key);
+      writer.string(10, message.key);
     }
     if (message.value !== 0) {
-      writer.uint32(16).uint64(message.value);
+      writer.uint64(16, message.value);
     }
     return writer;
   },
@@ -5188,13 +5188,13 @@ function createBaseCreateCluster(): CreateCluster {
 export const CreateCluster: MessageFns<CreateCluster> = {
   encode(message: CreateCluster, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.clusterId.length !== 0) {
-      writer.uint32(10).bytes(message.clusterId);
+      writer.bytes(10, message.clusterId);
     }
     if (message.chainId !== 0) {
-      writer.uint32(16).uint32(message.chainId);
+      writer.uint32(16, message.chainId);
     }
     if (message.strictFlags !== undefined) {
-      writer.uint32(24).bool(message.strictFlags);
+      writer.bool(24, message.strictFlags);
     }
     return writer;
   },
@@ -5264,25 +5264,25 @@ function createBaseRegisterIncarnation(): RegisterIncarnation {
 export const RegisterIncarnation: MessageFns<RegisterIncarnation> = {
   encode(message: RegisterIncarnation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
-      writer.uint32(10).string(message.id);
+      writer.string(10, message.id);
     }
     if (message.incarnation !== 0) {
-      writer.uint32(16).uint64(message.incarnation);
+      writer.uint64(16, message.incarnation);
     }
     if (message.storeId.length !== 0) {
-      writer.uint32(26).bytes(message.storeId);
+      writer.bytes(26, message.storeId);
     }
     if (message.address !== "") {
-      writer.uint32(34).string(message.address);
+      writer.string(34, message.address);
     }
     if (message.keepsPlace !== false) {
-      writer.uint32(40).bool(message.keepsPlace);
+      writer.bool(40, message.keepsPlace);
     }
     if (message.process !== 0) {
-      writer.uint32(48).uint64(message.process);
+      writer.uint64(48, message.process);
     }
     if (message.zone !== undefined) {
-      writer.uint32(58).string(message.zone);
+      writer.string(58, message.zone);
     }
     return writer;
   },
@@ -5376,23 +5376,23 @@ function createBaseChangeView(): ChangeView {
 export const ChangeView: MessageFns<ChangeView> = {
   encode(message: ChangeView, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.expectedEpoch !== 0) {
-      writer.uint32(8).uint64(message.expectedEpoch);
+      writer.uint64(8, message.expectedEpoch);
     }
     switch (message.change?.$case) {
       case "evict":
-        MemberName.encode(message.change.value, writer.uint32(18).fork()).join();
+        MemberName.encode(message.change.value, writer.fork(18)).join();
         break;
       case "startSync":
-        MemberName.encode(message.change.value, writer.uint32(26).fork()).join();
+        MemberName.encode(message.change.value, writer.fork(26)).join();
         break;
       case "startJoin":
-        MemberName.encode(message.change.value, writer.uint32(34).fork()).join();
+        MemberName.encode(message.change.value, writer.fork(34)).join();
         break;
       case "promote":
-        MemberName.encode(message.change.value, writer.uint32(42).fork()).join();
+        MemberName.encode(message.change.value, writer.fork(42)).join();
         break;
       case "reinstate":
-        MemberName.encode(message.change.value, writer.uint32(50).fork()).join();
+        MemberName.encode(message.change.value, writer.fork(50)).join();
         break;
     }
     return writer;
@@ -5479,10 +5479,10 @@ function createBaseMemberName(): MemberName {
 export const MemberName: MessageFns<MemberName> = {
   encode(message: MemberName, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
-      writer.uint32(10).string(message.id);
+      writer.string(10, message.id);
     }
     if (message.incarnation !== 0) {
-      writer.uint32(16).uint64(message.incarnation);
+      writer.uint64(16, message.incarnation);
     }
     return writer;
   },
@@ -5536,19 +5536,19 @@ function createBaseRegistrySnapshot(): RegistrySnapshot {
 export const RegistrySnapshot: MessageFns<RegistrySnapshot> = {
   encode(message: RegistrySnapshot, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.view !== undefined) {
-      View.encode(message.view, writer.uint32(10).fork()).join();
+      View.encode(message.view, writer.fork(10)).join();
     }
     globalThis.Object.entries(message.incarnations).forEach(([key, value]: [string, number]) => {
-      RegistrySnapshot_IncarnationsEntry.encode({ key: key as any, value }, writer.uint32(18).fork()).join();
+      RegistrySnapshot_IncarnationsEntry.encode({ key: key as any, value }, writer.fork(18)).join();
     });
     if (message.forgotten !== 0) {
-      writer.uint32(24).uint64(message.forgotten);
+      writer.uint64(24, message.forgotten);
     }
     if (message.committed !== undefined) {
-      EntryId.encode(message.committed, writer.uint32(34).fork()).join();
+      EntryId.encode(message.committed, writer.fork(34)).join();
     }
     globalThis.Object.entries(message.served).forEach(([key, value]: [string, number]) => {
-      RegistrySnapshot_ServedEntry.encode({ key: key as any, value }, writer.uint32(42).fork()).join();
+      RegistrySnapshot_ServedEntry.encode({ key: key as any, value }, writer.fork(42)).join();
     });
     return writer;
   },
@@ -5632,10 +5632,10 @@ function createBaseRegistrySnapshot_IncarnationsEntry(): RegistrySnapshot_Incarn
 export const RegistrySnapshot_IncarnationsEntry: MessageFns<RegistrySnapshot_IncarnationsEntry> = {
   encode(message: RegistrySnapshot_IncarnationsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key !== "") {
-      writer.uint32(10).string(message.key);
+      writer.string(10, message.key);
     }
     if (message.value !== 0) {
-      writer.uint32(16).uint64(message.value);
+      writer.uint64(16, message.value);
     }
     return writer;
   },
@@ -5689,10 +5689,10 @@ function createBaseRegistrySnapshot_ServedEntry(): RegistrySnapshot_ServedEntry 
 export const RegistrySnapshot_ServedEntry: MessageFns<RegistrySnapshot_ServedEntry> = {
   encode(message: RegistrySnapshot_ServedEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key !== "") {
-      writer.uint32(10).string(message.key);
+      writer.string(10, message.key);
     }
     if (message.value !== 0) {
-      writer.uint32(16).uint64(message.value);
+      writer.uint64(16, message.value);
     }
     return writer;
   },
@@ -5746,13 +5746,13 @@ function createBaseRegistryResult(): RegistryResult {
 export const RegistryResult: MessageFns<RegistryResult> = {
   encode(message: RegistryResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.reason !== "") {
-      writer.uint32(10).string(message.reason);
+      writer.string(10, message.reason);
     }
     if (message.message !== "") {
-      writer.uint32(18).string(message.message);
+      writer.string(18, message.message);
     }
     if (message.view !== undefined) {
-      View.encode(message.view, writer.uint32(26).fork()).join();
+      View.encode(message.view, writer.fork(26)).join();
     }
     return writer;
   },
@@ -5814,13 +5814,13 @@ function createBaseStoreHealth(): StoreHealth {
 export const StoreHealth: MessageFns<StoreHealth> = {
   encode(message: StoreHealth, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.checkedAt !== 0) {
-      writer.uint32(8).uint64(message.checkedAt);
+      writer.uint64(8, message.checkedAt);
     }
     if (message.suspicion !== "") {
-      writer.uint32(18).string(message.suspicion);
+      writer.string(18, message.suspicion);
     }
     for (const v of message.disputes) {
-      DisputeStatus.encode(v!, writer.uint32(26).fork()).join();
+      DisputeStatus.encode(v!, writer.fork(26)).join();
     }
     return writer;
   },
@@ -5882,16 +5882,16 @@ function createBaseDisputeStatus(): DisputeStatus {
 export const DisputeStatus: MessageFns<DisputeStatus> = {
   encode(message: DisputeStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.part !== "") {
-      writer.uint32(10).string(message.part);
+      writer.string(10, message.part);
     }
     if (message.standing !== 0) {
-      writer.uint32(16).int32(message.standing);
+      writer.int32(16, message.standing);
     }
     for (const v of message.allies) {
-      writer.uint32(26).string(v!);
+      writer.string(26, v!);
     }
     for (const v of message.rivals) {
-      writer.uint32(34).string(v!);
+      writer.string(34, v!);
     }
     return writer;
   },

@@ -757,22 +757,22 @@ function createBaseServed(): Served {
 export const Served: MessageFns<Served> = {
   encode(message: Served, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.node !== "") {
-      writer.uint32(10).string(message.node);
+      writer.string(10, message.node);
     }
     if (message.epoch !== 0) {
-      writer.uint32(16).uint64(message.epoch);
+      writer.uint64(16, message.epoch);
     }
     if (message.watermark !== 0) {
-      writer.uint32(24).uint64(message.watermark);
+      writer.uint64(24, message.watermark);
     }
     if (message.askedTail !== false) {
-      writer.uint32(32).bool(message.askedTail);
+      writer.bool(32, message.askedTail);
     }
     if (message.chainId !== 0) {
-      writer.uint32(40).uint32(message.chainId);
+      writer.uint32(40, message.chainId);
     }
     if (message.revision !== undefined) {
-      writer.uint32(48).uint64(message.revision);
+      writer.uint64(48, message.revision);
     }
     return writer;
   },
@@ -858,19 +858,19 @@ function createBaseGetRequest(): GetRequest {
 export const GetRequest: MessageFns<GetRequest> = {
   encode(message: GetRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     if (message.node !== "") {
-      writer.uint32(18).string(message.node);
+      writer.string(18, message.node);
     }
     if (message.revision !== undefined) {
-      writer.uint32(24).uint64(message.revision);
+      writer.uint64(24, message.revision);
     }
     if (message.local !== undefined) {
-      writer.uint32(32).bool(message.local);
+      writer.bool(32, message.local);
     }
     if (message.withRevision !== undefined) {
-      writer.uint32(40).bool(message.withRevision);
+      writer.bool(40, message.withRevision);
     }
     return writer;
   },
@@ -948,22 +948,22 @@ function createBaseGetResponse(): GetResponse {
 export const GetResponse: MessageFns<GetResponse> = {
   encode(message: GetResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.value.length !== 0) {
-      writer.uint32(10).bytes(message.value);
+      writer.bytes(10, message.value);
     }
     if (message.revision !== 0) {
-      writer.uint32(16).uint64(message.revision);
+      writer.uint64(16, message.revision);
     }
     if (message.createRevision !== 0) {
-      writer.uint32(24).uint64(message.createRevision);
+      writer.uint64(24, message.createRevision);
     }
     if (message.version !== 0) {
-      writer.uint32(32).uint64(message.version);
+      writer.uint64(32, message.version);
     }
     if (message.lease !== undefined) {
-      writer.uint32(40).uint64(message.lease);
+      writer.uint64(40, message.lease);
     }
     if (message.served !== undefined) {
-      Served.encode(message.served, writer.uint32(122).fork()).join();
+      Served.encode(message.served, writer.fork(122)).join();
     }
     return writer;
   },
@@ -1066,52 +1066,52 @@ function createBaseRangeRequest(): RangeRequest {
 export const RangeRequest: MessageFns<RangeRequest> = {
   encode(message: RangeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.from.length !== 0) {
-      writer.uint32(10).bytes(message.from);
+      writer.bytes(10, message.from);
     }
     if (message.to.length !== 0) {
-      writer.uint32(18).bytes(message.to);
+      writer.bytes(18, message.to);
     }
     if (message.prefix.length !== 0) {
-      writer.uint32(26).bytes(message.prefix);
+      writer.bytes(26, message.prefix);
     }
     if (message.limit !== 0) {
-      writer.uint32(32).uint32(message.limit);
+      writer.uint32(32, message.limit);
     }
     if (message.descending !== false) {
-      writer.uint32(40).bool(message.descending);
+      writer.bool(40, message.descending);
     }
     if (message.keysOnly !== false) {
-      writer.uint32(48).bool(message.keysOnly);
+      writer.bool(48, message.keysOnly);
     }
     if (message.count !== false) {
-      writer.uint32(56).bool(message.count);
+      writer.bool(56, message.count);
     }
     if (message.revision !== 0) {
-      writer.uint32(64).uint64(message.revision);
+      writer.uint64(64, message.revision);
     }
     if (message.page.length !== 0) {
-      writer.uint32(74).bytes(message.page);
+      writer.bytes(74, message.page);
     }
     if (message.node !== "") {
-      writer.uint32(82).string(message.node);
+      writer.string(82, message.node);
     }
     if (message.local !== false) {
-      writer.uint32(88).bool(message.local);
+      writer.bool(88, message.local);
     }
     if (message.encodedLimit !== undefined) {
-      writer.uint32(96).uint64(message.encodedLimit);
+      writer.uint64(96, message.encodedLimit);
     }
     if (message.hold !== undefined) {
-      writer.uint32(104).bool(message.hold);
+      writer.bool(104, message.hold);
     }
     if (message.held !== undefined) {
-      writer.uint32(112).bool(message.held);
+      writer.bool(112, message.held);
     }
     if (message.findTime !== undefined) {
-      writer.uint32(120).uint64(message.findTime);
+      writer.uint64(120, message.findTime);
     }
     if (message.sizes !== undefined) {
-      writer.uint32(128).bool(message.sizes);
+      writer.bool(128, message.sizes);
     }
     return writer;
   },
@@ -1285,25 +1285,25 @@ function createBaseRangeResponse(): RangeResponse {
 export const RangeResponse: MessageFns<RangeResponse> = {
   encode(message: RangeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.entries) {
-      RangeEntry.encode(v!, writer.uint32(10).fork()).join();
+      RangeEntry.encode(v!, writer.fork(10)).join();
     }
     if (message.revision !== 0) {
-      writer.uint32(16).uint64(message.revision);
+      writer.uint64(16, message.revision);
     }
     if (message.count !== 0) {
-      writer.uint32(24).uint64(message.count);
+      writer.uint64(24, message.count);
     }
     if (message.page.length !== 0) {
-      writer.uint32(34).bytes(message.page);
+      writer.bytes(34, message.page);
     }
     if (message.encoded !== undefined) {
-      EncodedEntries.encode(message.encoded, writer.uint32(42).fork()).join();
+      EncodedEntries.encode(message.encoded, writer.fork(42)).join();
     }
     if (message.revisionAtTime !== undefined) {
-      writer.uint32(48).uint64(message.revisionAtTime);
+      writer.uint64(48, message.revisionAtTime);
     }
     if (message.served !== undefined) {
-      Served.encode(message.served, writer.uint32(122).fork()).join();
+      Served.encode(message.served, writer.fork(122)).join();
     }
     return writer;
   },
@@ -1397,13 +1397,13 @@ function createBaseEncodedEntries(): EncodedEntries {
 export const EncodedEntries: MessageFns<EncodedEntries> = {
   encode(message: EncodedEntries, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.kvs.length !== 0) {
-      writer.uint32(10).bytes(message.kvs);
+      writer.bytes(10, message.kvs);
     }
     if (message.keys !== 0) {
-      writer.uint32(16).uint64(message.keys);
+      writer.uint64(16, message.keys);
     }
     if (message.totalBytes !== 0) {
-      writer.uint32(24).uint64(message.totalBytes);
+      writer.uint64(24, message.totalBytes);
     }
     return writer;
   },
@@ -1473,25 +1473,25 @@ function createBaseRangeEntry(): RangeEntry {
 export const RangeEntry: MessageFns<RangeEntry> = {
   encode(message: RangeEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     if (message.value.length !== 0) {
-      writer.uint32(18).bytes(message.value);
+      writer.bytes(18, message.value);
     }
     if (message.revision !== 0) {
-      writer.uint32(24).uint64(message.revision);
+      writer.uint64(24, message.revision);
     }
     if (message.createRevision !== 0) {
-      writer.uint32(32).uint64(message.createRevision);
+      writer.uint64(32, message.createRevision);
     }
     if (message.version !== 0) {
-      writer.uint32(40).uint64(message.version);
+      writer.uint64(40, message.version);
     }
     if (message.lease !== undefined) {
-      writer.uint32(48).uint64(message.lease);
+      writer.uint64(48, message.lease);
     }
     if (message.valueBytes !== undefined) {
-      writer.uint32(56).uint32(message.valueBytes);
+      writer.uint32(56, message.valueBytes);
     }
     return writer;
   },
@@ -1585,16 +1585,16 @@ function createBasePageToken(): PageToken {
 export const PageToken: MessageFns<PageToken> = {
   encode(message: PageToken, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
-      writer.uint32(8).uint64(message.revision);
+      writer.uint64(8, message.revision);
     }
     if (message.next.length !== 0) {
-      writer.uint32(18).bytes(message.next);
+      writer.bytes(18, message.next);
     }
     if (message.cluster.length !== 0) {
-      writer.uint32(26).bytes(message.cluster);
+      writer.bytes(26, message.cluster);
     }
     if (message.count !== 0) {
-      writer.uint32(32).uint64(message.count);
+      writer.uint64(32, message.count);
     }
     return writer;
   },
@@ -1664,19 +1664,19 @@ function createBaseHistoryRequest(): HistoryRequest {
 export const HistoryRequest: MessageFns<HistoryRequest> = {
   encode(message: HistoryRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     if (message.limit !== 0) {
-      writer.uint32(16).uint32(message.limit);
+      writer.uint32(16, message.limit);
     }
     if (message.before !== 0) {
-      writer.uint32(24).uint64(message.before);
+      writer.uint64(24, message.before);
     }
     if (message.node !== "") {
-      writer.uint32(34).string(message.node);
+      writer.string(34, message.node);
     }
     if (message.local !== false) {
-      writer.uint32(40).bool(message.local);
+      writer.bool(40, message.local);
     }
     return writer;
   },
@@ -1754,19 +1754,19 @@ function createBaseHistoryResponse(): HistoryResponse {
 export const HistoryResponse: MessageFns<HistoryResponse> = {
   encode(message: HistoryResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.versions) {
-      KeyVersion.encode(v!, writer.uint32(10).fork()).join();
+      KeyVersion.encode(v!, writer.fork(10)).join();
     }
     if (message.revision !== 0) {
-      writer.uint32(16).uint64(message.revision);
+      writer.uint64(16, message.revision);
     }
     if (message.more !== false) {
-      writer.uint32(24).bool(message.more);
+      writer.bool(24, message.more);
     }
     if (message.historyFrom !== 0) {
-      writer.uint32(32).uint64(message.historyFrom);
+      writer.uint64(32, message.historyFrom);
     }
     if (message.served !== undefined) {
-      Served.encode(message.served, writer.uint32(122).fork()).join();
+      Served.encode(message.served, writer.fork(122)).join();
     }
     return writer;
   },
@@ -1844,22 +1844,22 @@ function createBaseKeyVersion(): KeyVersion {
 export const KeyVersion: MessageFns<KeyVersion> = {
   encode(message: KeyVersion, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
-      writer.uint32(8).uint64(message.revision);
+      writer.uint64(8, message.revision);
     }
     if (message.deleted !== false) {
-      writer.uint32(16).bool(message.deleted);
+      writer.bool(16, message.deleted);
     }
     if (message.value.length !== 0) {
-      writer.uint32(26).bytes(message.value);
+      writer.bytes(26, message.value);
     }
     if (message.createRevision !== 0) {
-      writer.uint32(32).uint64(message.createRevision);
+      writer.uint64(32, message.createRevision);
     }
     if (message.version !== 0) {
-      writer.uint32(40).uint64(message.version);
+      writer.uint64(40, message.version);
     }
     if (message.lease !== undefined) {
-      writer.uint32(48).uint64(message.lease);
+      writer.uint64(48, message.lease);
     }
     return writer;
   },
@@ -1945,16 +1945,16 @@ function createBasePutRequest(): PutRequest {
 export const PutRequest: MessageFns<PutRequest> = {
   encode(message: PutRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     if (message.value.length !== 0) {
-      writer.uint32(18).bytes(message.value);
+      writer.bytes(18, message.value);
     }
     if (message.lease !== undefined) {
-      writer.uint32(24).uint64(message.lease);
+      writer.uint64(24, message.lease);
     }
     if (message.request !== undefined) {
-      RequestId.encode(message.request, writer.uint32(114).fork()).join();
+      RequestId.encode(message.request, writer.fork(114)).join();
     }
     return writer;
   },
@@ -2024,10 +2024,10 @@ function createBasePutResponse(): PutResponse {
 export const PutResponse: MessageFns<PutResponse> = {
   encode(message: PutResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
-      writer.uint32(8).uint64(message.revision);
+      writer.uint64(8, message.revision);
     }
     if (message.served !== undefined) {
-      Served.encode(message.served, writer.uint32(122).fork()).join();
+      Served.encode(message.served, writer.fork(122)).join();
     }
     return writer;
   },
@@ -2081,10 +2081,10 @@ function createBaseDeleteRequest(): DeleteRequest {
 export const DeleteRequest: MessageFns<DeleteRequest> = {
   encode(message: DeleteRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     if (message.request !== undefined) {
-      RequestId.encode(message.request, writer.uint32(114).fork()).join();
+      RequestId.encode(message.request, writer.fork(114)).join();
     }
     return writer;
   },
@@ -2138,13 +2138,13 @@ function createBaseDeleteResponse(): DeleteResponse {
 export const DeleteResponse: MessageFns<DeleteResponse> = {
   encode(message: DeleteResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
-      writer.uint32(8).uint64(message.revision);
+      writer.uint64(8, message.revision);
     }
     if (message.existed !== false) {
-      writer.uint32(16).bool(message.existed);
+      writer.bool(16, message.existed);
     }
     if (message.served !== undefined) {
-      Served.encode(message.served, writer.uint32(122).fork()).join();
+      Served.encode(message.served, writer.fork(122)).join();
     }
     return writer;
   },
@@ -2206,19 +2206,19 @@ function createBaseTxnRequest(): TxnRequest {
 export const TxnRequest: MessageFns<TxnRequest> = {
   encode(message: TxnRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.compare) {
-      Compare.encode(v!, writer.uint32(10).fork()).join();
+      Compare.encode(v!, writer.fork(10)).join();
     }
     for (const v of message.success) {
-      TxnOperation.encode(v!, writer.uint32(18).fork()).join();
+      TxnOperation.encode(v!, writer.fork(18)).join();
     }
     for (const v of message.failure) {
-      TxnOperation.encode(v!, writer.uint32(26).fork()).join();
+      TxnOperation.encode(v!, writer.fork(26)).join();
     }
     if (message.deferLargeReads !== undefined) {
-      writer.uint32(32).bool(message.deferLargeReads);
+      writer.bool(32, message.deferLargeReads);
     }
     if (message.request !== undefined) {
-      RequestId.encode(message.request, writer.uint32(114).fork()).join();
+      RequestId.encode(message.request, writer.fork(114)).join();
     }
     return writer;
   },
@@ -2296,13 +2296,13 @@ function createBaseKeys(): Keys {
 export const Keys: MessageFns<Keys> = {
   encode(message: Keys, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.from.length !== 0) {
-      writer.uint32(10).bytes(message.from);
+      writer.bytes(10, message.from);
     }
     if (message.to.length !== 0) {
-      writer.uint32(18).bytes(message.to);
+      writer.bytes(18, message.to);
     }
     if (message.prefix.length !== 0) {
-      writer.uint32(26).bytes(message.prefix);
+      writer.bytes(26, message.prefix);
     }
     return writer;
   },
@@ -2364,30 +2364,30 @@ function createBaseCompare(): Compare {
 export const Compare: MessageFns<Compare> = {
   encode(message: Compare, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     if (message.relation !== 0) {
-      writer.uint32(16).int32(message.relation);
+      writer.int32(16, message.relation);
     }
     switch (message.target?.$case) {
       case "value":
-        writer.uint32(26).bytes(message.target.value);
+        writer.bytes(26, message.target.value);
         break;
       case "version":
-        writer.uint32(32).uint64(message.target.value);
+        writer.uint64(32, message.target.value);
         break;
       case "createRevision":
-        writer.uint32(40).uint64(message.target.value);
+        writer.uint64(40, message.target.value);
         break;
       case "revision":
-        writer.uint32(48).uint64(message.target.value);
+        writer.uint64(48, message.target.value);
         break;
       case "lease":
-        writer.uint32(64).uint64(message.target.value);
+        writer.uint64(64, message.target.value);
         break;
     }
     if (message.keys !== undefined) {
-      Keys.encode(message.keys, writer.uint32(58).fork()).join();
+      Keys.encode(message.keys, writer.fork(58)).join();
     }
     return writer;
   },
@@ -2490,28 +2490,28 @@ export const TxnOperation: MessageFns<TxnOperation> = {
   encode(message: TxnOperation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.operation?.$case) {
       case "get":
-        TxnGet.encode(message.operation.value, writer.uint32(10).fork()).join();
+        TxnGet.encode(message.operation.value, writer.fork(10)).join();
         break;
       case "put":
-        TxnPut.encode(message.operation.value, writer.uint32(18).fork()).join();
+        TxnPut.encode(message.operation.value, writer.fork(18)).join();
         break;
       case "delete":
-        TxnDelete.encode(message.operation.value, writer.uint32(26).fork()).join();
+        TxnDelete.encode(message.operation.value, writer.fork(26)).join();
         break;
       case "increment":
-        TxnIncrement.encode(message.operation.value, writer.uint32(34).fork()).join();
+        TxnIncrement.encode(message.operation.value, writer.fork(34)).join();
         break;
       case "append":
-        TxnAppend.encode(message.operation.value, writer.uint32(42).fork()).join();
+        TxnAppend.encode(message.operation.value, writer.fork(42)).join();
         break;
       case "range":
-        TxnRange.encode(message.operation.value, writer.uint32(50).fork()).join();
+        TxnRange.encode(message.operation.value, writer.fork(50)).join();
         break;
       case "deleteRange":
-        TxnDeleteRange.encode(message.operation.value, writer.uint32(58).fork()).join();
+        TxnDeleteRange.encode(message.operation.value, writer.fork(58)).join();
         break;
       case "txn":
-        TxnNested.encode(message.operation.value, writer.uint32(66).fork()).join();
+        TxnNested.encode(message.operation.value, writer.fork(66)).join();
         break;
     }
     return writer;
@@ -2614,7 +2614,7 @@ function createBaseTxnGet(): TxnGet {
 export const TxnGet: MessageFns<TxnGet> = {
   encode(message: TxnGet, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     return writer;
   },
@@ -2666,19 +2666,19 @@ function createBaseTxnPut(): TxnPut {
 export const TxnPut: MessageFns<TxnPut> = {
   encode(message: TxnPut, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     if (message.value.length !== 0) {
-      writer.uint32(18).bytes(message.value);
+      writer.bytes(18, message.value);
     }
     if (message.lease !== undefined) {
-      writer.uint32(24).uint64(message.lease);
+      writer.uint64(24, message.lease);
     }
     if (message.keepValue !== undefined) {
-      writer.uint32(32).bool(message.keepValue);
+      writer.bool(32, message.keepValue);
     }
     if (message.keepLease !== undefined) {
-      writer.uint32(40).bool(message.keepLease);
+      writer.bool(40, message.keepLease);
     }
     return writer;
   },
@@ -2756,7 +2756,7 @@ function createBaseTxnDelete(): TxnDelete {
 export const TxnDelete: MessageFns<TxnDelete> = {
   encode(message: TxnDelete, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     return writer;
   },
@@ -2802,10 +2802,10 @@ function createBaseTxnIncrement(): TxnIncrement {
 export const TxnIncrement: MessageFns<TxnIncrement> = {
   encode(message: TxnIncrement, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     if (message.by !== "") {
-      writer.uint32(18).string(message.by);
+      writer.string(18, message.by);
     }
     return writer;
   },
@@ -2859,10 +2859,10 @@ function createBaseTxnAppend(): TxnAppend {
 export const TxnAppend: MessageFns<TxnAppend> = {
   encode(message: TxnAppend, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     if (message.value.length !== 0) {
-      writer.uint32(18).bytes(message.value);
+      writer.bytes(18, message.value);
     }
     return writer;
   },
@@ -2916,19 +2916,19 @@ function createBaseTxnRange(): TxnRange {
 export const TxnRange: MessageFns<TxnRange> = {
   encode(message: TxnRange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.keys !== undefined) {
-      Keys.encode(message.keys, writer.uint32(10).fork()).join();
+      Keys.encode(message.keys, writer.fork(10)).join();
     }
     if (message.limit !== 0) {
-      writer.uint32(16).uint32(message.limit);
+      writer.uint32(16, message.limit);
     }
     if (message.descending !== false) {
-      writer.uint32(24).bool(message.descending);
+      writer.bool(24, message.descending);
     }
     if (message.keysOnly !== false) {
-      writer.uint32(32).bool(message.keysOnly);
+      writer.bool(32, message.keysOnly);
     }
     if (message.revision !== undefined) {
-      writer.uint32(40).uint64(message.revision);
+      writer.uint64(40, message.revision);
     }
     return writer;
   },
@@ -3006,7 +3006,7 @@ function createBaseTxnDeleteRange(): TxnDeleteRange {
 export const TxnDeleteRange: MessageFns<TxnDeleteRange> = {
   encode(message: TxnDeleteRange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.keys !== undefined) {
-      Keys.encode(message.keys, writer.uint32(10).fork()).join();
+      Keys.encode(message.keys, writer.fork(10)).join();
     }
     return writer;
   },
@@ -3052,16 +3052,16 @@ function createBaseTxnNested(): TxnNested {
 export const TxnNested: MessageFns<TxnNested> = {
   encode(message: TxnNested, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.compare) {
-      Compare.encode(v!, writer.uint32(10).fork()).join();
+      Compare.encode(v!, writer.fork(10)).join();
     }
     for (const v of message.success) {
-      TxnOperation.encode(v!, writer.uint32(18).fork()).join();
+      TxnOperation.encode(v!, writer.fork(18)).join();
     }
     for (const v of message.failure) {
-      TxnOperation.encode(v!, writer.uint32(26).fork()).join();
+      TxnOperation.encode(v!, writer.fork(26)).join();
     }
     if (message.local !== undefined) {
-      writer.uint32(32).bool(message.local);
+      writer.bool(32, message.local);
     }
     return writer;
   },
@@ -3131,16 +3131,16 @@ function createBaseTxnResponse(): TxnResponse {
 export const TxnResponse: MessageFns<TxnResponse> = {
   encode(message: TxnResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.succeeded !== false) {
-      writer.uint32(8).bool(message.succeeded);
+      writer.bool(8, message.succeeded);
     }
     if (message.revision !== 0) {
-      writer.uint32(16).uint64(message.revision);
+      writer.uint64(16, message.revision);
     }
     for (const v of message.results) {
-      TxnResult.encode(v!, writer.uint32(26).fork()).join();
+      TxnResult.encode(v!, writer.fork(26)).join();
     }
     if (message.served !== undefined) {
-      Served.encode(message.served, writer.uint32(122).fork()).join();
+      Served.encode(message.served, writer.fork(122)).join();
     }
     return writer;
   },
@@ -3210,22 +3210,22 @@ function createBaseTxnResult(): TxnResult {
 export const TxnResult: MessageFns<TxnResult> = {
   encode(message: TxnResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.object !== undefined) {
-      TxnObject.encode(message.object, writer.uint32(10).fork()).join();
+      TxnObject.encode(message.object, writer.fork(10)).join();
     }
     if (message.existed !== false) {
-      writer.uint32(16).bool(message.existed);
+      writer.bool(16, message.existed);
     }
     if (message.range !== undefined) {
-      TxnEntries.encode(message.range, writer.uint32(26).fork()).join();
+      TxnEntries.encode(message.range, writer.fork(26)).join();
     }
     if (message.deleted !== 0) {
-      writer.uint32(32).uint64(message.deleted);
+      writer.uint64(32, message.deleted);
     }
     if (message.txn !== undefined) {
-      TxnNestedResult.encode(message.txn, writer.uint32(42).fork()).join();
+      TxnNestedResult.encode(message.txn, writer.fork(42)).join();
     }
     if (message.readAt !== undefined) {
-      writer.uint32(48).uint64(message.readAt);
+      writer.uint64(48, message.readAt);
     }
     return writer;
   },
@@ -3311,10 +3311,10 @@ function createBaseTxnEntries(): TxnEntries {
 export const TxnEntries: MessageFns<TxnEntries> = {
   encode(message: TxnEntries, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.entries) {
-      RangeEntry.encode(v!, writer.uint32(10).fork()).join();
+      RangeEntry.encode(v!, writer.fork(10)).join();
     }
     if (message.count !== 0) {
-      writer.uint32(16).uint64(message.count);
+      writer.uint64(16, message.count);
     }
     return writer;
   },
@@ -3368,10 +3368,10 @@ function createBaseTxnNestedResult(): TxnNestedResult {
 export const TxnNestedResult: MessageFns<TxnNestedResult> = {
   encode(message: TxnNestedResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.succeeded !== false) {
-      writer.uint32(8).bool(message.succeeded);
+      writer.bool(8, message.succeeded);
     }
     for (const v of message.results) {
-      TxnResult.encode(v!, writer.uint32(18).fork()).join();
+      TxnResult.encode(v!, writer.fork(18)).join();
     }
     return writer;
   },
@@ -3425,19 +3425,19 @@ function createBaseTxnObject(): TxnObject {
 export const TxnObject: MessageFns<TxnObject> = {
   encode(message: TxnObject, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.value.length !== 0) {
-      writer.uint32(10).bytes(message.value);
+      writer.bytes(10, message.value);
     }
     if (message.revision !== 0) {
-      writer.uint32(16).uint64(message.revision);
+      writer.uint64(16, message.revision);
     }
     if (message.createRevision !== 0) {
-      writer.uint32(24).uint64(message.createRevision);
+      writer.uint64(24, message.createRevision);
     }
     if (message.version !== 0) {
-      writer.uint32(32).uint64(message.version);
+      writer.uint64(32, message.version);
     }
     if (message.lease !== undefined) {
-      writer.uint32(40).uint64(message.lease);
+      writer.uint64(40, message.lease);
     }
     return writer;
   },
@@ -3515,19 +3515,19 @@ function createBaseWatchRequest(): WatchRequest {
 export const WatchRequest: MessageFns<WatchRequest> = {
   encode(message: WatchRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.start) {
-      WatchStart.encode(v!, writer.uint32(10).fork()).join();
+      WatchStart.encode(v!, writer.fork(10)).join();
     }
     if (message.cancel.length !== 0) {
-      writer.uint32(18).fork();
+      writer.fork(18);
       for (const v of message.cancel) {
-        writer.uint64(v);
+        writer.uint64(0, v);
       }
       writer.join();
     }
     if (message.progress.length !== 0) {
-      writer.uint32(26).fork();
+      writer.fork(26);
       for (const v of message.progress) {
-        writer.uint64(v);
+        writer.uint64(0, v);
       }
       writer.join();
     }
@@ -3622,34 +3622,34 @@ function createBaseWatchStart(): WatchStart {
 export const WatchStart: MessageFns<WatchStart> = {
   encode(message: WatchStart, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== 0) {
-      writer.uint32(8).uint64(message.id);
+      writer.uint64(8, message.id);
     }
     if (message.key.length !== 0) {
-      writer.uint32(18).bytes(message.key);
+      writer.bytes(18, message.key);
     }
     if (message.keys !== undefined) {
-      Keys.encode(message.keys, writer.uint32(26).fork()).join();
+      Keys.encode(message.keys, writer.fork(26)).join();
     }
     if (message.revision !== 0) {
-      writer.uint32(32).uint64(message.revision);
+      writer.uint64(32, message.revision);
     }
     if (message.previous !== false) {
-      writer.uint32(40).bool(message.previous);
+      writer.bool(40, message.previous);
     }
     if (message.noPuts !== false) {
-      writer.uint32(48).bool(message.noPuts);
+      writer.bool(48, message.noPuts);
     }
     if (message.noDeletions !== false) {
-      writer.uint32(56).bool(message.noDeletions);
+      writer.bool(56, message.noDeletions);
     }
     if (message.token !== undefined) {
-      writer.uint32(66).string(message.token);
+      writer.string(66, message.token);
     }
     if (message.gather !== undefined) {
-      writer.uint32(72).bool(message.gather);
+      writer.bool(72, message.gather);
     }
     if (message.resumed !== undefined) {
-      writer.uint32(80).bool(message.resumed);
+      writer.bool(80, message.resumed);
     }
     return writer;
   },
@@ -3767,23 +3767,23 @@ function createBaseWatchResponse(): WatchResponse {
 export const WatchResponse: MessageFns<WatchResponse> = {
   encode(message: WatchResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ids.length !== 0) {
-      writer.uint32(10).fork();
+      writer.fork(10);
       for (const v of message.ids) {
-        writer.uint64(v);
+        writer.uint64(0, v);
       }
       writer.join();
     }
     for (const v of message.changes) {
-      KeyChange.encode(v!, writer.uint32(18).fork()).join();
+      KeyChange.encode(v!, writer.fork(18)).join();
     }
     if (message.revision !== 0) {
-      writer.uint32(24).uint64(message.revision);
+      writer.uint64(24, message.revision);
     }
     if (message.error !== undefined) {
-      OperationError.encode(message.error, writer.uint32(34).fork()).join();
+      OperationError.encode(message.error, writer.fork(34)).join();
     }
     if (message.progress !== undefined) {
-      writer.uint32(40).bool(message.progress);
+      writer.bool(40, message.progress);
     }
     return writer;
   },
@@ -3881,31 +3881,31 @@ function createBaseKeyChange(): KeyChange {
 export const KeyChange: MessageFns<KeyChange> = {
   encode(message: KeyChange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     if (message.revision !== 0) {
-      writer.uint32(16).uint64(message.revision);
+      writer.uint64(16, message.revision);
     }
     if (message.deleted !== false) {
-      writer.uint32(24).bool(message.deleted);
+      writer.bool(24, message.deleted);
     }
     if (message.value.length !== 0) {
-      writer.uint32(34).bytes(message.value);
+      writer.bytes(34, message.value);
     }
     if (message.createRevision !== 0) {
-      writer.uint32(40).uint64(message.createRevision);
+      writer.uint64(40, message.createRevision);
     }
     if (message.version !== 0) {
-      writer.uint32(48).uint64(message.version);
+      writer.uint64(48, message.version);
     }
     if (message.previous !== undefined) {
-      TxnObject.encode(message.previous, writer.uint32(58).fork()).join();
+      TxnObject.encode(message.previous, writer.fork(58)).join();
     }
     if (message.lease !== undefined) {
-      writer.uint32(64).uint64(message.lease);
+      writer.uint64(64, message.lease);
     }
     if (message.trace !== undefined) {
-      writer.uint32(74).bytes(message.trace);
+      writer.bytes(74, message.trace);
     }
     return writer;
   },
@@ -4015,13 +4015,13 @@ function createBaseCompactRequest(): CompactRequest {
 export const CompactRequest: MessageFns<CompactRequest> = {
   encode(message: CompactRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
-      writer.uint32(8).uint64(message.revision);
+      writer.uint64(8, message.revision);
     }
     if (message.leap !== undefined) {
-      writer.uint32(16).bool(message.leap);
+      writer.bool(16, message.leap);
     }
     if (message.request !== undefined) {
-      RequestId.encode(message.request, writer.uint32(114).fork()).join();
+      RequestId.encode(message.request, writer.fork(114)).join();
     }
     return writer;
   },
@@ -4083,13 +4083,13 @@ function createBaseCompactResponse(): CompactResponse {
 export const CompactResponse: MessageFns<CompactResponse> = {
   encode(message: CompactResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
-      writer.uint32(8).uint64(message.revision);
+      writer.uint64(8, message.revision);
     }
     if (message.changed !== false) {
-      writer.uint32(16).bool(message.changed);
+      writer.bool(16, message.changed);
     }
     if (message.served !== undefined) {
-      Served.encode(message.served, writer.uint32(122).fork()).join();
+      Served.encode(message.served, writer.fork(122)).join();
     }
     return writer;
   },
@@ -4151,13 +4151,13 @@ function createBaseGrantLeaseRequest(): GrantLeaseRequest {
 export const GrantLeaseRequest: MessageFns<GrantLeaseRequest> = {
   encode(message: GrantLeaseRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ttlSeconds !== 0) {
-      writer.uint32(8).uint64(message.ttlSeconds);
+      writer.uint64(8, message.ttlSeconds);
     }
     if (message.id !== undefined) {
-      writer.uint32(16).uint64(message.id);
+      writer.uint64(16, message.id);
     }
     if (message.request !== undefined) {
-      RequestId.encode(message.request, writer.uint32(114).fork()).join();
+      RequestId.encode(message.request, writer.fork(114)).join();
     }
     return writer;
   },
@@ -4219,13 +4219,13 @@ function createBaseGrantLeaseResponse(): GrantLeaseResponse {
 export const GrantLeaseResponse: MessageFns<GrantLeaseResponse> = {
   encode(message: GrantLeaseResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
-      writer.uint32(8).uint64(message.id);
+      writer.uint64(8, message.id);
     }
     if (message.revision !== 0) {
-      writer.uint32(16).uint64(message.revision);
+      writer.uint64(16, message.revision);
     }
     if (message.served !== undefined) {
-      Served.encode(message.served, writer.uint32(122).fork()).join();
+      Served.encode(message.served, writer.fork(122)).join();
     }
     return writer;
   },
@@ -4287,10 +4287,10 @@ function createBaseRevokeLeaseRequest(): RevokeLeaseRequest {
 export const RevokeLeaseRequest: MessageFns<RevokeLeaseRequest> = {
   encode(message: RevokeLeaseRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
-      writer.uint32(8).uint64(message.id);
+      writer.uint64(8, message.id);
     }
     if (message.request !== undefined) {
-      RequestId.encode(message.request, writer.uint32(114).fork()).join();
+      RequestId.encode(message.request, writer.fork(114)).join();
     }
     return writer;
   },
@@ -4344,10 +4344,10 @@ function createBaseRevokeLeaseResponse(): RevokeLeaseResponse {
 export const RevokeLeaseResponse: MessageFns<RevokeLeaseResponse> = {
   encode(message: RevokeLeaseResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
-      writer.uint32(8).uint64(message.revision);
+      writer.uint64(8, message.revision);
     }
     if (message.served !== undefined) {
-      Served.encode(message.served, writer.uint32(122).fork()).join();
+      Served.encode(message.served, writer.fork(122)).join();
     }
     return writer;
   },
@@ -4401,7 +4401,7 @@ function createBaseKeepLeaseAliveRequest(): KeepLeaseAliveRequest {
 export const KeepLeaseAliveRequest: MessageFns<KeepLeaseAliveRequest> = {
   encode(message: KeepLeaseAliveRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
-      writer.uint32(8).uint64(message.id);
+      writer.uint64(8, message.id);
     }
     return writer;
   },
@@ -4447,10 +4447,10 @@ function createBaseKeepLeaseAliveResponse(): KeepLeaseAliveResponse {
 export const KeepLeaseAliveResponse: MessageFns<KeepLeaseAliveResponse> = {
   encode(message: KeepLeaseAliveResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ttlSeconds !== 0) {
-      writer.uint32(8).uint64(message.ttlSeconds);
+      writer.uint64(8, message.ttlSeconds);
     }
     if (message.served !== undefined) {
-      Served.encode(message.served, writer.uint32(122).fork()).join();
+      Served.encode(message.served, writer.fork(122)).join();
     }
     return writer;
   },
@@ -4504,10 +4504,10 @@ function createBaseGetLeaseRequest(): GetLeaseRequest {
 export const GetLeaseRequest: MessageFns<GetLeaseRequest> = {
   encode(message: GetLeaseRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
-      writer.uint32(8).uint64(message.id);
+      writer.uint64(8, message.id);
     }
     if (message.withKeys !== false) {
-      writer.uint32(16).bool(message.withKeys);
+      writer.bool(16, message.withKeys);
     }
     return writer;
   },
@@ -4561,13 +4561,13 @@ function createBaseGetLeaseResponse(): GetLeaseResponse {
 export const GetLeaseResponse: MessageFns<GetLeaseResponse> = {
   encode(message: GetLeaseResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.lease !== undefined) {
-      LeaseStatus.encode(message.lease, writer.uint32(10).fork()).join();
+      LeaseStatus.encode(message.lease, writer.fork(10)).join();
     }
     for (const v of message.keys) {
-      writer.uint32(18).bytes(v!);
+      writer.bytes(18, v!);
     }
     if (message.served !== undefined) {
-      Served.encode(message.served, writer.uint32(122).fork()).join();
+      Served.encode(message.served, writer.fork(122)).join();
     }
     return writer;
   },
@@ -4664,10 +4664,10 @@ function createBaseListLeasesResponse(): ListLeasesResponse {
 export const ListLeasesResponse: MessageFns<ListLeasesResponse> = {
   encode(message: ListLeasesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.leases) {
-      LeaseStatus.encode(v!, writer.uint32(10).fork()).join();
+      LeaseStatus.encode(v!, writer.fork(10)).join();
     }
     if (message.served !== undefined) {
-      Served.encode(message.served, writer.uint32(122).fork()).join();
+      Served.encode(message.served, writer.fork(122)).join();
     }
     return writer;
   },
@@ -4721,16 +4721,16 @@ function createBaseLeaseStatus(): LeaseStatus {
 export const LeaseStatus: MessageFns<LeaseStatus> = {
   encode(message: LeaseStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
-      writer.uint32(8).uint64(message.id);
+      writer.uint64(8, message.id);
     }
     if (message.ttlSeconds !== 0) {
-      writer.uint32(16).uint64(message.ttlSeconds);
+      writer.uint64(16, message.ttlSeconds);
     }
     if (message.leftMs !== 0) {
-      writer.uint32(24).uint64(message.leftMs);
+      writer.uint64(24, message.leftMs);
     }
     if (message.keyCount !== 0) {
-      writer.uint32(32).uint64(message.keyCount);
+      writer.uint64(32, message.keyCount);
     }
     return writer;
   },
@@ -4800,10 +4800,10 @@ function createBaseChangeAuthRequest(): ChangeAuthRequest {
 export const ChangeAuthRequest: MessageFns<ChangeAuthRequest> = {
   encode(message: ChangeAuthRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.change !== undefined) {
-      AuthChange.encode(message.change, writer.uint32(10).fork()).join();
+      AuthChange.encode(message.change, writer.fork(10)).join();
     }
     if (message.request !== undefined) {
-      RequestId.encode(message.request, writer.uint32(114).fork()).join();
+      RequestId.encode(message.request, writer.fork(114)).join();
     }
     return writer;
   },
@@ -4857,10 +4857,10 @@ function createBaseChangeAuthResponse(): ChangeAuthResponse {
 export const ChangeAuthResponse: MessageFns<ChangeAuthResponse> = {
   encode(message: ChangeAuthResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
-      writer.uint32(8).uint64(message.revision);
+      writer.uint64(8, message.revision);
     }
     if (message.served !== undefined) {
-      Served.encode(message.served, writer.uint32(122).fork()).join();
+      Served.encode(message.served, writer.fork(122)).join();
     }
     return writer;
   },
@@ -4914,22 +4914,22 @@ function createBaseGetAuthRequest(): GetAuthRequest {
 export const GetAuthRequest: MessageFns<GetAuthRequest> = {
   encode(message: GetAuthRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.user !== undefined) {
-      writer.uint32(10).string(message.user);
+      writer.string(10, message.user);
     }
     if (message.role !== undefined) {
-      writer.uint32(18).string(message.role);
+      writer.string(18, message.role);
     }
     if (message.local !== false) {
-      writer.uint32(24).bool(message.local);
+      writer.bool(24, message.local);
     }
     if (message.summary !== false) {
-      writer.uint32(32).bool(message.summary);
+      writer.bool(32, message.summary);
     }
     if (message.save !== undefined) {
-      writer.uint32(40).bool(message.save);
+      writer.bool(40, message.save);
     }
     if (message.node !== undefined) {
-      writer.uint32(50).string(message.node);
+      writer.string(50, message.node);
     }
     return writer;
   },
@@ -5026,34 +5026,34 @@ function createBaseGetAuthResponse(): GetAuthResponse {
 export const GetAuthResponse: MessageFns<GetAuthResponse> = {
   encode(message: GetAuthResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.enabled !== false) {
-      writer.uint32(8).bool(message.enabled);
+      writer.bool(8, message.enabled);
     }
     if (message.authRevision !== 0) {
-      writer.uint32(16).uint64(message.authRevision);
+      writer.uint64(16, message.authRevision);
     }
     if (message.caller !== "") {
-      writer.uint32(26).string(message.caller);
+      writer.string(26, message.caller);
     }
     if (message.isRoot !== false) {
-      writer.uint32(32).bool(message.isRoot);
+      writer.bool(32, message.isRoot);
     }
     for (const v of message.users) {
-      UserStatus.encode(v!, writer.uint32(42).fork()).join();
+      UserStatus.encode(v!, writer.fork(42)).join();
     }
     for (const v of message.roles) {
-      Role.encode(v!, writer.uint32(50).fork()).join();
+      Role.encode(v!, writer.fork(50)).join();
     }
     if (message.revision !== 0) {
-      writer.uint32(56).uint64(message.revision);
+      writer.uint64(56, message.revision);
     }
     if (message.saved !== undefined) {
-      AuthState.encode(message.saved, writer.uint32(66).fork()).join();
+      AuthState.encode(message.saved, writer.fork(66)).join();
     }
     if (message.savedState !== undefined) {
-      SavedState.encode(message.savedState, writer.uint32(74).fork()).join();
+      SavedState.encode(message.savedState, writer.fork(74)).join();
     }
     if (message.served !== undefined) {
-      Served.encode(message.served, writer.uint32(122).fork()).join();
+      Served.encode(message.served, writer.fork(122)).join();
     }
     return writer;
   },
@@ -5171,13 +5171,13 @@ function createBaseSavedState(): SavedState {
 export const SavedState: MessageFns<SavedState> = {
   encode(message: SavedState, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.clusterId.length !== 0) {
-      writer.uint32(10).bytes(message.clusterId);
+      writer.bytes(10, message.clusterId);
     }
     for (const v of message.leases) {
-      LeaseStatus.encode(v!, writer.uint32(18).fork()).join();
+      LeaseStatus.encode(v!, writer.fork(18)).join();
     }
     if (message.strictFlags !== undefined) {
-      writer.uint32(24).bool(message.strictFlags);
+      writer.bool(24, message.strictFlags);
     }
     return writer;
   },
@@ -5239,13 +5239,13 @@ function createBaseUserStatus(): UserStatus {
 export const UserStatus: MessageFns<UserStatus> = {
   encode(message: UserStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
-      writer.uint32(10).string(message.name);
+      writer.string(10, message.name);
     }
     for (const v of message.roles) {
-      writer.uint32(18).string(v!);
+      writer.string(18, v!);
     }
     if (message.hasPassword !== false) {
-      writer.uint32(24).bool(message.hasPassword);
+      writer.bool(24, message.hasPassword);
     }
     return writer;
   },
@@ -5307,10 +5307,10 @@ function createBaseGetSaltRequest(): GetSaltRequest {
 export const GetSaltRequest: MessageFns<GetSaltRequest> = {
   encode(message: GetSaltRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.user !== "") {
-      writer.uint32(10).string(message.user);
+      writer.string(10, message.user);
     }
     if (message.local !== false) {
-      writer.uint32(16).bool(message.local);
+      writer.bool(16, message.local);
     }
     return writer;
   },
@@ -5364,10 +5364,10 @@ function createBaseGetSaltResponse(): GetSaltResponse {
 export const GetSaltResponse: MessageFns<GetSaltResponse> = {
   encode(message: GetSaltResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.salt !== undefined) {
-      PasswordSalt.encode(message.salt, writer.uint32(10).fork()).join();
+      PasswordSalt.encode(message.salt, writer.fork(10)).join();
     }
     if (message.served !== undefined) {
-      Served.encode(message.served, writer.uint32(122).fork()).join();
+      Served.encode(message.served, writer.fork(122)).join();
     }
     return writer;
   },
@@ -5421,19 +5421,19 @@ function createBaseLoginRequest(): LoginRequest {
 export const LoginRequest: MessageFns<LoginRequest> = {
   encode(message: LoginRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.user !== "") {
-      writer.uint32(10).string(message.user);
+      writer.string(10, message.user);
     }
     if (message.password !== "") {
-      writer.uint32(18).string(message.password);
+      writer.string(18, message.password);
     }
     if (message.key.length !== 0) {
-      writer.uint32(26).bytes(message.key);
+      writer.bytes(26, message.key);
     }
     if (message.local !== false) {
-      writer.uint32(32).bool(message.local);
+      writer.bool(32, message.local);
     }
     if (message.certified !== undefined) {
-      writer.uint32(40).bool(message.certified);
+      writer.bool(40, message.certified);
     }
     return writer;
   },
@@ -5511,16 +5511,16 @@ function createBaseLoginResponse(): LoginResponse {
 export const LoginResponse: MessageFns<LoginResponse> = {
   encode(message: LoginResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.token !== "") {
-      writer.uint32(10).string(message.token);
+      writer.string(10, message.token);
     }
     if (message.expiresAt !== 0) {
-      writer.uint32(16).uint64(message.expiresAt);
+      writer.uint64(16, message.expiresAt);
     }
     if (message.revision !== 0) {
-      writer.uint32(24).uint64(message.revision);
+      writer.uint64(24, message.revision);
     }
     if (message.served !== undefined) {
-      Served.encode(message.served, writer.uint32(122).fork()).join();
+      Served.encode(message.served, writer.fork(122)).join();
     }
     return writer;
   },
@@ -5598,75 +5598,75 @@ function createBaseOperation(): Operation {
 export const Operation: MessageFns<Operation> = {
   encode(message: Operation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== 0) {
-      writer.uint32(8).uint64(message.id);
+      writer.uint64(8, message.id);
     }
     if (message.timeoutMs !== 0) {
-      writer.uint32(16).uint32(message.timeoutMs);
+      writer.uint32(16, message.timeoutMs);
     }
     if (message.trace.length !== 0) {
-      writer.uint32(26).bytes(message.trace);
+      writer.bytes(26, message.trace);
     }
     switch (message.operation?.$case) {
       case "get":
-        GetRequest.encode(message.operation.value, writer.uint32(34).fork()).join();
+        GetRequest.encode(message.operation.value, writer.fork(34)).join();
         break;
       case "put":
-        PutRequest.encode(message.operation.value, writer.uint32(42).fork()).join();
+        PutRequest.encode(message.operation.value, writer.fork(42)).join();
         break;
       case "delete":
-        DeleteRequest.encode(message.operation.value, writer.uint32(50).fork()).join();
+        DeleteRequest.encode(message.operation.value, writer.fork(50)).join();
         break;
       case "range":
-        RangeRequest.encode(message.operation.value, writer.uint32(82).fork()).join();
+        RangeRequest.encode(message.operation.value, writer.fork(82)).join();
         break;
       case "txn":
-        TxnRequest.encode(message.operation.value, writer.uint32(66).fork()).join();
+        TxnRequest.encode(message.operation.value, writer.fork(66)).join();
         break;
       case "compact":
-        CompactRequest.encode(message.operation.value, writer.uint32(90).fork()).join();
+        CompactRequest.encode(message.operation.value, writer.fork(90)).join();
         break;
       case "history":
-        HistoryRequest.encode(message.operation.value, writer.uint32(98).fork()).join();
+        HistoryRequest.encode(message.operation.value, writer.fork(98)).join();
         break;
       case "grantLease":
-        GrantLeaseRequest.encode(message.operation.value, writer.uint32(106).fork()).join();
+        GrantLeaseRequest.encode(message.operation.value, writer.fork(106)).join();
         break;
       case "revokeLease":
-        RevokeLeaseRequest.encode(message.operation.value, writer.uint32(114).fork()).join();
+        RevokeLeaseRequest.encode(message.operation.value, writer.fork(114)).join();
         break;
       case "keepLeaseAlive":
-        KeepLeaseAliveRequest.encode(message.operation.value, writer.uint32(122).fork()).join();
+        KeepLeaseAliveRequest.encode(message.operation.value, writer.fork(122)).join();
         break;
       case "getLease":
-        GetLeaseRequest.encode(message.operation.value, writer.uint32(130).fork()).join();
+        GetLeaseRequest.encode(message.operation.value, writer.fork(130)).join();
         break;
       case "listLeases":
-        ListLeasesRequest.encode(message.operation.value, writer.uint32(138).fork()).join();
+        ListLeasesRequest.encode(message.operation.value, writer.fork(138)).join();
         break;
       case "changeAuth":
-        ChangeAuthRequest.encode(message.operation.value, writer.uint32(146).fork()).join();
+        ChangeAuthRequest.encode(message.operation.value, writer.fork(146)).join();
         break;
       case "getAuth":
-        GetAuthRequest.encode(message.operation.value, writer.uint32(154).fork()).join();
+        GetAuthRequest.encode(message.operation.value, writer.fork(154)).join();
         break;
       case "getSalt":
-        GetSaltRequest.encode(message.operation.value, writer.uint32(162).fork()).join();
+        GetSaltRequest.encode(message.operation.value, writer.fork(162)).join();
         break;
       case "login":
-        LoginRequest.encode(message.operation.value, writer.uint32(170).fork()).join();
+        LoginRequest.encode(message.operation.value, writer.fork(170)).join();
         break;
       case "readTxn":
-        TxnNested.encode(message.operation.value, writer.uint32(178).fork()).join();
+        TxnNested.encode(message.operation.value, writer.fork(178)).join();
         break;
     }
     if (message.valueBytesMax !== undefined) {
-      writer.uint32(56).uint32(message.valueBytesMax);
+      writer.uint32(56, message.valueBytesMax);
     }
     if (message.token !== undefined) {
-      writer.uint32(74).string(message.token);
+      writer.string(74, message.token);
     }
     if (message.acceptsStaged !== undefined) {
-      writer.uint32(184).bool(message.acceptsStaged);
+      writer.bool(184, message.acceptsStaged);
     }
     return writer;
   },
@@ -5891,13 +5891,13 @@ function createBaseLogPosition(): LogPosition {
 export const LogPosition: MessageFns<LogPosition> = {
   encode(message: LogPosition, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.lineage !== 0) {
-      writer.uint32(8).uint64(message.lineage);
+      writer.uint64(8, message.lineage);
     }
     if (message.generation !== 0) {
-      writer.uint32(16).uint64(message.generation);
+      writer.uint64(16, message.generation);
     }
     if (message.index !== 0) {
-      writer.uint32(24).uint64(message.index);
+      writer.uint64(24, message.index);
     }
     return writer;
   },
@@ -5959,68 +5959,68 @@ function createBaseOperationResult(): OperationResult {
 export const OperationResult: MessageFns<OperationResult> = {
   encode(message: OperationResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== 0) {
-      writer.uint32(8).uint64(message.id);
+      writer.uint64(8, message.id);
     }
     if (message.staged !== undefined) {
-      LogPosition.encode(message.staged, writer.uint32(58).fork()).join();
+      LogPosition.encode(message.staged, writer.fork(58)).join();
     }
     if (message.withheldBytes !== undefined) {
-      writer.uint32(48).uint32(message.withheldBytes);
+      writer.uint32(48, message.withheldBytes);
     }
     switch (message.result?.$case) {
       case "get":
-        GetResponse.encode(message.result.value, writer.uint32(18).fork()).join();
+        GetResponse.encode(message.result.value, writer.fork(18)).join();
         break;
       case "put":
-        PutResponse.encode(message.result.value, writer.uint32(26).fork()).join();
+        PutResponse.encode(message.result.value, writer.fork(26)).join();
         break;
       case "delete":
-        DeleteResponse.encode(message.result.value, writer.uint32(34).fork()).join();
+        DeleteResponse.encode(message.result.value, writer.fork(34)).join();
         break;
       case "error":
-        OperationError.encode(message.result.value, writer.uint32(42).fork()).join();
+        OperationError.encode(message.result.value, writer.fork(42)).join();
         break;
       case "range":
-        RangeResponse.encode(message.result.value, writer.uint32(82).fork()).join();
+        RangeResponse.encode(message.result.value, writer.fork(82)).join();
         break;
       case "txn":
-        TxnResponse.encode(message.result.value, writer.uint32(66).fork()).join();
+        TxnResponse.encode(message.result.value, writer.fork(66)).join();
         break;
       case "compact":
-        CompactResponse.encode(message.result.value, writer.uint32(90).fork()).join();
+        CompactResponse.encode(message.result.value, writer.fork(90)).join();
         break;
       case "history":
-        HistoryResponse.encode(message.result.value, writer.uint32(98).fork()).join();
+        HistoryResponse.encode(message.result.value, writer.fork(98)).join();
         break;
       case "grantLease":
-        GrantLeaseResponse.encode(message.result.value, writer.uint32(106).fork()).join();
+        GrantLeaseResponse.encode(message.result.value, writer.fork(106)).join();
         break;
       case "revokeLease":
-        RevokeLeaseResponse.encode(message.result.value, writer.uint32(114).fork()).join();
+        RevokeLeaseResponse.encode(message.result.value, writer.fork(114)).join();
         break;
       case "keepLeaseAlive":
-        KeepLeaseAliveResponse.encode(message.result.value, writer.uint32(122).fork()).join();
+        KeepLeaseAliveResponse.encode(message.result.value, writer.fork(122)).join();
         break;
       case "getLease":
-        GetLeaseResponse.encode(message.result.value, writer.uint32(130).fork()).join();
+        GetLeaseResponse.encode(message.result.value, writer.fork(130)).join();
         break;
       case "listLeases":
-        ListLeasesResponse.encode(message.result.value, writer.uint32(138).fork()).join();
+        ListLeasesResponse.encode(message.result.value, writer.fork(138)).join();
         break;
       case "changeAuth":
-        ChangeAuthResponse.encode(message.result.value, writer.uint32(146).fork()).join();
+        ChangeAuthResponse.encode(message.result.value, writer.fork(146)).join();
         break;
       case "getAuth":
-        GetAuthResponse.encode(message.result.value, writer.uint32(154).fork()).join();
+        GetAuthResponse.encode(message.result.value, writer.fork(154)).join();
         break;
       case "getSalt":
-        GetSaltResponse.encode(message.result.value, writer.uint32(162).fork()).join();
+        GetSaltResponse.encode(message.result.value, writer.fork(162)).join();
         break;
       case "login":
-        LoginResponse.encode(message.result.value, writer.uint32(170).fork()).join();
+        LoginResponse.encode(message.result.value, writer.fork(170)).join();
         break;
       case "readTxn":
-        TxnResponse.encode(message.result.value, writer.uint32(178).fork()).join();
+        TxnResponse.encode(message.result.value, writer.fork(178)).join();
         break;
     }
     return writer;
@@ -6227,13 +6227,13 @@ function createBaseOperationError(): OperationError {
 export const OperationError: MessageFns<OperationError> = {
   encode(message: OperationError, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.reason !== "") {
-      writer.uint32(10).string(message.reason);
+      writer.string(10, message.reason);
     }
     if (message.message !== "") {
-      writer.uint32(18).string(message.message);
+      writer.string(18, message.message);
     }
     globalThis.Object.entries(message.metadata).forEach(([key, value]: [string, string]) => {
-      OperationError_MetadataEntry.encode({ key: key as any, value }, writer.uint32(26).fork()).join();
+      OperationError_MetadataEntry.encode({ key: key as any, value }, writer.fork(26)).join();
     });
     return writer;
   },
@@ -6298,10 +6298,10 @@ function createBaseOperationError_MetadataEntry(): OperationError_MetadataEntry 
 export const OperationError_MetadataEntry: MessageFns<OperationError_MetadataEntry> = {
   encode(message: OperationError_MetadataEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key !== "") {
-      writer.uint32(10).string(message.key);
+      writer.string(10, message.key);
     }
     if (message.value !== "") {
-      writer.uint32(18).string(message.value);
+      writer.string(18, message.value);
     }
     return writer;
   },
@@ -6355,12 +6355,12 @@ function createBaseSessionRequest(): SessionRequest {
 export const SessionRequest: MessageFns<SessionRequest> = {
   encode(message: SessionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.operations) {
-      Operation.encode(v!, writer.uint32(10).fork()).join();
+      Operation.encode(v!, writer.fork(10)).join();
     }
     if (message.cancelled.length !== 0) {
-      writer.uint32(18).fork();
+      writer.fork(18);
       for (const v of message.cancelled) {
-        writer.uint64(v);
+        writer.uint64(0, v);
       }
       writer.join();
     }
@@ -6426,10 +6426,10 @@ function createBaseSessionResponse(): SessionResponse {
 export const SessionResponse: MessageFns<SessionResponse> = {
   encode(message: SessionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.results) {
-      OperationResult.encode(v!, writer.uint32(10).fork()).join();
+      OperationResult.encode(v!, writer.fork(10)).join();
     }
     if (message.view !== undefined) {
-      View.encode(message.view, writer.uint32(18).fork()).join();
+      View.encode(message.view, writer.fork(18)).join();
     }
     return writer;
   },

@@ -389,13 +389,13 @@ function createBaseRequestId(): RequestId {
 export const RequestId: MessageFns<RequestId> = {
   encode(message: RequestId, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.clientId.length !== 0) {
-      writer.uint32(10).bytes(message.clientId);
+      writer.bytes(10, message.clientId);
     }
     if (message.seq !== 0) {
-      writer.uint32(16).uint64(message.seq);
+      writer.uint64(16, message.seq);
     }
     if (message.answeredBelow !== 0) {
-      writer.uint32(24).uint64(message.answeredBelow);
+      writer.uint64(24, message.answeredBelow);
     }
     return writer;
   },
@@ -457,10 +457,10 @@ function createBaseEntryId(): EntryId {
 export const EntryId: MessageFns<EntryId> = {
   encode(message: EntryId, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.generation !== 0) {
-      writer.uint32(8).uint64(message.generation);
+      writer.uint64(8, message.generation);
     }
     if (message.index !== 0) {
-      writer.uint32(16).uint64(message.index);
+      writer.uint64(16, message.index);
     }
     return writer;
   },
@@ -524,31 +524,31 @@ function createBaseEnvelope(): Envelope {
 export const Envelope: MessageFns<Envelope> = {
   encode(message: Envelope, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.generation !== 0) {
-      writer.uint32(8).uint64(message.generation);
+      writer.uint64(8, message.generation);
     }
     if (message.index !== 0) {
-      writer.uint32(16).uint64(message.index);
+      writer.uint64(16, message.index);
     }
     if (message.at !== 0) {
-      writer.uint32(24).uint64(message.at);
+      writer.uint64(24, message.at);
     }
     if (message.request !== undefined) {
-      RequestId.encode(message.request, writer.uint32(34).fork()).join();
+      RequestId.encode(message.request, writer.fork(34)).join();
     }
     if (message.trace.length !== 0) {
-      writer.uint32(42).bytes(message.trace);
+      writer.bytes(42, message.trace);
     }
     if (message.payload.length !== 0) {
-      writer.uint32(50).bytes(message.payload);
+      writer.bytes(50, message.payload);
     }
     if (message.checksum !== 0) {
-      writer.uint32(61).fixed32(message.checksum);
+      writer.fixed32(61, message.checksum);
     }
     if (message.isGroup !== false) {
-      writer.uint32(64).bool(message.isGroup);
+      writer.bool(64, message.isGroup);
     }
     if (message.revision !== undefined) {
-      writer.uint32(72).uint64(message.revision);
+      writer.uint64(72, message.revision);
     }
     return writer;
   },
@@ -658,10 +658,10 @@ function createBaseRaftGroup(): RaftGroup {
 export const RaftGroup: MessageFns<RaftGroup> = {
   encode(message: RaftGroup, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.members) {
-      GroupMember.encode(v!, writer.uint32(10).fork()).join();
+      GroupMember.encode(v!, writer.fork(10)).join();
     }
     for (const v of message.removed) {
-      writer.uint32(18).string(v!);
+      writer.string(18, v!);
     }
     return writer;
   },
@@ -715,16 +715,16 @@ function createBaseGroupMember(): GroupMember {
 export const GroupMember: MessageFns<GroupMember> = {
   encode(message: GroupMember, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
-      writer.uint32(10).string(message.id);
+      writer.string(10, message.id);
     }
     if (message.address !== "") {
-      writer.uint32(18).string(message.address);
+      writer.string(18, message.address);
     }
     if (message.learner !== false) {
-      writer.uint32(24).bool(message.learner);
+      writer.bool(24, message.learner);
     }
     if (message.seen !== false) {
-      writer.uint32(32).bool(message.seen);
+      writer.bool(32, message.seen);
     }
     return writer;
   },
@@ -794,16 +794,16 @@ function createBaseRaftSnapshot(): RaftSnapshot {
 export const RaftSnapshot: MessageFns<RaftSnapshot> = {
   encode(message: RaftSnapshot, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.at !== undefined) {
-      EntryId.encode(message.at, writer.uint32(10).fork()).join();
+      EntryId.encode(message.at, writer.fork(10)).join();
     }
     if (message.time !== 0) {
-      writer.uint32(16).uint64(message.time);
+      writer.uint64(16, message.time);
     }
     if (message.group !== undefined) {
-      RaftGroup.encode(message.group, writer.uint32(26).fork()).join();
+      RaftGroup.encode(message.group, writer.fork(26)).join();
     }
     if (message.state.length !== 0) {
-      writer.uint32(34).bytes(message.state);
+      writer.bytes(34, message.state);
     }
     return writer;
   },
@@ -873,13 +873,13 @@ function createBaseBlock(): Block {
 export const Block: MessageFns<Block> = {
   encode(message: Block, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.chainId !== 0) {
-      writer.uint32(8).uint32(message.chainId);
+      writer.uint32(8, message.chainId);
     }
     if (message.previous !== undefined) {
-      EntryId.encode(message.previous, writer.uint32(18).fork()).join();
+      EntryId.encode(message.previous, writer.fork(18)).join();
     }
     for (const v of message.entries) {
-      Envelope.encode(v!, writer.uint32(26).fork()).join();
+      Envelope.encode(v!, writer.fork(26)).join();
     }
     return writer;
   },
@@ -942,40 +942,40 @@ export const ChainRecord: MessageFns<ChainRecord> = {
   encode(message: ChainRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.record?.$case) {
       case "put":
-        PutRecord.encode(message.record.value, writer.uint32(10).fork()).join();
+        PutRecord.encode(message.record.value, writer.fork(10)).join();
         break;
       case "delete":
-        DeleteRecord.encode(message.record.value, writer.uint32(18).fork()).join();
+        DeleteRecord.encode(message.record.value, writer.fork(18)).join();
         break;
       case "sessionsExpired":
-        SessionsExpired.encode(message.record.value, writer.uint32(26).fork()).join();
+        SessionsExpired.encode(message.record.value, writer.fork(26)).join();
         break;
       case "nothing":
-        Nothing.encode(message.record.value, writer.uint32(34).fork()).join();
+        Nothing.encode(message.record.value, writer.fork(34)).join();
         break;
       case "txn":
-        TxnRecord.encode(message.record.value, writer.uint32(42).fork()).join();
+        TxnRecord.encode(message.record.value, writer.fork(42)).join();
         break;
       case "leaseGranted":
-        LeaseGranted.encode(message.record.value, writer.uint32(50).fork()).join();
+        LeaseGranted.encode(message.record.value, writer.fork(50)).join();
         break;
       case "leaseEnded":
-        LeaseEnded.encode(message.record.value, writer.uint32(58).fork()).join();
+        LeaseEnded.encode(message.record.value, writer.fork(58)).join();
         break;
       case "compacted":
-        Compacted.encode(message.record.value, writer.uint32(66).fork()).join();
+        Compacted.encode(message.record.value, writer.fork(66)).join();
         break;
       case "refused":
-        Refused.encode(message.record.value, writer.uint32(74).fork()).join();
+        Refused.encode(message.record.value, writer.fork(74)).join();
         break;
       case "authChanged":
-        AuthChanged.encode(message.record.value, writer.uint32(82).fork()).join();
+        AuthChanged.encode(message.record.value, writer.fork(82)).join();
         break;
       case "leasesCheckpointed":
-        LeasesCheckpointed.encode(message.record.value, writer.uint32(90).fork()).join();
+        LeasesCheckpointed.encode(message.record.value, writer.fork(90)).join();
         break;
       case "tokensProlonged":
-        TokensProlonged.encode(message.record.value, writer.uint32(98).fork()).join();
+        TokensProlonged.encode(message.record.value, writer.fork(98)).join();
         break;
     }
     return writer;
@@ -1110,16 +1110,16 @@ function createBaseTxnRecord(): TxnRecord {
 export const TxnRecord: MessageFns<TxnRecord> = {
   encode(message: TxnRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.changes) {
-      Change.encode(v!, writer.uint32(10).fork()).join();
+      Change.encode(v!, writer.fork(10)).join();
     }
     if (message.succeeded !== false) {
-      writer.uint32(16).bool(message.succeeded);
+      writer.bool(16, message.succeeded);
     }
     if (message.fingerprint !== 0) {
-      writer.uint32(29).fixed32(message.fingerprint);
+      writer.fixed32(29, message.fingerprint);
     }
     for (const v of message.deletedRanges) {
-      DeletedRange.encode(v!, writer.uint32(34).fork()).join();
+      DeletedRange.encode(v!, writer.fork(34)).join();
     }
     return writer;
   },
@@ -1189,13 +1189,13 @@ function createBaseDeletedRange(): DeletedRange {
 export const DeletedRange: MessageFns<DeletedRange> = {
   encode(message: DeletedRange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.from.length !== 0) {
-      writer.uint32(10).bytes(message.from);
+      writer.bytes(10, message.from);
     }
     if (message.to.length !== 0) {
-      writer.uint32(18).bytes(message.to);
+      writer.bytes(18, message.to);
     }
     if (message.keys !== 0) {
-      writer.uint32(24).uint64(message.keys);
+      writer.uint64(24, message.keys);
     }
     return writer;
   },
@@ -1258,10 +1258,10 @@ export const Change: MessageFns<Change> = {
   encode(message: Change, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.change?.$case) {
       case "put":
-        PutRecord.encode(message.change.value, writer.uint32(10).fork()).join();
+        PutRecord.encode(message.change.value, writer.fork(10)).join();
         break;
       case "delete":
-        DeleteRecord.encode(message.change.value, writer.uint32(18).fork()).join();
+        DeleteRecord.encode(message.change.value, writer.fork(18)).join();
         break;
     }
     return writer;
@@ -1323,22 +1323,22 @@ function createBasePutRecord(): PutRecord {
 export const PutRecord: MessageFns<PutRecord> = {
   encode(message: PutRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     if (message.value.length !== 0) {
-      writer.uint32(18).bytes(message.value);
+      writer.bytes(18, message.value);
     }
     if (message.createRevision !== 0) {
-      writer.uint32(24).uint64(message.createRevision);
+      writer.uint64(24, message.createRevision);
     }
     if (message.version !== 0) {
-      writer.uint32(32).uint64(message.version);
+      writer.uint64(32, message.version);
     }
     if (message.lease !== undefined) {
-      writer.uint32(40).uint64(message.lease);
+      writer.uint64(40, message.lease);
     }
     if (message.replaced !== undefined) {
-      Version.encode(message.replaced, writer.uint32(50).fork()).join();
+      Version.encode(message.replaced, writer.fork(50)).join();
     }
     return writer;
   },
@@ -1424,13 +1424,13 @@ function createBaseDeleteRecord(): DeleteRecord {
 export const DeleteRecord: MessageFns<DeleteRecord> = {
   encode(message: DeleteRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     if (message.existed !== false) {
-      writer.uint32(16).bool(message.existed);
+      writer.bool(16, message.existed);
     }
     if (message.replaced !== undefined) {
-      Version.encode(message.replaced, writer.uint32(26).fork()).join();
+      Version.encode(message.replaced, writer.fork(26)).join();
     }
     return writer;
   },
@@ -1492,10 +1492,10 @@ function createBaseVersion(): Version {
 export const Version: MessageFns<Version> = {
   encode(message: Version, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
-      writer.uint32(8).uint64(message.revision);
+      writer.uint64(8, message.revision);
     }
     if (message.index !== 0) {
-      writer.uint32(16).uint64(message.index);
+      writer.uint64(16, message.index);
     }
     return writer;
   },
@@ -1549,13 +1549,13 @@ function createBaseLeaseGranted(): LeaseGranted {
 export const LeaseGranted: MessageFns<LeaseGranted> = {
   encode(message: LeaseGranted, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
-      writer.uint32(8).uint64(message.id);
+      writer.uint64(8, message.id);
     }
     if (message.ttlSeconds !== 0) {
-      writer.uint32(16).uint64(message.ttlSeconds);
+      writer.uint64(16, message.ttlSeconds);
     }
     if (message.fingerprint !== 0) {
-      writer.uint32(29).fixed32(message.fingerprint);
+      writer.fixed32(29, message.fingerprint);
     }
     return writer;
   },
@@ -1617,16 +1617,16 @@ function createBaseLeaseEnded(): LeaseEnded {
 export const LeaseEnded: MessageFns<LeaseEnded> = {
   encode(message: LeaseEnded, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
-      writer.uint32(8).uint64(message.id);
+      writer.uint64(8, message.id);
     }
     if (message.expired !== false) {
-      writer.uint32(16).bool(message.expired);
+      writer.bool(16, message.expired);
     }
     for (const v of message.keys) {
-      DeleteRecord.encode(v!, writer.uint32(26).fork()).join();
+      DeleteRecord.encode(v!, writer.fork(26)).join();
     }
     if (message.fingerprint !== 0) {
-      writer.uint32(37).fixed32(message.fingerprint);
+      writer.fixed32(37, message.fingerprint);
     }
     return writer;
   },
@@ -1696,7 +1696,7 @@ function createBaseLeasesCheckpointed(): LeasesCheckpointed {
 export const LeasesCheckpointed: MessageFns<LeasesCheckpointed> = {
   encode(message: LeasesCheckpointed, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.leases) {
-      LeaseCheckpoint.encode(v!, writer.uint32(10).fork()).join();
+      LeaseCheckpoint.encode(v!, writer.fork(10)).join();
     }
     return writer;
   },
@@ -1742,10 +1742,10 @@ function createBaseLeaseCheckpoint(): LeaseCheckpoint {
 export const LeaseCheckpoint: MessageFns<LeaseCheckpoint> = {
   encode(message: LeaseCheckpoint, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
-      writer.uint32(8).uint64(message.id);
+      writer.uint64(8, message.id);
     }
     if (message.leftMs !== undefined) {
-      writer.uint32(16).uint64(message.leftMs);
+      writer.uint64(16, message.leftMs);
     }
     return writer;
   },
@@ -1799,10 +1799,10 @@ function createBaseTokensProlonged(): TokensProlonged {
 export const TokensProlonged: MessageFns<TokensProlonged> = {
   encode(message: TokensProlonged, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.tokens) {
-      ProlongedToken.encode(v!, writer.uint32(10).fork()).join();
+      ProlongedToken.encode(v!, writer.fork(10)).join();
     }
     for (const v of message.expired) {
-      writer.uint32(18).string(v!);
+      writer.string(18, v!);
     }
     return writer;
   },
@@ -1856,10 +1856,10 @@ function createBaseProlongedToken(): ProlongedToken {
 export const ProlongedToken: MessageFns<ProlongedToken> = {
   encode(message: ProlongedToken, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
-      writer.uint32(10).string(message.id);
+      writer.string(10, message.id);
     }
     if (message.expiresAt !== 0) {
-      writer.uint32(16).uint64(message.expiresAt);
+      writer.uint64(16, message.expiresAt);
     }
     return writer;
   },
@@ -1913,7 +1913,7 @@ function createBaseRefused(): Refused {
 export const Refused: MessageFns<Refused> = {
   encode(message: Refused, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.fingerprint !== 0) {
-      writer.uint32(13).fixed32(message.fingerprint);
+      writer.fixed32(13, message.fingerprint);
     }
     return writer;
   },
@@ -1968,28 +1968,28 @@ function createBaseAuthChanged(): AuthChanged {
 export const AuthChanged: MessageFns<AuthChanged> = {
   encode(message: AuthChanged, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.enabled !== false) {
-      writer.uint32(8).bool(message.enabled);
+      writer.bool(8, message.enabled);
     }
     if (message.tokenKey.length !== 0) {
-      writer.uint32(18).bytes(message.tokenKey);
+      writer.bytes(18, message.tokenKey);
     }
     for (const v of message.users) {
-      User.encode(v!, writer.uint32(26).fork()).join();
+      User.encode(v!, writer.fork(26)).join();
     }
     for (const v of message.removedUsers) {
-      writer.uint32(34).string(v!);
+      writer.string(34, v!);
     }
     for (const v of message.roles) {
-      Role.encode(v!, writer.uint32(42).fork()).join();
+      Role.encode(v!, writer.fork(42)).join();
     }
     for (const v of message.removedRoles) {
-      writer.uint32(50).string(v!);
+      writer.string(50, v!);
     }
     if (message.fingerprint !== 0) {
-      writer.uint32(61).fixed32(message.fingerprint);
+      writer.fixed32(61, message.fingerprint);
     }
     if (message.revision !== 0) {
-      writer.uint32(64).uint64(message.revision);
+      writer.uint64(64, message.revision);
     }
     return writer;
   },
@@ -2091,7 +2091,7 @@ function createBaseSessionsExpired(): SessionsExpired {
 export const SessionsExpired: MessageFns<SessionsExpired> = {
   encode(message: SessionsExpired, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.clientIds) {
-      writer.uint32(10).bytes(v!);
+      writer.bytes(10, v!);
     }
     return writer;
   },
@@ -2172,10 +2172,10 @@ function createBaseCompacted(): Compacted {
 export const Compacted: MessageFns<Compacted> = {
   encode(message: Compacted, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
-      writer.uint32(8).uint64(message.revision);
+      writer.uint64(8, message.revision);
     }
     if (message.isLeap !== undefined) {
-      writer.uint32(16).bool(message.isLeap);
+      writer.bool(16, message.isLeap);
     }
     return writer;
   },
@@ -2229,16 +2229,16 @@ function createBaseStoredWatermark(): StoredWatermark {
 export const StoredWatermark: MessageFns<StoredWatermark> = {
   encode(message: StoredWatermark, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.generation !== 0) {
-      writer.uint32(8).uint64(message.generation);
+      writer.uint64(8, message.generation);
     }
     if (message.index !== 0) {
-      writer.uint32(16).uint64(message.index);
+      writer.uint64(16, message.index);
     }
     if (message.compacted !== 0) {
-      writer.uint32(24).uint64(message.compacted);
+      writer.uint64(24, message.compacted);
     }
     if (message.revision !== 0) {
-      writer.uint32(32).uint64(message.revision);
+      writer.uint64(32, message.revision);
     }
     return writer;
   },
@@ -2316,25 +2316,25 @@ function createBaseStoredObject(): StoredObject {
 export const StoredObject: MessageFns<StoredObject> = {
   encode(message: StoredObject, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.value.length !== 0) {
-      writer.uint32(10).bytes(message.value);
+      writer.bytes(10, message.value);
     }
     if (message.createRevision !== 0) {
-      writer.uint32(16).uint64(message.createRevision);
+      writer.uint64(16, message.createRevision);
     }
     if (message.modRevision !== 0) {
-      writer.uint32(24).uint64(message.modRevision);
+      writer.uint64(24, message.modRevision);
     }
     if (message.version !== 0) {
-      writer.uint32(32).uint64(message.version);
+      writer.uint64(32, message.version);
     }
     if (message.lease !== undefined) {
-      writer.uint32(40).uint64(message.lease);
+      writer.uint64(40, message.lease);
     }
     if (message.index !== 0) {
-      writer.uint32(48).uint64(message.index);
+      writer.uint64(48, message.index);
     }
     if (message.replaced !== undefined) {
-      Version.encode(message.replaced, writer.uint32(58).fork()).join();
+      Version.encode(message.replaced, writer.fork(58)).join();
     }
     return writer;
   },
@@ -2428,10 +2428,10 @@ function createBaseStoredLease(): StoredLease {
 export const StoredLease: MessageFns<StoredLease> = {
   encode(message: StoredLease, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ttlSeconds !== 0) {
-      writer.uint32(8).uint64(message.ttlSeconds);
+      writer.uint64(8, message.ttlSeconds);
     }
     if (message.checkpointMs !== undefined) {
-      writer.uint32(16).uint64(message.checkpointMs);
+      writer.uint64(16, message.checkpointMs);
     }
     return writer;
   },
@@ -2494,28 +2494,28 @@ function createBaseOutcome(): Outcome {
 export const Outcome: MessageFns<Outcome> = {
   encode(message: Outcome, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
-      writer.uint32(8).uint64(message.revision);
+      writer.uint64(8, message.revision);
     }
     if (message.generation !== 0) {
-      writer.uint32(16).uint64(message.generation);
+      writer.uint64(16, message.generation);
     }
     if (message.existed !== false) {
-      writer.uint32(24).bool(message.existed);
+      writer.bool(24, message.existed);
     }
     if (message.index !== 0) {
-      writer.uint32(32).uint64(message.index);
+      writer.uint64(32, message.index);
     }
     if (message.succeeded !== undefined) {
-      writer.uint32(40).bool(message.succeeded);
+      writer.bool(40, message.succeeded);
     }
     if (message.fingerprint !== 0) {
-      writer.uint32(48).uint32(message.fingerprint);
+      writer.uint32(48, message.fingerprint);
     }
     if (message.refused !== undefined) {
-      writer.uint32(56).bool(message.refused);
+      writer.bool(56, message.refused);
     }
     if (message.lease !== undefined) {
-      writer.uint32(64).uint64(message.lease);
+      writer.uint64(64, message.lease);
     }
     return writer;
   },
@@ -2617,16 +2617,16 @@ function createBaseSessionRecord(): SessionRecord {
 export const SessionRecord: MessageFns<SessionRecord> = {
   encode(message: SessionRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.answeredBelow !== 0) {
-      writer.uint32(8).uint64(message.answeredBelow);
+      writer.uint64(8, message.answeredBelow);
     }
     if (message.lastAt !== 0) {
-      writer.uint32(16).uint64(message.lastAt);
+      writer.uint64(16, message.lastAt);
     }
     if (message.expired !== false) {
-      writer.uint32(24).bool(message.expired);
+      writer.bool(24, message.expired);
     }
     if (message.expiredAt !== 0) {
-      writer.uint32(32).uint64(message.expiredAt);
+      writer.uint64(32, message.expiredAt);
     }
     return writer;
   },
@@ -2696,7 +2696,7 @@ function createBaseEpochRanges(): EpochRanges {
 export const EpochRanges: MessageFns<EpochRanges> = {
   encode(message: EpochRanges, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.epochRanges) {
-      EpochRange.encode(v!, writer.uint32(10).fork()).join();
+      EpochRange.encode(v!, writer.fork(10)).join();
     }
     return writer;
   },
@@ -2742,13 +2742,13 @@ function createBaseEpochRange(): EpochRange {
 export const EpochRange: MessageFns<EpochRange> = {
   encode(message: EpochRange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.generation !== 0) {
-      writer.uint32(8).uint64(message.generation);
+      writer.uint64(8, message.generation);
     }
     if (message.first !== 0) {
-      writer.uint32(16).uint64(message.first);
+      writer.uint64(16, message.first);
     }
     if (message.last !== 0) {
-      writer.uint32(24).uint64(message.last);
+      writer.uint64(24, message.last);
     }
     return writer;
   },
@@ -2828,59 +2828,59 @@ function createBaseHopRecord(): HopRecord {
 export const HopRecord: MessageFns<HopRecord> = {
   encode(message: HopRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.end !== undefined) {
-      EntryId.encode(message.end, writer.uint32(10).fork()).join();
+      EntryId.encode(message.end, writer.fork(10)).join();
     }
     if (message.first !== 0) {
-      writer.uint32(16).uint64(message.first);
+      writer.uint64(16, message.first);
     }
     if (message.node !== "") {
-      writer.uint32(26).string(message.node);
+      writer.string(26, message.node);
     }
     if (message.epoch !== 0) {
-      writer.uint32(32).uint64(message.epoch);
+      writer.uint64(32, message.epoch);
     }
     if (message.position !== 0) {
-      writer.uint32(40).uint32(message.position);
+      writer.uint32(40, message.position);
     }
     if (message.role !== "") {
-      writer.uint32(50).string(message.role);
+      writer.string(50, message.role);
     }
     if (message.predecessor !== "") {
-      writer.uint32(58).string(message.predecessor);
+      writer.string(58, message.predecessor);
     }
     if (message.arrived !== 0) {
-      writer.uint32(65).double(message.arrived);
+      writer.double(65, message.arrived);
     }
     if (message.appended !== 0) {
-      writer.uint32(73).double(message.appended);
+      writer.double(73, message.appended);
     }
     if (message.writing !== 0) {
-      writer.uint32(81).double(message.writing);
+      writer.double(81, message.writing);
     }
     if (message.synced !== 0) {
-      writer.uint32(89).double(message.synced);
+      writer.double(89, message.synced);
     }
     if (message.forwarded !== 0) {
-      writer.uint32(97).double(message.forwarded);
+      writer.double(97, message.forwarded);
     }
     if (message.acked !== 0) {
-      writer.uint32(105).double(message.acked);
+      writer.double(105, message.acked);
     }
     if (message.committed !== 0) {
-      writer.uint32(113).double(message.committed);
+      writer.double(113, message.committed);
     }
     if (message.acknowledged !== 0) {
-      writer.uint32(121).double(message.acknowledged);
+      writer.double(121, message.acknowledged);
     }
     if (message.arrivals.length !== 0) {
-      writer.uint32(130).fork();
+      writer.fork(130);
       for (const v of message.arrivals) {
-        writer.double(v);
+        writer.double(0, v);
       }
       writer.join();
     }
     if (message.cut !== false) {
-      writer.uint32(136).bool(message.cut);
+      writer.bool(136, message.cut);
     }
     return writer;
   },
@@ -3064,28 +3064,28 @@ function createBaseSnapshotBase(): SnapshotBase {
 export const SnapshotBase: MessageFns<SnapshotBase> = {
   encode(message: SnapshotBase, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.at !== undefined) {
-      EntryId.encode(message.at, writer.uint32(10).fork()).join();
+      EntryId.encode(message.at, writer.fork(10)).join();
     }
     if (message.chunks !== 0) {
-      writer.uint32(16).uint64(message.chunks);
+      writer.uint64(16, message.chunks);
     }
     if (message.objects !== 0) {
-      writer.uint32(24).uint64(message.objects);
+      writer.uint64(24, message.objects);
     }
     if (message.sessions !== 0) {
-      writer.uint32(32).uint64(message.sessions);
+      writer.uint64(32, message.sessions);
     }
     if (message.time !== 0) {
-      writer.uint32(40).uint64(message.time);
+      writer.uint64(40, message.time);
     }
     if (message.stateHash !== "") {
-      writer.uint32(50).string(message.stateHash);
+      writer.string(50, message.stateHash);
     }
     for (const v of message.epochRanges) {
-      EpochRange.encode(v!, writer.uint32(58).fork()).join();
+      EpochRange.encode(v!, writer.fork(58)).join();
     }
     if (message.revision !== 0) {
-      writer.uint32(64).uint64(message.revision);
+      writer.uint64(64, message.revision);
     }
     return writer;
   },
@@ -3187,19 +3187,19 @@ function createBaseSnapshotChunk(): SnapshotChunk {
 export const SnapshotChunk: MessageFns<SnapshotChunk> = {
   encode(message: SnapshotChunk, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.at !== undefined) {
-      EntryId.encode(message.at, writer.uint32(10).fork()).join();
+      EntryId.encode(message.at, writer.fork(10)).join();
     }
     if (message.sequence !== 0) {
-      writer.uint32(16).uint64(message.sequence);
+      writer.uint64(16, message.sequence);
     }
     if (message.last !== false) {
-      writer.uint32(24).bool(message.last);
+      writer.bool(24, message.last);
     }
     for (const v of message.records) {
-      SnapshotRecord.encode(v!, writer.uint32(34).fork()).join();
+      SnapshotRecord.encode(v!, writer.fork(34)).join();
     }
     if (message.checksum !== 0) {
-      writer.uint32(45).fixed32(message.checksum);
+      writer.fixed32(45, message.checksum);
     }
     return writer;
   },
@@ -3277,10 +3277,10 @@ function createBaseSnapshotRecord(): SnapshotRecord {
 export const SnapshotRecord: MessageFns<SnapshotRecord> = {
   encode(message: SnapshotRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     if (message.value.length !== 0) {
-      writer.uint32(18).bytes(message.value);
+      writer.bytes(18, message.value);
     }
     return writer;
   },

@@ -214,19 +214,19 @@ function createBaseMeetResponse(): MeetResponse {
 export const MeetResponse: MessageFns<MeetResponse> = {
   encode(message: MeetResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
-      writer.uint32(10).string(message.id);
+      writer.string(10, message.id);
     }
     if (message.clusterId !== "") {
-      writer.uint32(18).string(message.clusterId);
+      writer.string(18, message.clusterId);
     }
     if (message.list !== "") {
-      writer.uint32(26).string(message.list);
+      writer.string(26, message.list);
     }
     if (message.token !== "") {
-      writer.uint32(34).string(message.token);
+      writer.string(34, message.token);
     }
     if (message.pledge !== "") {
-      writer.uint32(42).string(message.pledge);
+      writer.string(42, message.pledge);
     }
     return writer;
   },
@@ -304,7 +304,7 @@ function createBaseProbeAddressRequest(): ProbeAddressRequest {
 export const ProbeAddressRequest: MessageFns<ProbeAddressRequest> = {
   encode(message: ProbeAddressRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.address !== "") {
-      writer.uint32(10).string(message.address);
+      writer.string(10, message.address);
     }
     return writer;
   },
@@ -350,7 +350,7 @@ function createBaseProbeAddressResponse(): ProbeAddressResponse {
 export const ProbeAddressResponse: MessageFns<ProbeAddressResponse> = {
   encode(message: ProbeAddressResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.isReachable !== false) {
-      writer.uint32(8).bool(message.isReachable);
+      writer.bool(8, message.isReachable);
     }
     return writer;
   },
@@ -396,7 +396,7 @@ function createBasePrepareRecordsRequest(): PrepareRecordsRequest {
 export const PrepareRecordsRequest: MessageFns<PrepareRecordsRequest> = {
   encode(message: PrepareRecordsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.records !== 0) {
-      writer.uint32(8).uint32(message.records);
+      writer.uint32(8, message.records);
     }
     return writer;
   },
@@ -477,54 +477,54 @@ function createBaseRaftMessage(): RaftMessage {
 export const RaftMessage: MessageFns<RaftMessage> = {
   encode(message: RaftMessage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.from !== "") {
-      writer.uint32(10).string(message.from);
+      writer.string(10, message.from);
     }
     if (message.to !== "") {
-      writer.uint32(18).string(message.to);
+      writer.string(18, message.to);
     }
     if (message.term !== 0) {
-      writer.uint32(24).uint64(message.term);
+      writer.uint64(24, message.term);
     }
     if (message.clusterId.length !== 0) {
-      writer.uint32(34).bytes(message.clusterId);
+      writer.bytes(34, message.clusterId);
     }
     switch (message.message?.$case) {
       case "voteRequest":
-        VoteRequest.encode(message.message.value, writer.uint32(42).fork()).join();
+        VoteRequest.encode(message.message.value, writer.fork(42)).join();
         break;
       case "voteResponse":
-        VoteResponse.encode(message.message.value, writer.uint32(50).fork()).join();
+        VoteResponse.encode(message.message.value, writer.fork(50)).join();
         break;
       case "appendRequest":
-        AppendRequest.encode(message.message.value, writer.uint32(58).fork()).join();
+        AppendRequest.encode(message.message.value, writer.fork(58)).join();
         break;
       case "appendResponse":
-        AppendResponse.encode(message.message.value, writer.uint32(66).fork()).join();
+        AppendResponse.encode(message.message.value, writer.fork(66)).join();
         break;
       case "proposal":
-        Proposal.encode(message.message.value, writer.uint32(74).fork()).join();
+        Proposal.encode(message.message.value, writer.fork(74)).join();
         break;
       case "proposalResult":
-        ProposalResult.encode(message.message.value, writer.uint32(82).fork()).join();
+        ProposalResult.encode(message.message.value, writer.fork(82)).join();
         break;
       case "snapshotRequest":
-        SnapshotRequest.encode(message.message.value, writer.uint32(98).fork()).join();
+        SnapshotRequest.encode(message.message.value, writer.fork(98)).join();
         break;
       case "timeoutNow":
-        TimeoutNow.encode(message.message.value, writer.uint32(106).fork()).join();
+        TimeoutNow.encode(message.message.value, writer.fork(106)).join();
         break;
       case "readRequest":
-        ReadRequest.encode(message.message.value, writer.uint32(114).fork()).join();
+        ReadRequest.encode(message.message.value, writer.fork(114)).join();
         break;
       case "readResult":
-        ReadResult.encode(message.message.value, writer.uint32(122).fork()).join();
+        ReadResult.encode(message.message.value, writer.fork(122)).join();
         break;
       case "removed":
-        Removed.encode(message.message.value, writer.uint32(130).fork()).join();
+        Removed.encode(message.message.value, writer.fork(130)).join();
         break;
     }
     if (message.address !== "") {
-      writer.uint32(90).string(message.address);
+      writer.string(90, message.address);
     }
     return writer;
   },
@@ -690,13 +690,13 @@ function createBaseVoteRequest(): VoteRequest {
 export const VoteRequest: MessageFns<VoteRequest> = {
   encode(message: VoteRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.preVote !== false) {
-      writer.uint32(8).bool(message.preVote);
+      writer.bool(8, message.preVote);
     }
     if (message.last !== undefined) {
-      EntryId.encode(message.last, writer.uint32(18).fork()).join();
+      EntryId.encode(message.last, writer.fork(18)).join();
     }
     if (message.transfer !== false) {
-      writer.uint32(24).bool(message.transfer);
+      writer.bool(24, message.transfer);
     }
     return writer;
   },
@@ -758,10 +758,10 @@ function createBaseVoteResponse(): VoteResponse {
 export const VoteResponse: MessageFns<VoteResponse> = {
   encode(message: VoteResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.preVote !== false) {
-      writer.uint32(8).bool(message.preVote);
+      writer.bool(8, message.preVote);
     }
     if (message.granted !== false) {
-      writer.uint32(16).bool(message.granted);
+      writer.bool(16, message.granted);
     }
     return writer;
   },
@@ -815,19 +815,19 @@ function createBaseAppendRequest(): AppendRequest {
 export const AppendRequest: MessageFns<AppendRequest> = {
   encode(message: AppendRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.previous !== undefined) {
-      EntryId.encode(message.previous, writer.uint32(10).fork()).join();
+      EntryId.encode(message.previous, writer.fork(10)).join();
     }
     for (const v of message.blocks) {
-      writer.uint32(18).bytes(v!);
+      writer.bytes(18, v!);
     }
     if (message.commit !== 0) {
-      writer.uint32(24).uint64(message.commit);
+      writer.uint64(24, message.commit);
     }
     if (message.round !== 0) {
-      writer.uint32(32).uint64(message.round);
+      writer.uint64(32, message.round);
     }
     if (message.acknowledged !== undefined) {
-      EntryId.encode(message.acknowledged, writer.uint32(42).fork()).join();
+      EntryId.encode(message.acknowledged, writer.fork(42)).join();
     }
     return writer;
   },
@@ -905,16 +905,16 @@ function createBaseAppendResponse(): AppendResponse {
 export const AppendResponse: MessageFns<AppendResponse> = {
   encode(message: AppendResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.accepted !== false) {
-      writer.uint32(8).bool(message.accepted);
+      writer.bool(8, message.accepted);
     }
     if (message.match !== 0) {
-      writer.uint32(16).uint64(message.match);
+      writer.uint64(16, message.match);
     }
     if (message.conflict !== undefined) {
-      EntryId.encode(message.conflict, writer.uint32(26).fork()).join();
+      EntryId.encode(message.conflict, writer.fork(26)).join();
     }
     if (message.round !== 0) {
-      writer.uint32(32).uint64(message.round);
+      writer.uint64(32, message.round);
     }
     return writer;
   },
@@ -984,13 +984,13 @@ function createBaseSnapshotRequest(): SnapshotRequest {
 export const SnapshotRequest: MessageFns<SnapshotRequest> = {
   encode(message: SnapshotRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.snapshot !== undefined) {
-      RaftSnapshot.encode(message.snapshot, writer.uint32(10).fork()).join();
+      RaftSnapshot.encode(message.snapshot, writer.fork(10)).join();
     }
     if (message.round !== 0) {
-      writer.uint32(16).uint64(message.round);
+      writer.uint64(16, message.round);
     }
     if (message.acknowledged !== undefined) {
-      EntryId.encode(message.acknowledged, writer.uint32(26).fork()).join();
+      EntryId.encode(message.acknowledged, writer.fork(26)).join();
     }
     return writer;
   },
@@ -1087,7 +1087,7 @@ function createBaseReadRequest(): ReadRequest {
 export const ReadRequest: MessageFns<ReadRequest> = {
   encode(message: ReadRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== 0) {
-      writer.uint32(8).uint64(message.id);
+      writer.uint64(8, message.id);
     }
     return writer;
   },
@@ -1133,13 +1133,13 @@ function createBaseReadResult(): ReadResult {
 export const ReadResult: MessageFns<ReadResult> = {
   encode(message: ReadResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== 0) {
-      writer.uint32(8).uint64(message.id);
+      writer.uint64(8, message.id);
     }
     if (message.reason !== "") {
-      writer.uint32(18).string(message.reason);
+      writer.string(18, message.reason);
     }
     if (message.index !== 0) {
-      writer.uint32(24).uint64(message.index);
+      writer.uint64(24, message.index);
     }
     return writer;
   },
@@ -1236,19 +1236,19 @@ function createBaseProposal(): Proposal {
 export const Proposal: MessageFns<Proposal> = {
   encode(message: Proposal, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== 0) {
-      writer.uint32(8).uint64(message.id);
+      writer.uint64(8, message.id);
     }
     if (message.request !== undefined) {
-      RequestId.encode(message.request, writer.uint32(18).fork()).join();
+      RequestId.encode(message.request, writer.fork(18)).join();
     }
     if (message.payload.length !== 0) {
-      writer.uint32(26).bytes(message.payload);
+      writer.bytes(26, message.payload);
     }
     if (message.trace.length !== 0) {
-      writer.uint32(34).bytes(message.trace);
+      writer.bytes(34, message.trace);
     }
     if (message.change !== undefined) {
-      GroupChange.encode(message.change, writer.uint32(42).fork()).join();
+      GroupChange.encode(message.change, writer.fork(42)).join();
     }
     return writer;
   },
@@ -1327,13 +1327,13 @@ export const GroupChange: MessageFns<GroupChange> = {
   encode(message: GroupChange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.change?.$case) {
       case "add":
-        GroupMember.encode(message.change.value, writer.uint32(10).fork()).join();
+        GroupMember.encode(message.change.value, writer.fork(10)).join();
         break;
       case "remove":
-        writer.uint32(18).string(message.change.value);
+        writer.string(18, message.change.value);
         break;
       case "transfer":
-        writer.uint32(26).string(message.change.value);
+        writer.string(26, message.change.value);
         break;
     }
     return writer;
@@ -1396,16 +1396,16 @@ function createBaseProposalResult(): ProposalResult {
 export const ProposalResult: MessageFns<ProposalResult> = {
   encode(message: ProposalResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== 0) {
-      writer.uint32(8).uint64(message.id);
+      writer.uint64(8, message.id);
     }
     if (message.reason !== "") {
-      writer.uint32(18).string(message.reason);
+      writer.string(18, message.reason);
     }
     if (message.index !== 0) {
-      writer.uint32(24).uint64(message.index);
+      writer.uint64(24, message.index);
     }
     if (message.result.length !== 0) {
-      writer.uint32(34).bytes(message.result);
+      writer.bytes(34, message.result);
     }
     return writer;
   },

@@ -145,31 +145,31 @@ function createBaseSurvivor(): Survivor {
 export const Survivor: MessageFns<Survivor> = {
   encode(message: Survivor, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
-      writer.uint32(10).string(message.id);
+      writer.string(10, message.id);
     }
     if (message.address !== "") {
-      writer.uint32(18).string(message.address);
+      writer.string(18, message.address);
     }
     if (message.clusterId.length !== 0) {
-      writer.uint32(26).bytes(message.clusterId);
+      writer.bytes(26, message.clusterId);
     }
     if (message.view !== undefined) {
-      View.encode(message.view, writer.uint32(34).fork()).join();
+      View.encode(message.view, writer.fork(34)).join();
     }
     if (message.coordinator !== "") {
-      writer.uint32(42).string(message.coordinator);
+      writer.string(42, message.coordinator);
     }
     if (message.group !== undefined) {
-      RaftGroup.encode(message.group, writer.uint32(50).fork()).join();
+      RaftGroup.encode(message.group, writer.fork(50)).join();
     }
     if (message.hasLeader !== false) {
-      writer.uint32(56).bool(message.hasLeader);
+      writer.bool(56, message.hasLeader);
     }
     if (message.copy !== undefined) {
-      SurvivingCopy.encode(message.copy, writer.uint32(66).fork()).join();
+      SurvivingCopy.encode(message.copy, writer.fork(66)).join();
     }
     if (message.isStarting !== false) {
-      writer.uint32(72).bool(message.isStarting);
+      writer.bool(72, message.isStarting);
     }
     return writer;
   },
@@ -287,25 +287,25 @@ function createBaseSurvivingCopy(): SurvivingCopy {
 export const SurvivingCopy: MessageFns<SurvivingCopy> = {
   encode(message: SurvivingCopy, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.storeId.length !== 0) {
-      writer.uint32(10).bytes(message.storeId);
+      writer.bytes(10, message.storeId);
     }
     if (message.last !== undefined) {
-      EntryId.encode(message.last, writer.uint32(18).fork()).join();
+      EntryId.encode(message.last, writer.fork(18)).join();
     }
     if (message.revision !== 0) {
-      writer.uint32(24).uint64(message.revision);
+      writer.uint64(24, message.revision);
     }
     if (message.lastAt !== 0) {
-      writer.uint32(32).uint64(message.lastAt);
+      writer.uint64(32, message.lastAt);
     }
     if (message.hasReadLease !== false) {
-      writer.uint32(40).bool(message.hasReadLease);
+      writer.bool(40, message.hasReadLease);
     }
     if (message.damage !== "") {
-      writer.uint32(50).string(message.damage);
+      writer.string(50, message.damage);
     }
     for (const v of message.clientUrls) {
-      writer.uint32(58).string(v!);
+      writer.string(58, v!);
     }
     return writer;
   },
@@ -399,7 +399,7 @@ function createBaseRecoverRequest(): RecoverRequest {
 export const RecoverRequest: MessageFns<RecoverRequest> = {
   encode(message: RecoverRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.confirmed !== undefined) {
-      RecoveryPlan.encode(message.confirmed, writer.uint32(10).fork()).join();
+      RecoveryPlan.encode(message.confirmed, writer.fork(10)).join();
     }
     return writer;
   },
@@ -453,25 +453,25 @@ function createBaseRecoveryPlan(): RecoveryPlan {
 export const RecoveryPlan: MessageFns<RecoveryPlan> = {
   encode(message: RecoveryPlan, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.clusterId.length !== 0) {
-      writer.uint32(10).bytes(message.clusterId);
+      writer.bytes(10, message.clusterId);
     }
     if (message.planner !== "") {
-      writer.uint32(18).string(message.planner);
+      writer.string(18, message.planner);
     }
     if (message.kept !== "") {
-      writer.uint32(26).string(message.kept);
+      writer.string(26, message.kept);
     }
     if (message.copy !== undefined) {
-      SurvivingCopy.encode(message.copy, writer.uint32(34).fork()).join();
+      SurvivingCopy.encode(message.copy, writer.fork(34)).join();
     }
     if (message.wasServing !== false) {
-      writer.uint32(40).bool(message.wasServing);
+      writer.bool(40, message.wasServing);
     }
     for (const v of message.rejoining) {
-      writer.uint32(50).string(v!);
+      writer.string(50, v!);
     }
     for (const v of message.lost) {
-      writer.uint32(58).string(v!);
+      writer.string(58, v!);
     }
     return writer;
   },
@@ -565,13 +565,13 @@ function createBaseSuccession(): Succession {
 export const Succession: MessageFns<Succession> = {
   encode(message: Succession, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.view !== undefined) {
-      View.encode(message.view, writer.uint32(10).fork()).join();
+      View.encode(message.view, writer.fork(10)).join();
     }
     for (const v of message.addresses) {
-      writer.uint32(18).string(v!);
+      writer.string(18, v!);
     }
     if (message.group !== undefined) {
-      RaftGroup.encode(message.group, writer.uint32(26).fork()).join();
+      RaftGroup.encode(message.group, writer.fork(26)).join();
     }
     return writer;
   },

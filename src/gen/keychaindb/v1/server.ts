@@ -166,28 +166,28 @@ function createBaseDescribeResponse(): DescribeResponse {
 export const DescribeResponse: MessageFns<DescribeResponse> = {
   encode(message: DescribeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.clientUrls) {
-      writer.uint32(10).string(v!);
+      writer.string(10, v!);
     }
     if (message.revision !== 0) {
-      writer.uint32(16).uint64(message.revision);
+      writer.uint64(16, message.revision);
     }
     if (message.historyFrom !== 0) {
-      writer.uint32(24).uint64(message.historyFrom);
+      writer.uint64(24, message.historyFrom);
     }
     if (message.index !== 0) {
-      writer.uint32(32).uint64(message.index);
+      writer.uint64(32, message.index);
     }
     if (message.watermark !== 0) {
-      writer.uint32(40).uint64(message.watermark);
+      writer.uint64(40, message.watermark);
     }
     if (message.hasReadLease !== false) {
-      writer.uint32(48).bool(message.hasReadLease);
+      writer.bool(48, message.hasReadLease);
     }
     if (message.storeBytes !== 0) {
-      writer.uint32(56).uint64(message.storeBytes);
+      writer.uint64(56, message.storeBytes);
     }
     if (message.liveBytes !== 0) {
-      writer.uint32(64).uint64(message.liveBytes);
+      writer.uint64(64, message.liveBytes);
     }
     return writer;
   },

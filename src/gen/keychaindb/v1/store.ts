@@ -86,16 +86,16 @@ function createBaseSplitBlock(): SplitBlock {
 export const SplitBlock: MessageFns<SplitBlock> = {
   encode(message: SplitBlock, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.previous !== undefined) {
-      EntryId.encode(message.previous, writer.uint32(10).fork()).join();
+      EntryId.encode(message.previous, writer.fork(10)).join();
     }
     if (message.end !== undefined) {
-      EntryId.encode(message.end, writer.uint32(18).fork()).join();
+      EntryId.encode(message.end, writer.fork(18)).join();
     }
     if (message.rest.length !== 0) {
-      writer.uint32(26).bytes(message.rest);
+      writer.bytes(26, message.rest);
     }
     for (const v of message.gaps) {
-      BlockGap.encode(v!, writer.uint32(34).fork()).join();
+      BlockGap.encode(v!, writer.fork(34)).join();
     }
     return writer;
   },
@@ -165,16 +165,16 @@ function createBaseBlockGap(): BlockGap {
 export const BlockGap: MessageFns<BlockGap> = {
   encode(message: BlockGap, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.at !== 0) {
-      writer.uint32(8).uint32(message.at);
+      writer.uint32(8, message.at);
     }
     if (message.record.length !== 0) {
-      writer.uint32(18).bytes(message.record);
+      writer.bytes(18, message.record);
     }
     if (message.start !== 0) {
-      writer.uint32(24).uint32(message.start);
+      writer.uint32(24, message.start);
     }
     if (message.length !== 0) {
-      writer.uint32(32).uint32(message.length);
+      writer.uint32(32, message.length);
     }
     return writer;
   },
@@ -244,19 +244,19 @@ function createBaseSavedIndex(): SavedIndex {
 export const SavedIndex: MessageFns<SavedIndex> = {
   encode(message: SavedIndex, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.entry !== 0) {
-      writer.uint32(8).uint64(message.entry);
+      writer.uint64(8, message.entry);
     }
     if (message.versions !== 0) {
-      writer.uint32(16).uint64(message.versions);
+      writer.uint64(16, message.versions);
     }
     if (message.logStart !== 0) {
-      writer.uint32(24).uint64(message.logStart);
+      writer.uint64(24, message.logStart);
     }
     for (const v of message.rangeDeletions) {
-      writer.uint32(34).bytes(v!);
+      writer.bytes(34, v!);
     }
     if (message.revision !== 0) {
-      writer.uint32(40).uint64(message.revision);
+      writer.uint64(40, message.revision);
     }
     return writer;
   },
@@ -334,7 +334,7 @@ function createBaseIndexChunk(): IndexChunk {
 export const IndexChunk: MessageFns<IndexChunk> = {
   encode(message: IndexChunk, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.versions) {
-      IndexedVersion.encode(v!, writer.uint32(10).fork()).join();
+      IndexedVersion.encode(v!, writer.fork(10)).join();
     }
     return writer;
   },
@@ -389,28 +389,28 @@ function createBaseIndexedVersion(): IndexedVersion {
 export const IndexedVersion: MessageFns<IndexedVersion> = {
   encode(message: IndexedVersion, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
-      writer.uint32(10).bytes(message.key);
+      writer.bytes(10, message.key);
     }
     if (message.revision !== 0) {
-      writer.uint32(16).uint64(message.revision);
+      writer.uint64(16, message.revision);
     }
     if (message.index !== 0) {
-      writer.uint32(24).uint64(message.index);
+      writer.uint64(24, message.index);
     }
     if (message.createRevision !== 0) {
-      writer.uint32(32).uint64(message.createRevision);
+      writer.uint64(32, message.createRevision);
     }
     if (message.version !== 0) {
-      writer.uint32(40).uint64(message.version);
+      writer.uint64(40, message.version);
     }
     if (message.lease !== undefined) {
-      writer.uint32(48).uint64(message.lease);
+      writer.uint64(48, message.lease);
     }
     if (message.recordBytes !== 0) {
-      writer.uint32(56).uint32(message.recordBytes);
+      writer.uint32(56, message.recordBytes);
     }
     if (message.valueBytes !== 0) {
-      writer.uint32(64).uint32(message.valueBytes);
+      writer.uint32(64, message.valueBytes);
     }
     return writer;
   },
@@ -512,19 +512,19 @@ function createBaseStoredFindings(): StoredFindings {
 export const StoredFindings: MessageFns<StoredFindings> = {
   encode(message: StoredFindings, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.damage !== "") {
-      writer.uint32(10).string(message.damage);
+      writer.string(10, message.damage);
     }
     for (const v of message.damagedParts) {
-      StoredPart.encode(v!, writer.uint32(18).fork()).join();
+      StoredPart.encode(v!, writer.fork(18)).join();
     }
     for (const v of message.disputes) {
-      Disputed.encode(v!, writer.uint32(26).fork()).join();
+      Disputed.encode(v!, writer.fork(26)).join();
     }
     if (message.checkedAt !== 0) {
-      writer.uint32(32).uint64(message.checkedAt);
+      writer.uint64(32, message.checkedAt);
     }
     if (message.isCopy !== false) {
-      writer.uint32(40).bool(message.isCopy);
+      writer.bool(40, message.isCopy);
     }
     return writer;
   },
@@ -602,10 +602,10 @@ function createBaseStoredPart(): StoredPart {
 export const StoredPart: MessageFns<StoredPart> = {
   encode(message: StoredPart, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.from.length !== 0) {
-      writer.uint32(10).bytes(message.from);
+      writer.bytes(10, message.from);
     }
     if (message.to.length !== 0) {
-      writer.uint32(18).bytes(message.to);
+      writer.bytes(18, message.to);
     }
     return writer;
   },

@@ -48,10 +48,10 @@ function createBaseStreamOpening(): StreamOpening {
 export const StreamOpening: MessageFns<StreamOpening> = {
   encode(message: StreamOpening, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.method !== "") {
-      writer.uint32(10).string(message.method);
+      writer.string(10, message.method);
     }
     if (message.process !== undefined) {
-      ProcessIntroduction.encode(message.process, writer.uint32(18).fork()).join();
+      ProcessIntroduction.encode(message.process, writer.fork(18)).join();
     }
     return writer;
   },
@@ -105,7 +105,7 @@ function createBaseStreamOpened(): StreamOpened {
 export const StreamOpened: MessageFns<StreamOpened> = {
   encode(message: StreamOpened, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.process !== undefined) {
-      ProcessIntroduction.encode(message.process, writer.uint32(10).fork()).join();
+      ProcessIntroduction.encode(message.process, writer.fork(10)).join();
     }
     return writer;
   },
@@ -151,16 +151,16 @@ function createBaseProcessIntroduction(): ProcessIntroduction {
 export const ProcessIntroduction: MessageFns<ProcessIntroduction> = {
   encode(message: ProcessIntroduction, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
-      writer.uint32(10).string(message.name);
+      writer.string(10, message.name);
     }
     if (message.version !== "") {
-      writer.uint32(18).string(message.version);
+      writer.string(18, message.version);
     }
     if (message.cluster !== undefined) {
-      writer.uint32(26).string(message.cluster);
+      writer.string(26, message.cluster);
     }
     if (message.address !== undefined) {
-      writer.uint32(34).string(message.address);
+      writer.string(34, message.address);
     }
     return writer;
   },
@@ -230,10 +230,10 @@ function createBaseStreamClosing(): StreamClosing {
 export const StreamClosing: MessageFns<StreamClosing> = {
   encode(message: StreamClosing, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.reason !== "") {
-      writer.uint32(10).string(message.reason);
+      writer.string(10, message.reason);
     }
     if (message.error !== undefined) {
-      OperationError.encode(message.error, writer.uint32(18).fork()).join();
+      OperationError.encode(message.error, writer.fork(18)).join();
     }
     return writer;
   },

@@ -102,16 +102,16 @@ function createBaseGetTraceRequest(): GetTraceRequest {
 export const GetTraceRequest: MessageFns<GetTraceRequest> = {
   encode(message: GetTraceRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.traceId.length !== 0) {
-      writer.uint32(10).bytes(message.traceId);
+      writer.bytes(10, message.traceId);
     }
     if (message.entry !== undefined) {
-      EntryId.encode(message.entry, writer.uint32(18).fork()).join();
+      EntryId.encode(message.entry, writer.fork(18)).join();
     }
     if (message.request !== undefined) {
-      RequestId.encode(message.request, writer.uint32(26).fork()).join();
+      RequestId.encode(message.request, writer.fork(26)).join();
     }
     if (message.keep !== false) {
-      writer.uint32(32).bool(message.keep);
+      writer.bool(32, message.keep);
     }
     return writer;
   },
@@ -181,10 +181,10 @@ function createBaseGetTraceResponse(): GetTraceResponse {
 export const GetTraceResponse: MessageFns<GetTraceResponse> = {
   encode(message: GetTraceResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.spans) {
-      Span.encode(v!, writer.uint32(10).fork()).join();
+      Span.encode(v!, writer.fork(10)).join();
     }
     for (const v of message.silent) {
-      writer.uint32(18).string(v!);
+      writer.string(18, v!);
     }
     return writer;
   },
@@ -251,40 +251,40 @@ function createBaseSpan(): Span {
 export const Span: MessageFns<Span> = {
   encode(message: Span, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.traceId !== "") {
-      writer.uint32(10).string(message.traceId);
+      writer.string(10, message.traceId);
     }
     if (message.spanId !== "") {
-      writer.uint32(18).string(message.spanId);
+      writer.string(18, message.spanId);
     }
     if (message.parentId !== "") {
-      writer.uint32(26).string(message.parentId);
+      writer.string(26, message.parentId);
     }
     if (message.name !== "") {
-      writer.uint32(34).string(message.name);
+      writer.string(34, message.name);
     }
     if (message.kind !== 0) {
-      writer.uint32(40).int32(message.kind);
+      writer.int32(40, message.kind);
     }
     if (message.service !== "") {
-      writer.uint32(50).string(message.service);
+      writer.string(50, message.service);
     }
     if (message.instance !== "") {
-      writer.uint32(58).string(message.instance);
+      writer.string(58, message.instance);
     }
     if (message.startUs !== 0) {
-      writer.uint32(65).double(message.startUs);
+      writer.double(65, message.startUs);
     }
     if (message.endUs !== 0) {
-      writer.uint32(73).double(message.endUs);
+      writer.double(73, message.endUs);
     }
     if (message.attributes !== undefined) {
-      Struct.encode(Struct.wrap(message.attributes), writer.uint32(82).fork()).join();
+      Struct.encode(Struct.wrap(message.attributes), writer.fork(82)).join();
     }
     for (const v of message.links) {
-      SpanLink.encode(v!, writer.uint32(90).fork()).join();
+      SpanLink.encode(v!, writer.fork(90)).join();
     }
     if (message.error !== "") {
-      writer.uint32(98).string(message.error);
+      writer.string(98, message.error);
     }
     return writer;
   },
@@ -418,10 +418,10 @@ function createBaseSpanLink(): SpanLink {
 export const SpanLink: MessageFns<SpanLink> = {
   encode(message: SpanLink, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.traceId !== "") {
-      writer.uint32(10).string(message.traceId);
+      writer.string(10, message.traceId);
     }
     if (message.spanId !== "") {
-      writer.uint32(18).string(message.spanId);
+      writer.string(18, message.spanId);
     }
     return writer;
   },
@@ -475,10 +475,10 @@ function createBaseSetLogLevelRequest(): SetLogLevelRequest {
 export const SetLogLevelRequest: MessageFns<SetLogLevelRequest> = {
   encode(message: SetLogLevelRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.level !== "") {
-      writer.uint32(10).string(message.level);
+      writer.string(10, message.level);
     }
     if (message.process !== "") {
-      writer.uint32(18).string(message.process);
+      writer.string(18, message.process);
     }
     return writer;
   },
@@ -532,10 +532,10 @@ function createBaseSetLogLevelResponse(): SetLogLevelResponse {
 export const SetLogLevelResponse: MessageFns<SetLogLevelResponse> = {
   encode(message: SetLogLevelResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.process !== "") {
-      writer.uint32(10).string(message.process);
+      writer.string(10, message.process);
     }
     if (message.before !== "") {
-      writer.uint32(18).string(message.before);
+      writer.string(18, message.before);
     }
     return writer;
   },

@@ -75,23 +75,23 @@ function createBaseServerReflectionRequest(): ServerReflectionRequest {
 export const ServerReflectionRequest: MessageFns<ServerReflectionRequest> = {
   encode(message: ServerReflectionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.host !== "") {
-      writer.uint32(10).string(message.host);
+      writer.string(10, message.host);
     }
     switch (message.messageRequest?.$case) {
       case "fileByFilename":
-        writer.uint32(26).string(message.messageRequest.value);
+        writer.string(26, message.messageRequest.value);
         break;
       case "fileContainingSymbol":
-        writer.uint32(34).string(message.messageRequest.value);
+        writer.string(34, message.messageRequest.value);
         break;
       case "fileContainingExtension":
-        ExtensionRequest.encode(message.messageRequest.value, writer.uint32(42).fork()).join();
+        ExtensionRequest.encode(message.messageRequest.value, writer.fork(42)).join();
         break;
       case "allExtensionNumbersOfType":
-        writer.uint32(50).string(message.messageRequest.value);
+        writer.string(50, message.messageRequest.value);
         break;
       case "listServices":
-        writer.uint32(58).string(message.messageRequest.value);
+        writer.string(58, message.messageRequest.value);
         break;
     }
     return writer;
@@ -181,10 +181,10 @@ function createBaseExtensionRequest(): ExtensionRequest {
 export const ExtensionRequest: MessageFns<ExtensionRequest> = {
   encode(message: ExtensionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.containingType !== "") {
-      writer.uint32(10).string(message.containingType);
+      writer.string(10, message.containingType);
     }
     if (message.extensionNumber !== 0) {
-      writer.uint32(16).int32(message.extensionNumber);
+      writer.int32(16, message.extensionNumber);
     }
     return writer;
   },
@@ -238,23 +238,23 @@ function createBaseServerReflectionResponse(): ServerReflectionResponse {
 export const ServerReflectionResponse: MessageFns<ServerReflectionResponse> = {
   encode(message: ServerReflectionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.validHost !== "") {
-      writer.uint32(10).string(message.validHost);
+      writer.string(10, message.validHost);
     }
     if (message.originalRequest !== undefined) {
-      ServerReflectionRequest.encode(message.originalRequest, writer.uint32(18).fork()).join();
+      ServerReflectionRequest.encode(message.originalRequest, writer.fork(18)).join();
     }
     switch (message.messageResponse?.$case) {
       case "fileDescriptorResponse":
-        FileDescriptorResponse.encode(message.messageResponse.value, writer.uint32(34).fork()).join();
+        FileDescriptorResponse.encode(message.messageResponse.value, writer.fork(34)).join();
         break;
       case "allExtensionNumbersResponse":
-        ExtensionNumberResponse.encode(message.messageResponse.value, writer.uint32(42).fork()).join();
+        ExtensionNumberResponse.encode(message.messageResponse.value, writer.fork(42)).join();
         break;
       case "listServicesResponse":
-        ListServiceResponse.encode(message.messageResponse.value, writer.uint32(50).fork()).join();
+        ListServiceResponse.encode(message.messageResponse.value, writer.fork(50)).join();
         break;
       case "errorResponse":
-        ErrorResponse.encode(message.messageResponse.value, writer.uint32(58).fork()).join();
+        ErrorResponse.encode(message.messageResponse.value, writer.fork(58)).join();
         break;
     }
     return writer;
@@ -350,7 +350,7 @@ function createBaseFileDescriptorResponse(): FileDescriptorResponse {
 export const FileDescriptorResponse: MessageFns<FileDescriptorResponse> = {
   encode(message: FileDescriptorResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.fileDescriptorProto) {
-      writer.uint32(10).bytes(v!);
+      writer.bytes(10, v!);
     }
     return writer;
   },
@@ -396,12 +396,12 @@ function createBaseExtensionNumberResponse(): ExtensionNumberResponse {
 export const ExtensionNumberResponse: MessageFns<ExtensionNumberResponse> = {
   encode(message: ExtensionNumberResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.baseTypeName !== "") {
-      writer.uint32(10).string(message.baseTypeName);
+      writer.string(10, message.baseTypeName);
     }
     if (message.extensionNumber.length !== 0) {
-      writer.uint32(18).fork();
+      writer.fork(18);
       for (const v of message.extensionNumber) {
-        writer.int32(v);
+        writer.int32(0, v);
       }
       writer.join();
     }
@@ -467,7 +467,7 @@ function createBaseListServiceResponse(): ListServiceResponse {
 export const ListServiceResponse: MessageFns<ListServiceResponse> = {
   encode(message: ListServiceResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.service) {
-      ServiceResponse.encode(v!, writer.uint32(10).fork()).join();
+      ServiceResponse.encode(v!, writer.fork(10)).join();
     }
     return writer;
   },
@@ -513,7 +513,7 @@ function createBaseServiceResponse(): ServiceResponse {
 export const ServiceResponse: MessageFns<ServiceResponse> = {
   encode(message: ServiceResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
-      writer.uint32(10).string(message.name);
+      writer.string(10, message.name);
     }
     return writer;
   },
@@ -559,10 +559,10 @@ function createBaseErrorResponse(): ErrorResponse {
 export const ErrorResponse: MessageFns<ErrorResponse> = {
   encode(message: ErrorResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.errorCode !== 0) {
-      writer.uint32(8).int32(message.errorCode);
+      writer.int32(8, message.errorCode);
     }
     if (message.errorMessage !== "") {
-      writer.uint32(18).string(message.errorMessage);
+      writer.string(18, message.errorMessage);
     }
     return writer;
   },
