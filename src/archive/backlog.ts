@@ -20,9 +20,10 @@ export class Backlog {
     if (this.#marks.length > marksMax) this.#marks = this.#marks.filter((_, at) => at % 2 === 0);
   }
 
-  /** The oldest missing entry is from before this backlog began, and was committed at this time. */
+  /** An entry of this time is missing. It may be from before this backlog began. */
   inherit(since: number): void {
-    if (this.#marks[0]?.first === 0) this.#marks[0] = { first: 0, since };
+    if (this.#marks[0]?.first === 0 && since < this.#marks[0].since)
+      this.#marks[0] = { first: 0, since };
   }
 
   /** The age of the oldest entry after `restorable`; 0 if there is none. */

@@ -312,8 +312,7 @@ export class Shipper {
     }
     if (first === undefined || last === undefined)
       throw new KeychainError('INTERNAL', `no committed block follows entry ${after.index}`);
-    if (this.#restorable === after.index)
-      this.#backlog.inherit(this.#now - Math.max(0, clock.wall() - first.at));
+    this.#backlog.inherit(this.#now - Math.max(0, clock.wall() - first.at));
     const segment = segmentOf(this.#timeline.name, pointOf(first), pointOf(last));
     const { fingerprint: previousFingerprint, beginsRun } = after;
     const body = encoded(ArchiveSegment, { previousFingerprint, beginsRun, blocks });

@@ -54,14 +54,15 @@ export async function restoreInto<Result>(
 
 /**
  * Call this before a role opens its data directory. Rejects with BAD_REQUEST if a restore into it has not finished. Completes a
- * restore that lacks only its last move.
+ * restore that lacks only its last move. `restoresAgain`: the server itself repeats an unfinished restore.
  */
-export async function checkRestore(dataDir: string): Promise<void> {
+export async function checkRestore(dataDir: string, { restoresAgain = false } = {}): Promise<void> {
   const ofServer = roles.includes(basename(resolve(dataDir))) ? [dirname(resolve(dataDir))] : [];
   for (const dir of [dataDir, join(dataDir, 'coordinator'), ...ofServer]) {
     const has = (...path: string[]): boolean => existsSync(join(dir, ...path));
     if (!has(mark) || has('store') || has('coordinator')) continue;
     if (!has('node')) {
+      if (restoresAgain) continue;
       const message = `a restore into ${dir} has not finished, so the directory lacks its data: run the same restore again, or wait for it if it still runs. To start without the data, remove ${join(dir, mark)}`;
       throw new KeychainError('BAD_REQUEST', message, { dir });
     }

@@ -21,6 +21,7 @@ import type {
   PeerMessage,
 } from '../gen/keychaindb/v1/chain.js';
 import type {
+  ArchiveVitals,
   CoordinatorPush,
   NodeHeartbeat,
   ProcessHealth,
@@ -80,6 +81,7 @@ export interface NodeOptions {
   readonly random: Random;
   readonly usage?: ProcessUsage | undefined;
   readonly health?: (() => ProcessHealth) | undefined;
+  readonly archiveVitals?: () => ArchiveVitals | undefined;
   /** What the node adds to its wall clock for tokens (R29). The leader of the coordinators sets it. */
   readonly clockCorrection?: { ms: number };
   readonly timing: Timing;
@@ -460,6 +462,7 @@ export class NodeHandle {
     // A spread that adds fields would make new hidden classes for each heartbeat.
     const vitals = Object.assign(this.#vitals.report(now), spaceReport(state), {
       transferShare,
+      archive: this.#options.archiveVitals?.(),
       clientAuthUnset: this.#options.clientAuthUnset,
     });
     const { clock, health, clockCorrection } = this.#options;

@@ -21,6 +21,7 @@ import type { FlagsOf } from './flags/command.js';
 import type { CoordinatorFlags, NodeFlags, ProxyFlags, ServerFlags } from './flags/role-flags.js';
 import { type limitFlags, quarterOfMemory, timingOf } from './flags/role-flags.js';
 import { checkOpenAddress } from './flags/tls-flags.js';
+import { archiveOf, beforeFoundingOf } from './host/archive.js';
 import { checkOwner, directories, warnIfReadable } from './host/directories.js';
 import { type HostOptions, realHost } from './host/host.js';
 import { announce, untilStopped } from './terminal/process.js';
@@ -51,8 +52,10 @@ async function runServerOnce(flags: ServerFlags, signal: StopSignal): Promise<nu
   );
   const host = realHost({ role: 'server', flags });
   const { log } = host.telemetry;
+  const archive = await archiveOf(flags);
+  const beforeFounding = beforeFoundingOf({ ...flags, advertise }, archive, host);
   await checkOwner(dataDir);
-  await checkRestore(dataDir);
+  await checkRestore(dataDir, { restoresAgain: flags.archiveRestore !== undefined });
   const isNew = !(await directories.hasStore((await roleDirectories(dataDir, directories)).node));
   const addresses = {
     clients: { '--listen': listen, '--http': http },
@@ -86,8 +89,13 @@ async function runServerOnce(flags: ServerFlags, signal: StopSignal): Promise<nu
     id,
     timing: timingOf(flags),
     peers: { listen: peerListen, advertise },
-    coordinator: { ...coordinatorOf(flags), cluster: flags.cluster, replace: flags.replace },
-    node: nodeOf({ ...flags, join: true }),
+    coordinator: {
+      ...coordinatorOf(flags),
+      cluster: flags.cluster,
+      replace: flags.replace,
+      beforeFounding,
+    },
+    node: { ...nodeOf({ ...flags, join: true }), archive },
     proxy: { ...proxyOf(flags), clientUrls: flags.advertiseClientUrls },
   };
   const end = await serve(config, (flags.workers ?? 1) > 1 ? { ...host, workers } : host, signal);
@@ -112,7 +120,8 @@ export async function runNode(flags: NodeFlags, protocol?: ProtocolVersion): Pro
   dialableAddress(flags);
   const peers = { listen, advertise, http };
   const host = await hostForPeers({ role: 'node', flags, protocol }, peers, flags.dataDir);
-  await serve({ id, timing: timingOf(flags), peers, coordinators, node: nodeOf(flags) }, host);
+  const node = { ...nodeOf(flags), archive: await archiveOf(flags) };
+  await serve({ id, timing: timingOf(flags), peers, coordinators, node }, host);
 }
 
 export async function runProxy(flags: ProxyFlags): Promise<void> {

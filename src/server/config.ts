@@ -1,4 +1,5 @@
 import type { BehaviorSubject } from 'rxjs';
+import type { ArchiveConfig } from '../archive/archiver.js';
 import type { Timing } from '../base/timing.js';
 import type { NodeOptions } from '../chain/runtime.js';
 import type { OperationLimits } from '../data/limits.js';
@@ -65,6 +66,7 @@ export interface NodeConfig
   > {
   readonly dataDir: string;
   readonly zone?: string | undefined;
+  readonly archive?: ArchiveConfig | undefined;
 }
 
 export interface ProxyConfig {

@@ -1,4 +1,5 @@
 import { BehaviorSubject } from 'rxjs';
+import { Archiver } from '../archive/archiver.js';
 import { equalBytes, noBytes, toHex } from '../base/bytes.js';
 import { type Cancel, pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
@@ -67,6 +68,7 @@ export class NodeRole {
   readonly #config: ServerConfig;
   readonly #host: Host;
   readonly #store: OpenStoreOptions;
+  readonly #archiver: Archiver;
   #current: NodeHandle | undefined;
   #firstIncarnation: number | undefined;
   /** The warning about an empty directory is logged once, not by each incarnation. */
@@ -92,6 +94,7 @@ export class NodeRole {
     this.#announced = folder.contact?.coordinators ?? [];
     this.#config = config;
     this.#host = host;
+    this.#archiver = new Archiver(plan.archive, host);
     this.#store = {
       folder,
       id,
@@ -284,6 +287,7 @@ export class NodeRole {
     if (handle instanceof KeychainError) return handle;
     this.#current = handle;
     started?.(handle);
+    this.#archiver.follow(handle, log);
     const { state } = handle;
     const following = handle
       .eventsOf(...followedEvents)
@@ -301,6 +305,7 @@ export class NodeRole {
     // A removed node goes on answering until the process has left the chain, so that others learn from it that it stopped.
     if (this.#isStopping) await this.#left;
     following.unsubscribe();
+    await this.#archiver.release({ flushes: this.#isStopping });
     await handle.close();
     return removal === undefined || this.#isStopping ? undefined : removal;
   }
@@ -326,6 +331,7 @@ export class NodeRole {
       random,
       usage,
       health,
+      archiveVitals: this.#archiver.vitals,
       clockCorrection: this.#clockCorrection,
       timing,
       log,

@@ -8,6 +8,7 @@ import { compactionShareDefault } from '../../chain/store/limits.js';
 import { txnOperationsMax, txnPartsMax } from '../../data/txn-check.js';
 import { keptEntriesDefault, snapshotEntriesDefault } from '../../raft/limits.js';
 import { logLevels } from '../../telemetry/log-levels.js';
+import { archiveFlags, foundingFlags } from './archive-flags.js';
 import type { FlagsOf } from './command.js';
 import {
   clientUrls,
@@ -308,6 +309,8 @@ export const serverFlags = {
   ...cacheFlags,
   ...compareFlags,
   ...compactionFlags,
+  ...archiveFlags,
+  ...foundingFlags,
   ...telemetryFlags,
   ...tlsFlags,
 } as const;
@@ -346,6 +349,7 @@ export const nodeFlags = {
   ...cacheFlags,
   ...tokenFlags,
   ...compactionFlags,
+  ...archiveFlags,
   ...telemetryFlags,
   ...tlsFlags,
 } as const;

@@ -1,9 +1,13 @@
 import type { ArchiveConfig } from '../../archive/archiver.js';
+import { foundingGuard } from '../../archive/founding.js';
 import { openArchive } from '../../archive/open.js';
 import { shippingLimits } from '../../archive/shipper.js';
 import { KeychainError } from '../../base/errors.js';
+import type { CoordinatorConfig } from '../../server/config.js';
+import type { Host } from '../../server/host.js';
 import type { archiveFlags } from '../flags/archive-flags.js';
 import type { FlagsOf } from '../flags/command.js';
+import type { ServerFlags } from '../flags/role-flags.js';
 
 /** The archive of a server or node; undefined if it has none. Rejects with BAD_REQUEST. */
 export async function archiveOf(
@@ -24,6 +28,26 @@ export async function archiveOf(
   }
   const archive = await openArchive({ archive: url, archiveKeyFile, dataDir });
   return { archive, limits: shippingLimits(archiveKeep) };
+}
+
+/** Throws BAD_REQUEST. */
+export function beforeFoundingOf(
+  flags: ServerFlags & { readonly advertise: string },
+  config: ArchiveConfig | undefined,
+  { clock, random, fatal, telemetry }: Host,
+): CoordinatorConfig['beforeFounding'] {
+  const { id, dataDir, advertise: address, archiveRestore, archiveTimeline: timeline } = flags;
+  if (archiveRestore && (config === undefined || flags.cluster === undefined))
+    refuse('--archive-restore needs --archive and --cluster: add them, or run `archive restore`');
+  if (archiveRestore && flags.archiveNew)
+    refuse('--archive-new contradicts --archive-restore: leave one of them out');
+  if (!archiveRestore && timeline !== undefined)
+    refuse('--archive-timeline needs --archive-restore: add it, such as --archive-restore latest');
+  if (config === undefined || flags.archiveNew) return undefined;
+  const target = archiveRestore && { ...archiveRestore, timeline };
+  const notice = (text: string): void => telemetry.log.info(text);
+  const options = { id, dataDir, address, target, clock, random, fatal, notice };
+  return foundingGuard(config.archive, options);
 }
 
 function refuse(message: string): never {

@@ -24,6 +24,7 @@ import { CheckFailure } from '../base/check.js';
 import { MemoryEngine, type MemoryEngineOptions } from '../base/memory-engine.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { Answers } from './answers.js';
+import type { SimArchive } from './archive.js';
 import { CommittedChanges } from './committed-changes.js';
 import { Coverage } from './coverage.js';
 import { Ghost } from './ghost.js';
@@ -55,6 +56,7 @@ export interface ClusterOptions {
   /** If set, the cluster consists of this many servers, of which `founders` found it. The numbers of roles don't count then. */
   readonly servers?: { readonly count: number; readonly founders: number } | undefined;
   readonly spares?: SpareOptions | undefined;
+  readonly archive?: SimArchive;
   /** Milliseconds between two notices of progress to a watch of etcd; absent: the default of the product. */
   readonly progressNotifyMs?: number | undefined;
   readonly random: SeededRandom;
@@ -242,7 +244,8 @@ export class SimCluster {
     running?.exited.then(end, () => undefined);
   }
 
-  #configOf(place: Place, { random }: SimProcess): ServerConfig {
+  #configOf(place: Place, process: SimProcess): ServerConfig {
+    const { random } = process;
     const { id, kind, isSpare, zone } = place;
     const { servers, progressNotifyMs } = this.#options;
     const founders = this.of('coordinator').slice(0, servers?.founders);
@@ -267,6 +270,7 @@ export class SimCluster {
         indexLeafKeys: random.pick([2, 5, 256]),
         compaction: this.#compaction,
         compare: this.#compare,
+        archive: this.#options.archive?.configOf(process, this),
       },
       proxy: { listen: clientAddressOf(id), limits, pages: noPages, progressNotifyMs },
     };

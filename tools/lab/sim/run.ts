@@ -5,6 +5,7 @@ import { CheckFailure, check } from '../base/check.js';
 import { SeededRandom } from '../base/seeded-random.js';
 import type { RevisionOperation } from '../revisions/operation.js';
 import { alterRecord, endTie, isRepaired } from './alterations.js';
+import { SimArchive } from './archive.js';
 import { enableUsers } from './client.js';
 import { SimCluster } from './cluster.js';
 import { Core } from './core.js';
@@ -56,8 +57,10 @@ export async function runSeed(seed: number, options: SimOptions = {}): Promise<S
   const plan = mixedPlanOf(seed, options.faultsMs ?? 8_000);
   const trace: string[] = [];
   let hash = 0;
+  const archive = SimArchive.faulty(new SeededRandom(plan.workloadSeed ^ plan.coreSeed));
   const cluster = new SimCluster({
     ...plan,
+    archive,
     random: new SeededRandom(plan.clusterSeed),
     ignoreSync: options.ignoreSync ?? false,
     ...(options.drift === undefined ? undefined : { drift: options.drift }),
@@ -78,7 +81,7 @@ export async function runSeed(seed: number, options: SimOptions = {}): Promise<S
   const run = new Run(cluster, workload, plan, options);
   let failure: SimResult['failure'];
   try {
-    await run.all();
+    await run.all(archive);
   } catch (error) {
     const checker = error instanceof CheckFailure ? error.checker : 'assertion';
     cluster.trace('end', JSON.stringify(situation(cluster)));
@@ -117,7 +120,7 @@ class Run {
     this.#options = options;
   }
 
-  async all(): Promise<void> {
+  async all(archive: SimArchive): Promise<void> {
     const { schedule } = this.#cluster;
     const plan = this.#plan;
     const workload = this.#workload;
@@ -142,6 +145,8 @@ class Run {
     await this.#endWatches();
     // A stream that broke then may cost a member its place later.
     await this.#heal(core);
+    // A snapshot would copy the wrong value that the next step plants, with its right checksum.
+    await this.#restore(archive);
     await this.#alter(core, new SeededRandom(plan.coreSeed));
     await this.#done(workload.readAll(core.nodes), 'every key is read at every node');
     if (this.#cluster.hasSpares) await this.#while(() => !core.isWhole, 'every spare is current');
@@ -229,6 +234,12 @@ class Run {
     const isLate = (): boolean => watchers.late.length > 0;
     await this.#while(isLate, 'each watch is told of everything', () => watchers.late);
     watchers.close();
+  }
+
+  async #restore(archive: SimArchive): Promise<void> {
+    archive.heal();
+    await this.#done(archive.caughtUp(this.#cluster), 'every commit reaches the archive');
+    await this.#done(archive.checkRestores(this.#cluster), 'the archive is restored');
   }
 
   /** Alters one record on one disk: the cluster must find it, and resync only the stores that have it (R18). */
