@@ -1,8 +1,10 @@
 import { toKey } from '../auth/need.js';
+import { noBytes } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import type { Served } from '../gen/keychaindb/v1/kv.js';
+import { keyRangeOf } from './key-range.js';
 import type { KeyValue } from './key-value.js';
-import { validateMember } from './limits.js';
+import { validateKeys, validateMember } from './limits.js';
 import type { AnswerOf, ReadOperation } from './operation.js';
 
 /** Reads the newest committed object of a key, or the one at a revision. */
@@ -31,3 +33,22 @@ function answer(found: KeyValue | undefined, served: Served): AnswerOf<'get'> | 
     ...(served.revision !== undefined && { revision: String(served.revision) }),
   });
 }
+
+/** Names the newest revision. It is planned as a read of the empty key, which never exists: so it waits behind no list. */
+export const getRevision: ReadOperation<'getRevision'> = {
+  verb: 'getRevision',
+  isRead: true,
+  needs: ({ readable }) =>
+    readable ? [{ to: 'read', keys: keyRangeOf(readable) }] : 'perhaps a user',
+  check: ({ readable }, limits) => readable && validateKeys(readable, limits),
+  plan: () => ({
+    type: 'key',
+    key: noBytes,
+    revision: 0,
+    withRevision: true,
+    answer: (_, served) => ({
+      $case: 'getRevision',
+      value: { revision: served.revision ?? 0, served },
+    }),
+  }),
+};

@@ -5,7 +5,7 @@ import { KVService, type Operation, type OperationResult } from '../gen/keychain
 import type { RequestId } from '../gen/keychaindb/v1/log.js';
 import { changeAuth } from './change-auth.js';
 import { compact } from './compact.js';
-import { get } from './get.js';
+import { get, getRevision } from './get.js';
 import { getAuth } from './get-auth.js';
 import { history } from './history.js';
 import { contentBytes, type Named } from './key-value.js';
@@ -51,6 +51,7 @@ const operations: {
   delete: deletion,
   txn,
   readTxn,
+  getRevision,
   compact,
   grantLease,
   revokeLease,

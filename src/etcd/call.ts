@@ -11,6 +11,7 @@ import type { Definition } from '../rpc/method.js';
 import { type Executor, failureOf } from '../rpc/operations.js';
 import { LacksMemory, type Reservation } from '../rpc/response-budget.js';
 import type { Piece } from './encoded.js';
+import { onOlderNode } from './legacy.js';
 
 /** The version of etcd that this API follows. Clients decide by it what a server can do. */
 export const etcdVersion = '3.6.17';
@@ -34,43 +35,19 @@ export function translation<Request, Response extends object>(
   return { definition: definition as Definition, run };
 }
 
-export interface CallsOptions {
+/** What the calls of all clients share. */
+export interface EtcdContext {
   readonly handler: Executor & { readonly isStalled?: boolean };
   readonly limits: OperationLimits;
   /** The name of this process. */
   readonly name: string;
+  readonly memberId: string;
   readonly clock: Clock;
   readonly view: () => View | undefined;
 }
 
-/** What the calls of all clients share. */
-export class Calls {
-  readonly options: CallsOptions;
-  readonly #memberId: string;
-  /** The id of the cluster as bytes and as a number. */
-  #cluster = { bytes: noBytes as Uint8Array, number: '0' };
-
-  constructor(options: CallsOptions) {
-    this.options = options;
-    this.#memberId = memberIdOf(options.name);
-  }
-
-  /** A call with the token, the trace and the deadline that a transport has brought. */
-  of(origin: Call, memory?: Reservation): EtcdCall {
-    return new EtcdCall(this, origin.token, (memory ?? origin).leftMs, origin, memory);
-  }
-
-  /** A call for one request of a stream. It has a deadline of its own. */
-  readonly begin = (token?: string): EtcdCall => new EtcdCall(this, token);
-
-  header(revision: number): ResponseHeader {
-    const view = this.options.view();
-    const bytes = view?.clusterId ?? noBytes;
-    if (this.#cluster.bytes !== bytes) this.#cluster = { bytes, number: numberOf(bytes) };
-    const raftTerm = view?.epoch ?? 0;
-    return { clusterId: this.#cluster.number, memberId: this.#memberId, revision, raftTerm };
-  }
-}
+/** The ids of clusters as numbers. */
+const clusterNumbers = new WeakMap<Uint8Array, string>();
 
 /** One call of a client. It is the port of all translations. */
 export class EtcdCall {
@@ -80,7 +57,7 @@ export class EtcdCall {
   readonly memory: Reservation | undefined;
   /** Memory that the lists of the answer keep so far. A transaction may have many. */
   readonly kept = { keys: 0, valueBytes: 0 };
-  readonly #calls: Calls;
+  readonly #context: EtcdContext;
   readonly #origin: Call | undefined;
   /** Monotonic milliseconds: the client's own deadline, and the end of the time for operations. */
   readonly #deadline: number | undefined;
@@ -88,37 +65,42 @@ export class EtcdCall {
 
   /** @param leftMs milliseconds that the client waits; undefined: it names no deadline */
   constructor(
-    calls: Calls,
-    token: string | undefined,
+    context: EtcdContext,
+    token?: string,
     leftMs?: number,
     origin?: Call,
     memory?: Reservation,
   ) {
-    const now = calls.options.clock.monotonic();
+    const now = context.clock.monotonic();
     this.token = token;
     this.memory = memory;
-    this.#calls = calls;
+    this.#context = context;
     this.#origin = origin;
     this.#deadline = leftMs === undefined ? undefined : now + leftMs;
     this.#until = now + timeoutOf(leftMs);
   }
 
+  /** A call with the token, the trace and the deadline that a transport has brought. */
+  static of(context: EtcdContext, origin: Call, memory?: Reservation): EtcdCall {
+    return new EtcdCall(context, origin.token, (memory ?? origin).leftMs, origin, memory);
+  }
+
   /** The chain is unlikely to answer, so a call that can do without it waits only briefly. */
   get isStalled(): boolean {
-    return this.#calls.options.handler.isStalled === true;
+    return this.#context.handler.isStalled === true;
   }
 
   /** Milliseconds until the client's deadline; undefined: it names none. */
   get leftMs(): number | undefined {
-    return this.#deadline && this.#deadline - this.#calls.options.clock.monotonic();
+    return this.#deadline && this.#deadline - this.#context.clock.monotonic();
   }
 
   get limits(): OperationLimits {
-    return this.#calls.options.limits;
+    return this.#context.limits;
   }
 
   get server(): AskedServer {
-    const { name, view } = this.#calls.options;
+    const { name, view } = this.#context;
     const hasTls = this.#origin?.connection.peer.hasTls === true;
     return { name, address: this.#origin?.authority ?? '', hasTls, view: view() };
   }
@@ -132,7 +114,7 @@ export class EtcdCall {
     request: RequestOf<V>,
     withinMs = Number.POSITIVE_INFINITY,
   ): Promise<ResponseOf<V>> {
-    const { handler, clock } = this.#calls.options;
+    const { handler, clock } = this.#context;
     // Each page of a list has its own time, so only the client's deadline ends a read that makes progress.
     const isPage = verb === 'range';
     const ownMs = isPage ? timeoutOf(this.leftMs) : this.#until - clock.monotonic();
@@ -147,18 +129,30 @@ export class EtcdCall {
     });
     if (withheldBytes !== undefined) throw new LacksMemory(withheldBytes);
     const response = responseTo(verb, result);
-    if (response === undefined) throw failureOf(result);
-    return response;
+    if (response !== undefined) return response;
+    const error = failureOf(result);
+    const substitute =
+      error.reason === 'BAD_REQUEST' &&
+      onOlderNode((other, asked) => this.run(other, asked, withinMs), operation);
+    if (!substitute) throw error;
+    return substitute as Promise<ResponseOf<V>>;
   }
 
   /** The header of an answer. @param revision of the data */
   header(revision: number): ResponseHeader {
-    return this.#calls.header(revision);
+    const view = this.#context.view();
+    const bytes = view?.clusterId ?? noBytes;
+    let clusterId = bytes === noBytes ? '0' : clusterNumbers.get(bytes);
+    if (clusterId === undefined) {
+      clusterId = numberOf(bytes);
+      clusterNumbers.set(bytes, clusterId);
+    }
+    return { clusterId, memberId: this.#context.memberId, revision, raftTerm: view?.epoch ?? 0 };
   }
 
   /** Another call of the same client, which may outlast this one. */
   renewed(leftMs?: number): EtcdCall {
-    return new EtcdCall(this.#calls, this.token, leftMs, this.#origin);
+    return new EtcdCall(this.#context, this.token, leftMs, this.#origin);
   }
 
   /** The client has gone away. */

@@ -159,7 +159,8 @@ async function ownState(call: EtcdCall, { node, describe }: ClusterOptions): Pro
     const described = await answer;
     if (described !== undefined) return described;
   }
-  const { revision, watermark } = await serializable(call, (how) => newestState(call, how), waitMs);
+  const { revision, served } = await serializable(call, (how) => newestState(call, how), waitMs);
+  const watermark = served?.watermark ?? 0;
   const unknown = { historyFrom: 0, hasReadLease: false, storeBytes: 0, liveBytes: 0 };
   return { ...unknown, revision, watermark, index: watermark };
 }

@@ -14,7 +14,7 @@ import { type ResponseKind, smallMessageBytes } from '../rpc/response-budget.js'
 import type { Metrics } from '../telemetry/metrics.js';
 import type { Acceptor, Channel, ChannelHandler } from '../wire/channel.js';
 import { authTranslations } from './auth.js';
-import { type Calls, type Translation, translation } from './call.js';
+import { EtcdCall, type EtcdContext, type Translation, translation } from './call.js';
 import { type ClusterOptions, clusterTranslations } from './cluster.js';
 import { lengthOf, type Piece, partsOf } from './encoded.js';
 import { EtcdError, etcdError, toEtcdError } from './errors.js';
@@ -39,10 +39,11 @@ export interface EtcdOptions {
 }
 
 /** The methods of etcd's API that have a translation. gRPC and HTTP serve the same ones. */
-export function etcdMethods(calls: Calls, options: EtcdOptions): readonly Method[] {
+export function etcdMethods(context: EtcdContext, options: EtcdOptions): readonly Method[] {
   const { cluster, watches, save, metrics, progressNotifyMs } = options;
-  const { begin } = calls;
-  const { clock } = calls.options;
+  // Each request of a stream has a deadline of its own.
+  const begin = (token?: string): EtcdCall => new EtcdCall(context, token);
+  const { clock } = context;
   const leader = new LeaderCheck(clock, begin);
   const led =
     <Response, Request>(accept: Acceptor<Response, Request>) =>
@@ -60,9 +61,9 @@ export function etcdMethods(calls: Calls, options: EtcdOptions): readonly Method
     ...lockTranslations(watches),
   ];
   const counted = [
-    ...translations.map((each) => unaryMethod(calls, each)),
+    ...translations.map((each) => unaryMethod(context, each)),
     streamMethod({ ...KVService.rangeStream, responseSerialize: encodePart }, (call, channel) =>
-      acceptRange(calls.of(call), channel, call, clock),
+      acceptRange(EtcdCall.of(context, call), channel, call, clock),
     ),
     streamMethod(
       WatchService.watch,
@@ -96,8 +97,8 @@ function requiresLeader(call: Call): boolean {
 }
 
 /** A request that is too large is not decoded. A response is encoded here, so that the budget of the connection can count it. */
-function unaryMethod(calls: Calls, { definition, run, onlyReads }: Translation): Counted {
-  const { clock, limits, handler } = calls.options;
+function unaryMethod(context: EtcdContext, { definition, run, onlyReads }: Translation): Counted {
+  const { clock, limits, handler } = context;
   const counts = new MethodCounts(definition);
   const requestBytesMax = requestBytesOf(limits);
   const refusal = (bytes: number): EtcdError => tooLarge(bytes, requestBytesMax);
@@ -119,15 +120,19 @@ function unaryMethod(calls: Calls, { definition, run, onlyReads }: Translation):
     counts.started += 1;
     try {
       if (waitingPaths.has(definition.path)) call.lasts();
-      if (requiresLeader(call) && handler.isStalled && (await lacksLeader(calls.of(call)))) {
+      if (
+        requiresLeader(call) &&
+        handler.isStalled &&
+        (await lacksLeader(EtcdCall.of(context, call)))
+      ) {
         throw etcdError('noLeader');
       }
       const isRead = onlyReads?.(request) === true;
       const response = isRead
         ? await budget.load(call, call.leftMs, kind, (memory) =>
-            run(calls.of(call, memory), request),
+            run(EtcdCall.of(context, call, memory), request),
           )
-        : kind.encode(await run(calls.of(call), request));
+        : kind.encode(await run(EtcdCall.of(context, call), request));
       if (!isRead) budget.charge(call, response.heldBytes);
       counts.sentBytes += response.bytes;
       counts.ended(status.OK);

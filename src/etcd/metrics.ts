@@ -1,4 +1,5 @@
 import { status } from '@grpc/grpc-js';
+import { distinctUntilChanged, filter, map, type Observable } from 'rxjs';
 import { operationNamed } from '../data/lookup.js';
 import type { Verb } from '../data/operation.js';
 import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
@@ -10,7 +11,7 @@ import type { RequestMeter } from '../telemetry/request-meter.js';
 import { goName } from './errors.js';
 import { sparesOf } from './servers.js';
 
-export interface ServerFacts {
+interface ServerFacts {
   /** The id of the server's node. */
   readonly id: string;
   readonly view: View | undefined;
@@ -36,7 +37,7 @@ function hasLeader({ id, view, own, lacksMajority, isReady }: ServerFacts): bool
 type Gauge = readonly [name: string, help: string, read: (facts: ServerFacts) => number];
 
 /** The gauges that etcd's alerts and dashboard read, under etcd's names. The head stands for the leader. */
-export const etcdGauges: readonly Gauge[] = [
+const etcdGauges: readonly Gauge[] = [
   [
     'etcd_server_has_leader',
     '1 while the chain has a head that serves.',
@@ -84,6 +85,39 @@ export const etcdGauges: readonly Gauge[] = [
     ({ own }) => own.watermark,
   ],
 ];
+
+export interface MeasuredServer {
+  readonly view$: Observable<View>;
+  /** The durations of the log's writes. */
+  readonly syncs: Histogram;
+  facts(): ServerFacts;
+  quotaBytes(): number | undefined;
+}
+
+/** The metrics of a whole server under etcd's names. */
+export function serverMetrics(metrics: Metrics, server: MeasuredServer): void {
+  for (const [name, help, read] of etcdGauges)
+    metrics.gauge(name, help, () => read(server.facts()));
+  metrics.gauge(
+    'etcd_server_quota_backend_bytes',
+    'The quota; without one there is no series.',
+    () => server.quotaBytes() ?? [],
+  );
+  let heads = 0;
+  server.view$
+    .pipe(map(headOf), filter(Boolean), distinctUntilChanged())
+    .subscribe(() => (heads += 1));
+  metrics.counter(
+    'etcd_server_leader_changes_seen_total',
+    'Heads that this server has seen.',
+    () => heads,
+  );
+  metrics.histogram(
+    'etcd_disk_wal_fsync_duration_seconds',
+    'The time that a write of the log takes, with its sync.',
+    () => [{ histogram: server.syncs }],
+  );
+}
 
 /** @param meter of the operations of a proxy */
 export function failedProposals(metrics: Metrics, meter: RequestMeter): void {

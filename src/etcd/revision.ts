@@ -1,15 +1,13 @@
 import { KeychainError } from '../base/errors.js';
-import type { GetResponse } from '../gen/keychaindb/v1/kv.js';
+import type { GetResponse, GetRevisionResponse } from '../gen/keychaindb/v1/kv.js';
 import type { EtcdCall } from './call.js';
-import { isUnanswered, reasonOf } from './errors.js';
+import { isUnanswered } from './errors.js';
 
 export interface FoundKey {
   /** Undefined: there is no such key. */
   readonly object: GetResponse | undefined;
   /** The newest revision of the data, also if the object is older; of a local read, that of the state that was read. */
   readonly revision: number;
-  /** Log index of the newest entry that the node knows to be committed. */
-  readonly watermark: number;
 }
 
 /** How a read is done. */
@@ -53,37 +51,19 @@ export async function findKey(
   const asked = { key, node: '', revision: at, local, withRevision: !local };
   try {
     const object = await call.run('get', asked, withinMs);
-    const { revision: newest = 0, watermark = 0 } = object.served ?? {};
-    return { object, revision: newest, watermark };
+    return { object, revision: object.served?.revision ?? 0 };
   } catch (thrown) {
     const { reason, metadata } = KeychainError.from(thrown);
     if (reason !== 'KEY_NOT_FOUND') throw thrown;
-    const { revision: newest = 0, watermark = 0 } = metadata;
-    return { object: undefined, revision: Number(newest), watermark: Number(watermark) };
+    return { object: undefined, revision: Number(metadata['revision'] ?? 0) };
   }
 }
 
-/** Hardly anybody has this key, so no value is sent. */
-const anyKey = Uint8Array.of(0);
-
-/** Tells the newest revision of the data, and the place of the chain. */
-export async function newestState(
+export function newestState(
   call: EtcdCall,
-  how: ReadOptions = {},
-): Promise<Omit<FoundKey, 'object'>> {
-  try {
-    return await findKey(call, anyKey, 0, how);
-  } catch (thrown) {
-    const reason = reasonOf(thrown);
-    if (reason !== 'NOT_PERMITTED' && reason !== 'LOGIN_NEEDED') throw thrown;
-    // Everybody may know the revision. But this read takes longer.
-    const { revision, served } = await call.run(
-      'getAuth',
-      { local: how.local === true, summary: true },
-      how.withinMs,
-    );
-    return { revision, watermark: served?.watermark ?? 0 };
-  }
+  { local = false, withinMs }: ReadOptions = {},
+): Promise<GetRevisionResponse> {
+  return call.run('getRevision', { local, readable: undefined }, withinMs);
 }
 
 /** The newest revision of the data: every write that was acknowledged before the call is in it. */

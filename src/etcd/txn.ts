@@ -92,9 +92,8 @@ function run(
   const atHead = { compare, success, failure, deferLargeReads: true, request: undefined };
   if (!isReadOnly(transaction)) return call.run('txn', atHead);
   return call.run('readTxn', { compare, success, failure, local }, withinMs).catch((thrown) => {
-    // A node of 0.2.0 does not know this operation. And no compaction can overtake the head, as it may a node that loads values.
-    const reason = reasonOf(thrown);
-    if (reason === 'BAD_REQUEST' || reason === 'COMPACTED') return call.run('txn', atHead);
+    // No compaction can overtake the head, as it may a node that loads values.
+    if (reasonOf(thrown) === 'COMPACTED') return call.run('txn', atHead);
     throw thrown;
   });
 }

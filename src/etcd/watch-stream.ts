@@ -18,7 +18,7 @@ import {
   reasonOf,
   refusalText,
 } from './errors.js';
-import { type AskedKeys, isEmptyRange, isOneKey, plainPage, rangeOf } from './keys.js';
+import { type AskedKeys, isEmptyRange, isOneKey, rangeOf } from './keys.js';
 import { lacksLeader, newestRevision } from './revision.js';
 import { StreamProgress } from './stream-progress.js';
 import { inBatches } from './streams.js';
@@ -244,14 +244,11 @@ function keysOf({ key, rangeEnd }: WatchCreateRequest): AskedKeys {
   return { key: key.byteLength === 0 ? firstKey : key, rangeEnd };
 }
 
-/**
- * Why the user may not watch these keys; undefined: nothing speaks against it. The first answer to a watch has to say so. Therefore a read
- * of the same keys is tried before.
- */
+/** Why the user may not watch these keys, which the first response to a watch has to say. */
 async function whyNoWatch(call: EtcdCall, keys: Keys): Promise<string | undefined> {
   if (call.token === undefined) return undefined;
   try {
-    await call.run('range', { ...plainPage, ...keys, limit: 1, keysOnly: true });
+    await call.run('getRevision', { local: false, readable: keys });
   } catch (thrown) {
     if (isAboutUser(thrown)) return refusalText(thrown);
     // Any other error is about these keys alone, and must not end the stream: the node decides.

@@ -53,8 +53,9 @@ export function isRefusal(reason: string): boolean {
   return status === 'UNAUTHENTICATED' || status === 'PERMISSION_DENIED';
 }
 
-/** For clients of etcd the proxy itself reads this key, to learn the newest revision (`src/etcd/revision.ts`). */
+/** For clients of etcd the proxy itself asks for the newest revision, or reads this key for it (`src/etcd/legacy.ts`). */
 function isForRevision(asked: Asked): boolean {
+  if (asked.$case === 'getRevision') return asked.value.readable === undefined;
   return asked.$case === 'get' && asked.value.key.byteLength === 1 && asked.value.key[0] === 0;
 }
 

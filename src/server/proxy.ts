@@ -17,7 +17,7 @@ import { deadlineMsMax } from '../base/limits.js';
 import type { Timing } from '../base/timing.js';
 import { consoleRoutes } from '../console/routes.js';
 import { askedOf } from '../data/lookup.js';
-import { Calls } from '../etcd/call.js';
+import { memberIdOf } from '../etcd/call.js';
 import { etcdHealthRoutes } from '../etcd/http/health.js';
 import { httpRoutes } from '../etcd/http/routes.js';
 import type { SaveBackup } from '../etcd/maintenance.js';
@@ -251,13 +251,14 @@ export class ProxyRole {
       reclaim,
       coordinators: this.cluster,
     };
-    const calls = new Calls({
+    const context = {
       name: this.#id,
+      memberId: memberIdOf(this.#id),
       handler: proxy,
       clock,
       limits,
       view: () => proxy.view,
-    });
+    };
     failedProposals(telemetry.metrics, this.#meter);
     // At SIGTERM the watches of clients end at once, and a running backup gets time to finish.
     const save: SaveBackup = (call, send) => {
@@ -265,14 +266,14 @@ export class ProxyRole {
       return etcdBackup(own, clock)(call, send).finally(() => own.close());
     };
     return {
-      methods: etcdMethods(calls, {
+      methods: etcdMethods(context, {
         cluster,
         watches,
         save,
         metrics: telemetry.metrics,
         progressNotifyMs,
       }),
-      routes: [...httpRoutes(clock, limits), ...etcdHealthRoutes(calls, this.cluster, node?.id)],
+      routes: [...httpRoutes(clock, limits), ...etcdHealthRoutes(context, this.cluster, node?.id)],
     };
   }
 

@@ -1,11 +1,11 @@
-import { BehaviorSubject, distinctUntilChanged, filter, firstValueFrom, map } from 'rxjs';
+import { BehaviorSubject, filter, firstValueFrom } from 'rxjs';
 import { relayedMethods } from '../api/service.js';
 import { addressOf } from '../base/address.js';
 import { assert } from '../base/assert.js';
 import { toHex } from '../base/bytes.js';
 import { pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
-import { etcdGauges, headOf } from '../etcd/metrics.js';
+import { serverMetrics } from '../etcd/metrics.js';
 import { defaultClientUrl } from '../etcd/servers.js';
 import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
 import { type DescribeResponse, ServerService } from '../gen/keychaindb/v1/server.js';
@@ -409,38 +409,20 @@ function etcdMetrics(
   { node, coordinator, describe }: RolesHere,
   proxy: ProxyHandle,
 ): void {
-  for (const [name, help, read] of etcdGauges) {
-    metrics.gauge(name, help, () => {
+  serverMetrics(metrics, {
+    view$: proxy.view$,
+    syncs: node.meter.syncs,
+    quotaBytes: () => node.current?.state.bounds.quotaBytes,
+    facts: () => {
       const lacksMajority =
         coordinator !== undefined && coordinator.raft.status.leader === undefined;
-      const { id, isReady } = node;
-      return read({ id, view: proxy.view, own: describe(), lacksMajority, isReady });
-    });
-  }
-  metrics.gauge(
-    'etcd_server_quota_backend_bytes',
-    'The quota; without one there is no series.',
-    () => {
-      return node.current?.state.bounds.quotaBytes ?? [];
+      return {
+        id: node.id,
+        view: proxy.view,
+        own: describe(),
+        lacksMajority,
+        isReady: node.isReady,
+      };
     },
-  );
-  let heads = 0;
-  const heads$ = proxy.view$.pipe(
-    map(headOf),
-    filter((id) => id !== undefined),
-    distinctUntilChanged(),
-  );
-  heads$.subscribe(() => {
-    heads += 1;
   });
-  metrics.counter(
-    'etcd_server_leader_changes_seen_total',
-    'Heads that this server has seen.',
-    () => heads,
-  );
-  metrics.histogram(
-    'etcd_disk_wal_fsync_duration_seconds',
-    'The time that a write of the log takes, with its sync.',
-    () => [{ histogram: node.meter.syncs }],
-  );
 }

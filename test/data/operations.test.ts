@@ -1,12 +1,15 @@
 import t from 'tap';
+import { noBytes } from '../../src/base/bytes.js';
 import { recordLevelKnown } from '../../src/base/record-level.js';
 import { StoredState } from '../../src/chain/store/stored-state.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
 import { history } from '../../src/data/history.js';
 import type { KeyValue } from '../../src/data/key-value.js';
 import {
+  askedOf,
   fingerprintOf,
   keysOf,
+  needsOf,
   operationOf,
   readVerbs,
   unaryCalls,
@@ -18,7 +21,7 @@ import { levelOf, writesOf } from '../../src/data/records.js';
 import type { StateView } from '../../src/data/state-read.js';
 import { type Transaction, txnRequestOf } from '../../src/data/transaction.js';
 import { txnOperationsMax } from '../../src/data/txn-check.js';
-import { KVService, Relation } from '../../src/gen/keychaindb/v1/kv.js';
+import { type Keys, KVService, Relation } from '../../src/gen/keychaindb/v1/kv.js';
 import type { EventLog } from '../../src/log/event-log.js';
 import { keysOfMap } from '../../tools/lab/chain/keys-of-map.js';
 
@@ -52,7 +55,7 @@ t.test('each operation has its method in KV', async (t) => {
     .map(({ path }) => path);
   t.same(unaryCalls.map(({ verb }) => KVService[verb].path).sort(), paths.sort());
   const ofLeases = ['keepLeaseAlive', 'getLease', 'listLeases'];
-  const ofKeys = ['get', 'range', 'history', 'readTxn'];
+  const ofKeys = ['get', 'range', 'history', 'readTxn', 'getRevision'];
   t.same(readVerbs, [...ofKeys, ...ofLeases, 'getAuth', 'getSalt', 'login']);
   const changes = ['compact', 'grantLease', 'revokeLease', 'changeAuth'];
   t.same(writeVerbs, ['put', 'delete', 'txn', ...changes]);
@@ -201,4 +204,11 @@ t.test('a history comes in pages, and says where history begins', async (t) => {
   t.same(await pageOf(8, 2), [7, 5, true, 4]);
   t.same(await pageOf(5, 2), [3, false, 4]);
   t.same(await pageOf(0, 0), [9, 8, 7, 5, 3, false, 4]);
+});
+
+t.test('everybody may know the revision, and only a reader that keys are readable', async (t) => {
+  const needs = (readable?: Keys) => needsOf(askedOf('getRevision', { local: false, readable }));
+  t.equal(needs(), 'perhaps a user');
+  const [from, to] = [Buffer.from('a'), Buffer.from('b')];
+  t.same(needs({ from, to, prefix: noBytes }), [{ to: 'read', keys: { from, to } }]);
 });

@@ -1,22 +1,26 @@
 import t from 'tap';
 import { KeychainError } from '../../src/base/errors.js';
+import { isLocalRead } from '../../src/data/lookup.js';
 import { etcdHealthRoutes } from '../../src/etcd/http/health.js';
+import type { Operation } from '../../src/gen/keychaindb/v1/kv.js';
 import type { HttpReply } from '../../src/net/http/route.js';
+import { ManualClock } from '../support/manual-clock.js';
 
 /** A server without a majority: only its own node answers. */
-const calls = {
-  begin: () => ({
-    run: async (_verb: string, { local }: { readonly local: boolean }) => {
-      if (!local) throw new KeychainError('NOT_SERVING', 'no read lease');
-      return { served: { revision: 7 } };
+const context = {
+  clock: new ManualClock(),
+  handler: {
+    execute: async ({ operation }: Operation) => {
+      if (!isLocalRead(operation)) throw new KeychainError('NOT_SERVING', 'no read lease');
+      return { result: { $case: 'getRevision', value: { revision: 7 } } };
     },
-  }),
+  },
 };
 
 async function statusOf(url: string, nodes: readonly object[] = []): Promise<number> {
   const [path, query = ''] = url.split('?');
   const routes = etcdHealthRoutes(
-    calls as never,
+    context as never,
     { chainStatus: async () => ({ nodes }) as never },
     's1',
   );

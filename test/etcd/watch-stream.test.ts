@@ -14,7 +14,7 @@ import { ManualClock } from '../support/manual-clock.js';
 const newest = 7;
 let now = newest;
 const call = {
-  run: () => Promise.reject(new KeychainError('KEY_NOT_FOUND', '', { revision: `${now}` })),
+  run: () => Promise.resolve({ revision: now }),
   header: (revision: number) => ({ clusterId: '1', memberId: '1', revision, raftTerm: 1 }),
 } as unknown as EtcdCall;
 
@@ -247,17 +247,19 @@ t.test('a quiet watch that asks for it hears of its progress every five seconds'
   t.same(stream.told.slice(2), [['told', '0', 12]]);
 });
 
-/** A call of a user, in which these operations fail. */
-function failingCall(error: KeychainError, ...verbs: readonly string[]): EtcdCall {
+/** A call of a user, in which the question for a right fails, and perhaps that for the revision. */
+function failingCall(error: KeychainError, failsAll = false): EtcdCall {
   const run: EtcdCall['run'] = (verb, request) =>
-    verbs.includes(verb) ? Promise.reject(error) : call.run(verb, request);
+    failsAll || ('readable' in request && request.readable)
+      ? Promise.reject(error)
+      : call.run(verb, request);
   return { run, header: call.header, token: 'token' } as EtcdCall;
 }
 
 t.test('a new watch with an expired token is refused alone', async (t) => {
   const stream = new Stream();
   await stream.watch();
-  const calls = [failingCall(new KeychainError('TOKEN_EXPIRED', ''), 'get', 'range')];
+  const calls = [failingCall(new KeychainError('TOKEN_EXPIRED', ''), true)];
   stream.begin = () => calls.shift() ?? call;
   await stream.watch();
   t.match(stream.channel.sent.at(-1), { canceled: true, cancelReason: /invalid auth token/ });
@@ -266,7 +268,7 @@ t.test('a new watch with an expired token is refused alone', async (t) => {
 
 t.test('a new watch of keys that can not be read does not end the stream', async (t) => {
   const stream = new Stream();
-  stream.begin = () => failingCall(new KeychainError('CORRUPT', ''), 'range');
+  stream.begin = () => failingCall(new KeychainError('CORRUPT', ''));
   await stream.watch();
   t.same(stream.told, [['created', '0', newest]]);
   t.notOk(stream.channel.isClosed);

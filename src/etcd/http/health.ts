@@ -1,6 +1,6 @@
 import { json, type Route, text } from '../../net/http/route.js';
 import type { ClusterVerbs } from '../../retry/cluster-verbs.js';
-import type { Calls } from '../call.js';
+import { EtcdCall, type EtcdContext } from '../call.js';
 import { toEtcdError } from '../errors.js';
 import { newestRevision } from '../revision.js';
 
@@ -12,12 +12,12 @@ const askMs = 500;
 
 /** etcd's /health, and the single checks below /livez and /readyz. @param node the id of this server's node; undefined at a separate proxy */
 export function etcdHealthRoutes(
-  calls: Calls,
+  context: EtcdContext,
   coordinators: Pick<ClusterVerbs, 'chainStatus'>,
   node: string | undefined,
 ): readonly Route[] {
   const read = (local: boolean): Promise<string> =>
-    newestRevision(calls.begin(), { local }).then(
+    newestRevision(new EtcdCall(context), { local }).then(
       () => '',
       (thrown: unknown) => toEtcdError(thrown).message,
     );

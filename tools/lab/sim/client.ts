@@ -156,7 +156,8 @@ export class SimClient {
     const { process } = place ?? {};
     const isLost = this.random.chance(0.02);
     const isRepeated = this.#isCommitted(asked);
-    const path = asked.$case === 'readTxn' ? '' : KVService[asked.$case].path;
+    const path =
+      asked.$case === 'readTxn' || asked.$case === 'getRevision' ? '' : KVService[asked.$case].path;
     const trace = this.#cluster.spans.context();
     const headers = {
       ...(trace.byteLength > 0 && { traceparent: formatTraceparent(trace) }),

@@ -65,6 +65,19 @@ export interface GetRequest {
   readonly withRevision?: boolean | undefined;
 }
 
+/** Asks for the newest revision of the data (R21), which everybody may know. */
+export interface GetRevisionRequest {
+  /** As in GetRequest. */
+  readonly local: boolean;
+  /** Refuse the request unless the caller may read these keys. */
+  readonly readable: Keys | undefined;
+}
+
+export interface GetRevisionResponse {
+  readonly revision: number;
+  readonly served: Served | undefined;
+}
+
 export interface GetResponse {
   readonly value: Uint8Array;
   /** The revision of the write that made the value. */
@@ -676,6 +689,7 @@ export interface Operation {
     | //
     /** A transaction without writes: any node answers it, and it makes no entry. */
     { readonly $case: "readTxn"; readonly value: TxnNested }
+    | { readonly $case: "getRevision"; readonly value: GetRevisionRequest }
     | undefined;
   /** A value with more bytes is not sent: its size comes in its place. Absent: any value. */
   readonly valueBytesMax?:
@@ -723,6 +737,7 @@ export interface OperationResult {
     | { readonly $case: "getSalt"; readonly value: GetSaltResponse }
     | { readonly $case: "login"; readonly value: LoginResponse }
     | { readonly $case: "readTxn"; readonly value: TxnResponse }
+    | { readonly $case: "getRevision"; readonly value: GetRevisionResponse }
     | undefined;
 }
 
@@ -926,6 +941,120 @@ export const GetRequest: MessageFns<GetRequest> = {
             }
 
             message.withRevision = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseGetRevisionRequest(): GetRevisionRequest {
+  return { local: false, readable: undefined };
+}
+
+export const GetRevisionRequest: MessageFns<GetRevisionRequest> = {
+  encode(message: GetRevisionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.local !== false) {
+      writer.bool(8, message.local);
+    }
+    if (message.readable !== undefined) {
+      Keys.encode(message.readable, writer.fork(18)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GetRevisionRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGetRevisionRequest() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.local = reader.bool();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.readable = Keys.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseGetRevisionResponse(): GetRevisionResponse {
+  return { revision: 0, served: undefined };
+}
+
+export const GetRevisionResponse: MessageFns<GetRevisionResponse> = {
+  encode(message: GetRevisionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.revision !== 0) {
+      writer.uint64(8, message.revision);
+    }
+    if (message.served !== undefined) {
+      Served.encode(message.served, writer.fork(122)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GetRevisionResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGetRevisionResponse() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.revision = reader.uint64Number();
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.served = Served.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -5658,6 +5787,9 @@ export const Operation: MessageFns<Operation> = {
       case "readTxn":
         TxnNested.encode(message.operation.value, writer.fork(178)).join();
         break;
+      case "getRevision":
+        GetRevisionRequest.encode(message.operation.value, writer.fork(242)).join();
+        break;
     }
     if (message.valueBytesMax !== undefined) {
       writer.uint32(56, message.valueBytesMax);
@@ -5847,6 +5979,14 @@ export const Operation: MessageFns<Operation> = {
             message.operation = { $case: "readTxn", value: TxnNested.decode(reader, reader.uint32()) };
             continue;
           }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.operation = { $case: "getRevision", value: GetRevisionRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
           case 7: {
             if (tag !== 56) {
               break;
@@ -6021,6 +6161,9 @@ export const OperationResult: MessageFns<OperationResult> = {
         break;
       case "readTxn":
         TxnResponse.encode(message.result.value, writer.fork(178)).join();
+        break;
+      case "getRevision":
+        GetRevisionResponse.encode(message.result.value, writer.fork(242)).join();
         break;
     }
     return writer;
@@ -6205,6 +6348,14 @@ export const OperationResult: MessageFns<OperationResult> = {
             }
 
             message.result = { $case: "readTxn", value: TxnResponse.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.result = { $case: "getRevision", value: GetRevisionResponse.decode(reader, reader.uint32()) };
             continue;
           }
         }

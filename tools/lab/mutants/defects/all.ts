@@ -4,6 +4,7 @@ import { coordinator, sickMembers } from './coordinator.js';
 import { evidence } from './evidence.js';
 import { type Mutant, one } from './mutant.js';
 import { ownCluster } from './own-cluster.js';
+import { questions } from './questions.js';
 import { raft } from './raft.js';
 import { replicas } from './replicas.js';
 import { serving, streams, users, wire } from './serving.js';
@@ -23,6 +24,7 @@ export const mutants: readonly Mutant[] = [
   ...sickMembers,
   ...replicas,
   ...serving,
+  ...questions,
   ...ownCluster,
 ];
 

@@ -214,8 +214,8 @@ export const serving: readonly Mutant[] = [
     'a call of etcd loses its token',
     'R28',
     'etcd/call.ts',
-    'new EtcdCall(this, origin.token,',
-    'new EtcdCall(this, undefined,',
+    'new EtcdCall(context, origin.token,',
+    'new EtcdCall(context, undefined,',
   ),
   one(
     'the second in the queue gets the lock, too',
