@@ -58,6 +58,22 @@ export function pause(clock: Clock, milliseconds: number): Promise<void> {
   });
 }
 
+/** Resolves after all input that has arrived by now was handled. */
+export function nextTurn(clock: Pick<Clock, 'soon'>): Promise<void> {
+  return new Promise((resolve) => clock.soon(resolve));
+}
+
+/** Waits for the work, but no longer than this. Leaves no timer behind. */
+export function waitAtMost(
+  clock: Pick<Clock, 'after'>,
+  milliseconds: number,
+  work: Promise<unknown>,
+): Promise<void> {
+  return new Promise((resolve, reject) => {
+    void work.finally(clock.after(milliseconds, resolve)).then(() => resolve(), reject);
+  });
+}
+
 /** Calls `then` every `milliseconds` until cancelled; a late call delays the next, they never pile up. */
 export function every(clock: Clock, milliseconds: number, then: () => void): Cancel {
   if (clock.rounds !== undefined) return clock.rounds.every(milliseconds, then);

@@ -146,3 +146,9 @@ export class KeychainError extends Error {
     return new KeychainError('INTERNAL', message, {}, thrown);
   }
 }
+
+/** A queue is full; no flag raises its limit. @param message names cause, limit and remedy */
+export function overloaded(message: string, actual: number, limit: number): KeychainError {
+  const metadata = { limit: String(limit), actual: String(actual), flag: '' };
+  return new KeychainError('OVERLOADED', message, metadata);
+}

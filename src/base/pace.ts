@@ -1,4 +1,4 @@
-import type { Cancel, Clock } from './clock.js';
+import { type Clock, waitAtMost } from './clock.js';
 
 /** Milliseconds of one rest at most. */
 const restMsMaxDefault = 1_000;
@@ -44,13 +44,8 @@ export class Pace {
     const worked = this.#clock.monotonic() - this.#began;
     const milliseconds = Math.min(this.#restMsMax, restMsAfter(worked, this.#share, writes));
     if (milliseconds > 0 && !this.#stopped) {
-      let cancel: Cancel = () => undefined;
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve;
-        cancel = this.#clock.after(milliseconds, resolve);
-      });
+      await waitAtMost(this.#clock, milliseconds, new Promise<void>((wake) => (this.#wake = wake)));
       this.#wake = undefined;
-      cancel();
     }
     this.begin();
   }

@@ -1,7 +1,7 @@
 import type { MethodDefinition } from '@grpc/grpc-js';
 import { noBytes } from '../base/bytes.js';
 import type { Clock } from '../base/clock.js';
-import { isReason, KeychainError } from '../base/errors.js';
+import { isReason, KeychainError, overloaded } from '../base/errors.js';
 import { deadlineMsDefault, deadlineMsMax, messageBytesMax } from '../base/limits.js';
 import type { Random } from '../base/random.js';
 import {
@@ -222,9 +222,8 @@ function checkLimits(bytes: number, operations: number): void {
     throw new KeychainError('VALUE_TOO_LARGE', message, metadata);
   }
   if (operations >= operationsMax) {
-    const metadata = { limit: String(operationsMax), actual: String(operations), flag: '' };
     const message = `${operations} operations wait for their answer and the limit is ${operationsMax}`;
-    throw new KeychainError('OVERLOADED', message, metadata);
+    throw overloaded(message, operations, operationsMax);
   }
 }
 

@@ -3,7 +3,6 @@ import { KeychainError } from '../base/errors.js';
 import type {
   Keys,
   TxnNested,
-  TxnObject,
   TxnOperation,
   TxnPut,
   TxnRange,
@@ -21,7 +20,7 @@ import {
   without,
 } from './key-range.js';
 import { ChangedState, type Found } from './key-state.js';
-import { type KeyValue, versionOf } from './key-value.js';
+import { type KeyValue, shownObject, versionOf } from './key-value.js';
 import { noSuchLease } from './lease.js';
 import type { OperationLimits } from './limits.js';
 import { putRecord } from './put.js';
@@ -137,7 +136,7 @@ class Run {
         const before = this.#keys.find(toMapKey(key), true);
         const value = incremented(before?.value, by);
         if (value instanceof KeychainError) return value;
-        return { ...nothingToShow, object: objectOf(this.#put(key, value, before?.lease)) };
+        return { ...nothingToShow, object: shownObject(this.#put(key, value, before?.lease)) };
       }
       case 'append': {
         const { key, value } = step.value;
@@ -161,7 +160,7 @@ class Run {
   #get(name: string): Step {
     if (!this.#takeRoom(this.#keys.valueBytes(name))) return this.#defer(rangeOfName(name));
     const found = this.#keys.find(name, true);
-    return found === undefined ? nothingToShow : { ...nothingToShow, object: objectOf(found) };
+    return found === undefined ? nothingToShow : { ...nothingToShow, object: shownObject(found) };
   }
 
   #range(asked: TxnRange): Step {
@@ -181,7 +180,7 @@ class Run {
     if (!this.#takeRoom(bytes)) return this.#defer(range);
     const entries = found.map(([name, object]) => ({
       key: fromMapKey(name),
-      ...objectOf(keysOnly ? { ...object, value: noBytes } : (keys.find(name, true) ?? object)),
+      ...shownObject(keysOnly ? { ...object, value: noBytes } : (keys.find(name, true) ?? object)),
     }));
     return { ...nothingToShow, range: { entries, count } };
   }
@@ -319,10 +318,6 @@ const allKeys: Keys = { from: noBytes, to: noBytes, prefix: noBytes };
 
 function rangeIn({ keys = allKeys }: { readonly keys: Keys | undefined }): NameRange {
   return namesOf(keyRangeOf(keys));
-}
-
-function objectOf({ value, modRevision, createRevision, version, lease }: KeyValue): TxnObject {
-  return { value, revision: modRevision, createRevision, version, lease };
 }
 
 function nothingToKeep(key: Uint8Array): KeychainError {

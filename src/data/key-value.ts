@@ -1,3 +1,4 @@
+import type { TxnObject } from '../gen/keychaindb/v1/kv.js';
 import type { Version } from '../gen/keychaindb/v1/log.js';
 
 /** The newest committed version of a key as the store has it. */
@@ -14,6 +15,12 @@ export interface KeyValue {
   readonly lease?: string | undefined;
   /** The size of the value, if it was left out. */
   readonly valueBytes?: number | undefined;
+}
+
+/** A stored version as messages show it. */
+export function shownObject(stored: KeyValue): TxnObject {
+  const { value, modRevision: revision, createRevision, version, lease } = stored;
+  return { value, revision, createRevision, version, lease };
 }
 
 /** Names a version, so that the next one can say what it replaced. */

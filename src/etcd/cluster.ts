@@ -1,5 +1,5 @@
 import { status as grpcStatus } from '@grpc/grpc-js';
-import { type Clock, pause } from '../base/clock.js';
+import { type Clock, waitAtMost } from '../base/clock.js';
 import {
   ClusterService,
   type Member,
@@ -13,7 +13,6 @@ import {
   type MoveLeaderResponse,
   type StatusResponse,
 } from '../gen/etcdserverpb/maintenance.js';
-import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
 import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
 import type { ClusterVerbs } from '../retry/cluster-verbs.js';
 import { removeServer } from '../retry/remove-server.js';
@@ -36,7 +35,7 @@ import {
   serializable,
   stalledWaitMs,
 } from './revision.js';
-import { type Describe, membersOf, type ServerDirectory, sparesOf } from './servers.js';
+import { type Describe, membersOf, type ServerDirectory, servingOf, sparesOf } from './servers.js';
 
 /* The calls that describe the cluster and the asked server. Only MoveLeader and MemberRemove need the chain or a coordinator. */
 
@@ -130,10 +129,7 @@ async function listMembers(call: EtcdCall, options: ClusterOptions): Promise<Mem
     const alone = member(name, node?.address ?? address, [used]);
     return { header: call.header(0), members: [alone] };
   }
-  await Promise.race([
-    directory.refresh(view),
-    pause(clock, call.isStalled ? stalledWaitMs : waitMs),
-  ]);
+  await waitAtMost(clock, call.isStalled ? stalledWaitMs : waitMs, directory.refresh(view));
   const listed = servers.flatMap(({ id }) => directory.urlsOf(id));
   const isListed = listed.includes(used) || listed.includes(used.replace('localhost', '127.0.0.1'));
   const extra = isListed || options.isAdvertised ? [] : [used];
@@ -143,10 +139,6 @@ async function listMembers(call: EtcdCall, options: ClusterOptions): Promise<Mem
       : member(id, peer, directory.urlsOf(id)),
   );
   return { header: call.header(0), members };
-}
-
-function servingOf(view: View | undefined): View['members'] {
-  return view?.members.filter(({ state }) => state === MemberState.SERVING) ?? [];
 }
 
 type OwnState = Omit<DescribeResponse, 'clientUrls'>;

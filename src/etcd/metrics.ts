@@ -2,14 +2,14 @@ import { status } from '@grpc/grpc-js';
 import { distinctUntilChanged, filter, map, type Observable } from 'rxjs';
 import { operationNamed } from '../data/lookup.js';
 import type { Verb } from '../data/operation.js';
-import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
+import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
 import type { Definition } from '../rpc/method.js';
 import { Histogram } from '../telemetry/histogram.js';
 import type { Metrics } from '../telemetry/metrics.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
 import { goName } from './errors.js';
-import { sparesOf } from './servers.js';
+import { servingOf, sparesOf } from './servers.js';
 
 interface ServerFacts {
   /** The id of the server's node. */
@@ -23,13 +23,12 @@ interface ServerFacts {
 }
 
 export function headOf(view: View | undefined): string | undefined {
-  return view?.members.find(({ state }) => state === MemberState.SERVING)?.id;
+  return servingOf(view)[0]?.id;
 }
 
 /** A serving node knows by its read lease that the head lives. A replica knows it by its feed. A node that catches up relies on the coordinators. */
 function hasLeader({ id, view, own, lacksMajority, isReady }: ServerFacts): boolean {
-  const isServing = view?.members.some((m) => m.id === id && m.state === MemberState.SERVING);
-  if (isServing) return own.hasReadLease;
+  if (servingOf(view).some((m) => m.id === id)) return own.hasReadLease;
   const isSpare = sparesOf(view).some((m) => m.id === id);
   return headOf(view) !== undefined && (isSpare ? isReady : !lacksMajority);
 }

@@ -11,6 +11,10 @@ export function membersOf(view: View | undefined): readonly Member[] {
   return [...new Map(all.map((member) => [member.id, member])).values()];
 }
 
+export function servingOf(view: View | undefined): readonly Member[] {
+  return view?.members.filter(({ state }) => state === MemberState.SERVING) ?? [];
+}
+
 /** The spares that answer reads without serving in the chain: replicas, and those on their way in. */
 export function sparesOf(view: View | undefined): readonly Member[] {
   return membersOf(view).filter((m) => m.spare && !m.drained && m.state !== MemberState.SERVING);

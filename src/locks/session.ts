@@ -1,4 +1,4 @@
-import { type Cancel, type Clock, pause } from '../base/clock.js';
+import { type Cancel, type Clock, pause, waitAtMost } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import type { SessionLeases } from './store.js';
 
@@ -73,12 +73,7 @@ export class Session {
 
   /** Ends the lease, but does not wait for a cluster that is away: the lease then ends by itself. */
   async abandon(): Promise<void> {
-    let cancel: Cancel = () => undefined;
-    const patience = new Promise<void>((resolve) => {
-      cancel = this.#clock.after(abandonMsMax, resolve);
-    });
-    await Promise.race([this.end(), patience]);
-    cancel();
+    await waitAtMost(this.#clock, abandonMsMax, this.end());
   }
 
   /** The client is closed. The lease ends by itself. */

@@ -9,7 +9,7 @@ import {
   tap,
 } from 'rxjs';
 import { noBytes, toHex } from '../base/bytes.js';
-import type { Cancel, Clock } from '../base/clock.js';
+import { type Cancel, type Clock, waitAtMost } from '../base/clock.js';
 import { KeychainError, reasonStatus } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import type { Timing } from '../base/timing.js';
@@ -272,13 +272,7 @@ class RunningProxy implements ProxyHandle {
 
   async #close(): Promise<void> {
     if (this.#callers.size > 0) {
-      await new Promise<void>((resolve) => {
-        const cancel = this.#clock.after(drainMs, resolve);
-        this.#drained = () => {
-          cancel();
-          resolve();
-        };
-      });
+      await waitAtMost(this.#clock, drainMs, new Promise<void>((done) => (this.#drained = done)));
     }
     this.#loop.give({ type: 'Closed', now: this.#clock.monotonic() });
     this.#cancelTick?.();

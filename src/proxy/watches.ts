@@ -1,6 +1,6 @@
 import { distinctUntilChanged, filter, type Observable, type Subscription } from 'rxjs';
 import type { Clock } from '../base/clock.js';
-import { KeychainError } from '../base/errors.js';
+import { KeychainError, overloaded } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import { clientSilenceMs, type Timing } from '../base/timing.js';
 import type { Member, View } from '../gen/keychaindb/v1/coordinator.js';
@@ -93,9 +93,8 @@ export class ProxyWatches implements ClientWatches {
   open(start: WatchStart, reader: WatchReader): OpenWatch {
     const { count } = this.#watches;
     if (count >= watchesMax) {
-      const metadata = { limit: String(watchesMax), actual: String(count), flag: '' };
       const message = `a proxy has at most ${watchesMax} watches: use another proxy`;
-      const error = new KeychainError('OVERLOADED', message, metadata);
+      const error = overloaded(message, count, watchesMax);
       queueMicrotask(() => reader.refuse(error));
       const nothing = (): void => undefined;
       return { resume: nothing, askProgress: nothing, close: nothing };

@@ -1,5 +1,5 @@
 import { assert } from '../base/assert.js';
-import { KeychainError } from '../base/errors.js';
+import { overloaded } from '../base/errors.js';
 import type { RequestId } from '../gen/keychaindb/v1/log.js';
 
 /** Writes of one client or proxy that may wait for their answer. */
@@ -105,9 +105,8 @@ export class WriteIds {
   take(renewals = 0): WriteId {
     const lane = this.#lanes.find(isOpen);
     if (lane === undefined || this.#inUse >= writesMax) {
-      const metadata = { limit: String(writesMax), actual: String(this.#inUse), flag: '' };
       const message = `${this.#inUse} writes wait for their answer and the limit is ${writesMax}`;
-      throw new KeychainError('OVERLOADED', message, metadata);
+      throw overloaded(message, this.#inUse, writesMax);
     }
     const request = nextId(lane);
     take(lane);

@@ -1,5 +1,5 @@
 import { afterTurn, type Clock } from '../base/clock.js';
-import { KeychainError } from '../base/errors.js';
+import { KeychainError, overloaded } from '../base/errors.js';
 import { streamOperationsMax } from '../base/limits.js';
 import { memoryBounds } from '../base/memory-bounds.js';
 import { TimeSlices } from '../base/time-slices.js';
@@ -130,7 +130,7 @@ export class OperationStream implements ChannelHandler<SessionRequest> {
     const { waitingMax, servesProxy } = this.#policy;
     const waiting = this.#waitingOperations + this.#held.length + this.#unfetched;
     if (waiting > waitingMax) {
-      this.#channel.close('its answers are not fetched', overloaded(waiting, waitingMax));
+      this.#channel.close('its answers are not fetched', tooMany(waiting, waitingMax));
       return;
     }
     const cancels = servesProxy && cancelled.length > 0;
@@ -150,7 +150,7 @@ export class OperationStream implements ChannelHandler<SessionRequest> {
     this.#unanswered += operations.length;
     let admitted = operations;
     if (operations.length > free) {
-      const refusal = this.#stopping ?? overloaded(open + operations.length, operationsMax);
+      const refusal = this.#stopping ?? tooMany(open + operations.length, operationsMax);
       for (const { id } of operations.slice(free)) this.#answered(errorResult(id, refusal));
       admitted = operations.slice(0, free);
     }
@@ -334,10 +334,7 @@ function unwanted(id: number): OperationResult {
   return errorResult(id, new KeychainError('DEADLINE', message));
 }
 
-function overloaded(actual: number, limit: number): KeychainError {
-  return new KeychainError(
-    'OVERLOADED',
-    `${actual} operations of this session wait and the limit is ${limit}: fetch answers first`,
-    { limit: String(limit), actual: String(actual), flag: '' },
-  );
+function tooMany(actual: number, limit: number): KeychainError {
+  const message = `${actual} operations of this session wait and the limit is ${limit}: fetch answers first`;
+  return overloaded(message, actual, limit);
 }

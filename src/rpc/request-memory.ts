@@ -1,5 +1,5 @@
 import { type Cancel, type Clock, every } from '../base/clock.js';
-import { KeychainError } from '../base/errors.js';
+import { KeychainError, overloaded } from '../base/errors.js';
 import { memoryBounds } from '../base/memory-bounds.js';
 import { copyEvery, youngSet } from '../base/young-copy.js';
 
@@ -319,11 +319,8 @@ export class RequestMemory {
 }
 
 function tooMany(actual: number, limit: number): KeychainError {
-  return new KeychainError(
-    'OVERLOADED',
-    `unfinished requests hold ${actual} bytes of this process and the limit is ${limit}: send fewer large requests at once`,
-    { limit: String(limit), actual: String(actual), flag: '' },
-  );
+  const message = `unfinished requests hold ${actual} bytes of this process and the limit is ${limit}: send fewer large requests at once`;
+  return overloaded(message, actual, limit);
 }
 
 function silent(): KeychainError {

@@ -1,5 +1,5 @@
 import type { tracing } from '@opentelemetry/sdk-node';
-import type { Clock } from '../base/clock.js';
+import { type Clock, waitAtMost } from '../base/clock.js';
 import { spanConverter } from './otlp.js';
 import type { Instance, Span, SpanSink } from './span.js';
 import type { SpanExporter } from './traces.js';
@@ -82,14 +82,7 @@ export class CollectorExporter implements SpanExporter {
   async close(): Promise<void> {
     await this.begin();
     // Spans that the collector doesn't take now are lost: the process ends.
-    await new Promise<void>((resolve) => {
-      const cancel = this.#options.clock.after(closeMs, resolve);
-      const done = (): void => {
-        cancel();
-        resolve();
-      };
-      this.#sdk?.shutdown().then(done, done);
-    });
+    await waitAtMost(this.#options.clock, closeMs, Promise.allSettled([this.#sdk?.shutdown()]));
   }
 
   get #queued(): number {

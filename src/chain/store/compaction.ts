@@ -1,5 +1,5 @@
 import { fromMapKey, noBytes, toMapKey } from '../../base/bytes.js';
-import type { Clock } from '../../base/clock.js';
+import { type Clock, nextTurn } from '../../base/clock.js';
 import { Pace } from '../../base/pace.js';
 import { deletedRangesOf, leap } from '../../data/records.js';
 import { type Envelope, SnapshotBase } from '../../gen/keychaindb/v1/log.js';
@@ -222,7 +222,7 @@ export class Compaction {
     if (clock.monotonic() >= this.#sliceEnd) {
       // Rests would let the log grow faster than it shrinks.
       if (this.#hurried > 0 || fillOf(state) > 1.5) {
-        await new Promise<void>((resolve) => clock.soon(resolve));
+        await nextTurn(clock);
         this.#pace.begin();
       } else await this.#pace.rest();
       this.#sliceEnd = clock.monotonic() + sliceMs;

@@ -1,4 +1,4 @@
-import type { Clock } from '../../base/clock.js';
+import { type Clock, nextTurn } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import type { Pace } from '../../base/pace.js';
 import type { FollowDown } from '../../gen/keychaindb/v1/chain.js';
@@ -119,7 +119,7 @@ export class SnapshotFeed {
 
   async #rest(): Promise<void> {
     const { log, clock } = this.#source;
-    await new Promise<void>((resolve) => clock.soon(resolve));
+    await nextTurn(clock);
     const { index } = log.last;
     await this.#pace.rest(index - this.#written);
     this.#written = index;

@@ -1,10 +1,10 @@
 import { assert } from '../../base/assert.js';
 import { noBytes } from '../../base/bytes.js';
-import type { Clock } from '../../base/clock.js';
+import { type Clock, nextTurn } from '../../base/clock.js';
 import type { KeychainError } from '../../base/errors.js';
 import { namesOf } from '../../data/key-range.js';
-import type { KeyValue } from '../../data/key-value.js';
-import type { KeyChange, TxnObject } from '../../gen/keychaindb/v1/kv.js';
+import { type KeyValue, shownObject } from '../../data/key-value.js';
+import type { KeyChange } from '../../gen/keychaindb/v1/kv.js';
 import type { DeletedRange, EntryId, Envelope } from '../../gen/keychaindb/v1/log.js';
 import { type EventLog, type LogBlock, refuseDropped } from '../../log/event-log.js';
 import type { WatchPart } from '../../wire/watch-parts.js';
@@ -202,7 +202,7 @@ export class Feed {
   }
 
   #pause(): Promise<void> {
-    return new Promise((resolve) => this.#options.clock.soon(resolve));
+    return nextTurn(this.#options.clock);
   }
 
   #postpone(watch: ClientWatch, [first]: readonly Change[]): void {
@@ -229,10 +229,6 @@ export class Feed {
 
 function isLoaded<Value>(found: Value): found is Exclude<Value, Promise<unknown>> {
   return !(found instanceof Promise);
-}
-
-function shownObject({ value, modRevision, createRevision, version, lease }: KeyValue): TxnObject {
-  return { value, revision: modRevision, createRevision, version, lease };
 }
 
 function shownChange(

@@ -3,7 +3,7 @@ import type { Need } from '../../auth/need.js';
 import type { Tickets } from '../../auth/tickets.js';
 import type { Users } from '../../auth/users.js';
 import { assert } from '../../base/assert.js';
-import type { Clock } from '../../base/clock.js';
+import { type Clock, nextTurn, pause } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { clientSilenceMs } from '../../base/timing.js';
 import { needOfWatch } from '../../data/watch.js';
@@ -410,7 +410,7 @@ export class Watches {
 
   async #advance(feed: Feed): Promise<void> {
     if (!this.#knowsUsers || !feed.isBehind) {
-      await new Promise<void>((resolve) => this.#options.clock.after(pauseMs, resolve));
+      await pause(this.#options.clock, pauseMs);
       return;
     }
     try {
@@ -425,7 +425,7 @@ export class Watches {
       }
     }
     // A long way through the log leaves time for other work.
-    if (feed.isBehind) await new Promise<void>((resolve) => this.#options.clock.soon(resolve));
+    if (feed.isBehind) await nextTurn(this.#options.clock);
   }
 
   /** The log begins later by now: watches that need older changes end. */

@@ -1,5 +1,5 @@
 import type { Worker } from 'node:cluster';
-import type { Clock } from '../../base/clock.js';
+import { type Clock, nextTurn } from '../../base/clock.js';
 
 /** Longest time, in milliseconds, to wait until workers have taken their connections. */
 const settleMs = 1_000;
@@ -73,7 +73,7 @@ export class Handoffs {
   /** Resolves when no connection waits, or some time is over. The caller must act at once, before new connections come. */
   async settled(): Promise<void> {
     // Connections that have arrived by now are accepted first.
-    await new Promise<void>((resolve) => this.#clock.soon(resolve));
+    await nextTurn(this.#clock);
     let isOver = false;
     const cancel = this.#clock.after(settleMs, () => {
       isOver = true;

@@ -1,5 +1,5 @@
 import { assert, unreachable } from '../../base/assert.js';
-import { KeychainError, type Reason } from '../../base/errors.js';
+import { KeychainError, overloaded, type Reason } from '../../base/errors.js';
 import { youngMap, youngSet } from '../../base/young-copy.js';
 import {
   contentBytesOf,
@@ -119,23 +119,20 @@ function receive(turn: Step, input: OfKind<ProxyInput, 'OperationReceived'>): vo
 function overload(state: ProxyState, bytes: number, needsId: boolean): KeychainError | undefined {
   const count = state.pendings.size;
   if (count >= limits.operationsMax) {
-    return overloaded('operations', count, limits.operationsMax);
+    return tooMany('operations', count, limits.operationsMax);
   }
   const total = state.pendingBytes + bytes;
   if (total > limits.operationBytesMax) {
-    return overloaded('bytes of operations', total, limits.operationBytesMax);
+    return tooMany('bytes of operations', total, limits.operationBytesMax);
   }
   const { writeIds } = state;
-  if (needsId && !writeIds.canTake) return overloaded('writes', writeIds.inUse, writesMax);
+  if (needsId && !writeIds.canTake) return tooMany('writes', writeIds.inUse, writesMax);
   return undefined;
 }
 
-function overloaded(what: string, actual: number, limit: number): KeychainError {
-  return new KeychainError(
-    'OVERLOADED',
-    `${actual} ${what} wait for their answer at this proxy and the limit is ${limit}: send fewer at once`,
-    { limit: String(limit), actual: String(actual) },
-  );
+function tooMany(what: string, actual: number, limit: number): KeychainError {
+  const message = `${actual} ${what} wait for their answer at this proxy and the limit is ${limit}: send fewer at once`;
+  return overloaded(message, actual, limit);
 }
 
 /** Sends the operation to the right node, or parks it until something changes. */
