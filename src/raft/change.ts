@@ -29,7 +29,12 @@ function addLearner(turn: Turn, proposer: Proposer, { id, address }: GroupMember
   const { group } = currentGroup(turn.state.durable);
   const isAdded = group.members.some((m) => m.id === id && m.address === address);
   const refusal = whyNotAdded(turn.state, id, address);
-  const expired = refusal === 'MEMBER_BEHIND' ? silentLearner(turn) : undefined;
+  const namesVoter = group.members.some(
+    (m) => !m.learner && (m.id === id || m.address === address),
+  );
+  const mayMakeRoom =
+    !namesVoter && refusal !== 'MEMBER_REMOVED' && notNow(turn.state) === undefined;
+  const expired = mayMakeRoom ? silentLearner(turn) : undefined;
   if (isAdded) settleWithGroup(turn, proposer);
   else if (expired !== undefined) {
     // One change at a time: the proposer asks again.

@@ -409,7 +409,7 @@ export class RaftHandle implements RaftMember {
 function olderCopy(id: string, index: number): KeychainError {
   return new KeychainError(
     'CORRUPT',
-    `the data directory of ${id} is an older copy: entry ${index}, which ${id} has acknowledged, is not in it, and votes may be missing too (or another process runs as ${id}, with a copy). ${id} takes no part with it. Replace it: ${commandLine(['cluster', 'remove'], [id])}, then start another one under a new --id, with an empty --data-dir and --join`,
+    `the data directory of ${id} is an older copy: entry ${index}, which ${id} has acknowledged, is not in it, and votes may be missing too (or another process runs as ${id}, with a copy). ${id} takes no part with it. Replace it: ${commandLine(['cluster', 'remove'], [id])}, then start another one under a new --id, with an empty --data-dir and --join. A server with --cluster needs only an empty --data-dir`,
   );
 }
 

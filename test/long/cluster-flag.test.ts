@@ -9,6 +9,8 @@ import { mainOf, needsHistory } from '../support/release-builds.js';
 
 /* R35 on real processes. */
 
+const timeoutMs = 30_000;
+
 /** Gives every server the same list for its next start. */
 function list(lab: Lab, ids = lab.ids): void {
   const entries = ids.map((id) => `${id}=${lab.peer(id)}`);
@@ -52,7 +54,7 @@ t.test('one command line serves a whole life, with TLS and users', async (t) => 
   await lab.kill('s1', 'SIGTERM');
   await lab.launch();
 
-  const { auth } = lab.client();
+  const { auth } = lab.client({ timeoutMs });
   await auth.addUser('root', 'a password');
   await auth.grantRole('root', 'root');
   await auth.enable();
@@ -63,7 +65,7 @@ t.test('one command line serves a whole life, with TLS and users', async (t) => 
   t.teardown(() => client.close());
   const written: string[] = [];
   const write = async (key: string): Promise<void> => {
-    await client.put(key, key, { timeoutMs: 30_000 });
+    await client.put(key, key, { timeoutMs });
     written.push(key);
   };
 
@@ -99,7 +101,7 @@ t.test('one command line serves a whole life, with TLS and users', async (t) => 
   await write('moved');
   for (const id of lab.ids) {
     const reader = lab.clientOf(id);
-    const values = await Promise.all(written.map((key) => reader.get(key)));
+    const values = await Promise.all(written.map((key) => reader.get(key, { timeoutMs })));
     t.same(
       values.map((each) => Buffer.from(each?.value ?? []).toString()),
       written,
@@ -112,7 +114,7 @@ t.test('a cluster of 0.3.0 changes to --cluster, server by server', needsHistory
   const old = mainOf('0.3.0');
   const lab = await Lab.found({ program: old });
   t.teardown(() => lab.stop());
-  await lab.client().put('key', 'value');
+  await lab.client().put('key', 'value', { timeoutMs });
   list(lab);
   for (const id of ['s3', 's2', 's1']) {
     await (id === 's3' ? lab.wipe(id) : lab.kill(id, 'SIGTERM'));

@@ -1,0 +1,57 @@
+import t from 'tap';
+import type { MeetResponse } from '../../src/gen/keychaindb/v1/raft.js';
+import { foundingStep, listText, type Survey } from '../../src/server/founding.js';
+
+type Said = Partial<MeetResponse>;
+
+const list = new Map(['s1', 's2', 's3'].map((id) => [id, `${id}:1`]));
+
+function empty(id: string, said: Said): MeetResponse {
+  return { id, clusterId: '', list: listText(list), token: `of ${id}`, pledge: '', ...said };
+}
+
+/** The step of s1. */
+function step(own: Said, s2: Said, s3: Said | string, more: Partial<Survey> = {}) {
+  const answers = new Map<string, MeetResponse | string>([
+    ['s2', empty('s2', s2)],
+    ['s3', typeof s3 === 'string' ? s3 : empty('s3', s3)],
+  ]);
+  const usual = { caller: undefined, hasListened: true, isSpare: false };
+  return foundingStep({ own: empty('s1', own), list, answers, ...usual, ...more });
+}
+
+const first = step({}, {}, {});
+const pledged = { pledge: first.type === 'pledge' ? first.clusterId : '' };
+
+t.test('each step of a founding needs all named servers', async (t) => {
+  t.same(step({ token: '' }, {}, {}), { type: 'drawToken' });
+  t.match(step({}, {}, { token: '' }), { why: /not ready .*: s3/ });
+  t.match(pledged.pledge, /^[0-9a-f]{32}$/);
+  t.match(step(pledged, pledged, {}), { why: /not ready .*: s3/ });
+  t.same(step(pledged, pledged, pledged), { type: 'found' });
+  t.same(step(pledged, { clusterId: pledged.pledge }, 'down'), { type: 'found' }, 's2 saw all');
+  t.equal(listText(new Map([...list].reverse())), listText(list), 'the order is free');
+});
+
+t.test('a token is pledged once', async (t) => {
+  t.same(step(pledged, pledged, { token: 'of a new disk' }), { type: 'drawToken' });
+  t.match(step({ token: 'new' }, pledged, {}), { why: /not ready .*: s2/ });
+  t.match(step({ pledge: 'other' }, { clusterId: pledged.pledge }, {}), { type: 'join' });
+});
+
+t.test('a server says why it founds nothing', async (t) => {
+  t.match(step({}, {}, 'down'), { why: /s3 at s3:1 does not answer \(down\)/ });
+  t.match(step({}, {}, { list: 's3=s3:1' }), { why: /s3 at s3:1 has another list \(s3=s3:1\)/ });
+  t.match(step({}, {}, { list: '' }), { why: /runs without --cluster/ });
+  t.match(step({ id: 's4' }, {}, {}), { why: /--cluster does not name it/ });
+  t.match(step({}, {}, {}, { isSpare: true }), { why: /--spare founds none/ });
+  t.match(step({}, {}, {}, { caller: 's4' }), { why: /s4 belongs to a cluster and calls/ });
+  t.match(step({}, {}, {}, { hasListened: false }), { why: /listens for members/ });
+});
+
+t.test('a server joins the one cluster of the named servers', async (t) => {
+  const member = { clusterId: 'aa' };
+  t.same(step({}, member, 'down'), { type: 'join', clusterId: 'aa', addresses: ['s2:1'] });
+  t.match(step({}, member, { clusterId: 'bb' }), { why: /clusters \(s2:1 to aa, s3:1 to bb\)/ });
+  t.match(step({}, { ...member, id: 'x' }, {}), { why: /s2 at s2:1 has --id x/ });
+});

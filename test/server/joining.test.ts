@@ -1,0 +1,55 @@
+import t from 'tap';
+import { noBytes } from '../../src/base/bytes.js';
+import { Member, MemberState, View } from '../../src/gen/keychaindb/v1/coordinator.js';
+import { groupOf } from '../../src/raft/group.js';
+import { type ClusterFacts, type Joiner, joiningStep } from '../../src/server/joining.js';
+
+const ids = ['s1', 's2', 's3'];
+const addresses = (all: readonly string[]) => new Map(all.map((id) => [id, `${id}:1`]));
+const heard = (id: string, incarnation = 1) => ({ id, incarnation, silentMs: 0 });
+const serving = { ...Member.decode(noBytes), incarnation: 1, state: MemberState.SERVING };
+const members = ids.map((id) => ({ ...serving, id, address: `${id}:1` }));
+const view = { ...View.decode(noBytes), members };
+
+/** By default the server is empty, and of s1, s2 and s3 only s1 is heard. */
+function step(id: string, facts: Partial<ClusterFacts> = {}, own: Partial<Joiner> = {}) {
+  const list = addresses(ids);
+  const empty = { wantsSpare: false, isRunning: false, coordinator: undefined };
+  return joiningStep(
+    { id, address: `${id}:1`, list, detectionMs: 700, ...empty, ...own },
+    { group: groupOf(list), view, nodes: [heard('s1')], coordinators: [], ...facts },
+  );
+}
+
+t.test('a replacement removes its former coordinator, and takes an unused name', async (t) => {
+  t.same(step('s3'), { type: 'removeCoordinator', name: 's3' });
+  t.same(step('s3', {}, { address: 's2:1' }), { type: 'removeCoordinator', name: 's3' });
+  const restored = groupOf(new Map([...addresses(['s1', 's2']), ['c9', 's3:1']]));
+  t.same(step('s3', { group: restored }), { type: 'removeCoordinator', name: 'c9' });
+  const group = { ...groupOf(addresses(['s1', 's2'])), removed: ['s3', 's3-2'] };
+  t.same(step('s3', { group }), { type: 'addCoordinator', name: 's3-3' });
+  t.match(step('s3', { group }, { list: addresses(['s3-3']) }), { name: 's3-4' }, 'of no server');
+  t.same(step('s3', { group }, { coordinator: 's3', isRunning: true }), { type: 'dropVote' });
+});
+
+t.test(
+  'a replacement waits for the silence of its former self, and for another copy',
+  async (t) => {
+    const runs = { why: /another process runs as s3 at s3:1/ };
+    t.match(step('s3', { coordinators: [{ id: 's3', answered: true }] }), runs);
+    t.match(step('s3', { nodes: [heard('s1'), heard('s3')] }), runs);
+    const noCopy = { why: /no member with the newest data is heard/ };
+    t.match(step('s3', { nodes: [{ ...heard('s1'), silentMs: 700 }] }), noCopy);
+    t.match(step('s3', { nodes: [heard('s1', 2)] }), noCopy, 'a new process may be empty, too');
+  },
+);
+
+t.test('a new server becomes a member or a replica', async (t) => {
+  t.same(step('s4'), { type: 'addCoordinator', name: 's4' });
+  t.same(step('s4', { view: { ...view, length: 4 } }), { type: 'addNode', isSpare: false });
+  t.same(step('s4', { view: { ...view, length: 3 } }), { type: 'placed', isSpare: true });
+  t.same(step('s4', {}, { wantsSpare: true }), { type: 'placed', isSpare: true });
+  const group = groupOf(addresses([...ids, 's4', 's5']));
+  t.same(step('s6', { group }), { type: 'placed', isSpare: false });
+  t.match(step('s4', {}, { address: 's3:1' }), { why: /member remove s3/ });
+});

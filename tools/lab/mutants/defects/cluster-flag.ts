@@ -1,0 +1,88 @@
+import { type Mutant, one } from './mutant.js';
+
+export const clusterFlag: readonly Mutant[] = [
+  one(
+    '--cluster: a server founds without a named one that is silent',
+    'R35',
+    'server/founding.ts',
+    'if (obstacles.length > 0)',
+    'if (obstacles.length > 1)',
+  ),
+  one(
+    '--cluster: servers with different lists found',
+    'R35',
+    'server/founding.ts',
+    'answer.list === own.list ?',
+    "answer.list !== '' ?",
+  ),
+  one(
+    '--cluster: a server founds before all have pledged',
+    'R35',
+    'server/founding.ts',
+    'unpledged.length > 0 ?',
+    'unpledged.length > 1 ?',
+  ),
+  one(
+    '--cluster: a token is pledged twice',
+    'R35',
+    'server/founding.ts',
+    "if (own.pledge !== '') return { type: 'drawToken' };",
+    "if (own.pledge !== '') return { type: 'pledge', clusterId };",
+  ),
+  one(
+    '--cluster: the id of a cluster does not depend on the tokens',
+    'R35',
+    'server/founding.ts',
+    '.map(({ id, token }) =>',
+    '.map(({ id, list: token }) =>',
+  ),
+  one(
+    '--cluster: any pledge makes a founder',
+    'R35',
+    'server/founding.ts',
+    'clusterId === own.pledge))',
+    "own.pledge !== ''))",
+  ),
+  one(
+    '--cluster: an empty server joins one of two clusters',
+    'R35',
+    'server/founding.ts',
+    '.size > 1',
+    '.size > 2',
+  ),
+  one(
+    '--cluster: a server founds while a member calls it',
+    'R35',
+    'server/waiting.ts',
+    'if (isMember) memberCalls',
+    'if (isMember && id === "") memberCalls',
+  ),
+  one(
+    '--cluster: an empty store takes the vote of its former self',
+    'R35',
+    'server/joining.ts',
+    "{ type: 'removeCoordinator', name: former.id }",
+    "{ type: 'addCoordinator', name: former.id }",
+  ),
+  one(
+    '--cluster: a server replaces one that is still heard',
+    'R35',
+    'server/joining.ts',
+    'if (heard.some(({ id }) => id === own.id)) return stillRuns(node.address);',
+    '',
+  ),
+  one(
+    '--cluster: a server is replaced while no serving member is heard',
+    'R35',
+    'server/joining.ts',
+    'serving.length === 0 ||',
+    'serving.length >= 0 ||',
+  ),
+  one(
+    '--cluster: a removed server joins again by itself',
+    'R35',
+    'server/server.ts',
+    '() => this.#stayOut()',
+    'async () => undefined',
+  ),
+];
