@@ -39,6 +39,8 @@ export interface Damaged {
   readonly address: string;
   /** host:port of coordinators, or of servers that know them. */
   readonly coordinators: readonly string[];
+  /** With `--cluster` an empty store finds its place by itself (R35). */
+  readonly isListed?: boolean;
 }
 
 /** Is it damage of a store of ours? A store that may belong to another program is never touched. */
@@ -150,9 +152,8 @@ async function newPlace(
 ): Promise<readonly Put[]> {
   const { id, dir, address } = own;
   const { directories, random } = host;
-  const clusterId = host.handshake.cluster.hex;
   const identityOf = (name: string): Put =>
-    recordIdentity({ ...newIdentity('coordinator', name, random), clusterId, startedAs: id });
+    recordIdentity({ ...newIdentity('coordinator', name, random), startedAs: id });
   const answers = await statusesAt(others, host);
   const pair = pairIn(answers, address);
   if (pair !== undefined) {
@@ -166,6 +167,10 @@ async function newPlace(
   );
   // Only a leader answers this, so a group that can decide nothing is left as it is.
   await verbs.members(askMs);
+  if (own.isListed === true) {
+    await directories.setAside(dir, true);
+    return [];
+  }
   const { coordinators } = await verbs.status(askMs);
   const former = coordinators.find((each) => each.address === address);
   if (former?.answered === true) {
