@@ -38,8 +38,8 @@ async function isAliveAndUnready(t: Test, lab: Lab, id: string, why: RegExp): Pr
 }
 
 async function removeMember(lab: Lab, id: string): Promise<void> {
-  const { ca, cert, key } = filesOf(lab, 'admin');
-  const access = [`--cacert=${ca}`, `--cert=${cert}`, `--key=${key}`, '--user=root:a password'];
+  const { ca, cert, key } = filesOf(lab, 'root');
+  const access = [`--cacert=${ca}`, `--cert=${cert}`, `--key=${key}`];
   const flags = [`--endpoints=${lab.named('s1').grpc}`, '--timeout=30s', ...access];
   await promisify(execFile)(process.execPath, [main, 'member', 'remove', id, ...flags]);
 }
@@ -61,11 +61,11 @@ t.test('one command line serves a whole life, with TLS and users', async (t) => 
   const tls = filesOf(lab, 'root');
   lab.tls = tls;
   const endpoints = lab.processes.map(({ grpc }) => grpc);
-  const client = connect({ endpoints, tls, user: 'root', password: 'a password' });
+  const client = connect({ endpoints, tls, timeoutMs, user: 'root', password: 'a password' });
   t.teardown(() => client.close());
   const written: string[] = [];
   const write = async (key: string): Promise<void> => {
-    await client.put(key, key, { timeoutMs });
+    await client.put(key, key);
     written.push(key);
   };
 

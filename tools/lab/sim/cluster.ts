@@ -55,6 +55,8 @@ export interface ClusterOptions {
   readonly proxies: number;
   /** If set, the cluster consists of this many servers, of which `founders` found it. The numbers of roles don't count then. */
   readonly servers?: { readonly count: number; readonly founders: number } | undefined;
+  /** The servers start with --cluster, in place of --initial-cluster, --join and --replace. */
+  readonly isListed?: boolean;
   readonly spares?: SpareOptions | undefined;
   readonly archive?: SimArchive;
   /** Milliseconds between two notices of progress to a watch of etcd; absent: the default of the product. */
@@ -225,6 +227,11 @@ export class SimCluster {
           for (const role of roles) role.running = running;
         return running.exited;
       })
+      .then((end) => {
+        if (end !== 'restart' || process.isDead) return;
+        this.crash(place, false);
+        this.start(place);
+      })
       .catch(failed);
   }
 
@@ -256,8 +263,11 @@ export class SimCluster {
     const isAlone = replace !== undefined && founders.every((each) => each.id === id);
     const join = isAlone ? this.of('coordinator').map((each) => addressOf(each.id)) : addresses;
     const origin = initialCluster.has(id) && !isAlone ? { initialCluster } : { join };
+    const listed = 'join' in origin ? this.of('node').filter((each) => !each.isSpare) : founders;
+    const cluster = new Map(listed.map((each) => [each.id, addressOf(each.id)]));
+    const flags = this.#options.isListed ? { cluster } : { ...origin, replace };
     const roles = {
-      coordinator: { ...this.#raftLimits, ...origin, dataDir: id, replace },
+      coordinator: { ...this.#raftLimits, ...flags, dataDir: id },
       node: {
         ...this.#sessionSilence,
         dataDir: id,

@@ -192,6 +192,7 @@ const forServers: readonly FaultKind[] = [
   'address recycled',
   'batch lost',
   'coordinator damaged',
+  'wall clock jumps',
 ];
 
 export function planServerFaults(

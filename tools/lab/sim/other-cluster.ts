@@ -1,16 +1,14 @@
-import { basename } from 'node:path';
-import { DataFolder, readIdentity } from '../../../src/log/data-folder.js';
 import { noPages } from '../../../src/net/http/web-pages.js';
 import type { ServerConfig } from '../../../src/server/config.js';
-import type { Directories, RoleObserver } from '../../../src/server/host.js';
+import type { RoleObserver } from '../../../src/server/host.js';
 import { startServer } from '../../../src/server/server.js';
 import { CheckFailure } from '../base/check.js';
-import { MemoryEngine } from '../base/memory-engine.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import type { SimCluster } from './cluster.js';
 import { simHost } from './host.js';
 import { addressOf } from './place.js';
 import { SimProcess } from './process.js';
+import { ServerDisk } from './server-disk.js';
 import { type Fault, pickUp } from './weather.js';
 
 /*
@@ -61,7 +59,7 @@ class OtherCluster {
   readonly #random: SeededRandom;
   readonly #id: string;
   readonly #namesNoCluster: boolean;
-  readonly #disks = new Map<string, MemoryEngine>();
+  readonly #disk = new ServerDisk();
   #process: SimProcess | undefined;
 
   constructor(cluster: SimCluster, random: SeededRandom, id: string) {
@@ -80,7 +78,7 @@ class OtherCluster {
     const host = simHost({
       process,
       network,
-      directories: this.#directories(process),
+      directories: this.#disk.directories(process.random),
       spans: { record: () => undefined },
       observer: this.#observer(process),
       wrap: (_path, accept) => accept,
@@ -99,7 +97,7 @@ class OtherCluster {
     this.#process.isDead = true;
     this.#cluster.network.dropProcess(this.#process);
     this.#process = undefined;
-    for (const [kind, disk] of this.#disks) this.#disks.set(kind, disk.crash({ power: false }));
+    this.#disk.crash(false);
   }
 
   #fail(process: SimProcess, what: string): void {
@@ -138,29 +136,6 @@ class OtherCluster {
       coordinator: { dataDir: id, initialCluster: new Map([[id, address]]) },
       node: { dataDir: id, join: true, limits },
       proxy: { listen: `${this.name}:2`, limits, pages: noPages },
-    };
-  }
-
-  #directories({ random }: SimProcess): Directories {
-    const diskOf = (kind: string): MemoryEngine => {
-      const disk = this.#disks.get(kind) ?? new MemoryEngine();
-      this.#disks.set(kind, disk);
-      return disk;
-    };
-    const unused = (): Promise<never> => Promise.reject(new Error('no fault hits this disk'));
-    return {
-      open: (kind, dir, id, keepsId) =>
-        DataFolder.open({ dir, kind, id, keepsId, random, openEngine: async () => diskOf(kind) }),
-      hasStore: async (dir) => (await readIdentity(diskOf(basename(dir)))) !== undefined,
-      ownerOf: async () => undefined,
-      watch: () => () => undefined,
-      copiesIn: async () => [],
-      dropDamagedCopies: async () => [],
-      storeBytes: () => 0,
-      dropBlank: unused,
-      setAside: unused,
-      emptyAtNextOpen: unused,
-      checkRoomForCopy: unused,
     };
   }
 }

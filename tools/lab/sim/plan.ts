@@ -36,6 +36,8 @@ export interface Plan {
   readonly compareMs: number;
   /** Set if the cluster consists of servers. Those that are no founders join. */
   readonly servers?: { readonly count: number; readonly founders: number };
+  /** The servers start with --cluster. */
+  readonly isListed?: boolean;
   /** The cluster needs users, and all clients are root. */
   readonly hasUsers?: boolean;
   readonly spares?: SpareOptions;
@@ -43,6 +45,8 @@ export interface Plan {
 
 /** Gives the choice of spares a random stream of its own. */
 const sparesSalt = 0x5ba20175;
+/** Milliseconds for which empty servers with --cluster only listen. */
+const listeningMs = 3_000;
 /** Full members beside spares. Longer chains cost time, and leave nothing for a spare to feed. */
 const membersMax = 3;
 
@@ -77,8 +81,11 @@ export function withSpares(plan: Plan): Plan {
 function withServers(plan: Plan): Plan {
   const random = new SeededRandom(plan.coreSeed);
   const count = random.pick([1, 2, 3, 3, 3, 4, 5, 6]);
+  const isListed = plan.clusterSeed % 2 === 0;
   return {
     ...plan,
+    isListed,
+    warmUpMs: plan.warmUpMs + (isListed ? listeningMs : 0),
     servers: { count, founders: random.chance(0.5) ? count : 1 + random.int(count) },
     hasUsers: plan.seed % 2 === 0,
     faults: planServerFaults(random.fork(), plan.faultsMs),

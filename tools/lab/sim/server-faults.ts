@@ -12,7 +12,7 @@ export const serverStops: Fault = (weather, random) => {
   cluster.stop(place, () => weather.restartSoon(random, place));
 };
 
-/** A server loses its disk, and starts again with --replace. */
+/** A server loses its disk, and starts again with --replace, or with its usual --cluster. */
 export const serverReplaced: Fault = (weather, random) => {
   const { cluster } = weather;
   const place = pickUp(weather, random, cluster.of('node'));

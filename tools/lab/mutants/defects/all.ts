@@ -1,4 +1,5 @@
 import { chain } from './chain.js';
+import { clusterFlag } from './cluster-flag.js';
 import { commitNotices } from './commit-notices.js';
 import { coordinator, sickMembers } from './coordinator.js';
 import { evidence } from './evidence.js';
@@ -26,6 +27,7 @@ export const mutants: readonly Mutant[] = [
   ...serving,
   ...questions,
   ...ownCluster,
+  ...clusterFlag,
 ];
 
 /** Not a defect to find: turns all assertions off. */
