@@ -2,7 +2,7 @@ import t from 'tap';
 import { holdingsIn, type LockReport } from '../../tools/lab/processes/holdings.js';
 
 t.test(
-  'the check of tools/lab/locks notices two holders, and measures the time without one',
+  'the check of the lock contest notices two holders, and measures the time without one',
   async (t) => {
     const held = (fence: number, ...times: readonly number[]): readonly LockReport[] =>
       times.map((at) => ({ type: 'holds', fence, client: `${fence}`, at }));

@@ -1,9 +1,7 @@
 import t from 'tap';
-import { etcdVersion } from '../../tools/lab/etcd/process.js';
-import { besideEtcd } from '../../tools/lab/etcd/side-by-side.js';
 import { textOf } from '../../tools/lab/etcd-api/comparison.js';
 import { compareWithEtcd } from '../../tools/lab/etcd-api/with-etcd.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import { etcdVersion } from '../../tools/lab/processes/command-lines.js';
 import { needs } from '../support/programs.js';
 
 const version = etcdVersion();
@@ -14,8 +12,7 @@ t.test(
   `clients of etcd get the answers of etcd ${version} to seed ${seed}`,
   needs('etcd'),
   async (t) => {
-    const lab = await Lab.start(besideEtcd(1));
-    const { difference, counts } = await compareWithEtcd(lab, { seed, steps });
+    const { difference, counts } = await compareWithEtcd({ seed, steps, servers: 1 });
     t.equal(difference && textOf(difference), undefined);
     const calls = ['Range', 'Put', 'DeleteRange', 'Txn', 'LeaseGrant'].map((name) => `${name}: OK`);
     const expected = [...calls, 'Watch: created', 'Watch: changes', 'Watch: progress'];

@@ -5,6 +5,7 @@ import { parseAllDocuments } from 'yaml';
 import { filesOf } from '../../tools/lab/processes/command-lines.js';
 import { killInTurn } from '../../tools/lab/processes/kill-in-turn.js';
 import { ControlPlane } from '../../tools/lab/programs/control-plane.js';
+import { KubernetesAudit } from '../../tools/lab/programs/kubernetes-audit.js';
 import {
   restartInTurn,
   startSecureServers,
@@ -92,7 +93,8 @@ t.test('a control plane of Kubernetes outlives each server', programs, async (t)
     await scheduled(plane, 5 * rounds);
   };
   const say = (text: string): void => t.comment(text);
-  const killed = await plane.writeDuring('kill', () => killInTurn(lab, { say, work }));
+  const kills = () => new KubernetesAudit(plane).during(() => killInTurn(lab, { say, work }));
+  const killed = await plane.writeDuring('kill', kills);
   const restarted = await plane.writeDuring('restart', () => restartInTurn(lab));
   t.same(
     restarted.failures,

@@ -2,7 +2,8 @@ import t from 'tap';
 import { KeychainError } from '../../src/client/client.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
-import { rangesAmidWrites } from '../../tools/lab/processes/ranges-amid-writes.js';
+import { killInTurn } from '../../tools/lab/processes/kill-in-turn.js';
+import { RangesAmidWrites } from '../../tools/lab/processes/ranges-amid-writes.js';
 
 const lab = await Lab.start({ servers: 3 });
 t.teardown(() => lab.stop());
@@ -12,14 +13,17 @@ const text = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? [])
 t.test('every range is the state at its revision, also while servers die', async (t) => {
   const seed = Number(process.env['KEYCHAINDB_SEED'] ?? Math.floor(Math.random() * 2 ** 31));
   t.comment(`KEYCHAINDB_SEED=${seed}`);
-  const { findings, unbalanced, answeredWrites } = await rangesAmidWrites({
+  const say = (text: string): void => t.comment(text);
+  const load = new RangesAmidWrites({
     lab,
+    say,
     random: new SeededRandom(seed),
     sizes: [10, 1_000],
-    kills: [0, 1, 2],
-    pagesBetween: 5,
-    say: (text) => t.comment(text),
   });
+  await load.start();
+  await load.pages(5);
+  await t.resolves(killInTurn(lab, { say, work: () => load.pages(5) }));
+  const { findings, unbalanced, answeredWrites } = await load.stop();
   t.same(findings.slice(0, 3), []);
   t.equal(unbalanced, 0, 'transactions only move amounts');
   t.ok(answeredWrites > 20, `${answeredWrites} transactions`);

@@ -20,7 +20,6 @@ const { values } = parseArgs({
 });
 const valueBytes = 256 << 10;
 const all = { key: btoa('data/'), range_end: btoa('data0') };
-const print = (line: string): boolean => process.stdout.write(`${line}\n`);
 const hashOf = (value: string): string => createHash('sha256').update(value).digest('hex');
 
 /** By key, in base64: the hash of its value. */
@@ -75,7 +74,7 @@ async function emptyWithout(absent: LabProcess, cluster: Lab, server: LabProcess
   await until('writes resume', () => put(server));
   await cluster.launch(absent.id);
   await readAll(absent);
-  print('a member that was down while the disks were emptied has returned');
+  console.log('a member that was down while the disks were emptied has returned');
 }
 
 async function run(cluster: Lab, server: LabProcess): Promise<void> {
@@ -91,7 +90,7 @@ async function run(cluster: Lab, server: LabProcess): Promise<void> {
     const emptiedAt = performance.now();
     await cluster.status(server.id, ({ healthy }) => healthy);
     const afterMs = Math.round(performance.now() - emptiedAt);
-    print(
+    console.log(
       `round ${round}: refused after ${mebibytes} MiB; healthy ${afterMs} ms after the compaction`,
     );
     assert.deepEqual(cluster.exited, []);
@@ -111,7 +110,7 @@ async function run(cluster: Lab, server: LabProcess): Promise<void> {
     await pause(2_000);
     assert.deepEqual(cluster.exited, []);
     for (const { dataDir } of cluster.processes) rmSync(join(dataDir, 'other'));
-    print(
+    console.log(
       `another program filled the disks while the servers ${isDown ? 'were down' : 'ran'}: reads and deletions went on`,
     );
   }
@@ -129,7 +128,7 @@ try {
   assert(cluster.processes[0] !== undefined);
   await run(cluster, cluster.processes[0]);
 } catch (error) {
-  for (const mount of mounts) print(readFileSync(`${mount}.log`, 'utf8').slice(-1_500));
+  for (const mount of mounts) console.log(readFileSync(`${mount}.log`, 'utf8').slice(-1_500));
   throw error;
 } finally {
   await cluster.stop();

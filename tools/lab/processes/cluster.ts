@@ -283,9 +283,14 @@ export class Lab {
 
   /** Adds a process, which runs once `start` was called for it, in the place of those that it replaces. */
   add(process_: LabProcess, replaced: readonly string[] = []): void {
-    for (const { id, relay } of this.#processes) if (replaced.includes(id)) relay?.close();
-    const left = this.#processes.filter(({ id }) => !replaced.includes(id));
-    this.#processes.splice(0, this.#processes.length, ...left, process_);
+    for (const id of replaced) this.forget(id);
+    this.#processes.push(process_);
+  }
+
+  forget(id: string): void {
+    if (!this.ids.includes(id)) return;
+    this.named(id).relay?.close();
+    this.#processes.splice(this.ids.indexOf(id), 1);
   }
 
   /**

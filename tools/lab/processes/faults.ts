@@ -2,6 +2,7 @@ import { rm } from 'node:fs/promises';
 import type { KeychainClient, View } from '../../../src/client/client.js';
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import type { SeededRandom } from '../base/seeded-random.js';
+import { until } from '../base/until.js';
 import { type Lab, type LabProcess, servingIds } from './cluster.js';
 import { endConnections } from './connections.js';
 import { type Network, outside } from './network.js';
@@ -61,11 +62,11 @@ export class Faults {
   }
 
   /** Begins faults until the given time; resolves when the last fault is over. */
-  async run(until: number): Promise<void> {
+  async run(end: number): Promise<void> {
     const { random } = this.#options;
     const watch = setInterval(() => this.#look(), 100);
     try {
-      while (performance.now() < until) {
+      while (performance.now() < end) {
         const step = random.fork();
         await pause(step.between(200, 2_000));
         await this.#next(step);
@@ -235,19 +236,14 @@ export class Faults {
 
   /** Resolves when every running coordinator shows the same view, as wanted: a single coordinator may show an old one. */
   async #untilAgreed(isSo: (view: View) => boolean): Promise<View> {
-    const deadline = performance.now() + recoveryMs;
-    let shown: readonly (View | undefined)[] = [];
-    while (performance.now() < deadline) {
+    const agreed = async (): Promise<View> => {
       const running = [...this.#coordinators].filter(([id]) => !this.#down.has(id));
-      shown = await Promise.all(
-        running.map(([, client]) => client.members().catch(() => undefined)),
-      );
+      const shown = await Promise.all(running.map(([, client]) => client.members()));
       const [view] = shown;
-      const isAgreed = shown.every((each) => each !== undefined && each.epoch === view?.epoch);
-      if (view !== undefined && isAgreed && isSo(view)) return view;
-      await pause(25);
-    }
-    throw new Error(`not within ${recoveryMs} ms; the coordinators show ${JSON.stringify(shown)}`);
+      if (view && shown.every(({ epoch }) => epoch === view.epoch) && isSo(view)) return view;
+      throw new Error(JSON.stringify(shown));
+    };
+    return until('the coordinators agree', agreed, recoveryMs);
   }
 
   #start(id: string): void {

@@ -1,7 +1,13 @@
 import { type Lab, servingIds } from './cluster.js';
 
-const places = ['head', 'middle', 'tail'] as const;
+export const places = ['head', 'middle', 'tail'] as const;
 const backMs = 60_000;
+
+export function memberAt<T>(place: string, chain: readonly T[]): T {
+  const member = chain.at({ head: 0, tail: -1 }[place] ?? Math.floor(chain.length / 2));
+  if (member === undefined) throw new Error(`an empty chain has no ${place}`);
+  return member;
+}
 
 export interface InTurn {
   readonly say: (text: string) => void;
@@ -10,13 +16,13 @@ export interface InTurn {
 }
 
 /**
- * Kills the head, the middle and the tail of a chain of three, and then one proxy. Each process comes back before the next one goes. In a
+ * Kills the head, the middle and the tail, and then one proxy. Each process comes back before the next one goes. In a
  * cluster of servers a proxy dies with each node.
  */
 export async function killInTurn(lab: Lab, { say, work }: InTurn): Promise<void> {
   const ids = lab.of('node').map(({ id }) => id);
-  for (const [place, name] of places.entries()) {
-    const id = servingIds(await lab.serving(ids, backMs))[place] ?? '';
+  for (const name of places) {
+    const id = memberAt(name, servingIds(await lab.serving(ids, backMs)));
     say(`kill the ${name}, ${id}`);
     await lab.kill(id);
     await lab.serving(ids.filter((other) => other !== id));

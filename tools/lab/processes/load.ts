@@ -1,13 +1,15 @@
-import {
-  type GetResponse,
-  type KeychainClient,
-  KeychainError,
-} from '../../../src/client/client.js';
-import type { Recorder } from './recorder.js';
+import { KeychainError } from '../../../src/client/client.js';
+import type { Found, Recorder, Written } from './recorder.js';
+
+/** The part of a client that a load uses. */
+export interface Store {
+  get(key: string): Promise<Found | undefined>;
+  put(key: string, value: string): Promise<Written>;
+}
 
 export interface LoadOptions {
   /** Operations use them in turn. */
-  readonly clients: readonly KeychainClient[];
+  readonly clients: readonly Store[];
   /** Operations begun each second, answered or not (open loop). */
   readonly readsPerSecond: number;
   readonly writesPerSecond: number;
@@ -148,7 +150,7 @@ export class Load {
     void work.finally(() => this.#pending.delete(work));
   }
 
-  #client(): KeychainClient {
+  #client(): Store {
     const { clients } = this.#options;
     const client = clients[(this.#reads + this.#writes) % clients.length];
     if (client === undefined) throw new Error('a load needs a client');
@@ -163,7 +165,7 @@ export class Load {
       : recorder.inTurn((process_) => process_.put(key, value, ask));
   }
 
-  #get(key: string): Promise<GetResponse | undefined> {
+  #get(key: string): Promise<Found | undefined> {
     const { recorder } = this.#options;
     const ask = () => this.#client().get(key);
     return recorder === undefined ? ask() : recorder.inTurn((process_) => process_.read(key, ask));

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { type Lab, servingIds } from './cluster.js';
+import type { Lab } from './cluster.js';
 import { pause } from './faults.js';
 import { type Holdings, holdingsIn, type LockReport } from './holdings.js';
 
@@ -11,16 +11,11 @@ export const lockName = 'contest/lock';
 /** Each holder writes its fencing number here. */
 export const guardedKey = 'contest/guarded';
 
-export const events = ['head', 'middle', 'tail', 'proxy', 'holder', 'sleeper'] as const;
-export type ContestEvent = (typeof events)[number];
-
 export interface ContestOptions {
   readonly lab: Lab;
   readonly processes: number;
   readonly clientsOfProcess: number;
   readonly ttlSeconds: number;
-  /** Holders between two events. */
-  readonly holdersBetween: number;
   readonly say: (text: string) => void;
 }
 
@@ -34,12 +29,13 @@ export interface ContestReport extends Holdings {
 
 const contender = fileURLToPath(new URL('lock-contender.js', import.meta.url));
 
-/** Many clients want one lock while the cluster and the holders are killed or put to sleep. */
+/** Many clients want one lock while its holders are killed or put to sleep. */
 export class LockContest {
   readonly #options: ContestOptions;
   readonly #reports: LockReport[] = [];
   readonly #children = new Set<ChildProcess>();
   readonly #listeners = new Set<(report: LockReport, child: ChildProcess) => void>();
+  #printed = 0;
 
   constructor(options: ContestOptions) {
     this.#options = options;
@@ -81,23 +77,18 @@ export class LockContest {
     });
   }
 
-  /** Lets something happen, and waits until the lock has gone round again. */
-  async event(event: ContestEvent): Promise<void> {
-    const { holdersBetween, say } = this.#options;
-    const before = this.#reports.length;
-    if (event === 'holder') await this.#killHolder();
-    else if (event === 'sleeper') await this.#sleep();
-    else if (event === 'proxy') await this.#restart(this.#options.lab.of('proxy')[0]?.id ?? '');
-    else await this.#killNode(event);
-    await this.holders(holdersBetween);
-    const { count, handoverMs, turnMs, expiryMs } = holdingsIn(this.#reports.slice(before));
-    say(
-      `${event.padEnd(7)} ${count} holders, a new one after at most ${Math.round(turnMs)} ms; none for at most ${Math.round(handoverMs)} ms after a release` +
+  /** Waits for so many more holders, and prints the times since the round before. */
+  async round(holders: number): Promise<void> {
+    await this.holders(holders);
+    const { count, handoverMs, turnMs, expiryMs } = holdingsIn(this.#reports.slice(this.#printed));
+    this.#printed = this.#reports.length;
+    this.#options.say(
+      `${count} holders, a new one after at most ${Math.round(turnMs)} ms; none for at most ${Math.round(handoverMs)} ms after a release` +
         (expiryMs > 0 ? `, ${Math.round(expiryMs)} ms after a holder that was lost` : ''),
     );
   }
 
-  async #killHolder(): Promise<void> {
+  async killHolder(): Promise<void> {
     const child = await this.#until(({ type }) => type === 'holds');
     child.kill('SIGKILL');
     this.#children.delete(child);
@@ -105,36 +96,20 @@ export class LockContest {
   }
 
   /** The holder sleeps until others have had the lock. Then it writes, as if nothing had happened. */
-  async #sleep(): Promise<void> {
+  async pauseHolder(): Promise<void> {
     const child = await this.#until(({ type }) => type === 'holds');
     child.kill('SIGSTOP');
     await this.holders(2);
     child.kill('SIGCONT');
   }
 
-  async #killNode(place: 'head' | 'middle' | 'tail'): Promise<void> {
-    const { lab } = this.#options;
-    const ids = lab.of('node').map(({ id }) => id);
-    const members = servingIds(await lab.serving(ids));
-    const at = { head: 0, middle: Math.floor(members.length / 2), tail: members.length - 1 };
-    const id = members[at[place]] ?? '';
-    await lab.kill(id);
-    await lab.serving(ids.filter((other) => other !== id));
-    await this.holders(this.#options.holdersBetween);
-    lab.start(id);
-    await lab.serving(ids, 60_000);
-  }
-
-  async #restart(id: string): Promise<void> {
-    const { lab, holdersBetween } = this.#options;
-    await lab.kill(id);
-    await this.holders(holdersBetween);
-    lab.start(id);
+  killAll(): void {
+    for (const child of this.#children) child.kill('SIGKILL');
   }
 
   /** Ends the contenders, and compares what they and the store say. */
   async end(): Promise<ContestReport> {
-    for (const child of this.#children) child.kill('SIGKILL');
+    this.killAll();
     await Promise.all([...this.#children].map(({ stdout }) => stdout && ended(stdout)));
     const { lab } = this.#options;
     const lines = this.#reports.map((report) => `${JSON.stringify(report)}\n`);

@@ -4,7 +4,7 @@ import type { SeededRandom } from '../base/seeded-random.js';
 import { checkRevisions, type Finding } from '../revisions/check.js';
 import { type ListedObject, noResult } from '../revisions/operation.js';
 import { stepResults } from '../revisions/record.js';
-import { type Lab, servingIds } from './cluster.js';
+import type { Lab } from './cluster.js';
 import { pause } from './faults.js';
 import { logOf, RevisionRecorder } from './revision-recorder.js';
 
@@ -13,10 +13,6 @@ export interface RangesOptions {
   readonly random: SeededRandom;
   /** Numbers of keys that a range has. */
   readonly sizes: readonly number[];
-  /** Places in the chain that are killed one after the other, e.g. 0: the head. */
-  readonly kills: readonly number[];
-  /** Pages of each size that are read at least between two events. */
-  readonly pagesBetween: number;
   readonly say: (text: string) => void;
 }
 
@@ -41,17 +37,10 @@ const timeoutMs = 10_000;
 const restMs = 20;
 
 /**
- * Reads ranges while other clients write and nodes are killed, then compares each of them with the state at its revision, which the log
+ * Reads ranges while other clients write, then compares each of them with the state at its revision, which the log
  * of a node tells. Half of the keys are accounts: transactions move amounts between them.
  */
-export async function rangesAmidWrites(options: RangesOptions): Promise<RangesReport> {
-  const run = new RangesRun(options);
-  await run.load();
-  await run.run();
-  return run.report();
-}
-
-class RangesRun {
+export class RangesAmidWrites {
   readonly #options: RangesOptions;
   readonly #recorder = new RevisionRecorder();
   readonly #ranges = new Map<number, number>();
@@ -60,14 +49,13 @@ class RangesRun {
   #unbalanced = 0;
   #values = 0;
   #isOver = false;
-  /** The node that is dead at the moment. */
-  #dead = '';
+  #clients: Promise<unknown> | undefined;
 
   constructor(options: RangesOptions) {
     this.#options = options;
   }
 
-  async load(): Promise<void> {
+  async #fill(): Promise<void> {
     const { lab, sizes, say } = this.#options;
     const client = lab.client({ timeoutMs });
     for (const size of sizes) {
@@ -85,10 +73,10 @@ class RangesRun {
     }
   }
 
-  /** Clients read and write while one node after the other is killed. */
-  async run(): Promise<void> {
+  async start(): Promise<void> {
+    await this.#fill();
     const { sizes } = this.#options;
-    const clients = Promise.all(
+    this.#clients = Promise.all(
       sizes.flatMap((size) => [
         ...Array.from({ length: writersOfSize }, (_, i) =>
           this.#write(size, `writer-${size}-${i}`),
@@ -96,40 +84,18 @@ class RangesRun {
         this.#read(size),
       ]),
     );
-    try {
-      await Promise.race([clients, this.#killInTurn()]);
-    } finally {
+    // `stop` rejects with the error of a client.
+    this.#clients.catch(() => {
       this.#isOver = true;
-      await clients;
-    }
+    });
   }
 
-  /** Each node comes back before the next one goes. */
-  async #killInTurn(): Promise<void> {
-    const { lab, kills, say } = this.#options;
-    const ids = lab.of('node').map(({ id }) => id);
-    await this.#untilRead();
-    for (const place of kills) {
-      const members = servingIds(await lab.serving(ids));
-      const id = members[place] ?? '';
-      say(`kill ${id}, place ${place + 1} of ${members.length}`);
-      this.#dead = id;
-      await lab.kill(id);
-      await lab.serving(ids.filter((other) => other !== id));
-      await this.#untilRead();
-      lab.start(id);
-      await lab.serving(ids, 60_000);
-      this.#dead = '';
-      await this.#untilRead();
-    }
-  }
-
-  /** Until more pages of each size have been read. */
-  async #untilRead(): Promise<void> {
-    const { sizes, pagesBetween } = this.#options;
+  /** Resolves when so many more pages of each size have been read. */
+  async pages(more: number): Promise<void> {
+    const { sizes } = this.#options;
     const { pages } = this.#recorder;
     const countOf = (size: number): number => pages.get(readerOf(size)) ?? 0;
-    const wanted = sizes.map((size) => [size, countOf(size) + pagesBetween] as const);
+    const wanted = sizes.map((size) => [size, countOf(size) + more] as const);
     while (!this.#isOver && wanted.some(([size, count]) => countOf(size) < count)) {
       await pause(20);
     }
@@ -184,7 +150,7 @@ class RangesRun {
     const limit = Math.min(pageMax, Math.ceil(size / 3));
     for (let turn = 0; !this.#isOver; turn += 1) {
       const node = nodes[turn % nodes.length];
-      if (node !== undefined && node === this.#dead) continue;
+      if (node !== undefined && !lab.isRunning(node)) continue;
       const named = node === undefined ? {} : { node };
       const asked = { prefix: prefixOf(size), limit, ...named };
       try {
@@ -200,7 +166,9 @@ class RangesRun {
     }
   }
 
-  async report(): Promise<RangesReport> {
+  async stop(): Promise<RangesReport> {
+    this.#isOver = true;
+    await this.#clients;
     const { lab, say } = this.#options;
     const { operations } = this.#recorder;
     const [witness] = lab.of('node');

@@ -1,7 +1,9 @@
 import { type GetResponse, KeychainError } from '../../../src/client/client.js';
 import type { HistoryOperation } from '../history/operation.js';
 
-interface Written {
+export type Found = Pick<GetResponse, 'value' | 'revision' | 'served'>;
+
+export interface Written {
   readonly revision: number;
   /** Of a deletion: was there a key? */
   readonly existed?: boolean;
@@ -63,10 +65,7 @@ export class RecordedProcess {
   }
 
   /** Rejects with the error of `ask`, as `#write` does. */
-  async read(
-    key: string,
-    ask: () => Promise<GetResponse | undefined>,
-  ): Promise<GetResponse | undefined> {
+  async read(key: string, ask: () => Promise<Found | undefined>): Promise<Found | undefined> {
     const start = performance.now();
     try {
       const response = await ask();

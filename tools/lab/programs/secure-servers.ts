@@ -17,12 +17,10 @@ export function urlsOf(lab: Lab): readonly string[] {
 
 /** Stops each server with SIGTERM, and waits until it serves again. */
 export async function restartInTurn(lab: Lab): Promise<void> {
-  const ids = lab.processes.map(({ id }) => id);
-  for (const id of ids) {
-    lab.signal(id, 'SIGTERM');
-    await lab.gone(id);
+  for (const id of lab.ids) {
+    await lab.kill(id, 'SIGTERM');
     lab.start(id);
-    await lab.serving(ids, 300_000);
+    await (lab.product === 'etcd' ? lab.ready(id) : lab.serving(lab.ids, 300_000));
   }
 }
 

@@ -1,25 +1,24 @@
 /*
  * Nodes and a proxy with 512 MiB of memory each, under clients that want more: 50,000 writes are in flight while the head stands
- * still, 1 GiB of answers is never fetched, and 1 GiB of request bodies never ends. node dist/tools/lab/small-memory.js. Prints how
- * requests ended, the memory that each process needed, and whether a small read was answered all the time. Needs root on Linux.
+ * still, 1 GiB of responses is never fetched, and 1 GiB of request bodies never ends. No process may exit, and no small read may
+ * fail. Needs cgroups.
  */
 import { connect as connectHttp2 } from 'node:http2';
 import { connect as connectTcp, type Socket } from 'node:net';
 import { ChannelCredentials } from '@grpc/grpc-js';
-import { KeychainError } from '../../src/client/client.js';
-import { KVClient, type SessionRequest } from '../../src/gen/keychaindb/v1/kv.js';
-import { Lab } from './processes/cluster.js';
-import { pause } from './processes/faults.js';
-import { MemoryLimit } from './processes/memory-limit.js';
+import { KVClient, type SessionRequest } from '../../../src/gen/keychaindb/v1/kv.js';
+import { withMemoryCap } from '../../bench/cgroups.js';
+import { until } from '../base/until.js';
+import { pause } from '../processes/faults.js';
+import { Load } from '../processes/load.js';
+import { procField } from '../processes/usage.js';
+import type { Run } from './run.js';
 
 const limitBytes = 512 << 20;
 const sessions = 50;
 const writesEach = 1_000;
 const value = Buffer.alloc(1_024, 'v');
 const large = Buffer.alloc(1 << 20, 'l');
-
-const print = (line: string): boolean => process.stdout.write(`${line}\n`);
-const mebibytes = (bytes: number): string => `${Math.round(bytes / (1 << 20))} MiB`;
 
 /** Number of requests by outcome. */
 type Ends = Map<string, number>;
@@ -95,37 +94,22 @@ function endNothing(grpc: string): () => void {
   return () => client.destroy();
 }
 
-const lab = await Lab.start({ nodes: 3 });
-const bounded = [...lab.of('proxy'), ...lab.of('node')].map(({ id }) => id);
-const limits = new Map(bounded.map((id) => [id, new MemoryLimit(id, limitBytes)]));
-for (const [id, limit] of limits) {
-  await lab.kill(id);
-  limit.bind(() => lab.start(id));
-}
-await lab.serving(lab.of('node').map(({ id }) => id));
-let isGood = true;
-try {
+export async function overload(run: Run): Promise<void> {
+  const { lab } = run;
+  const proxy = lab.named('proxy-1');
+  const capped = [proxy, ...lab.of('node')];
+  for (const each of capped) {
+    await lab.kill(each.id);
+    each.wrapper = withMemoryCap(limitBytes);
+    lab.start(each.id);
+    await until(`${each.id} is ready`, async () => (await lab.fetch(each.id, '/readyz')).ok);
+  }
+  const [head = ''] = await run.chain();
   const client = lab.client({ timeoutMs: 10_000 });
-  const [proxy, head] = [lab.of('proxy')[0], (await client.members()).members[0]?.id ?? ''];
-  if (proxy === undefined) throw new Error('the cluster has no proxy');
   await client.put('large', large);
-  await client.put('small', 'v');
-
-  const reads: Ends = new Map();
-  let longestMs = 0;
-  let isOver = false;
-  const reading = (async () => {
-    while (!isOver) {
-      const from = performance.now();
-      const end = await client.get('small').then(
-        () => 'answered',
-        (error: unknown) => KeychainError.from(error).reason,
-      );
-      count(reads, end);
-      longestMs = Math.max(longestMs, performance.now() - from);
-      await pause(50);
-    }
-  })();
+  const reads = new Load({ clients: [client], readsPerSecond: 20, writesPerSecond: 0, keys: 1 });
+  await reads.prepare();
+  reads.start();
   const sockets = readNothing(proxy.http);
   const stopSending = endNothing(proxy.grpc);
   const writes: Ends = new Map();
@@ -137,25 +121,13 @@ try {
   lab.signal(head, 'SIGCONT');
   await Promise.all(writing);
   await pause(10_000);
-  isOver = true;
-  await reading;
+  const { failedReads, staleReads, readGapMs } = await reads.stop();
   stopSending();
   for (const socket of sockets) socket.destroy();
-
-  print(`writes: ${JSON.stringify(Object.fromEntries(writes))}`);
-  print(
-    `small reads: ${JSON.stringify(Object.fromEntries(reads))}, at most ${Math.round(longestMs)} ms`,
-  );
-  isGood = reads.size === 1 && reads.has('answered');
-  for (const id of bounded) {
-    const isAlive = lab.isRunning(id);
-    isGood = isGood && isAlive;
-    print(
-      `${id}: ${isAlive ? 'runs' : 'has ended'}, ${mebibytes(limits.get(id)?.peakBytes ?? 0)} at most`,
-    );
+  run.problems.push(...staleReads, ...failedReads);
+  run.say(`writes: ${JSON.stringify([...writes])}; longest gap of reads ${readGapMs} ms`);
+  for (const { id, pid } of capped) {
+    if (lab.isRunning(id)) run.say(`${id}: at most ${procField(pid, 'status', 'VmHWM') >> 10} MiB`);
+    else run.problems.push(`${id} has exited`);
   }
-} finally {
-  await lab.stop();
-  for (const limit of limits.values()) limit.remove();
 }
-process.exitCode = isGood ? 0 : 1;
