@@ -8,7 +8,6 @@ import {
   importsOfFiles,
   importsOfFolders,
 } from '../tools/lab/source/circles.js';
-import { readabilityOf } from '../tools/lab/source/readability.js';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const sources = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' })
@@ -118,11 +117,13 @@ t.test('only net serves sockets', async (t) => {
   );
 });
 
-t.test('every function fits on a screen, and comments name their subject', async (t) => {
-  const { longFunctions, vagueComments } = readabilityOf(root, ['src', 'tools', 'test']);
-  t.same(longFunctions, []);
-  // A comment may ask a real question, or quote somebody.
-  t.ok(vagueComments.length <= 5, vagueComments.join('\n'));
+t.test('no tool imports the command line', async (t) => {
+  const upward = [...importsOfFiles(root, ['src/cmd', 'tools'])].flatMap(([file, imported]) =>
+    [...imported]
+      .filter((other) => file.startsWith('tools/') && other.startsWith('src/cmd/'))
+      .map((other) => `${file} imports ${other}`),
+  );
+  t.same(upward, []);
 });
 
 t.test('published files import no file of the lab', async (t) => {

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command } from 'commander';
 import t from 'tap';
+import { program } from '../../src/cmd/program.js';
 import { lastingNames, pinnedNames } from '../../tools/lab/source/lasting-names.js';
 import { built, needsHistory, type Release, releases, root } from '../support/release-builds.js';
 
@@ -61,7 +62,7 @@ t.test(
   'every name that 0.3.0 pinned is there, and every route of its manual',
   needsHistory,
   async (t) => {
-    const present = lastingNames(root);
+    const present = lastingNames(root, program());
     t.same(
       [...pinnedNames(built('0.3.0'))].filter((name) => !present.has(name)),
       [],

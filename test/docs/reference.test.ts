@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import t from 'tap';
 import { memoryBoundsSum } from '../../src/base/memory-bounds.js';
+import { program } from '../../src/cmd/program.js';
 import { limitsPage, memoryTable } from '../../tools/docs/memory.js';
 import { referenceDir, referencePages } from '../../tools/docs/reference.js';
 
@@ -11,7 +12,7 @@ t.test('docs/reference has only generated pages', async (t) => {
 for (const [file, pageOf] of Object.entries(referencePages)) {
   t.test(`docs/reference/${file} matches the code`, async (t) => {
     const written = readFileSync(new URL(file, referenceDir), 'utf8');
-    t.equal(written, await pageOf(), 'if not, run `npm run docs`');
+    t.equal(written, await pageOf(program()), 'if not, run `npm run docs`');
   });
 }
 

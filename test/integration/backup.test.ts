@@ -9,10 +9,10 @@ import { continuationOf } from '../../src/backup/continuation.js';
 import { statusOf } from '../../src/backup/snapshot-file.js';
 import { connect, type KeychainClient, type RangeEntry } from '../../src/client/client.js';
 import { MaintenanceClient } from '../../src/gen/etcdserverpb/maintenance.js';
+import { until } from '../../tools/lab/base/until.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
 import { restoredLab, runVerb } from '../../tools/lab/processes/restored.js';
 import { LogFolder } from '../../tools/log/folder.js';
-import { until } from '../support/asking.js';
 import { refusal } from '../support/refusal.js';
 
 /* All data of a cluster is saved while clients write, and restored on other addresses. */

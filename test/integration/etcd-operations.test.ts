@@ -1,7 +1,7 @@
 import t from 'tap';
+import { until } from '../../tools/lab/base/until.js';
 import { EtcdClient, type EtcdStream, type Fields } from '../../tools/lab/etcd-api/client.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
-import { until } from '../support/asking.js';
 
 /* What an operator of etcd expects of a server: its limits, its metrics, and its answers without a majority. */
 

@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import t from 'tap';
+import { until } from '../../tools/lab/base/until.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { metricNames } from '../support/metric-names.js';
 import { findProgram, needs } from '../support/programs.js';
@@ -129,10 +130,7 @@ t.test(
       t.equal(answer.status, 200);
     };
     await traced();
-    const until = performance.now() + 20_000;
-    while ((await lost()) === 0 && performance.now() < until) {
-      await new Promise((resolve) => setTimeout(resolve, 50));
-    }
+    await until('spans are lost', async () => (await lost()) > 0);
     t.ok((await lost()) >= 2);
     collector.hang();
     await traced();

@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import t from 'tap';
 import type { KeychainClient } from '../../src/client/client.js';
+import { until } from '../../tools/lab/base/until.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { restoredLab, runVerb } from '../../tools/lab/processes/restored.js';
-import { until } from '../support/asking.js';
 
 /* A large deletion names only its range in the log. Every reader of the log still finds its keys. */
 

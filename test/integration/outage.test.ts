@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import t from 'tap';
 import { KeychainError } from '../../src/client/client.js';
+import { until } from '../../tools/lab/base/until.js';
 import { EtcdClient } from '../../tools/lab/etcd-api/client.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { refusal } from '../support/refusal.js';
@@ -54,10 +55,5 @@ t.test('a proxy whose coordinators were made anew says what to do', async (t) =>
   await lab.until('the new cluster has begun', () => true);
   const told =
     /a coordinator belongs to cluster \w+, this proxy to cluster \w+: .*restart this proxy/;
-  const deadline = performance.now() + 30_000;
-  let message = '';
-  while (!told.test(message) && performance.now() < deadline) {
-    ({ message } = await refusedPut(1_000));
-  }
-  t.match(message, told);
+  await t.resolves(until(`${told}`, async () => told.test((await refusedPut(1_000)).message)));
 });

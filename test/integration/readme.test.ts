@@ -5,8 +5,8 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import ts from 'typescript';
+import { until } from '../../tools/lab/base/until.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
-import { until } from '../support/asking.js';
 import { needs } from '../support/programs.js';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));

@@ -4,7 +4,7 @@ import { contradictionsOf } from '../../tools/lab/clients/contradictions.js';
 import { Load } from '../../tools/lab/clients/load.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 
-/* Clients in several languages work side by side. The command tools/lab/clients.ts kills the servers meanwhile. */
+/* Clients in several languages work side by side. `npm run chaos -- --fault in-turn --load clients` kills the servers meanwhile. */
 
 buildGoProgram();
 const lab = await Lab.start({ servers: 2 });

@@ -11,6 +11,7 @@ import { systemClock } from '../../src/base/clock.js';
 import { KeychainError, type Reason } from '../../src/base/errors.js';
 import { clusterVerbs } from '../../src/client/cluster-verbs.js';
 import type { ClusterVerbs } from '../../src/retry/cluster-verbs.js';
+import { until } from '../../tools/lab/base/until.js';
 import { Lab, main, servingIds } from '../../tools/lab/processes/cluster.js';
 import { Load } from '../../tools/lab/processes/load.js';
 import { refusal } from '../support/refusal.js';
@@ -81,39 +82,23 @@ async function asked<T>(change: () => Promise<T>): Promise<T> {
 /** Resolves when every coordinator says that the group is these, all of them with a vote. */
 async function untilGroup(verbs: ClusterVerbs, ids: readonly string[]): Promise<void> {
   const wanted = [...ids].sort().join();
-  const deadline = performance.now() + 60_000;
-  let last = '';
-  while (performance.now() < deadline) {
-    // Between two leaders there may be no answer for a while.
-    const answer = await verbs.status(timeoutMs).catch((error: unknown) => String(error));
-    if (typeof answer === 'string') {
-      last = answer;
-      continue;
-    }
-    const { coordinators } = answer;
-    last = coordinators.map((c) => `${c.id}:${c.learner ? 'learner' : c.role}`).join();
+  await until(`the coordinators are ${wanted}`, async () => {
+    const { coordinators } = await verbs.status(timeoutMs);
     const voting = coordinators.filter((c) => !c.learner && c.answered).map((c) => c.id);
-    if (voting.sort().join() === wanted && coordinators.length === ids.length) return;
-    await new Promise((resolve) => setTimeout(resolve, 50));
-  }
-  throw new Error(`the coordinators are not ${wanted}: ${last}`);
+    if (voting.sort().join() === wanted && coordinators.length === ids.length) return true;
+    throw new Error(coordinators.map((c) => `${c.id}:${c.learner ? 'learner' : c.role}`).join());
+  });
 }
 
 /** The serving nodes that a proxy names, after these coordinators have taken out node-1. */
 async function servingWithoutNode1(lab: Lab, coordinators: readonly string[]): Promise<string> {
   const direct = lab.client({ endpoints: coordinators });
-  const deadline = performance.now() + 20_000;
-  while (servingIds(await direct.members()).includes('node-1')) {
-    if (performance.now() > deadline) throw new Error('node-1 is not taken out');
-    await new Promise((resolve) => setTimeout(resolve, 25));
-  }
+  await until('node-1 is out', async () => !servingIds(await direct.members()).includes('node-1'));
   // Any order will do, after a while: on a starved machine a node may lose its place, and comes back behind the other.
   const throughProxy = lab.client();
   const serving = async (): Promise<string> =>
     [...servingIds(await throughProxy.members())].sort().join();
-  while ((await serving()) !== 'node-2,node-3' && performance.now() <= deadline) {
-    await new Promise((resolve) => setTimeout(resolve, 25));
-  }
+  await until('the others serve', async () => (await serving()) === 'node-2,node-3');
   return serving();
 }
 
@@ -238,14 +223,14 @@ t.test('a coordinator that lost its folder in a power cut of all takes no part',
   const { child, ended } = running(t, args);
   await once(child, 'message');
   for (const id of others) lab.start(id);
-  await until(async () => child.exitCode !== null);
+  await until('the coordinators have caught up', async () => child.exitCode !== null);
   t.equal(await ended, 'MEMBER_EXISTS');
   const verbs = clusterVerbs({
     addresses: lab.of('proxy').map((p) => p.grpc),
     clock: systemClock,
   });
   t.teardown(() => verbs.close());
-  await until(async () => {
+  await until('the coordinators have caught up', async () => {
     const { leader } = await verbs.status(timeoutMs);
     return others.includes(leader);
   });
@@ -269,7 +254,10 @@ t.test('a new group begins without one of its three founders, which comes later'
   start(second);
   const verbs = clusterVerbs({ addresses: [first[1], second[1]], clock: systemClock });
   t.teardown(() => verbs.close());
-  await until(async () => (await verbs.status(timeoutMs)).leader !== '');
+  await until(
+    'the coordinators have caught up',
+    async () => (await verbs.status(timeoutMs)).leader !== '',
+  );
   const { child } = start(third);
   await untilGroup(verbs, ['c1', 'c2', 'c3']);
   t.equal(child.exitCode, null);
@@ -299,17 +287,15 @@ t.test('a coordinator that was down past the kept log comes back by a snapshot',
     verbs,
     lab.of('coordinator').map((c) => c.id),
   );
-  const deadline = performance.now() + 20_000;
-  for (;;) {
-    const { coordinators } = await verbs.status(timeoutMs);
-    const own = coordinators.find((c) => c.id === id);
-    if (own?.answered === true && own.lag === 0 && own.snapshot > (before?.last ?? 0)) break;
-    if (performance.now() > deadline) throw new Error(JSON.stringify(coordinators));
-    await new Promise((resolve) => setTimeout(resolve, 50));
-  }
+  await until(`${id} has a newer snapshot`, async () => {
+    const own = (await verbs.status(timeoutMs)).coordinators.find((c) => c.id === id);
+    return own?.answered === true && own.lag === 0 && own.snapshot > (before?.last ?? 0);
+  });
   // The new coordinator shows the same as the others, once it has heard the nodes.
   const [own, others] = [lab.client({ endpoints: [down?.grpc ?? ''] }), lab.client()];
-  await until(async () => isDeepStrictEqual(await own.members(), await others.members()));
+  await until('the coordinators have caught up', async () =>
+    isDeepStrictEqual(await own.members(), await others.members()),
+  );
 });
 
 t.test(
@@ -357,9 +343,15 @@ t.test(
     t.teardown(() => child.kill('SIGKILL'));
     // Nodes and proxy find the new coordinator at the old address; the chain changes again, and has lost nothing.
     const direct = lab.client({ endpoints: [listen] });
-    await until(async () => servingIds(await direct.members()).length === 3);
+    await until(
+      'the coordinators have caught up',
+      async () => servingIds(await direct.members()).length === 3,
+    );
     await lab.kill('node-2');
-    await until(async () => !servingIds(await direct.members()).includes('node-2'));
+    await until(
+      'the coordinators have caught up',
+      async () => !servingIds(await direct.members()).includes('node-2'),
+    );
     t.equal(Buffer.from((await client.get('key'))?.value ?? []).toString(), 'value');
     await client.put('key', 'newer');
   },
@@ -385,7 +377,10 @@ t.test(
     running(t, [...args, '--data-dir', dir, '--initial-cluster', `other=${address}`]);
     const theirs = clusterVerbs({ addresses: [address], clock: systemClock });
     t.teardown(() => theirs.close());
-    await until(async () => (await theirs.members(timeoutMs)).epoch >= 0);
+    await until(
+      'the coordinators have caught up',
+      async () => (await theirs.members(timeoutMs)).epoch >= 0,
+    );
 
     const stray = { id: 'stray', address: '127.0.0.1:1', spare: true, expectedEpoch: 0 };
     const change = (path: string, body: object) =>
@@ -406,7 +401,10 @@ t.test(
 
     // With two of its own coordinators the proxy's cluster obeys the proxy, and no other cluster does.
     for (const id of [first, second]) lab.start(id);
-    await until(async () => (await own.status(timeoutMs)).leader !== '');
+    await until(
+      'the coordinators have caught up',
+      async () => (await own.status(timeoutMs)).leader !== '',
+    );
     await asked(() => own.addMember(stray, timeoutMs));
     t.match((await own.members(timeoutMs)).others, [{ id: 'stray' }]);
     t.same((await own.status(timeoutMs)).members, members);
@@ -414,12 +412,3 @@ t.test(
     t.same(Object.keys((await theirs.status(timeoutMs)).members), ['other']);
   },
 );
-
-async function until(isSo: () => Promise<boolean>): Promise<void> {
-  const deadline = performance.now() + 30_000;
-  for (;;) {
-    if (await isSo().catch(() => false)) return;
-    if (performance.now() > deadline) throw new Error('not in time');
-    await new Promise((resolve) => setTimeout(resolve, 50));
-  }
-}

@@ -4,11 +4,11 @@ import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { tlsArgs } from '../../src/cmd/demo/tls.js';
 import { freeAddresses } from '../../src/net/socket/free-ports.js';
+import { until } from '../../tools/lab/base/until.js';
 import { type Lab, main } from '../../tools/lab/processes/cluster.js';
 import { filesOf } from '../../tools/lab/processes/command-lines.js';
 import { Program } from '../../tools/lab/programs/program.js';
 import { startSecureServers, urlsOf } from '../../tools/lab/programs/secure-servers.js';
-import { until } from '../support/asking.js';
 import { needs, programPath } from '../support/programs.js';
 import { mainOf, needsHistory } from '../support/release-builds.js';
 

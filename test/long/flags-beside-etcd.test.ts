@@ -5,13 +5,12 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import { makeCerts } from '../../src/cmd/verbs/certs.js';
-import { freeAddresses } from '../../src/net/socket/free-ports.js';
+import { until } from '../../tools/lab/base/until.js';
 import { EtcdClient } from '../../tools/lab/etcd-api/client.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
 import { filesOf, type TlsFiles, tlsFlags } from '../../tools/lab/processes/command-lines.js';
-import { Program } from '../../tools/lab/programs/program.js';
 import { credentialsOf, restartWith } from '../../tools/lab/programs/secure-servers.js';
-import { needs, programPath } from '../support/programs.js';
+import { needs } from '../support/programs.js';
 import { mainOf, needsHistory } from '../support/release-builds.js';
 
 /* etcd's flags for TLS, with and without users, against each kind of client. */
@@ -66,16 +65,12 @@ async function enableUsers(lab: Lab, address: string): Promise<void> {
 }
 
 async function startEtcd(t: Test, lab: Lab, flags: readonly string[]): Promise<string> {
-  const [address = '', peer] = await freeAddresses(2);
-  const urls = [
-    ...[`--listen-client-urls=https://${address}`, `--advertise-client-urls=https://${address}`],
-    ...[`--listen-peer-urls=http://${peer}`, `--initial-advertise-peer-urls=http://${peer}`],
-    `--initial-cluster=default=http://${peer}`,
-  ];
-  const words = [programPath('etcd'), `--data-dir=${join(lab.dir, 'etcd')}`, ...urls, ...flags];
-  const etcd = new Program(words, join(lab.dir, 'etcd.log'));
+  const etcd = await Lab.plan({ product: 'etcd', count: 1, flags });
   t.teardown(() => etcd.stop());
-  await etcd.until('etcd serves', async () => {
+  const address = etcd.named('s1').grpc;
+  etcd.named('s1').flags = [`--listen-client-urls=https://${address}`];
+  etcd.start('s1');
+  await until('etcd serves', async () => {
     const client = clientOf(address, filesOf(lab, 'app'));
     const answer = await client.call('Range', { key: Buffer.from('a') });
     client.close();

@@ -1,8 +1,8 @@
 import t from 'tap';
 import { findJaeger, startJaeger } from '../../src/cmd/demo/jaeger.js';
 import { freePorts } from '../../src/net/socket/free-ports.js';
+import { until } from '../../tools/lab/base/until.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
-import { until } from '../support/asking.js';
 
 interface Span {
   readonly name: string;

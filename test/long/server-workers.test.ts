@@ -2,12 +2,13 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import type { StatusReport } from '../../src/api/status/report.js';
+import { until } from '../../tools/lab/base/until.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { Load } from '../../tools/lab/processes/load.js';
 import { Recorder } from '../../tools/lab/processes/recorder.js';
 import { childrenOf } from '../../tools/lab/processes/usage.js';
 import { endsAllRight } from '../support/all-right.js';
-import { ask, isRunning, traced, until } from '../support/asking.js';
+import { ask, isRunning, traced } from '../support/asking.js';
 
 /* Servers with two workers each: clients are served by the workers, and see one server. */
 

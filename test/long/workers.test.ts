@@ -7,9 +7,10 @@ import { ChannelCredentials, Metadata } from '@grpc/grpc-js';
 import t from 'tap';
 import type { ReadyNotice } from '../../src/cmd/terminal/process.js';
 import { KVClient } from '../../src/gen/keychaindb/v1/kv.js';
+import { until } from '../../tools/lab/base/until.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
 import { childrenOf } from '../../tools/lab/processes/usage.js';
-import { ask, isRunning, traced, until } from '../support/asking.js';
+import { ask, isRunning, traced } from '../support/asking.js';
 
 /* Several processes are one proxy: on one address, with one count, one end. */
 

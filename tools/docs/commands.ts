@@ -1,11 +1,10 @@
 import type { Command, Option } from 'commander';
-import { program } from '../../src/cmd/program.js';
 import { code, page, prose } from './markdown.js';
 
 const processNames = ['server', 'coordinator', 'node', 'proxy'];
 
-export function commandsPage(): string {
-  const all = leavesOf(program());
+export function commandsPage(program: Command): string {
+  const all = leavesOf(program);
   const processes = all.filter((command) => processNames.includes(pathOf(command)));
   const others = all.filter((command) => !processes.includes(command));
   const clients = others.filter(({ options }) => options.some((o) => o.long === '--endpoints'));

@@ -1,3 +1,4 @@
+import type { Command } from 'commander';
 import { clientPage } from './client.js';
 import { commandsPage } from './commands.js';
 import { errorsPage } from './errors.js';
@@ -6,8 +7,10 @@ import { metricsPage } from './metrics.js';
 
 export const referenceDir = new URL('../../../docs/reference/', import.meta.url);
 
-/** The pages of docs/reference, by file name. */
-export const referencePages: Readonly<Record<string, () => string | Promise<string>>> = {
+/** The pages of docs/reference, by file name. The caller passes the command line, as `src/cmd` imports `tools`. */
+export const referencePages: Readonly<
+  Record<string, (program: Command) => string | Promise<string>>
+> = {
   'client.md': clientPage,
   'commands.md': commandsPage,
   'errors.md': errorsPage,

@@ -33,7 +33,7 @@ export const commands: Readonly<Record<string, () => Command | string>> = {
   clientv3: () =>
     existsSync(goProgram)
       ? { name: 'clientv3', program: goProgram, args: [] }
-      : 'its program is not built: node dist/tools/lab/clients.js builds it',
+      : 'its program is not built, which needs Go',
 };
 
 /** Builds the program for Go's client, where Go is installed. */

@@ -4,11 +4,10 @@ import { join } from 'node:path';
 import type { Command } from 'commander';
 import protobuf from 'protobufjs';
 import { allReasons } from '../../../src/base/errors.js';
-import { program } from '../../../src/cmd/program.js';
 
 export const pinnedFile = 'test/fixtures/pinned-names.txt';
 
-export function lastingNames(root: string): ReadonlySet<string> {
+export function lastingNames(root: string, program: Command): ReadonlySet<string> {
   const sources = textsOf(join(root, 'src'), '.ts').join('\n');
   const found = (kind: string, pattern: RegExp): string[] =>
     [...sources.matchAll(pattern)].map(([, ...words]) => [kind, ...words].join(' '));
@@ -23,7 +22,7 @@ export function lastingNames(root: string): ReadonlySet<string> {
     ...found('header', /'((?:x-)?keychaindb-[a-z-]*[a-z])'/g),
     ...[...identity.matchAll(/readonly (\w+)/g)].map(([, field]) => `identity ${field}`),
     ...allReasons.map((reason) => `reason ${reason}`),
-    ...commandsIn(program(), 'command'),
+    ...commandsIn(program, 'command'),
   ]);
 }
 

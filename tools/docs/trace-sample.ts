@@ -1,13 +1,13 @@
 /*
  * Writes to a chain of five through HTTP, with a caller's traceparent, and prints the trace as `keychaindb trace` draws
  * it: the example of docs/monitoring.md.
- * node dist/tools/lab/trace-sample.js [--jaeger http://127.0.0.1:16686]
+ * node dist/tools/docs/trace-sample.js [--jaeger http://127.0.0.1:16686]
  * With --jaeger it also takes docs/pictures/jaeger-write.png from the page of that Jaeger. This needs Chromium.
  */
 import { execFileSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
-import { chromiumPath, startChromium } from './browser/chromium.js';
-import { Lab, main } from './processes/cluster.js';
+import { chromiumPath, startChromium } from '../lab/browser/chromium.js';
+import { Lab, main } from '../lab/processes/cluster.js';
 
 /** Gives the page the trace as a file, so that this Jaeger needs no collector. */
 async function takePicture(jaeger: string, buffer: Buffer): Promise<void> {
