@@ -18,7 +18,7 @@ export class Clocks {
   #view: View | undefined;
   #median = 0;
 
-  /** Ignores nodes that the view lacks, and releases before 0.4.0. @param now monotonic milliseconds */
+  /** Ignores nodes that the view lacks, and those that name no time. @param now monotonic milliseconds */
   heard({ id, wallMs }: NodeHeartbeat, view: View, now: number): void {
     if (wallMs === undefined) return;
     const origin = wallMs - now;

@@ -101,7 +101,7 @@ export class CoordinatorGroup {
         const answer = await askStatus(address, statusMs).catch(() => undefined);
         if (answer === undefined) return unknown;
         const own = answer.coordinators.find((c) => c.id === id);
-        // A coordinator of 0.1.0 reports nothing about its log.
+        // It reports nothing about its log (base/legacy.ts).
         if (own === undefined) return { ...unknown, answered: true, leader: answer.leader };
         return { ...own, address, learner };
       }),

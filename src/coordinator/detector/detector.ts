@@ -12,6 +12,7 @@ import { isChainFull, mayShareAddress, whyFull } from '../registry/member-name.j
 import { highestIncarnation, type RegistryState } from '../registry/registry-state.js';
 import { isSound, isUnreadable, memberToResync } from './evidence.js';
 import { heldForMs } from './flapping.js';
+import { blamesAllPeers } from './legacy.js';
 import { freeingMs, servingMin, soundStoreDetections, stuckMsMax } from './limits.js';
 import { surplusSpare, wantedSpares } from './standby.js';
 import { type DetectorState, isHeard, patientTiming } from './state.js';
@@ -295,8 +296,7 @@ class Look {
       const beat = this.#beatOf(member);
       if (beat?.activeEpoch !== view.epoch) continue;
       if (member.state === MemberState.SYNCING) {
-        // Nodes of 0.1.0, which send no version, name all peers: they count promises that they never ask for.
-        if (beat.silentPeers.length > 0 && beat.version !== '') lacking = member.id;
+        if (beat.silentPeers.length > 0 && !blamesAllPeers(beat)) lacking = member.id;
         continue;
       }
       complaints.set(member.id, beat.silentPeers);

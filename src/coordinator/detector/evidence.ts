@@ -1,4 +1,5 @@
 import { KeychainError } from '../../base/errors.js';
+import { firstReleaseWith } from '../../base/legacy.js';
 import {
   type DisputeStatus,
   type Member,
@@ -7,11 +8,9 @@ import {
   Standing,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
+import { outliersOfOlder } from './legacy.js';
 
-/*
- * Which store is given up, and on what evidence (R18). A node of this release weighs the evidence itself, and reports only its own store.
- * A node of an older release, whose heartbeat has no `store`, reports any difference as a verdict.
- */
+/* Which store is given up, and on what evidence (R18). A node weighs the evidence itself, and reports only its own store. */
 
 /** The newest heartbeat of a member that is heard. */
 type BeatOf = (member: Member) => NodeHeartbeat | undefined;
@@ -33,7 +32,11 @@ function disputesOf(beat: NodeHeartbeat | undefined, standing: Standing): readon
 /** The member to evict; undefined if there is none, or if no sound serving member would be left to resync it from. */
 export function memberToResync(view: View, beatOf: BeatOf): Member | undefined {
   const serving = view.members.filter(({ state }) => state === MemberState.SERVING);
-  const ofOlder = outliersOfOlder(view, serving, beatOf);
+  const upheldAgainst = serving
+    .map(beatOf)
+    .filter(isSound)
+    .flatMap((beat) => disputesOf(beat, Standing.UPHELD).flatMap(({ rivals }) => rivals));
+  const ofOlder = outliersOfOlder(view, serving, beatOf, upheldAgainst);
   const isOutvoted = (m: Member): boolean => {
     const beat = beatOf(m);
     return beat?.store === undefined ? false : beat.outlier === m.id;
@@ -42,28 +45,6 @@ export function memberToResync(view: View, beatOf: BeatOf): Member | undefined {
     view.members.findLast((m) => isUnreadable(beatOf(m))) ??
     view.members.findLast((m) => isOutvoted(m) || ofOlder.includes(m.id));
   return serving.some((m) => m !== damaged && isSound(beatOf(m))) ? damaged : undefined;
-}
-
-/** The verdicts that involve a member of an older release. */
-function outliersOfOlder(
-  view: View,
-  serving: readonly Member[],
-  beatOf: BeatOf,
-): readonly string[] {
-  const beats = serving.flatMap((m) => beatOf(m) ?? []);
-  const upheldAgainst = beats
-    .filter(isSound)
-    .flatMap((beat) => disputesOf(beat, Standing.UPHELD).flatMap(({ rivals }) => rivals));
-  const isDisputed = beats.some(({ store }) => (store?.disputes.length ?? 0) > 0);
-  return serving.flatMap((member, place) => {
-    const beat = beatOf(member);
-    if (beat?.activeEpoch !== view.epoch || beat.store !== undefined) return [];
-    // Such a member empties its store only if it has found the difference itself. A head does so when it returns as the tail.
-    if (upheldAgainst.includes(member.id))
-      return place === 0 || beat.outlier === member.id ? member.id : [];
-    // Its verdict counts only if a third member has voted.
-    return beat.outlier !== '' && serving.length > 2 && !isDisputed ? beat.outlier : [];
-  });
 }
 
 export function isTied(beat: NodeHeartbeat | undefined): boolean {
@@ -87,7 +68,9 @@ export function whyNotChosen(view: View, id: string, beatOf: BeatOf): KeychainEr
     return refused(`${id} does not serve, so no node could resync from it: ${remedy}`);
   }
   if (beat.store === undefined) {
-    return refused(`${id} runs a release before 0.4.0: upgrade it, then choose it`);
+    return refused(
+      `${id} runs a release before ${firstReleaseWith.chosenCopies}: upgrade it, then choose it`,
+    );
   }
   if (!isSound(beat)) return refused(`the store of ${id} is damaged`);
   if (isUpheld(beat)) return undefined;

@@ -8,6 +8,7 @@ import {
 } from '../../gen/keychaindb/v1/coordinator.js';
 import { whyFull, wrongMember } from '../registry/member-name.js';
 import { highestIncarnation, type RegistryState } from '../registry/registry-state.js';
+import { isSameProcess } from './legacy.js';
 import type { DetectorState, Known } from './state.js';
 
 /* What a coordinator answers to a node that it does not take in. */
@@ -132,9 +133,4 @@ export function doubtHolder(
 
 function taken(id: string, address: string, store: string): string {
   return `${id} runs at ${address}${store === '' ? '' : ` with ${store}`}: choose another --id`;
-}
-
-/** Are both heartbeats from one process, under two incarnations? 0.1.0 does not always name its process. */
-function isSameProcess(a: NodeHeartbeat, b: NodeHeartbeat): boolean {
-  return a.process === 0 || b.process === 0 ? a.address === b.address : a.process === b.process;
 }

@@ -61,7 +61,7 @@ export function whyOlderCopy(
     return `it ends with entry ${last.index}, and entry ${committed.index} was committed`;
   }
   const epoch = served.get(id) ?? 0;
-  // 0: the store was written by 0.1.0, which does not note the epoch.
+  // 0: the store has not noted the epoch.
   if (servedEpoch === 0 || servedEpoch >= epoch) return '';
   return `it served in epoch ${servedEpoch} last, and ${id} served in epoch ${epoch}`;
 }

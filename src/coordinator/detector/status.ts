@@ -9,6 +9,7 @@ import {
 } from '../../gen/keychaindb/v1/coordinator.js';
 import type { RegistryState } from '../registry/registry-state.js';
 import { heldForMs } from './flapping.js';
+import { releaseOf } from './legacy.js';
 import { servingMin } from './limits.js';
 import { type DetectorState, hasJustStarted, isHeard, patientTiming } from './state.js';
 import { isIntact, isOfLineage, lacksRoom, olderCopy, readsRecords } from './stores.js';
@@ -158,9 +159,4 @@ export function nodesHeard(state: DetectorState, view: View, now: number): reado
     replica: beat.replica,
     slow: state.slow.findingOf(beat.id),
   }));
-}
-
-/** Release 0.2.0 calls itself 0.1.0, but reports a level of records, which 0.1.0 does not. */
-function releaseOf({ version, records }: NodeHeartbeat): string {
-  return version === '0.1.0' && records > 0 ? '0.2.0' : version;
 }

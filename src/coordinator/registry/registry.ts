@@ -239,7 +239,7 @@ function recoverChain(state: RegistryState, command: RecoverChainRequest): Regis
   const { view } = state;
   const { members, others } = view;
   const serving = members.filter((m) => m.state === MemberState.SERVING);
-  // While a coordinator of 0.1.0 may take part, decide as it does: it knows of no older copies.
+  // All coordinators must decide alike, and at record level 0 some know of no older copies.
   const mayBeOlder = view.records > 0;
   const isBack = mayBeOlder ? others.some((m) => m.id === id) : lostIds.includes(id);
   if (isOnlyServing(members, id) && view.lineage > 1 && !isBack) return isSo;
@@ -283,7 +283,7 @@ function recoverChain(state: RegistryState, command: RecoverChainRequest): Regis
   return changed(state, {
     ...aloneIn(view, member),
     lineage: view.lineage + 1,
-    // 0.1.0 does not know the field, nor the entry that the head then writes (R27).
+    // Record level 0 has neither the field, nor the entry that the head then writes (R27).
     ...(view.records > 0 && { recoveredEpoch: view.epoch + 1 }),
   });
 }

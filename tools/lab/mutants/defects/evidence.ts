@@ -138,7 +138,7 @@ export const evidence: readonly Mutant[] = [
   one(
     'the tail of an older release is resynced on its own word',
     'R18',
-    'coordinator/detector/evidence.ts',
+    'coordinator/detector/legacy.ts',
     'serving.length > 2 && !isDisputed',
     '!isDisputed',
   ),

@@ -1,0 +1,26 @@
+/*
+ * What older releases lack. Other files handle an absent field or method where they meet it, and name no release: this list says
+ * whom each case serves. Code that exists only for older releases is in the `legacy.ts` of its folder.
+ *
+ * 0.1.0 (records of level 0, protocol 1.0):
+ * - Calls name no protocol version, and a heartbeat may name no process. Streams between processes use gRPC, not frames.
+ * - A coordinator founds no group, names no voters, reports nothing about its log, and repeats no view.
+ * - A store notes neither the epoch in which it served, nor when a session expired.
+ * - Its demo has HTTP at port 7480.
+ * Before 0.3.0:
+ * - Heartbeats say nothing about the disk.
+ * - A head takes the fingerprint of a transaction from its three lists alone.
+ * Before 0.4.0:
+ * - The handshake names no cluster. Servers lack the methods for founding, for recovery, and for probing an address.
+ * - Heartbeats have no wall time and no `store`; votes on a difference have no `selfCheck`.
+ * - Stores have no receipts, and do not note the addresses of coordinators.
+ */
+
+/** The first release with a feature, for errors that ask for an upgrade. */
+export const firstReleaseWith = {
+  witnesses: '0.2.0',
+  chosenCopies: '0.4.0',
+  localBackups: '0.4.0',
+  recovery: '0.4.0',
+  timeLookups: '0.4.0',
+} as const;
