@@ -1,5 +1,6 @@
 import { noBytes } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
+import { firstReleaseWith } from '../base/legacy.js';
 import { version } from '../base/version.js';
 import type { SnapshotEnd } from '../gen/keychaindb/v1/backup.js';
 import { answerMs, type CopyOptions, pageKeys } from './copy.js';
@@ -22,7 +23,7 @@ export async function copyLocalState(
   } = await client.auth.save({ local: true, node: from });
   const node = served?.node ?? '';
   if (users === undefined || savedState === undefined) {
-    const message = `${node} is older than release 0.4.0, and gives no local backup: upgrade it, or copy its data directory`;
+    const message = `${node} is older than release ${firstReleaseWith.localBackups}, and gives no local backup: upgrade it, or copy its data directory`;
     throw new KeychainError('BAD_REQUEST', message);
   }
   const { clusterId, strictFlags } = savedState;

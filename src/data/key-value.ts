@@ -7,9 +7,9 @@ export interface KeyValue {
   readonly createRevision: number;
   readonly modRevision: number;
   readonly version: number;
-  /** Log index of the entry that wrote it. Absent: 0.1.0 wrote it, and its index is its revision. */
+  /** Log index of the entry that wrote it. Absent: its record is of level 0, and its index is its revision. */
   readonly index?: number | undefined;
-  /** The version before it. Absent: there was none, or 0.1.0 wrote this version. */
+  /** The version before it. Absent: there was none, or the record is of level 0. */
   readonly replaced?: Version | undefined;
   /** The lease that the key belongs to. */
   readonly lease?: string | undefined;

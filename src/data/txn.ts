@@ -56,7 +56,7 @@ export const txn: WriteOperation<'txn'> = {
   valueBytes: ({ results }) => bytesOfResults(results),
 };
 
-/** Only what the transaction does counts: a head of 0.2.0 sees no other field, and the id names the request. */
+/** Only what the transaction does counts: not every head sees other fields (base/legacy.ts), and the id names the request. */
 function fingerprintOf({ compare, success, failure }: TxnRequest): number {
   const content = { compare, success, failure, request: undefined };
   return fingerprintOfMessage(TxnRequest, content);

@@ -33,7 +33,7 @@ export interface Identity {
   /** Hex of 16 random bytes, made with the store. */
   readonly storeId: string;
   readonly incarnation: number;
-  /** A node's store keeps its data in version records. Absent: it has the layout of 0.1.0 and 0.2.0. */
+  /** A node's store keeps its data in version records. Absent: it has the old layout (chain/store/legacy.ts). */
   readonly hasVersions?: true;
   /** The `--id` of a coordinator whose damaged store was replaced. The group may have given it another id. */
   readonly startedAs?: string;

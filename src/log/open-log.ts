@@ -39,7 +39,7 @@ export async function openLog(options: {
     found.start = await readLogStart(engine);
     const receipts = await readReceipts(engine);
     found.receipt = receipts.at(-1) ?? 0;
-    // Releases before 0.4.0 write no receipts, so only the blocks can show a hole in their stores.
+    // In a store without receipts only the blocks can show a hole.
     found.last = receipts.length === 0 ? found.start : await checkedThrough(engine, found.start);
     const unchecked = blocksBetween(found.last.index, lastEntry);
     // A scan of a damaged table may abort the process. After this call the next opening knows of the damage.

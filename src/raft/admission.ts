@@ -22,7 +22,7 @@ export function admittedIn(
   witnesses: readonly Witness[],
 ): number | undefined {
   if (witnesses.some((witness) => isOfOtherGroup(founders, witness))) return undefined;
-  // A founder of version 0.1.0 names neither the members that it has heard nor the voters.
+  // A founder that names no voters does not name the members that it has heard either (base/legacy.ts).
   const telling = witnesses.filter(({ term, voters }) => term === 0 || voters.length > 0);
   const majority = Math.floor(founders.length / 2) + 1;
   const blank = telling.filter(({ term }) => term === 0).length;

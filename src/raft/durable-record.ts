@@ -133,7 +133,7 @@ export async function readDurable(log: EventLog): Promise<DurableState> {
   return state;
 }
 
-/** Does the folder hold nothing that other members could depend on? 0.1.0 founded no group, but voted. */
+/** Does the folder hold nothing that other members could depend on? It may hold a vote without a group (base/legacy.ts). */
 export function isBlank(state: DurableState): boolean {
   return !isFounded(state) && state.term === 0;
 }

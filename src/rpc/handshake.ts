@@ -37,7 +37,7 @@ export interface Said {
   readonly process: string | undefined;
   /** MAJOR.MINOR. */
   readonly version: string | undefined;
-  /** In hex. Absent while the process knows none, and before release 0.4.0. */
+  /** In hex. Absent while the process knows none; see also base/legacy.ts. */
   readonly cluster?: string | undefined;
   /** host:port at which other processes reach it. */
   readonly address?: string | undefined;

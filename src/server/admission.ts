@@ -1,5 +1,6 @@
 import { type Clock, pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
+import { firstReleaseWith } from '../base/legacy.js';
 import { commandLine } from '../base/shell-command.js';
 import type { AskStatus } from '../coordinator/group.js';
 import {
@@ -109,7 +110,7 @@ export async function admission(
     if (!isTold && clock.monotonic() - since > tellMs) {
       isTold = true;
       tell(
-        `${id}'s data directory ${dataDir} is empty, and too few others say that ${id} is new (${answers.length} of ${addressesOf(own).length} answer; those of 0.1.0 can't): it takes no part yet. Start them; where they are gone for ever: ${commandLine(['cluster', 'remove'], [id])}, and another one under a new --id with --join`,
+        `${id}'s data directory ${dataDir} is empty, and too few others say that ${id} is new (${answers.length} of ${addressesOf(own).length} answer; those before ${firstReleaseWith.witnesses} can't): it takes no part yet. Start them; where they are gone for ever: ${commandLine(['cluster', 'remove'], [id])}, and another one under a new --id with --join`,
       );
     }
     await pause(clock, askPauseMs);

@@ -117,7 +117,7 @@ export class EmptyServer {
       const why = KeychainError.from(thrown).message.replace(`${address} could not be asked: `, '');
       const timeoutMs = Math.floor(deadline - clock.monotonic());
       if (timeoutMs <= 0 || (thrown instanceof TransportError && !thrown.wasSent)) return why;
-      // Releases before 0.4.0 lack the method.
+      // The server may lack the method (base/legacy.ts).
       return network
         .call(address, CoordinatorService.getMembers, { stale: true }, { timeoutMs })
         .then(

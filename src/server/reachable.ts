@@ -35,7 +35,7 @@ export async function checkReachable(
   await probeOwnAddress(server, coordinators).finally(() => listener.close());
 }
 
-/** Rejects with NOT_SERVING if coordinators have tried the address, and none has reached it. Those before 0.4.0 don't try. */
+/** Rejects with NOT_SERVING if coordinators have tried the address, and none has reached it. Those without the method don't try. */
 export async function probeOwnAddress(
   { listen, address, host }: JoiningServer,
   coordinators: readonly string[],

@@ -18,7 +18,7 @@ export interface StoredCluster {
   readonly clusterId: Uint8Array;
   /** host:port of the coordinators that the node heard of last. */
   readonly coordinators: readonly string[];
-  /** host:port of the other full members. Among servers these include the coordinators, which 0.3.0 did not store. */
+  /** host:port of the other full members. Among servers these include the coordinators, which may not be stored. */
   readonly members: readonly string[];
   readonly view: View | undefined;
   readonly isSpare: boolean;
@@ -50,8 +50,8 @@ export function adoptStored(cluster: OwnCluster, clusterId: Uint8Array, dir: str
 export type AcceptsCluster = (clusterId: Uint8Array, address: string) => boolean;
 
 /**
- * Streams to coordinators that close when the coordinator shows a view that is not accepted. Releases before 0.4.0 name no
- * cluster in the handshake, but every release begins these streams with its view.
+ * Streams to coordinators that close when the coordinator shows a view that is not accepted. A coordinator may name no
+ * cluster in the handshake, but it always begins these streams with its view.
  * @param viewIn undefined: the message has no view
  */
 export function ownCoordinators<Out, In>(

@@ -86,7 +86,7 @@ export function peerRefusals(id: string, memberCalls: (who: string) => void): re
     const refuse = (call: Call): never => {
       const said = saidInHeaders((name) => call.header(name));
       const { path } = definition;
-      // Before 0.4.0 no process names its cluster.
+      // A process may name no cluster (base/legacy.ts).
       const isMember =
         path === RaftService.messages.path ||
         (path === CoordinatorService.heartbeat.path && said.cluster !== undefined);

@@ -1,4 +1,5 @@
 import { KeychainError } from '../base/errors.js';
+import { firstReleaseWith } from '../base/legacy.js';
 import { deadlineMsMax } from '../base/limits.js';
 import type { KeychainClient } from '../client/keychain-client.js';
 import type { State, Target } from './undo.js';
@@ -27,7 +28,7 @@ export async function readHistory(
   }
   const { revisionAtTime } = await client.range({ ...first, findTime: moment.time });
   if (revisionAtTime === undefined) {
-    const message = 'servers before 0.4.0 cannot look up a time: upgrade them, or name a revision';
+    const message = `servers before ${firstReleaseWith.timeLookups} cannot look up a time: upgrade them, or name a revision`;
     throw new KeychainError('VERSION_UNKNOWN', message);
   }
   return readHistory(client, prefix, { revision: revisionAtTime });

@@ -39,8 +39,8 @@ export function repeatingViews(
 const request: EmptyMessage<WatchViewsRequest> = { message: undefined, isEmpty: () => false };
 
 /**
- * For the proxy: closes a stream that falls silent after it has repeated a view. A coordinator of 0.1.0 repeats nothing, so
- * its silence closes no stream.
+ * For the proxy: closes a stream that falls silent after it has repeated a view. The silence of a coordinator
+ * that repeats nothing (base/legacy.ts) closes no stream.
  */
 export function watchedViews(
   dialer: Dialer<WatchViewsRequest, View>,

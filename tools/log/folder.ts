@@ -4,8 +4,8 @@ import { isArchive } from '../../src/archive/open.js';
 import { fromMapKey, toHex } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { readBase } from '../../src/chain/store/base.js';
+import { oldBaseRecords, readOldBase } from '../../src/chain/store/legacy.js';
 import { rememberSeen } from '../../src/chain/store/node-store.js';
-import { oldBaseRecords, readOldBase } from '../../src/chain/store/old-layout.js';
 import type { Replay } from '../../src/chain/store/replay.js';
 import {
   decodeRangeDeletion,

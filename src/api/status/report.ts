@@ -89,7 +89,7 @@ export interface NodeRow {
   readonly comparedIndex: string | null;
   /** The deprecated name of `comparedIndex`. */
   readonly comparedRevision: string | null;
-  /** Of the file system of the data directory. These five are also `null` for a node of a release before 0.3.0. */
+  /** Of the file system of the data directory. These five are also `null` for a node that does not report them. */
   readonly diskFreeBytes: number | null;
   readonly diskTotalBytes: number | null;
   /** The median of the latest syncs; `null` before the first one. */

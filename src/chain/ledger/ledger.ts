@@ -41,7 +41,7 @@ export interface StagedVersion {
   readonly value: Uint8Array | undefined;
   readonly createRevision: number;
   readonly version: number;
-  /** The version before it; undefined: there was none, or 0.1.0 wrote the record. */
+  /** The version before it; undefined: there was none, or the record is of level 0. */
   readonly replaced: Version | undefined;
   /** The lease that the key belongs to. */
   readonly lease?: string | undefined;
@@ -125,7 +125,7 @@ export interface Ledger {
   readonly sessions: Map<string, Session>;
   /** Outcomes of all sessions. */
   outcomeCount: number;
-  /** When each client's session was expired, oldest first: wall milliseconds of the entry, 0 if version 0.1.0 stored the expiry. */
+  /** When each client's session was expired, oldest first: wall milliseconds of the entry, 0 if the store has not noted them. */
   readonly expired: Map<string, number>;
   /** Clients that a staged entry expires. */
   readonly expiring: Set<string>;

@@ -263,7 +263,7 @@ function isOutvoted({ outvotedBy }: Dispute, votes: readonly Vote[]): boolean {
   return rival?.isEqual === false && rival.selfCheck !== SelfCheck.FAILED;
 }
 
-/** Members of a release before 0.4.0 outvote nobody, so this node counts their votes itself. */
+/** Members without a self-check (base/legacy.ts) outvote nobody, so this node counts their votes itself. */
 function isOutvotedByOlder(view: View, votes: readonly Vote[]): boolean {
   const against = votes.filter(({ isEqual, selfCheck }) => !isEqual && selfCheck === undefined);
   return against.length > Math.max(1, servingOf(view).length / 2);

@@ -102,7 +102,7 @@ export class Draft {
     const keys = new ChangedState(staged, this.#written, this.#deleted);
     const { users } = ledger;
     const found = { keys, leases: this.#leases, users, historyFrom: this.#historyFrom };
-    // While a member has program 0.1.0, revisions are log indexes.
+    // At record level 0, revisions are log indexes.
     const isOld = active.records === 0;
     const next = isOld ? index : this.#revision + 1;
     const doubts: Refusal[] = [];

@@ -52,7 +52,7 @@ export function compactHistory(turn: Turn, now: number, wall: number): void {
     state.historyMarks.length = 0;
     return;
   }
-  // 0.1.0 keeps no history, and does not know the entry.
+  // Record level 0 has no history, and no such entry.
   if (active.records === 0) return;
   const revision = Math.max(tooOld(state, now), tooMany(state));
   if (revision <= ledger.historyFrom) return;

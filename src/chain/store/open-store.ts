@@ -6,8 +6,8 @@ import { type Damage, damageOf, openLog } from '../../log/open-log.js';
 import { getChecked, missingRecord, putSealed, unseal } from '../../log/record.js';
 import { servingOf } from '../protocol/views.js';
 import { incompleteKey } from './base.js';
+import { convert, deleteOldLayout } from './legacy.js';
 import { readLeaseMaxKey, remember, rememberSeen, seenKey } from './node-store.js';
-import { convert, deleteOldLayout } from './old-layout.js';
 
 /** Milliseconds: no cluster runs with longer read leases. A store that can't read what it has promised takes this (R5). */
 const readLeaseMsMax = 60_000;

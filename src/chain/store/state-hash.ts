@@ -162,7 +162,7 @@ export async function hashStored(log: EventLog, versions: VersionStore): Promise
     if (equalBytes(key, watermarkKey)) {
       const stored = StoredWatermark.decode(value);
       watermark = { generation: stored.generation, index: stored.index };
-      // 0.1.0 names no revision: there it was the index.
+      // At record level 0 the revision is the index.
       revision = stored.revision || stored.index;
     } else if (isOfLedger(key)) tally.take({ key, value });
   }

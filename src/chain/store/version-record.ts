@@ -101,7 +101,7 @@ export function objectRecordOf(key: Uint8Array, object: KeyValue): SnapshotRecor
 export function objectIn(record: SnapshotRecord): readonly [Uint8Array, KeyValue] | undefined {
   if (record.key[0] !== objectPrefix[0]) return undefined;
   const { replaced: _, ...object } = StoredObject.decode(record.value);
-  // 0.1.0 names no entry: there the revision was the index.
+  // At record level 0 the revision is the index.
   object.index ||= object.modRevision;
   return [record.key.subarray(objectPrefix.length), object];
 }

@@ -242,7 +242,7 @@ class Demo {
           progress(`${most} of ${nodes.length} nodes serve`);
         }
         if (!nodes.every(({ address }) => isIn(serving, address))) return;
-        // Below this level the chain refuses transactions, and counts revisions as release 0.1.0 did.
+        // Below this level the chain refuses transactions, and revisions are log indexes.
         if (view.records >= recordLevelKnown) resolve(view);
         else this.#awaited = 'every coordinator runs this version';
       };

@@ -144,7 +144,7 @@ export async function groupFlags(
 /** Between the ports of two coordinators or nodes: the port between them is for HTTP alone. */
 const peerStep = 2;
 
-/** Programs that were written for the demo of 0.1.0 expect HTTP at this port. */
+/** Programs that were written for the demo expect HTTP at this port. */
 const usualHttpPort = 7480;
 
 /** An address with a port at a distance from the first one; a free one if the first is 0. */

@@ -2,6 +2,7 @@ import { copyLocalState } from '../../backup/local-copy.js';
 import { equalBytes, toHex } from '../../base/bytes.js';
 import { every, pause, systemClock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
+import { firstReleaseWith } from '../../base/legacy.js';
 import { Progress } from '../../base/progress.js';
 import { say } from '../../base/terminal-text.js';
 import type { KeychainClient } from '../../client/client.js';
@@ -224,7 +225,7 @@ class Survivors {
     if (first !== undefined) return [first, ...more];
     throw new KeychainError(
       'NOT_SERVING',
-      `start a server that has data, with release 0.4.0 or later: ${silent.join('; ')}`,
+      `start a server that has data, with release ${firstReleaseWith.recovery} or later: ${silent.join('; ')}`,
     );
   }
 
