@@ -15,7 +15,7 @@ import type { Host, ProcessTelemetry } from '../../server/host.js';
 import { startAuditLog } from '../../telemetry/audit-log.js';
 import { CollectorExporter } from '../../telemetry/exporter.js';
 import { startLog } from '../../telemetry/log.js';
-import { Metrics } from '../../telemetry/metrics.js';
+import { Metrics, type MetricTable } from '../../telemetry/metrics.js';
 import { Traces } from '../../telemetry/traces.js';
 import { WallTime } from '../../telemetry/wall-time.js';
 import { type ProtocolVersion, protocolVersion } from '../../wire/protocol-version.js';
@@ -30,7 +30,8 @@ import { startTls } from './process-tls.js';
 
 export interface HostOptions {
   readonly role: 'coordinator' | 'node' | 'proxy' | 'server';
-  readonly flags: TelemetryFlags & TlsFlags & { readonly id: string };
+  readonly flags: TelemetryFlags &
+    TlsFlags & { readonly id: string; readonly detectionMs?: number };
   /** The number of this process, if several processes share the id. */
   readonly worker?: number | undefined;
   /** The protocol version that the process names. */
@@ -80,7 +81,7 @@ export function realHost(options: HostOptions): Host & { readonly network: Socke
     network: new SocketNetwork(handshake, tls.connector),
     handshake,
     memory,
-    directories,
+    directories: meteredDirectories(metrics),
     telemetry,
     hasClientTls: tls.clients !== undefined,
     clientAuth: clientAuthOf(flags),
@@ -97,6 +98,34 @@ export function realHost(options: HostOptions): Host & { readonly network: Socke
     fatal: fatal(log),
   };
 }
+
+/** Milliseconds since 1970. It outlasts a host, because a repair may restart the server within its process. */
+let discardedAt = 0;
+
+/** A peer repairs a small store between two scrapes, and the bad disk would go unnoticed. */
+function meteredDirectories(metrics: Metrics): Host['directories'] {
+  metrics.gauge(
+    'keychaindb_store_discarded_timestamp_seconds',
+    'When this process last gave up a damaged store; 0: never.',
+    () => discardedAt / 1_000,
+  );
+  return {
+    ...directories,
+    setAside: (dir, isDamaged) => {
+      if (isDamaged) discardedAt = systemClock.wall();
+      return directories.setAside(dir, isDamaged);
+    },
+  };
+}
+
+/** The alerts compare with these. */
+const limitMetrics: MetricTable<HostOptions['flags']> = {
+  detection_seconds: [
+    'The value of --detection-ms.',
+    (flags) => flags.detectionMs && flags.detectionMs / 1_000,
+  ],
+  slow_write_seconds: ['The value of --slow.', (flags) => flags.slow / 1_000],
+};
 
 function startTelemetry({ role, flags, worker }: HostOptions): ProcessTelemetry {
   const { id } = flags;
@@ -129,6 +158,7 @@ function startTelemetry({ role, flags, worker }: HostOptions): ProcessTelemetry 
     'Lines of the log that could not be written.',
     () => lostLines,
   );
+  metrics.table(limitMetrics, () => flags);
   return {
     own,
     log,
