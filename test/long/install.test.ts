@@ -59,7 +59,7 @@ async function mustServe(
 }
 
 t.test('the ways to install', needsHistory, async (t) => {
-  t.equal(ways.length, 4);
+  t.equal(ways.length, 2);
   const checkout = machine(t);
   checkout.run(`git clone -q '${root}' .\n${packing}`);
   await t.test('the main job of the README', (t) => {
@@ -67,12 +67,12 @@ t.test('the ways to install', needsHistory, async (t) => {
     const [, start] = /^npm ci && (.*)$/m.exec(readFileSync(join(root, 'README.md'), 'utf8')) ?? [];
     return mustServe(t, checkout, `${start} --silent --`, './keychaindb');
   });
-  for (const way of ways) {
+  for (const way of [...ways, `npm install git+file://${root}\nnpx keychaindb demo`]) {
     const [install = '', demo = ''] = way.split('\n');
     await t.test(install, async (t) => {
       const { cwd, env, run } = machine(t);
       copyFileSync(join(checkout.cwd, tarball), join(cwd, tarball));
-      run(`echo '{}' > package.json\n${install.replace('REPOSITORY_URL', `file://${root}`)}`);
+      run(`echo '{}' > package.json\n${install}`);
       await mustServe(t, { cwd, env, run }, demo, demo.replace(/ demo$/, ''));
     });
   }

@@ -1,9 +1,9 @@
+import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
   cpSync,
   mkdirSync,
   mkdtempSync,
-  readdirSync,
   readFileSync,
   rmSync,
   writeFileSync,
@@ -12,12 +12,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
-import { parse, parseAllDocuments } from 'yaml';
+import { parse } from 'yaml';
 import { main } from '../../tools/lab/processes/cluster.js';
 import { type Command, Containers, whyNoContainers } from '../../tools/lab/processes/containers.js';
 import { until } from '../support/asking.js';
 
-/* Starts the servers of the files in packaging/, with their own commands, names, ports and paths. */
+/* Starts the servers of Compose and systemd, with their own commands, names, ports and paths. */
 
 const skip = whyNoContainers() ?? false;
 const read = (file: string): string =>
@@ -39,24 +39,11 @@ async function network(t: Test, names: readonly string[]) {
   return { dir, containers };
 }
 
-/** Makes certificates, and returns their folder. */
-async function certificates(containers: Containers, dir: string, names: readonly string[]) {
-  const words = ['keychaindb', 'certs', ...names, 'operator/admin'];
-  const { code, output } = await containers.run(1, {
-    words,
-    volumes: { '/work': dir },
-    cwd: '/work',
-  });
-  if (code !== 0) throw new Error(`the certificates were not made: ${output}`);
-  return join(dir, 'certs');
-}
-
 interface Checks {
   /** The host names or addresses at which clients reach the servers. */
   readonly names: readonly string[];
   probe(host: number): Command;
-  /** Absent: the servers speak without TLS. */
-  readonly certs?: string;
+  readonly certs: string;
 }
 
 /** Each server passes its probe, and a write at the first server is read at the last one. */
@@ -70,16 +57,16 @@ async function formCluster(t: Test, containers: Containers, { names, probe, cert
   const tls = ['--cacert=/certs/ca.crt', '--cert=/certs/admin.crt', '--key=/certs/admin.key'];
   const ask = (host: number, ...words: string[]) =>
     containers.run(host, {
-      words: ['keychaindb', ...words, ...(certs === undefined ? [] : tls)],
+      words: ['keychaindb', ...words, ...tls],
       env: { KEYCHAINDB_ENDPOINTS: `${names[host - 1]}:7400` },
-      readOnly: certs === undefined ? {} : { '/certs': certs },
+      readOnly: { '/certs': certs },
     });
   t.match(await ask(1, 'wait', '--for', 'healthy', '--timeout', '60s'), { code: 0 });
   t.match(await ask(1, 'put', 'greeting', 'hello'), { code: 0 });
   t.same(await ask(3, 'get', 'greeting'), { code: 0, output: 'hello' });
 }
 
-/** Like a kubelet, the probe shows no certificate, and does not check the server's certificate. */
+/** The probe shows no certificate, and does not check the server's certificate. */
 function probeOf(url: string): Command {
   const script = `fetch('${url}').then(({ ok }) => process.exit(ok ? 0 : 1))`;
   return { words: ['node', '-e', script], env: { NODE_TLS_REJECT_UNAUTHORIZED: '0' } };
@@ -92,69 +79,91 @@ interface Service {
   readonly healthcheck: { readonly test: readonly string[] };
 }
 
-t.test('the services of Compose form one cluster', { skip }, async (t) => {
-  const file = parse(read('docker/compose.yaml'), { merge: true });
-  const services = Object.entries<Service>(file.services);
-  const names = services.map(([name]) => name);
+function commandOf({ command, environment: env, volumes }: Service, dir: string): Command {
+  const mounts = (wanted: string | undefined): Record<string, string> =>
+    Object.fromEntries(
+      volumes
+        .map((text) => text.split(':'))
+        .flatMap(([name = '', place, mode]) =>
+          mode === wanted ? [[place, folder(dir, name)]] : [],
+        ),
+    );
+  return {
+    words: ['keychaindb', ...command],
+    env,
+    volumes: mounts(undefined),
+    readOnly: mounts('ro'),
+  };
+}
+
+t.test('the services of Compose form one cluster with TLS', { skip }, async (t) => {
+  const { certs, ...servers } = parse(read('docker/compose.yaml'), { merge: true }).services;
+  const names = Object.keys(servers);
   const { dir, containers } = await network(t, names);
-  for (const [i, [, { command, environment: env, volumes }]] of services.entries()) {
-    const [volume = '', place = ''] = volumes[0]?.split(':') ?? [];
-    const words = ['keychaindb', ...command];
-    containers.serve(i + 1, { words, env, volumes: { [place]: folder(dir, volume) } });
-  }
-  const probe = (host: number) => ({
-    words: services[host - 1]?.[1].healthcheck.test.slice(1) ?? [],
-  });
-  await formCluster(t, containers, { names, probe });
+  t.match(await containers.run(1, commandOf(certs, dir)), { code: 0 });
+  for (const host of hosts) containers.serve(host, commandOf(servers[`s${host}`], dir));
+  const probe = (host: number): Command => {
+    const service: Service = servers[`s${host}`];
+    return { ...commandOf(service, dir), words: service.healthcheck.test.slice(1) };
+  };
+  await formCluster(t, containers, { names, probe, certs: join(dir, 'certs') });
 });
 
-t.test('the pods of Kubernetes form one cluster with TLS', { skip }, async (t) => {
-  const all = parseAllDocuments(read('kubernetes/keychaindb.yaml')).map((each) => each.toJS());
-  const { metadata, spec } = all.find(({ kind }) => kind === 'StatefulSet');
-  const [{ args, volumeMounts, readinessProbe, ports }] = spec.template.spec.containers;
-  const [{ mountPath: data }, { mountPath: secret, subPathExpr }] = volumeMounts;
-  const pods = Array.from({ length: spec.replicas }, (_, i) => `${metadata.name}-${i}`);
-  const names = pods.map((pod) => `${pod}.${spec.serviceName}`);
-  const { dir, containers } = await network(t, names);
-  const servers = pods.map((pod, i) => `server/${pod}=${names[i]}`);
-  const certs = await certificates(containers, dir, servers);
-  for (const { key, path } of spec.template.spec.volumes[0].secret.items) {
-    cpSync(join(certs, key), join(dir, 'secret', path));
-  }
-  for (const [i, pod] of pods.entries()) {
-    const mounted = join(dir, 'secret', subPathExpr.replace('$(NAME)', pod));
-    t.same(readdirSync(mounted).sort(), ['ca.crt', `${pod}.crt`, `${pod}.key`]);
-    containers.serve(i + 1, {
-      words: ['keychaindb', ...args.map((word: string) => word.replace('$(NAME)', pod))],
-      volumes: { [data]: folder(dir, pod) },
-      readOnly: { [secret]: mounted },
-    });
-  }
-  const probe = (host: number) =>
-    probeOf(`https://10.0.0.${host}:${ports[0].containerPort}${readinessProbe.httpGet.path}`);
-  await formCluster(t, containers, { names, probe, certs });
-});
+/** Runs a script as root in a copy of a folder, on a machine with an /etc of its own. Returns that /etc. */
+function administer(machine: string, source: string, script: string): string {
+  const [etc, work] = [folder(machine, 'etc'), folder(machine, 'work')];
+  cpSync(source, work, { recursive: true });
+  folder(etc, 'systemd/system');
+  for (const file of ['passwd', 'group']) writeFileSync(join(etc, file), '');
+  const mounts = [
+    '--ro-bind',
+    '/',
+    '/',
+    '--bind',
+    etc,
+    '/etc',
+    '--bind',
+    work,
+    work,
+    '--dev',
+    '/dev',
+    '--tmpfs',
+    '/run',
+  ];
+  execFileSync('bwrap', ['--unshare-net', ...mounts, '--chdir', work, 'sh', '-ec', script]);
+  return etc;
+}
 
-t.test('the command of the systemd unit forms one cluster with TLS', { skip }, async (t) => {
+const asRoot = { skip: skip || (process.getuid?.() !== 0 && 'needs root') };
+
+t.test('the steps for systemd form one cluster with TLS', asRoot, async (t) => {
   const unit = read('systemd/keychaindb.service');
   const setting = (name: string) => new RegExp(`^${name}=(.*)$`, 'm').exec(unit)?.[1] ?? '';
+  const [certify = '', ...steps] = unit.match(/(?<=^# {3})(?!systemctl).*/gm) ?? [];
   const { dir, containers } = await network(t, ['s1', 's2', 's3']);
-  const servers = hosts.map((host) => `server/s${host}=10.0.0.${host}`);
-  const certs = await certificates(containers, dir, servers);
+  const own = folder(dir, 'systemd');
+  for (const file of ['keychaindb.service', 'server.json'])
+    writeFileSync(join(own, file), read(`systemd/${file}`));
+  await containers.run(1, { words: certify.split(' '), volumes: { '/work': own }, cwd: '/work' });
+  const user = setting('User');
+  const rights = [
+    `setpriv --reuid ${user} --regid ${user} --init-groups cat /etc/keychaindb/*`,
+    'setpriv --reuid 65534 --regid 65534 --clear-groups test ! -r /etc/keychaindb/$ID.key',
+  ];
   for (const host of hosts) {
-    const config = read('systemd/server.json')
-      .replaceAll(/s1(?=[".])/g, `s${host}`)
-      .replaceAll('"10.0.0.1:', `"10.0.0.${host}:`);
-    const etc = folder(dir, `etc-${host}`);
-    cpSync(certs, etc, { recursive: true });
-    writeFileSync(join(etc, 'server.json'), config);
+    const machine = folder(dir, `s${host}`);
+    const etc = administer(
+      machine,
+      own,
+      [...steps, ...rights].join('\n').replace('ID=s1', `ID=s${host}`),
+    );
     containers.serve(host, {
       words: setting('ExecStart').split(' '),
-      volumes: { [`/var/lib/${setting('StateDirectory')}`]: folder(dir, `s${host}`) },
-      readOnly: { '/etc/keychaindb': etc },
+      volumes: { [`/var/lib/${setting('StateDirectory')}`]: folder(machine, 'state') },
+      readOnly: { '/etc/keychaindb': join(etc, 'keychaindb') },
     });
   }
   const names = hosts.map((host) => `10.0.0.${host}`);
   const probe = (host: number) => probeOf(`https://10.0.0.${host}:7400/readyz?node`);
-  await formCluster(t, containers, { names, probe, certs });
+  await formCluster(t, containers, { names, probe, certs: join(own, 'certs') });
 });
