@@ -4,10 +4,12 @@ import { fileURLToPath } from 'node:url';
 import protobuf from 'protobufjs';
 import t from 'tap';
 import { routes } from '../../src/api/rest/routes.js';
+import { version } from '../../src/base/version.js';
 import { applyConfigFile } from '../../src/cmd/flags/config-file.js';
 import type { ServerFlags } from '../../src/cmd/flags/role-flags.js';
 import { program } from '../../src/cmd/program.js';
 import { KVService } from '../../src/gen/keychaindb/v1/kv.js';
+import { monitoringFiles } from '../../tools/release/chart-files.js';
 
 /* Files that start our program name flags, ports and paths that it has. `packaging/check.sh` looks at their own syntax. */
 const root = fileURLToPath(new URL('../../..', import.meta.url));
@@ -35,12 +37,13 @@ function portOf(address = ''): string {
 t.test('the flags of the pods agree with their ports, volumes and probes', async (t) => {
   const text = read('kubernetes/keychaindb.yaml');
   const words = [...text.matchAll(/^ {12}- (--.*)$/gm)].map(([, word = '']) => word);
+  words.push(`--cluster=${/KEYCHAINDB_CLUSTER: (.*)/.exec(text)?.[1]}`);
   const replicas = Number(/replicas: (\d+)/.exec(text)?.[1]);
   for (let i = 0; i < replicas; i += 1) {
     const name = `keychaindb-${i}`;
     const flags = await serverFlags(words.map((word) => word.replace('$(NAME)', name)));
-    t.equal(flags.initialCluster?.get(name), `${name}.keychaindb-servers:7100`);
-    t.equal(flags.initialCluster?.size, replicas);
+    t.equal(flags.cluster?.get(name), flags.advertise);
+    t.equal(flags.cluster?.size, replicas);
     t.equal(flags.certFile, `/certs/${name}.crt`);
     t.match(text, `name: clients, containerPort: ${portOf(flags.listen)} `);
     t.match(text, `name: servers, containerPort: ${portOf(flags.peerListen)} `);
@@ -59,11 +62,11 @@ t.test('the flags of the services of Compose agree with their names and volumes'
       return value === '"true"' ? flag : `${flag}=${value}`;
     },
   );
-  const ids = [...text.matchAll(/KEYCHAINDB_ID: (\w+)/g)].map(([, id = '']) => id);
+  const ids = [...text.matchAll(/--id=(\w+)/g)].map(([, id = '']) => id);
   for (const id of ids) {
     const flags = await serverFlags([`--id=${id}`, ...shared]);
-    t.same([...(flags.initialCluster?.keys() ?? [])], ids);
-    t.equal(flags.initialCluster?.get(id), `${id}:${portOf(flags.peerListen)}`);
+    t.same([...(flags.cluster?.keys() ?? [])], ids);
+    t.equal(flags.cluster?.get(id), `${id}:${portOf(flags.peerListen)}`);
     t.match(text, new RegExp(`${id}: ?\\n[\\s\\S]*"${id}:${flags.dataDir}"`));
     t.match(text, `:${portOf(flags.listen)}/readyz?node`);
   }
@@ -76,8 +79,23 @@ t.test('the unit of systemd agrees with its config file', async (t) => {
   t.equal(verb, 'server');
   t.equal(file, '/etc/keychaindb/server.json');
   const flags = await serverFlags(['--config', join(root, 'packaging/systemd/server.json')]);
-  t.equal(flags.initialCluster?.get(flags.id), flags.peerListen);
+  t.equal(portOf(flags.cluster?.get(flags.id)), portOf(flags.peerListen));
   t.equal(flags.dataDir, `/var/lib/${/^StateDirectory=(.*)$/m.exec(unit)?.[1]}`);
+});
+
+t.test('all files name the image that the command in the Dockerfile builds', async (t) => {
+  const image = `keychaindb:${version()}`;
+  t.match(read('docker/Dockerfile'), ` -t ${image} .`);
+  for (const file of ['docker/compose.yaml', 'helm/values.yaml', 'kubernetes/keychaindb.yaml']) {
+    t.equal(/image: "?([^"\n]+)/.exec(read(file))?.[1], image, file);
+  }
+  t.match(read('helm/Chart.yaml'), `version: ${version()}\nappVersion: ${version()}\n`);
+});
+
+t.test('the chart has the present alerts and dashboard', async (t) => {
+  for (const [file, text] of Object.entries(monitoringFiles())) {
+    t.ok(read(file) === text, `${file} is as \`node dist/tools/release/chart.js\` writes it`);
+  }
 });
 
 t.test('the image has what the program needs', async (t) => {

@@ -37,7 +37,7 @@ const { values: flags } = parseArgs({
 });
 const manifest = new URL('../../../packaging/kubernetes/keychaindb.yaml', import.meta.url);
 const limitMiB =
-  1_024 * Number(/limits: \{ memory: (\d+)Gi/.exec(readFileSync(manifest, 'utf8'))?.[1]);
+  1_024 * Number(/limits:\s+memory: (\d+)Gi/.exec(readFileSync(manifest, 'utf8'))?.[1]);
 const readyMs = 600_000;
 
 interface Store {

@@ -2,7 +2,10 @@ import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_proces
 import { once } from 'node:events';
 import { closeSync, existsSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import type { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 
 /*
  * Containers without an engine: each has its own address, a user without rights, a read-only root, and the files that our Dockerfile
@@ -21,6 +24,8 @@ export interface Command {
   readonly volumes?: Readonly<Record<string, string>>;
   readonly readOnly?: Readonly<Record<string, string>>;
   readonly cwd?: string;
+  /** The built checkout that the image is made of; by default this one. */
+  readonly build?: string;
 }
 
 export interface Ended {
@@ -28,16 +33,23 @@ export interface Ended {
   readonly output: string;
 }
 
+export interface Container {
+  readonly exitCode: Promise<number>;
+  /** Signals its first process, unless that has exited. */
+  signal(name: NodeJS.Signals): Promise<void>;
+}
+
 function networkScript(hosts: number): string {
-  return `mount -t tmpfs none /run
-    ip link add hub up type bridge
-    for i in $(seq ${hosts}); do
-      ip netns add host$i
-      ip link add to$i master hub up type veth peer name eth0 netns host$i
-      ip -n host$i address add 10.0.0.$i/24 dev eth0
-      ip -n host$i link set eth0 up
-      ip -n host$i link set lo up
-    done`;
+  const scripts = Array.from({ length: hosts }, (_, i) => hostScript(i + 1));
+  return ['mount -t tmpfs none /run', 'ip link add hub up type bridge', ...scripts].join('\n');
+}
+
+function hostScript(i: number): string {
+  return `ip netns add host${i}
+    ip link add to${i} master hub up type veth peer name eth0 netns host${i}
+    ip -n host${i} address add 10.0.0.${i}/24 dev eth0
+    ip -n host${i} link set eth0 up
+    ip -n host${i} link set lo up`;
 }
 
 /** Why this machine can't run containers; undefined: nothing is missing. */
@@ -73,19 +85,37 @@ export class Containers {
     return new Containers(network, dir);
   }
 
+  async addHost(host: number): Promise<void> {
+    await promisify(execFile)('nsenter', [...this.#inside(), 'sh', '-ec', hostScript(host)]);
+  }
+
+  /** Its address goes silent. */
+  async unplug(host: number): Promise<void> {
+    await promisify(execFile)('nsenter', [...this.#inside(), 'ip', 'link', 'del', `to${host}`]);
+  }
+
   /** Starts a program that goes on until `stop`. The program's output goes to the file HOST.log. */
-  serve(host: number, command: Command): void {
-    const log = openSync(join(this.#dir, `${host}.log`), 'w');
-    const child = spawn('nsenter', this.#words(host, command), { stdio: ['ignore', log, log] });
+  serve(host: number, command: Command): Container {
+    const log = openSync(join(this.#dir, `${host}.log`), 'a');
+    const words = this.#words(host, command, ['--as-pid-1', '--info-fd', '3']);
+    const child = spawn('nsenter', words, { stdio: ['ignore', log, log, 'pipe'] });
     closeSync(log);
+    const info = text(child.stdio[3] as Readable);
     this.#running.add(child);
     child.once('exit', () => this.#running.delete(child));
+    return {
+      exitCode: once(child, 'exit').then(([code]) => code ?? 137),
+      signal: async (name) => {
+        const [, pid] = /"child-pid": (\d+)/.exec(await info) ?? [];
+        if (this.#running.has(child) && existsSync(`/proc/${pid}`)) process.kill(Number(pid), name);
+      },
+    };
   }
 
   /** Runs a program to its end. */
   run(host: number, command: Command): Promise<Ended> {
     return new Promise((resolve) => {
-      const options = { timeout: runMsMax };
+      const options = { timeout: runMsMax, maxBuffer: 2 ** 26 };
       const child = execFile('nsenter', this.#words(host, command), options, (_, out, err) =>
         resolve({ code: child.exitCode, output: out + err }),
       );
@@ -101,14 +131,25 @@ export class Containers {
     await Promise.all(all.map((child) => child.kill('SIGKILL') && once(child, 'exit')));
   }
 
-  #words(host: number, { words, env, volumes, readOnly, cwd = '/' }: Command): readonly string[] {
-    const files = { ...imageFiles(), '/etc/hosts': join(this.#dir, 'hosts'), ...readOnly };
+  #inside(): readonly string[] {
+    return [
+      `--target=${this.#network.pid}`,
+      '--user',
+      '--mount',
+      '--net',
+      '--preserve-credentials',
+    ];
+  }
+
+  #words(host: number, command: Command, flags: readonly string[] = []): readonly string[] {
+    const { words, env, volumes, readOnly, cwd = '/', build = root } = command;
+    const files = { ...imageFiles(build), '/etc/hosts': join(this.#dir, 'hosts'), ...readOnly };
     const path = `/opt/keychaindb/bin:${dirname(process.execPath)}:/usr/bin:/bin`;
     const mounts = (flag: string, all: Command['volumes'] = {}): readonly string[] =>
       Object.entries(all).flatMap(([place, source]) => [flag, source, place]);
     return [
-      ...[`--target=${this.#network.pid}`, '--user', '--mount', '--preserve-credentials'],
-      ...['nsenter', `--net=/run/netns/host${host}`, 'bwrap', ...ownProcesses],
+      ...this.#inside(),
+      ...['nsenter', `--net=/run/netns/host${host}`, 'bwrap', ...ownProcesses, ...flags],
       ...['--cap-drop', 'ALL', '--die-with-parent', '--clearenv'],
       ...Object.entries({ PATH: path, ...env }).flatMap((pair) => ['--setenv', ...pair]),
       ...[...mounts('--ro-bind', files), ...mounts('--bind', volumes)],
@@ -119,12 +160,14 @@ export class Containers {
 }
 
 /** The files of the image, by their places. */
-function imageFiles(): Readonly<Record<string, string>> {
-  const dockerfile = readFileSync(join(root, 'packaging/docker/Dockerfile'), 'utf8');
+function imageFiles(build: string): Readonly<Record<string, string>> {
+  const dockerfile = readFileSync(join(build, 'packaging/docker/Dockerfile'), 'utf8');
   const copied = [...dockerfile.matchAll(/ \/source\/(\S+)/g)].map(([, name = '']) => name);
   const system = ['/usr', '/bin', '/lib', '/lib64', dirname(process.execPath)].filter(existsSync);
   return Object.fromEntries([
     ...system.map((place) => [place, place]),
-    ...copied.map((name) => [`/opt/keychaindb/${name}`, join(root, name)]),
+    ...copied
+      .filter((name) => build === root || existsSync(join(build, name)))
+      .map((name) => [`/opt/keychaindb/${name}`, join(build, name)]),
   ]);
 }

@@ -16,6 +16,8 @@ export interface ControlPlaneOptions {
   /** The client URLs of the store. */
   readonly urls: readonly string[];
   readonly tls: TlsFiles;
+  /** Further flags, by the name of the program. */
+  readonly flags?: Readonly<Record<string, Readonly<Record<string, string>>>>;
   /** Finds a program; by default on the PATH. */
   readonly pathOf?: (name: string) => string;
 }
@@ -83,9 +85,14 @@ export class ControlPlane {
     );
   }
 
+  /** The file exists after `startControllers`. */
+  get kubeconfig(): string {
+    return this.#file('kubeconfig');
+  }
+
   /** Starts the controller manager and the scheduler. Each exits if it cannot renew its lease. */
   startControllers(): readonly Program[] {
-    const kubeconfig = this.#file('kubeconfig');
+    const { kubeconfig } = this;
     const server = `https://127.0.0.1:${this.#port}`;
     const cluster = { server, 'certificate-authority': this.#file('apiserver.crt') };
     const config = {
@@ -117,11 +124,16 @@ export class ControlPlane {
   /** Sends a write only once. Rejects with the status code and the text of an error. */
   async open(path: string, method = 'GET', body?: object): Promise<IncomingMessage> {
     const type = method === 'PATCH' ? 'application/merge-patch+json' : 'application/json';
+    const content = JSON.stringify(body) ?? '';
     const sent = request(`https://127.0.0.1:${this.#port}${path}`, {
       method,
       ca: readFileSync(this.#file('apiserver.crt')),
-      headers: { authorization: `Bearer ${this.#token}`, 'content-type': type },
-    }).end(JSON.stringify(body));
+      headers: {
+        authorization: `Bearer ${this.#token}`,
+        'content-type': type,
+        'content-length': Buffer.byteLength(content),
+      },
+    }).end(content);
     const [response] = (await once(sent, 'response')) as [IncomingMessage];
     if ((response.statusCode ?? 0) < 300) return response;
     // The API server fills the cache of a custom kind at its first read, and asks the client to come again.
@@ -194,7 +206,8 @@ export class ControlPlane {
   }
 
   #run(name: string, flags: Readonly<Record<string, string | number>>): Program {
-    const words = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
+    const all = { ...flags, ...this.#options.flags?.[name] };
+    const words = Object.entries(all).map(([flag, value]) => `--${flag}=${value}`);
     const path = this.#options.pathOf?.(name) ?? name;
     const program = new Program([path, ...words], this.#file(`${name}.log`));
     this.#programs.push(program);

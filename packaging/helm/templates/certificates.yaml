@@ -1,0 +1,103 @@
+{{- $name := include "keychaindb.name" . }}
+{{- $tls := .Values.tls }}
+{{- $namespace := .Release.Namespace }}
+
+{{- $hosts := prepend $tls.extraHosts "localhost" }}
+{{- range list $name (print $name "-replica") }}
+  {{- $hosts = append $hosts . }}
+  {{- range list (print . "." $namespace) (print "*." . "-servers." $namespace) }}
+    {{- $hosts = concat $hosts (list . (print . ".svc") (print . ".svc." $.Values.clusterDomain)) }}
+  {{- end }}
+{{- end }}
+
+{{- /* By the name of each secret. */}}
+{{- $holders := dict (print $name "-tls") (dict "commonName" $tls.commonName "hosts" $hosts "addresses" (list "127.0.0.1")) }}
+{{- range concat $tls.clients (ternary (list "prometheus") list .Values.monitoring.serviceMonitor) }}
+  {{- $_ := set $holders (print $name "-client-" .) (dict "commonName" . "hosts" list "addresses" list) }}
+{{- end }}
+
+{{- if $tls.certManager.enabled }}
+{{- if not $tls.certManager.issuerRef }}
+apiVersion: cert-manager.io/v1
+kind: Issuer
+metadata:
+  name: {{ $name }}-self-signed
+  labels: {{- include "keychaindb.labels" . | nindent 4 }}
+spec:
+  selfSigned: {}
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  name: {{ $name }}-ca
+  labels: {{- include "keychaindb.labels" . | nindent 4 }}
+spec:
+  secretName: {{ $name }}-ca
+  commonName: {{ $name }} CA
+  isCA: true
+  duration: 87600h
+  # With a new key, old and renewed certificates would not trust each other.
+  privateKey: { algorithm: ECDSA, rotationPolicy: Never }
+  issuerRef: { name: {{ $name }}-self-signed }
+---
+apiVersion: cert-manager.io/v1
+kind: Issuer
+metadata:
+  name: {{ $name }}
+  labels: {{- include "keychaindb.labels" . | nindent 4 }}
+spec:
+  ca: { secretName: {{ $name }}-ca }
+{{- end }}
+{{- range $secret, $holder := $holders }}
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  name: {{ $secret }}
+  labels: {{- include "keychaindb.labels" $ | nindent 4 }}
+spec:
+  secretName: {{ $secret }}
+  commonName: {{ quote .commonName }}
+  duration: {{ mul $tls.days 24 }}h
+  privateKey: { algorithm: ECDSA, rotationPolicy: Always }
+  issuerRef: {{ $tls.certManager.issuerRef | default (dict "name" $name) | toJson }}
+  usages: [digital signature, client auth{{ if .hosts }}, server auth{{ end }}]
+  {{- if .hosts }}
+  dnsNames: {{ toJson .hosts }}
+  ipAddresses: {{ toJson .addresses }}
+  {{- end }}
+{{- end }}
+
+{{- else if not $tls.existingSecret }}
+{{- $ca := "" }}
+{{- with (lookup "v1" "Secret" $namespace (print $name "-ca")).data }}
+  {{- $ca = buildCustomCert (get . "tls.crt") (get . "tls.key") }}
+{{- else }}
+  {{- $ca = genCAWithKey (print $name " CA") 3650 (genPrivateKey "ecdsa") }}
+{{- end }}
+# No pod mounts this. Like the volumes it outlives the release, so that clients trust the next one.
+apiVersion: v1
+kind: Secret
+type: kubernetes.io/tls
+metadata:
+  name: {{ $name }}-ca
+  labels: {{- include "keychaindb.labels" . | nindent 4 }}
+  annotations: { helm.sh/resource-policy: keep }
+data:
+  tls.crt: {{ b64enc $ca.Cert }}
+  tls.key: {{ b64enc $ca.Key }}
+{{- range $secret, $holder := $holders }}
+{{- $issued := genSignedCertWithKey .commonName .addresses .hosts (int $tls.days) $ca (genPrivateKey "ecdsa") }}
+---
+apiVersion: v1
+kind: Secret
+type: kubernetes.io/tls
+metadata:
+  name: {{ $secret }}
+  labels: {{- include "keychaindb.labels" $ | nindent 4 }}
+data:
+  ca.crt: {{ b64enc $ca.Cert }}
+  tls.crt: {{ b64enc $issued.Cert }}
+  tls.key: {{ b64enc $issued.Key }}
+{{- end }}
+{{- end }}

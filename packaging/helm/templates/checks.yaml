@@ -1,0 +1,60 @@
+{{- /* Refuses what the schema can't see, or can't explain. */}}
+{{- $name := include "keychaindb.name" . }}
+{{- if or (gt (len $name) 44) (not (regexMatch "^[a-z][a-z0-9-]*$" $name)) }}
+  {{- fail (printf "%s can't name pods and services: choose a release name that begins with a letter, has no dot, and makes it at most 44 characters long" $name) }}
+{{- end }}
+
+{{- with .Values.tls }}
+  {{- if and .existingSecret .certManager.enabled }}
+    {{- fail "set only one of tls.existingSecret and tls.certManager.enabled" }}
+  {{- else if and .perPod (not .existingSecret) }}
+    {{- fail "tls.perPod needs tls.existingSecret" }}
+  {{- else if has .commonName (append .clients "prometheus") }}
+    {{- fail (printf "the client %s could act as a server: change tls.commonName" .commonName) }}
+  {{- end }}
+{{- end }}
+
+{{- if and .Values.auth.certificateOptional (not .Values.auth.enabled) }}
+  {{- fail "auth.certificateOptional needs auth.enabled, or everybody could read and write all keys" }}
+{{- else if and .Values.auth.users (not .Values.auth.enabled) }}
+  {{- fail "auth.users needs auth.enabled" }}
+{{- end }}
+{{- range $user, $given := .Values.auth.users }}
+  {{- range without $given.roles "root" }}
+    {{- if not (hasKey $.Values.auth.roles .) }}
+      {{- fail (printf "the user %s has the role %s, which auth.roles lacks" $user .) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- with .Values.archive }}
+  {{- if and .url .existingClaim }}
+    {{- fail "set only one of archive.url and archive.existingClaim" }}
+  {{- else if and (or .url .existingClaim) (eq (empty .keySecret) (not .plain)) }}
+    {{- fail "the archive needs either archive.keySecret or archive.plain" }}
+  {{- else if and (or .restore .keySecret) (not (or .url .existingClaim)) }}
+    {{- fail "the archive needs archive.url or archive.existingClaim" }}
+  {{- end }}
+{{- end }}
+
+{{- with .Values.monitoring }}
+  {{- if and .alerts (not .serviceMonitor) }}
+    {{- fail "monitoring.alerts needs monitoring.serviceMonitor" }}
+  {{- else if and .serviceMonitor $.Values.tls.existingSecret (not .clientSecret) }}
+    {{- fail "/metrics needs a certificate: with tls.existingSecret, set monitoring.clientSecret" }}
+  {{- end }}
+{{- end }}
+
+{{- /* Up to five members vote, and a majority of them must stay. A removed one runs on and is not ready, so each ready one still has its vote. */}}
+{{- $members := int .Values.members }}
+{{- $leaving := include "keychaindb.leaving" (dict "namespace" .Release.Namespace "set" $name "count" $members) }}
+{{- $pods := splitList " " $leaving | compact }}
+{{- if ge (len $pods) (min $members 3) }}
+  {{- range $pods }}
+    {{- range lookup "v1" "Pod" $.Release.Namespace . | dig "status" "conditions" list }}
+      {{- if and (eq .type "Ready") (eq .status "True") }}
+        {{- fail (printf "members=%d may cost the quorum. Run this first, and upgrade when those pods are no longer ready:\n  %s member remove%s" $members (include "keychaindb.exec" $) $leaving) }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+{{- end }}

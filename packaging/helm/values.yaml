@@ -1,0 +1,122 @@
+# docs/kubernetes.md has the procedures. NAME is the name of the release, with "-keychaindb" appended unless it has that word.
+
+# Built from packaging/docker/Dockerfile.
+image: keychaindb:0.4.0
+imagePullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Servers that store each write before it is acknowledged, behind the service NAME. Three tolerate the loss of one, five of two.
+members: 3
+# Servers that answer reads and watches, behind the service NAME-replica. No write waits for them.
+readReplicas: 0
+
+# The volume of each server. Kubernetes refuses a later change: to grow a volume, edit its claim.
+storage:
+  size: 10Gi
+  # Empty: the default class.
+  className: ""
+
+# A server sizes its caches by the memory limit.
+resources:
+  requests: { cpu: 500m, memory: 512Mi }
+  limits: { memory: 1Gi }
+
+# Certificates come from `existingSecret`, or from cert-manager, or else from Helm. Helm keeps its CA in the secret NAME-ca for
+# ten years, and issues all other certificates again at each upgrade. `helm template`, and so Argo CD, can't read that secret
+# and would make a new CA each time: choose one of the other sources there.
+tls:
+  # Each name gets the secret NAME-client-<name> with ca.crt, tls.crt and tls.key, except with `existingSecret`.
+  clients: [app]
+  # Further host names in the servers' certificate.
+  extraHosts: []
+  # The life of the certificates that Helm or cert-manager issues.
+  days: 365
+  # All servers share one certificate with this common name. Its holder may do everything.
+  commonName: keychaindb-server
+  # A secret with ca.crt, tls.crt and tls.key. The certificate needs `commonName`, the usages serverAuth and clientAuth, and the
+  # hosts localhost, NAME.<namespace>.svc and *.NAME-servers.<namespace>.svc.
+  existingSecret: ""
+  # That secret has ca.crt, and <pod>.crt and <pod>.key from `keychaindb certs server/<pod>=…` for each pod.
+  perPod: false
+  certManager:
+    enabled: false
+    # An issuer that fills ca.crt, such as { kind: ClusterIssuer, name: internal }. Every certificate of its CA is admitted as a
+    # client. Empty: a CA for this release alone.
+    issuerRef: {}
+
+# Without this, each client with a certificate may read and write all keys. A job runs `keychaindb auth apply` after each install
+# and upgrade. To go back, also run `keychaindb auth disable`.
+auth:
+  enabled: false
+  # A certificate logs in as the user of its common name. `passwordSecret` names a secret with the key `password`.
+  #   app: { roles: [app] }
+  #   ann: { roles: [root], passwordSecret: ann }
+  users: {}
+  # A permission has an `access` (read, write, both), and a `key`, a `prefix`, or `from` and `to`.
+  #   app: [{ access: both, prefix: app/ }]
+  roles: {}
+  # Remove users and roles that are not listed here.
+  prune: true
+  # Admit clients with a password and no certificate. Set it in a later upgrade: until the job has run, nobody needs a password.
+  certificateOptional: false
+
+# Continuous backup (docs/backup.md), to `url` or to `existingClaim`.
+archive:
+  # s3://bucket/path
+  url: ""
+  # A secret with variables such as AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL.
+  credentialsSecret: ""
+  # A claim with the mode ReadWriteMany.
+  existingClaim: ""
+  # A secret whose entry `key` encrypts the archive: `openssl rand -hex 32`. Keep a copy outside Kubernetes.
+  keySecret: ""
+  # Do not encrypt.
+  plain: false
+  keep: 7d
+  # What happens if the volumes of all members are empty, and the archive is not. `latest`, a revision, or a time such as
+  # 2026-12-28T10:00:00Z restores. `none` begins an empty cluster. Empty: the servers wait.
+  restore: ""
+  # The timeline to restore, if the archive has several.
+  timeline: ""
+
+# How strictly members are kept apart: `required` leaves a pod pending rather than break the rule. For replicas it is a preference.
+spread:
+  # At most one member on a node.
+  nodes: required
+  # Evenly over the zones. From Kubernetes 1.35 on a pod is told the zone of its node, and uses it as --zone.
+  zones: preferred
+
+# Draining nodes evicts one member, and one replica, at a time.
+disruptionBudget: true
+
+monitoring:
+  # For the Prometheus operator. The scrape job is keychaindb/NAME.
+  serviceMonitor: false
+  # A PrometheusRule with the alerts, for this release alone. It needs `serviceMonitor`.
+  alerts: false
+  # A ConfigMap for Grafana's sidecar. One dashboard shows all releases.
+  dashboard: false
+  # The labels by which your Prometheus selects monitors and rules.
+  labels: {}
+  # Some alerts need two scrapes in 30 s.
+  interval: 10s
+  # With `tls.existingSecret`: a secret with ca.crt, tls.crt and tls.key of a client.
+  clientSecret: ""
+
+# Further flags of each server, such as --history-age=1h.
+extraArgs: []
+extraEnv: []
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+# An existing account, such as one with a cloud role for the archive. Servers never call the API of Kubernetes.
+serviceAccountName: ""
+clusterDomain: cluster.local
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }

@@ -1,0 +1,127 @@
+/* What the chart renders for the values that test/long/chart can't run, and which values it refuses. */
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { parseAllDocuments } from 'yaml';
+import { manifest, packaging } from '../../tools/release/chart-files.js';
+import { needs, programPath } from '../support/programs.js';
+
+const helm = needs('helm');
+
+/** Returns a function that lists the objects of a kind. */
+function render(values: string, ...flags: readonly string[]) {
+  const words = [
+    'template',
+    'db',
+    join(packaging, 'helm'),
+    '--namespace=shop',
+    '--set',
+    values,
+    ...flags,
+  ];
+  const text = execFileSync(programPath('helm'), words, { encoding: 'utf8', stdio: 'pipe' });
+  const objects = parseAllDocuments(text).map((document) => document.toJS());
+  return (kind: string) => objects.filter((object) => object.kind === kind);
+}
+
+t.test('the manifest is as `node dist/tools/release/chart.js` writes it', helm, async (t) => {
+  t.equal(
+    readFileSync(join(packaging, 'kubernetes/keychaindb.yaml'), 'utf8'),
+    manifest(programPath('helm')),
+  );
+});
+
+t.test('wrong values are refused, by their names', helm, async (t) => {
+  const refusals: Readonly<Record<string, RegExp>> = {
+    'replicas=5': /replicas.* not allowed/,
+    'members=0': /members.*(minimum|greater)/,
+    'archive.restore=2026-12-28T10:00:00': /restore.* not match/,
+    'archive.restore=latest': /needs archive.url/,
+    'archive.url=s3://bucket': /needs either archive.keySecret or archive.plain/,
+    'tls.clients={keychaindb-server}': /could act as a server/,
+    'tls.existingSecret=own,tls.certManager.enabled=true': /set only one/,
+    'tls.existingSecret=own,monitoring.serviceMonitor=true': /set monitoring.clientSecret/,
+    'auth.certificateOptional=true': /needs auth.enabled/,
+    'auth.enabled=true,auth.users.ann.roles={app}': /ann has the role app, which auth.roles lacks/,
+  };
+  for (const [values, message] of Object.entries(refusals))
+    t.throws(() => render(values), message, values);
+});
+
+t.test('cert-manager makes the secrets that Helm would', helm, async (t) => {
+  const secrets = render('monitoring.serviceMonitor=true')('Secret').map(
+    ({ metadata }) => metadata.name,
+  );
+  const all = render('monitoring.serviceMonitor=true,tls.certManager.enabled=true');
+  const certificates = all('Certificate').map(({ spec }) => spec);
+  t.same(all('Secret'), []);
+  t.same(
+    certificates.map(({ secretName }) => secretName),
+    secrets,
+  );
+  t.same(
+    new Set(certificates.map(({ issuerRef }) => issuerRef.name)),
+    new Set(all('Issuer').map(({ metadata }) => metadata.name)),
+  );
+  t.match(certificates.at(-1), {
+    commonName: 'keychaindb-server',
+    usages: ['digital signature', 'client auth', 'server auth'],
+  });
+  t.ok(certificates.at(-1).dnsNames.includes('db-keychaindb.shop.svc'));
+  t.ok(secrets.includes(all('ServiceMonitor')[0].spec.endpoints[0].tlsConfig.keySecret.name));
+});
+
+t.test('a bucket gets its credentials, and a large revision keeps its digits', helm, async (t) => {
+  const all = render(
+    'archive.url=s3://b/p,archive.plain=true,archive.credentialsSecret=s3',
+    '--set-json=archive.restore=1073741900',
+  );
+  const [{ args, envFrom }] = all('StatefulSet')[0].spec.template.spec.containers;
+  t.match(args.join(' '), /--archive=s3:\/\/b\/p .*--archive-restore=1073741900$/);
+  t.same(envFrom.at(-1), { secretRef: { name: 's3' } });
+});
+
+t.test(
+  'the alerts of a release fire for that release alone',
+  needs('helm', 'promtool'),
+  async (t) => {
+    const all = render(
+      'monitoring.serviceMonitor=true,monitoring.alerts=true,monitoring.dashboard=true',
+    );
+    const [{ replacement: job }] = all('ServiceMonitor')[0].spec.endpoints[0].relabelings;
+    const own = `job="${job}",namespace="shop"`;
+    const targets = [
+      own,
+      `job="${job}",namespace="other"`,
+      'job="keychaindb/other",namespace="shop"',
+    ];
+    const test = {
+      interval: '1m',
+      input_series: targets.map((labels) => ({ series: `up{${labels}}`, values: '0x5' })),
+      promql_expr_test: [
+        {
+          expr: 'count by (alertname, job, namespace) (ALERTS{alertstate="firing"})',
+          eval_time: '5m',
+          exp_samples: ['NoLeader', 'NoServingNode', 'ProcessDown'].map((name) => ({
+            labels: `{alertname="${name}",${own}}`,
+            value: 1,
+          })),
+        },
+      ],
+    };
+    const cwd = t.testdir({
+      'rules.yml': JSON.stringify(all('PrometheusRule')[0].spec),
+      'test.yml': JSON.stringify({ rule_files: ['rules.yml'], tests: [test] }),
+    });
+    t.match(
+      execFileSync(programPath('promtool'), ['test', 'rules', 'test.yml'], {
+        cwd,
+        encoding: 'utf8',
+      }),
+      'SUCCESS',
+    );
+    const dashboard = all('ConfigMap').find(({ metadata }) => metadata.labels.grafana_dashboard);
+    t.equal(JSON.parse(dashboard.data['keychaindb.json']).uid, 'keychaindb');
+  },
+);
