@@ -5,7 +5,7 @@ import type { Latency } from '../../tools/bench/paced-writer.js';
 import { type Figures, goalRows, seriesOf } from '../../tools/bench/scaling-goals.js';
 
 function rate(perSecond: number): Rate {
-  return { perSecond, usedShares: [1] };
+  return { perSecond, usedShares: [1], mainMicros: 20, helperShare: 0.1 };
 }
 
 function longest(max: number): Latency {

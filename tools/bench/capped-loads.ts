@@ -8,8 +8,9 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Lab, LabProcess } from '../lab/processes/cluster.js';
+import type { Product } from '../lab/processes/command-lines.js';
 import { membersOf, mustHold } from '../lab/processes/members.js';
-import { cpuOf } from '../lab/processes/usage.js';
+import { childrenOf, threadsCpuOf } from '../lab/processes/usage.js';
 import { capCpu } from './cgroups.js';
 import { addReplicas, startCluster } from './cluster.js';
 import { allOk, etcdPut, etcdRange, grpcCall, h2load, type Span } from './h2load.js';
@@ -22,11 +23,17 @@ const writesPerSecond = 10;
 const readsInFlight = 256;
 const writesInFlight = 128;
 const connections = 4;
+/** Workers take whole connections. */
+const workerConnections = 16;
 
 export interface Rate {
   readonly perSecond: number;
-  /** The part of its cap that each server used. */
+  /** The part of its cap that each process used. */
   readonly usedShares: readonly number[];
+  /** CPU of the servers' main threads for one request; that of workers does not count. */
+  readonly mainMicros: number;
+  /** The part of all CPU that other threads took: mostly V8's compiler and collector. */
+  readonly helperShare: number;
 }
 
 /** Returns the number of answers. */
@@ -51,6 +58,22 @@ export async function unrelatedReads(count: number, settings: Settings): Promise
   return reads(all, settings);
 }
 
+/** Reads of one server whose workers each have a cap of their own. etcd gets the CPU of all these processes. */
+export async function workerReads(
+  product: Product,
+  workers: number,
+  settings: Settings,
+): Promise<Rate> {
+  const isEtcd = product === 'etcd';
+  const flags = isEtcd || workers === 0 ? [] : [`--workers=${workers}`];
+  const ofEtcd = { ...settings, warmUp: 0, share: (workers + 1) * settings.share };
+  return reads(
+    [await startCluster({ product, count: 1, flags })],
+    isEtcd ? ofEtcd : settings,
+    workerConnections,
+  );
+}
+
 export async function etcdReads(members: number, settings: Settings): Promise<Rate> {
   // etcd is compiled before it starts.
   return reads([await startCluster({ product: 'etcd', count: members })], {
@@ -70,8 +93,7 @@ export async function ownWrites(replicas: number, settings: Settings): Promise<R
       h2load(head, { request, connections, streams: writesInFlight / connections, ...span });
   };
   const value = randomBytes(valueBytes);
-  // One full garbage collection or one compaction takes seconds of a capped server, so writes are counted for longer.
-  const rate = await capped([cluster], settings, loadOf(value), 4 * settings.seconds);
+  const rate = await capped([cluster], settings, loadOf(value));
   for (const server of cluster.processes) await mustHold(server, 'key', value);
   await mustServe(cluster, 3);
   return rate;
@@ -89,16 +111,25 @@ async function mustServe(cluster: Lab, members: number): Promise<void> {
   throw new Error(`${length} of ${members} members serve after the load: ${notes.join('; ')}`);
 }
 
-async function reads(clusters: readonly Lab[], settings: Settings): Promise<Rate> {
+async function reads(
+  clusters: readonly Lab[],
+  settings: Settings,
+  clients = connections,
+): Promise<Rate> {
   const servers = clusters.flatMap((cluster) => cluster.processes);
   const heads = await Promise.all(clusters.map(headOf));
   const keyAt = (i: number): string => keys[i % keys.length] ?? '';
   let value = randomBytes(valueBytes);
   const write = (perSecond: number, seconds: number): Promise<unknown> =>
     Promise.all(heads.map((head) => pacedWrites(head, { keys, value, perSecond, seconds })));
-  const read = async (span: Span, streams = readsInFlight / connections): Promise<number> => {
+  const read = async (span: Span, streams = readsInFlight / clients): Promise<number> => {
     const counts = servers.map((server, i) =>
-      h2load(server, { request: grpcCall(etcdRange, keyAt(i)), connections, streams, ...span }),
+      h2load(server, {
+        request: grpcCall(etcdRange, keyAt(i)),
+        connections: clients,
+        streams,
+        ...span,
+      }),
     );
     return (await Promise.all(counts)).reduce((sum, count) => sum + count);
   };
@@ -119,23 +150,24 @@ async function reads(clusters: readonly Lab[], settings: Settings): Promise<Rate
 /**
  * Runs a load under the cap, without a break: a new connection or a scrape of the metrics takes other paths through a server, and
  * the compiler then takes much of the cap.
+ *
+ * Any rare event does the same: at their first comparison of data, servers lose dozens of optimized functions. That costs under a second of
+ * CPU, but a capped server needs ten seconds to pay it. So a whole minute is counted, with the one comparison that every minute has.
  */
-async function capped(
-  clusters: readonly Lab[],
-  settings: Settings,
-  load: Load,
-  unitSeconds = settings.seconds,
-): Promise<Rate> {
+async function capped(clusters: readonly Lab[], settings: Settings, load: Load): Promise<Rate> {
   const { share } = settings;
-  const [leadSeconds, seconds] = [4 * settings.seconds, 5 * unitSeconds];
-  const pids = clusters.flatMap(({ processes: servers }) => servers.map(({ pid }) => pid));
-  let usedShares: readonly number[] = [];
+  const [leadSeconds, seconds] = [4 * settings.seconds, 40 * settings.seconds];
+  const servers = clusters.flatMap(({ processes }) => processes.map(({ pid }) => pid));
+  const pids = [...servers, ...servers.flatMap(childrenOf)];
+  let used: readonly { readonly all: number; readonly main: number }[] = [];
   const watchShares = async (): Promise<void> => {
     await sleep(1_000 * leadSeconds);
-    const before = pids.map((pid) => cpuOf([pid]));
+    const before = pids.map((pid) => ({ pid, ...threadsCpuOf(pid) }));
     await sleep(1_000 * seconds);
-    const capMs = 1_000 * seconds * share;
-    usedShares = pids.map((pid, i) => (cpuOf([pid]) - (before[i] ?? 0)) / capMs);
+    used = before.map(({ pid, all, main }) => {
+      const after = threadsCpuOf(pid);
+      return { all: after.all - all, main: after.main - main };
+    });
   };
   const underCap = async <Result>(work: () => Promise<Result>): Promise<Result> => {
     const lifts = pids.map((pid) => capCpu(pid, share));
@@ -153,5 +185,12 @@ async function capped(
     await load({ seconds: 4 });
     return (await underCap(() => Promise.all([load({ seconds, leadSeconds }), watchShares()])))[0];
   });
-  return { perSecond: answers / seconds, usedShares };
+  const sum = (threads: 'all' | 'main', of = used): number =>
+    of.reduce((ms, each) => ms + each[threads], 0);
+  return {
+    perSecond: answers / seconds,
+    usedShares: used.map(({ all }) => all / (1_000 * seconds * share)),
+    mainMicros: (1_000 * sum('main', used.slice(0, servers.length))) / answers,
+    helperShare: 1 - sum('main') / sum('all'),
+  };
 }

@@ -3,6 +3,7 @@ import { parseArgs } from 'node:util';
 import { apiRows, apis } from './apis.js';
 import { costRows, costs } from './costs.js';
 import { growth, growthRows } from './growth.js';
+import { network, networkRows } from './network.js';
 import { profile, profileRows } from './profile.js';
 import { cleanUp } from './programs.js';
 import { attempt, say } from './report.js';
@@ -17,6 +18,7 @@ interface Part {
 
 const parts: Readonly<Record<string, Part>> = {
   speed: { rows: speedRows, run: speed },
+  network: { rows: networkRows, run: network },
   costs: { rows: costRows, run: costs },
   growth: { rows: growthRows, run: growth },
   apis: { rows: apiRows, run: apis },
@@ -74,11 +76,13 @@ function numberOf(flag: string, text: string | undefined, least: number): number
     : refuse(`--${flag} needs a number from ${least} on, not "${text}"`);
 }
 
-const wanted = (positionals.length > 0 ? positionals : ['speed', 'costs']).map((name) => ({
-  name,
-  ...(parts[name] ??
-    refuse(`there is no part "${name}": there are ${Object.keys(parts).join(', ')}`)),
-}));
+const wanted = (positionals.length > 0 ? positionals : ['speed', 'network', 'costs']).map(
+  (name) => ({
+    name,
+    ...(parts[name] ??
+      refuse(`there is no part "${name}": there are ${Object.keys(parts).join(', ')}`)),
+  }),
+);
 const known = wanted.flatMap(({ rows }) => rows);
 const unknown = settings.rows?.find((word) => !known.some((row) => fits(row, word)));
 if (unknown !== undefined) refuse(`there is no row "${unknown}": there are ${known.join(', ')}`);

@@ -7,8 +7,11 @@ import { shown } from './report.js';
 export const lengths = [1, 3, 5, 7] as const;
 export type Length = (typeof lengths)[number];
 
+type WorkersRow = `workers-${0 | 2 | 8}` | 'workers-etcd';
+
 /** The results of a run, by the name of each measurement. Absent: it was not asked for, or failed. */
-export interface Figures extends Partial<Record<`members-${Length}` | `etcd-${Length}`, Rate>> {
+export interface Figures
+  extends Partial<Record<`members-${Length}` | `etcd-${Length}` | WorkersRow, Rate>> {
   readonly replicas?: Rate;
   readonly unrelated?: Rate;
   readonly writes?: Rate;

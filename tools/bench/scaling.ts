@@ -21,6 +21,10 @@ const measurements: Measurements = {
   'etcd-3': (settings) => capped.etcdReads(3, settings),
   'etcd-5': (settings) => capped.etcdReads(5, settings),
   'etcd-7': (settings) => capped.etcdReads(7, settings),
+  'workers-0': (settings) => capped.workerReads('keychaindb', 0, settings),
+  'workers-2': (settings) => capped.workerReads('keychaindb', 2, settings),
+  'workers-8': (settings) => capped.workerReads('keychaindb', 8, settings),
+  'workers-etcd': (settings) => capped.workerReads('etcd', 8, settings),
   writes: (settings) => capped.ownWrites(0, settings),
   'writes-replicas': (settings) => capped.ownWrites(4, settings),
   faults: writesAmidFaults,
@@ -32,7 +36,14 @@ export const scalingRows = Object.keys(measurements) as readonly Name[];
 /** What further members and replicas add to reads, and what they cost writes. */
 export async function scaling(settings: Settings): Promise<void> {
   const { share, chart } = settings;
-  const header = ['', 'a second', 'to one server', '% of each cap used'];
+  const header = [
+    '',
+    'a second',
+    'to one server',
+    '% of each cap used',
+    'main thread, µs',
+    '% in other threads',
+  ];
   printTable(`Each server capped at ${share} of a CPU, beside etcd ${etcdVersion()}`, header);
   let figures: Figures = {};
   for (const name of chosen(scalingRows, settings.rows)) {
@@ -48,11 +59,15 @@ export async function scaling(settings: Settings): Promise<void> {
 }
 
 function rowOf(name: Name, rate: capped.Rate, figures: Figures): readonly string[] {
-  const times = ratioOf(rate, figures[name.startsWith('etcd') ? 'etcd-1' : 'members-1']);
+  const one = name.startsWith('etcd') ? 'etcd-1' : 'members-1';
+  const times = ratioOf(rate, figures[name.startsWith('workers') ? 'workers-0' : one]);
   return [
     name,
     shown(rate.perSecond),
     name.startsWith('writes') || Number.isNaN(times) ? '' : times.toFixed(2),
     rate.usedShares.map((part) => Math.round(100 * part)).join(' '),
+    ...[rate.mainMicros, 100 * rate.helperShare].map((figure) =>
+      name.includes('etcd') ? '' : shown(figure),
+    ),
   ];
 }

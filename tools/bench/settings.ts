@@ -14,7 +14,7 @@ export interface Settings {
   /** Size of the workload of Kubernetes. */
   readonly pods: number;
   readonly workers: number;
-  /** Another built checkout, for the part `apis`. */
+  /** Another built checkout, for the parts `apis` and `speed`. */
   readonly beside: string | undefined;
   /** Part of one CPU that each server gets in the part `scaling`. */
   readonly share: number;

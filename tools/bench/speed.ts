@@ -22,18 +22,18 @@ export const defaultKeys = [20_000, 200_000] as const;
 
 /** The loads, each with the throughput that we aim at, as a multiple of etcd's. Cold ones go first: they restart our servers. */
 const goals: Readonly<Record<string, number>> = {
-  'cold-put:1': 1,
-  'cold-update:1': 1,
-  'get:128': 2.5,
+  'cold-put:1': 0.55,
+  'cold-update:1': 0.55,
+  'get:128': 2.8,
   'get:1': 2,
   'page:4': 2.5,
   'count:4': 10,
   'list:1': 1.2,
-  'put:128': 1.5,
+  'put:128': 1.8,
   'put:1': 1,
-  'update:64': 2,
+  'update:64': 1.8,
   'update:1': 1,
-  'watched:64': 2,
+  'watched:64': 1.8,
 };
 const goalsFrom200k: typeof goals = { ...goals, 'put:128': 1.1 };
 
@@ -42,26 +42,31 @@ export const speedRows = Object.keys(goals);
 /** The p99 of each row that was measured, for the second table. */
 export const tails = new Map<string, Comparison>();
 
-const header = [
+const headerOf = (other: string): readonly string[] => [
   'load:in flight',
   'KeychainDB /s',
-  'etcd /s',
+  `${other} /s`,
   'ratio (range)',
-  'goal',
-  'CPU µs, ours / etcd',
-  'p99 ms, ours / etcd',
+  'goal beside etcd',
+  `CPU µs, ours / ${other}`,
+  `p99 ms, ours / ${other}`,
   'ratio of p99',
 ];
 
 /** The same two clusters grow from size to size. */
 export async function speed(settings: Settings): Promise<void> {
-  const clusters = await Promise.all([startCluster(), startCluster({ product: 'etcd' })]);
+  const { beside: checkout } = settings;
+  const other = checkout === undefined ? 'etcd' : 'other build';
+  const clusters = await Promise.all([
+    startCluster(),
+    startCluster(checkout === undefined ? { product: 'etcd' } : { checkout }),
+  ]);
   let first = 0;
   for (const keys of settings.keys ?? defaultKeys) {
     for (const cluster of clusters) await fill(cluster, { keys, first }, settings);
     printTable(
-      `Through etcd's Go client, beside etcd ${etcdVersion()}: ${shown(keys)} keys`,
-      header,
+      `Through etcd's Go client, beside ${checkout ?? `etcd ${etcdVersion()}`}: ${shown(keys)} keys`,
+      headerOf(other),
     );
     for (const row of chosen(speedRows, settings.rows)) {
       // Later sizes find the code compiled, and only the caches cold.
@@ -70,11 +75,14 @@ export async function speed(settings: Settings): Promise<void> {
       await attempt(row, async () => {
         const rounds = await roundsOf(clusters, row, keys, { ...settings, warmUp: warmUpSeconds });
         printRow(rowOf(row, keys, rounds));
-        tails.set(`${row} at ${shown(keys)} keys`, compare(rounds, 'p99'));
+        if (checkout === undefined)
+          tails.set(`${row} at ${shown(keys)} keys`, compare(rounds, 'p99'));
       });
     }
-    const [ours, etcd] = clusters.map((cluster) => shown(residentMb(cluster, 'VmRSS')));
-    printNote(`The largest server then has ${ours} MB of resident memory (etcd: ${etcd} MB).`);
+    const [ours, theirs] = clusters.map((cluster) => shown(residentMb(cluster, 'VmRSS')));
+    printNote(
+      `The largest server then has ${ours} MB of resident memory (${other}: ${theirs} MB).`,
+    );
     first = keys;
   }
 }

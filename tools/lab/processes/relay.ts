@@ -76,6 +76,7 @@ export class Relay {
   readonly address: string;
   readonly connections = new Set<RelayedConnection>();
   readonly #server: Server;
+  #delayMs = 0;
 
   private constructor(server: Server, address: string) {
     this.#server = server;
@@ -97,6 +98,7 @@ export class Relay {
     server.on('connection', (dialer) => {
       const behind = connect(Number(targetPort), host);
       const connection = new RelayedConnection(dialer, behind);
+      connection.delayMs = relay.#delayMs;
       relay.connections.add(connection);
       for (const socket of [dialer, behind]) {
         socket.on('close', () => {
@@ -105,6 +107,12 @@ export class Relay {
       }
     });
     return relay;
+  }
+
+  /** Sets `delayMs` of all connections, also of later ones. */
+  delay(milliseconds: number): void {
+    this.#delayMs = milliseconds;
+    for (const connection of this.connections) connection.delayMs = milliseconds;
   }
 
   close(): void {

@@ -33,6 +33,15 @@ export function cpuOf(pids: readonly number[]): number {
   return pids.reduce((all, pid) => all + usage(pid).cpuMs, 0);
 }
 
+/** CPU milliseconds of a process without its children: of all its threads, and of the main one. */
+export function threadsCpuOf(pid: number): { readonly all: number; readonly main: number } {
+  const msOf = (task: string): number => {
+    const fields = readFileSync(`/proc/${task}/stat`, 'utf8').split(') ')[1]?.split(' ') ?? [];
+    return 10 * (Number(fields[11]) + Number(fields[12]));
+  };
+  return { all: msOf(`${pid}`), main: msOf(`${pid}/task/${pid}`) };
+}
+
 interface Processes {
   readonly processes: readonly { readonly pid: number }[];
 }
