@@ -65,7 +65,7 @@ function hopTree(index: number): readonly string[] {
   ];
 }
 
-/** The times of a write, on the clocks of one machine: its way down the chain, its commit, its way up again. */
+/** The times of a write, on the clocks of one machine: its way down the chain, its commit, and the head's notice of it. */
 function timesAlong(spans: readonly CollectedSpan[]): readonly bigint[] {
   const along = (names: readonly string[]): readonly CollectedSpan[] =>
     spans
@@ -74,9 +74,7 @@ function timesAlong(spans: readonly CollectedSpan[]): readonly bigint[] {
   return [
     ...along(['chain.write', 'chain.apply']).map(({ startNs }) => startNs),
     ...along(['chain.commit']).map(({ endNs }) => endNs),
-    ...along(['chain.ack'])
-      .map(({ endNs }) => endNs)
-      .reverse(),
+    ...along(['chain.write']).map(({ endNs }) => endNs),
   ];
 }
 
