@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import t from 'tap';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
 
-const lab = await Lab.start({ servers: 1 });
+const lab = await Lab.start({ servers: 1, hasArchive: true });
 t.teardown(() => lab.stop());
 const client = lab.client();
 const endpoints = `--endpoints ${lab.named('server-1').grpc} --timeout 60s`;
@@ -72,12 +72,27 @@ t.test('binary keys on several pages, and the largest values', async (t) => {
 t.test('a state that cannot be read is refused', async (t) => {
   for (const [flags, stderr] of [
     ['', /--to-revision or --to-time/],
-    ['--to-time 2020-01-01T00:00:00Z', /history begins at 20/],
+    ['--to-time 2020-01-01T00:00:00Z', /history begins at 20.*--archive/],
     ['--to-time 2999-01-01T00:00:00Z', /in the future/],
     ['--to-revision 99999', /no revision 99999 yet/],
   ] as const) {
     t.match(await undo(`${endpoints} --prefix a --apply ${flags}`), { code: /[1-3]/, stderr });
   }
+});
+
+t.test('a state before history comes from the archive', async (t) => {
+  const { revision } = await client.put('old/a', 'first');
+  const time = new Date().toISOString();
+  await lab.status('server-1', ({ archive }) => Number(archive?.revision) >= revision);
+  await client.delete('old/a');
+  const { revision: newest } = await client.put('old/b', 'second');
+  await lab.status('server-1', ({ archive }) => Number(archive?.revision) >= newest);
+  await client.compact(newest);
+  const flags = `${endpoints} --prefix old/ --to-time ${time}`;
+  const preview = await undo(`${flags} --archive ${lab.dir}/archive --only-missing`);
+  t.match(preview, { stdout: /^create {2}old\/a\n$/, stderr: /reading the archive/ });
+  t.equal((await undo(offeredIn(preview))).code, 0);
+  t.equal(await valuesOf('old/'), 'first,second');
 });
 
 t.test('a user needs rights only for the prefix', async (t) => {

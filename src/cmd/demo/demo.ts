@@ -9,6 +9,7 @@ import { isReason, KeychainError } from '../../base/errors.js';
 import { recordLevelKnown } from '../../base/record-level.js';
 import { quoted } from '../../base/shell-command.js';
 import { say } from '../../base/terminal-text.js';
+import { connect } from '../../client/client.js';
 import { clusterVerbs } from '../../client/cluster-verbs.js';
 import {
   CoordinatorService,
@@ -26,7 +27,14 @@ import { table } from '../terminal/output.js';
 import { howItEnded, type ReadyNotice, untilStopped } from '../terminal/process.js';
 import { type Jaeger, startJaeger } from './jaeger.js';
 import { adoptFolders, endAll, endChild, refuseHeld, startedByHand } from './leftovers.js';
-import { type DemoProcess, hasServers, isForClients, plan } from './plan.js';
+import {
+  archiveIn,
+  type DemoProcess,
+  hasServers,
+  isForClients,
+  plan,
+  withoutHttp,
+} from './plan.js';
 import { addDemoUsers, ask, type DemoTls, isReady, makeDemoCerts, readerOf } from './tls.js';
 
 /** Milliseconds that one attempt to add a node may take. */
@@ -48,7 +56,7 @@ export async function runDemo(flags: DemoFlags): Promise<void> {
     const planned = await plan({ ...flags, ...(jaeger && { otlp: jaeger.otlp }) }, dir);
     await makeRoom(planned);
     const tls = flags.secure ? await makeDemoCerts(planned, dir) : undefined;
-    demo = new Demo(planned, dir, flags.startTimeout, tls);
+    demo = new Demo(planned, dir, flags, tls);
     progress(`starting ${planned.length} processes in ${dir}`);
     const started = demo.start();
     const isReady = await Promise.race([started.then(() => true), stopped.then(() => false)]);
@@ -61,7 +69,7 @@ export async function runDemo(flags: DemoFlags): Promise<void> {
       await rename(`${file}.new`, file);
       const link = jaeger === undefined ? '' : await firstTrace(planned, jaeger, tls);
       if (flags.json) process.stdout.write(`${JSON.stringify(cluster)}\n`);
-      else process.stdout.write(welcome(planned, tls, flags.users === true));
+      else process.stdout.write(await welcome(planned, tls, flags));
       if (link !== '') say(`The first write, hop by hop: ${link}`);
       await stopped;
     }
@@ -121,6 +129,8 @@ class Demo {
   readonly #processes: readonly DemoProcess[];
   readonly #dir: string;
   readonly #startTimeoutMs: number;
+  /** The user has asked for a port for HTTP alone. */
+  readonly #hasHttpPort: boolean;
   readonly #tls: DemoTls | undefined;
   readonly #children: ChildProcess[] = [];
   /** Processes that have reported that they listen. */
@@ -134,13 +144,14 @@ class Demo {
   constructor(
     processes: readonly DemoProcess[],
     dir: string,
-    startTimeoutMs: number,
+    { startTimeout, httpPort }: DemoFlags,
     tls: DemoTls | undefined,
   ) {
     this.#tls = tls;
     this.#processes = processes;
     this.#dir = dir;
-    this.#startTimeoutMs = startTimeoutMs;
+    this.#startTimeoutMs = startTimeout;
+    this.#hasHttpPort = httpPort !== undefined;
   }
 
   /**
@@ -281,8 +292,9 @@ class Demo {
     child.on('exit', async (code, signal) => {
       if (this.#isStopping) return;
       const how = `${id} ${howItEnded(code, signal)}`;
+      const again = this.#hasHttpPort && isForClients(process_) ? argv : withoutHttp(argv);
       if (this.#up.has(id))
-        return say(`${how}; it comes back with:\n  ${argv.map(quoted).join(' ')}`);
+        return say(`${how}; it comes back with:\n  ${again.map(quoted).join(' ')}`);
       const why = await lastWords(file, size).catch(() => undefined);
       const message = `${how} while starting: ${why?.message ?? 'it said nothing'} (${file})`;
       this.#failed(new KeychainError(why?.reason ?? 'INTERNAL', message));
@@ -353,21 +365,23 @@ const stepsIn: readonly MemberState[] = [
 ];
 
 /** A table, and lines to copy. */
-function welcome(
+async function welcome(
   processes: readonly DemoProcess[],
   tls: DemoTls | undefined,
-  hasUsers: boolean,
-): string {
+  { users, archive, dataDir }: DemoFlags,
+): Promise<string> {
   const rows = processes.map((p) => [p.id, p.role, `${p.pid}`, p.grpc, p.peer ?? '']);
   const { grpc = '' } = processes.find(isForClients) ?? {};
   const at = grpc === '127.0.0.1:7400' ? '' : ` --endpoints ${quoted(grpc)}`;
   const place = { name: ownName(), at, http: grpc };
-  const lines = tls === undefined ? plainLines(place) : secureLines(place, tls, hasUsers);
+  const lines = tls === undefined ? plainLines(place) : secureLines(place, tls, users === true);
+  const client = tls === undefined ? place : { name: 'admin', at: '' };
+  const undo = undoText(client, await nextRevision(processes, tls));
   return `${table(['ID', 'ROLE', 'PID', 'ADDRESS', 'PEERS'], rows)}
 The cluster is ready. Try:
 
   ${lines.join('\n  ')}
-${tls === undefined ? `\nThe console, in a browser: http://${grpc}\n` : ''}
+${undo}${archive ? restoreText(place.name, dataDir) : ''}${tls === undefined ? `\nThe console, in a browser: http://${grpc}\n` : ''}
 Ctrl-C ends it; its data stays.
 `;
 }
@@ -387,6 +401,40 @@ function plainLines({ name, at, http }: Place): readonly string[] {
     `${name} status${at}`,
     `curl http://${http}/v1/keys/greeting`,
   ];
+}
+
+/** @param revision the one that the first `put` makes */
+function undoText({ name, at }: Omit<Place, 'http'>, revision: number): string {
+  return `
+Delete the key, and bring it back as of the revision that \`put\` has printed:
+
+  ${name} del${at} greeting
+  ${name} undo${at} --prefix greeting --to-revision ${revision} --apply
+`;
+}
+
+async function nextRevision(
+  processes: readonly DemoProcess[],
+  tls: DemoTls | undefined,
+): Promise<number> {
+  const client = connect({
+    endpoints: processes.filter(isForClients).map(({ grpc }) => grpc),
+    tls,
+  });
+  // The hint must not end a demo whose user has turned logins on.
+  const newest = await client.range({ limit: 1, keysOnly: true }).catch(() => undefined);
+  client.close();
+  return (newest?.revision ?? 1) + 1;
+}
+
+function restoreText(name: string, dataDir: string): string {
+  const [archive, restored] = [archiveIn(dataDir), join(dataDir, 'restored')].map(quoted);
+  return `
+Every write goes to an archive. Restore a new cluster from it:
+
+  ${name} archive status ${archive}
+  ${name} archive restore ${archive} --data-dir ${restored} --id restored --peer-listen 127.0.0.1:7200
+`;
 }
 
 /** Functions carry the flags, because zsh does not split a variable into words. */

@@ -15,7 +15,7 @@ import {
   portHolder,
   verbOf,
 } from '../terminal/local-processes.js';
-import { type DemoProcess, isForClients, isFree } from './plan.js';
+import { type DemoProcess, isForClients, isFree, withoutHttp } from './plan.js';
 
 /*
  * When a process of a demo was killed, the demo prints how to start it again. A process that was started by hand is no
@@ -43,7 +43,7 @@ export async function startedByHand(
 
 /** Without `--http`, which a plan has only if the port is free. */
 function lineOf(argv: readonly string[]): string {
-  return argv.filter((word, at) => word !== '--http' && argv[at - 1] !== '--http').join('\0');
+  return withoutHttp(argv).join('\0');
 }
 
 /** The demo that started a process, if a demo did. */

@@ -94,8 +94,22 @@ function processAt(
   if (peer !== undefined) argv.push('--peer-listen', peer);
   if (dataDir !== '') argv.push('--data-dir', dataDir);
   argv.push(...group, ...sharedArgs(role, flags));
+  if (flags.archive && (role === 'server' || role === 'node')) {
+    argv.push('--archive', archiveIn(dir));
+    // The folder lies beside the data directories, which are not encrypted either.
+    if (!process.env['KEYCHAINDB_ARCHIVE_KEY_FILE']) argv.push('--archive-plain');
+  }
   if (flags.secure) argv.push(...tlsArgs(id, dir));
   return { ...place, pid: 0, dataDir, argv };
+}
+
+export function archiveIn(dir: string): string {
+  return join(dir, 'archive');
+}
+
+/** A command line without the deprecated second address for HTTP. */
+export function withoutHttp(argv: readonly string[]): readonly string[] {
+  return argv.filter((word, at) => word !== '--http' && argv[at - 1] !== '--http');
 }
 
 function names(role: DemoProcess['role'], count: number): Pick<DemoProcess, 'role' | 'id'>[] {

@@ -403,6 +403,7 @@ export const demoFlags = {
     defaultText: '60s',
   },
   '--secure': { help: 'with TLS, an administrator and a reader', default: false },
+  '--no-archive': { help: 'do not back up to DATA-DIR/archive', variable: false },
   '--no-users': { help: 'with --secure: TLS alone, without users' },
   '--json': { help: 'print cluster.json as one line when ready', default: false },
   ...workersFlags,

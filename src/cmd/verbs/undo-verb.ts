@@ -19,6 +19,7 @@ import {
   type State,
   type Step,
 } from '../../undo/undo.js';
+import { archiveReadFlags } from '../flags/archive-flags.js';
 import type { FlagsOf } from '../flags/command.js';
 import { wholeNumber, zonedTime } from '../flags/parsers.js';
 import { ownName } from '../terminal/local-processes.js';
@@ -42,6 +43,8 @@ const undoFlags = {
     variable: false,
   },
   '--apply': { help: 'write; without it, preview', variable: false },
+  '--archive <url>': { help: 'for states before history' },
+  ...archiveReadFlags,
 } as const;
 
 type Flags = ClientFlags & FlagsOf<typeof undoFlags>;
@@ -81,7 +84,8 @@ export const undo = clientCommand('undo', {
       }
       // Said before the first write, because an interrupt can come at any time.
       const { revision } = await readHistory(client, prefix, { revision: 0 });
-      say(`to revert this undo: ${commandTo(revision, { ...flags, onlyMissing: false })}`);
+      const { onlyMissing, timeline, ...sameKeys } = flags;
+      say(`to revert this undo: ${commandTo(revision, sameKeys)}`);
       return await write(client, { batches: stored, total: plan.writes, again }, flags);
     } finally {
       await stored.close();
@@ -100,8 +104,31 @@ function momentOf({ toRevision, toTime }: Flags): Moment {
   throw new KeychainError('BAD_REQUEST', message);
 }
 
-function readPast(client: KeychainClient, prefix: Uint8Array, flags: Flags): Promise<StateAt> {
-  return readHistory(client, prefix, momentOf(flags));
+/** History comes first, unless a timeline is named: a revision of another timeline is another state. */
+async function readPast(
+  client: KeychainClient,
+  prefix: Uint8Array,
+  flags: Flags,
+): Promise<StateAt> {
+  const { archive: url, archiveKeyFile, timeline } = flags;
+  const moment = momentOf(flags);
+  try {
+    if (timeline === undefined) return await readHistory(client, prefix, moment);
+  } catch (thrown) {
+    const { reason, message } = KeychainError.from(thrown);
+    if (reason !== 'COMPACTED') throw thrown;
+    if (url === undefined)
+      throw new KeychainError(reason, `${message}; --archive URL reads older states`);
+    say(`${message}; reading the archive`);
+  }
+  if (url === undefined) throw new KeychainError('BAD_REQUEST', '--timeline needs --archive');
+  const { openArchive } = await import('../../archive/open.js');
+  const { readKeys } = await import('../../archive/reader.js');
+  const clusterId = toHex((await client.members({ stale: true })).clusterId);
+  const archive = await openArchive({ archive: url, archiveKeyFile });
+  return readKeys(archive, { ...moment, prefix, timeline, clusterId }).finally(() =>
+    archive.close(),
+  );
 }
 
 function readPresent(client: KeychainClient, prefix: Uint8Array, flags: Flags): Promise<StateAt> {
@@ -176,6 +203,9 @@ function commandTo(revision: number, flags: Flags): string {
     '--key': flags.key,
     '--user': flags.user,
     '--password-file': flags.passwordFile,
+    '--archive': flags.archive,
+    '--archive-key-file': flags.archiveKeyFile,
+    '--timeline': flags.timeline,
     '--prefix': flags.prefix,
     '--base64': flags.base64,
     '--only-missing': flags.onlyMissing,

@@ -68,6 +68,8 @@ export interface LabOptions {
   readonly workers?: number;
   /** A folder that the caller keeps; without it a temporary folder that `stop` removes. */
   readonly dataDir?: string;
+  /** In the folder `archive`, as a user's demo has it. */
+  readonly hasArchive?: boolean;
   readonly args?: readonly string[];
   /** The main.js of another version, which the processes run at first. After a restart a process runs the present build. */
   readonly from?: string;
@@ -162,6 +164,7 @@ export class Lab {
     args.push('--election-ms', `${electionMs}`);
     // Passed only if asked for: an older version has no such flag.
     if (options.workers !== undefined) args.push('--workers', `${options.workers}`);
+    if (!options.hasArchive && options.from === undefined) args.push('--no-archive');
     args.push(...(options.args ?? []));
     const begun = performance.now();
     const demo = spawn(options.execPath ?? process.execPath, [options.from ?? main, ...args], {
