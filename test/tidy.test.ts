@@ -69,7 +69,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   api: ['auth', 'data', 'wire', 'rpc', 'retry', 'telemetry', 'login', 'proxy', 'net/http'],
   etcd: ['data', 'wire', 'rpc', 'retry', 'telemetry', 'locks', 'net/http'],
   undo: ['client'],
-  console: ['api', 'undo', 'net/http'],
+  console: ['api', 'telemetry', 'undo', 'net/http'],
   client: ['auth', 'data', 'wire', 'rpc', 'retry', 'locks', 'net'],
   import: ['auth', 'data', 'etcd', 'client'],
   backup: ['auth', 'data', 'log', 'raft', 'coordinator', 'chain', 'client', 'import'],

@@ -13,6 +13,7 @@
  * Before 0.4.0:
  * - The handshake names no cluster. Servers lack the methods for founding, for recovery, and for probing an address.
  * - Heartbeats have no wall time and no `store`; votes on a difference have no `selfCheck`.
+ * - Coordinators remember no recent changes, ranges report no sizes, and spans name no server.
  * - Stores have no receipts, and do not note the addresses of coordinators.
  */
 

@@ -135,7 +135,7 @@ export function proxyProcess(
   nearReady$?: BehaviorSubject<boolean>,
 ): { readonly config: ServerConfig; readonly host: Host } {
   const { id, listen, http, coordinators } = flags;
-  const host = realHost({ role: 'proxy', flags, worker });
+  const host = realHost({ role: 'proxy', flags, worker, server: server?.id });
   if (cluster !== undefined) host.handshake.cluster.adopt(Buffer.from(cluster, 'hex'));
   if (server !== undefined) host.network.streams.reach(server.address, server.localAddress);
   else if ((worker ?? 1) === 1) {

@@ -4,6 +4,7 @@ import { assert } from '../base/assert.js';
 import { RegistryCommand, RegistryResult, View } from '../gen/keychaindb/v1/coordinator.js';
 import type { Envelope } from '../gen/keychaindb/v1/log.js';
 import type { CommittedEntry, ReplicatedStateMachine } from '../raft/raft.js';
+import { RecentChanges } from './recent-changes.js';
 import { assertView } from './registry/invariants.js';
 import { decide } from './registry/registry.js';
 import {
@@ -19,6 +20,7 @@ export class RegistryMachine implements ReplicatedStateMachine {
   readonly state$ = new BehaviorSubject<RegistryState>(emptyRegistry);
   /** The id in each command that adds a member, also if it was a member already. */
   readonly added$ = new Subject<string>();
+  readonly recent = new RecentChanges();
 
   get state(): RegistryState {
     return this.state$.value;
@@ -26,6 +28,7 @@ export class RegistryMachine implements ReplicatedStateMachine {
 
   apply(entry: CommittedEntry): Uint8Array {
     const { state, reason, message } = applyCommand(this.state, entry.payload, entry.at);
+    this.recent.viewApplied(state.view, entry.at);
     if (state !== this.state) this.state$.next(state);
     const { command } = RegistryCommand.decode(entry.payload);
     if (command?.$case === 'addMember' && reason === '') this.added$.next(command.value.id);
@@ -42,6 +45,7 @@ export class RegistryMachine implements ReplicatedStateMachine {
       own: this.state.view.epoch,
       snapshot: state.view.epoch,
     });
+    this.recent.viewApplied(state.view);
     this.state$.next(state);
   }
 }

@@ -39,6 +39,14 @@ export class ServerDirectory {
     return this.#known.get(id)?.urls ?? [];
   }
 
+  /** The servers of a view with their URLs. */
+  async list(
+    view: View | undefined,
+  ): Promise<readonly { id: string; clientUrls: readonly string[] }[]> {
+    await this.refresh(view);
+    return membersOf(view).map(({ id }) => ({ id, clientUrls: this.urlsOf(id) }));
+  }
+
   /** Asks the servers that are new in the view. Resolves when each has answered or failed to. */
   async refresh(view: View | undefined): Promise<void> {
     const members = membersOf(view);

@@ -86,6 +86,7 @@ const rules: ReadonlyMap<string, Rule> = new Map([
   rule(ChainService.follow, betweenNodes),
   rule(ChainService.peer, betweenNodes),
   rule(ChainService.inspect, { callers: ['operator'], answerers: ['node'], isInternal: true }),
+  rule(ServerService.recentChanges, { callers: ['proxy', 'operator'], answerers: ['coordinator'] }),
   rule(ServerService.reclaim, { callers: ['proxy', 'operator'], answerers: ['node'] }),
   rule(ServerService.describe, { callers: ['proxy', 'operator'], answerers: ['node'] }),
 

@@ -41,6 +41,7 @@ import type { ServerConfig } from './config.js';
 import { watchCoordinatorStore } from './damaged-stores.js';
 import type { Host } from './host.js';
 import { probeMethod } from './reachable.js';
+import { recentMethod, recordChanges } from './recent.js';
 import { adoptStored } from './stored-cluster.js';
 
 /** The place of a coordinator in its group. */
@@ -126,6 +127,7 @@ export class CoordinatorRole {
     const micros = (): number => wall.micros(clock.monotonic());
     this.#cancels = [
       traceCoordinator({ raft, coordinator, own: telemetry.own, traces, log, micros }),
+      recordChanges(registry.recent, { raft, coordinator }, clock),
       auditMembers(raft, registry, telemetry.audit),
       watchCoordinatorStore(folder, raft, host),
       host.directories.watch(dataDir, () => {
@@ -150,6 +152,7 @@ export class CoordinatorRole {
     this.methods = [
       ...coordinatorMethods({ coordinator, group, copies, clock, meter, handshake, timing }),
       stream(RaftService.messages, (_call, channel) => raft.accept(channel)),
+      recentMethod(registry.recent, clock),
       prepareMethod(id, recordLevel, raise),
       probeMethod(network),
     ];

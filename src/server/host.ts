@@ -21,6 +21,7 @@ import type { Metrics } from '../telemetry/metrics.js';
 import type { TelemetrySiblings } from '../telemetry/service.js';
 import type { Instance } from '../telemetry/span.js';
 import type { Traces } from '../telemetry/traces.js';
+import type { Traffic, TrafficSlot } from '../telemetry/traffic.js';
 import type { WallTime } from '../telemetry/wall-time.js';
 import type { ProxyConfig } from './config.js';
 
@@ -47,7 +48,8 @@ export interface Host {
   /** Set if other processes serve the clients of this server. */
   readonly workers?: (plan: WorkersPlan) => ClientWorkers;
   /** Set in such a process: it answers with the traces and metrics of all of them. */
-  readonly siblings?: TelemetrySiblings & Pick<Metrics, 'text'>;
+  readonly siblings?: TelemetrySiblings &
+    Pick<Metrics, 'text'> & { traffic(): Promise<readonly TrafficSlot[]> };
   /** The simulator checks the roles from inside. */
   readonly observer?: RoleObserver;
 }
@@ -88,6 +90,7 @@ export interface ProcessTelemetry {
   readonly audit: AuditLog;
   readonly traces: Traces;
   readonly metrics: Metrics;
+  readonly traffic: Traffic;
   readonly wall: WallTime;
   /** Part of the operations that is traced if the caller hasn't decided. */
   readonly ratio: number;

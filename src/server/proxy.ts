@@ -59,6 +59,7 @@ import type { CoordinatorRole } from './coordinator.js';
 import { etcdBackup } from './etcd-backup.js';
 import type { Host, ProcessTelemetry } from './host.js';
 import type { NodeRole } from './node.js';
+import { askRecent, sampleTraffic } from './recent.js';
 import { type AcceptsCluster, ownCoordinators } from './stored-cluster.js';
 
 export interface ProxyPlan extends ProxyConfig {
@@ -183,6 +184,7 @@ export class ProxyRole {
     const clientAuthUnset = this.#host.clientAuth === 'unset' ? this.#id : undefined;
     const parts = { proxy, watches, cluster, clock, limits, clientAuthUnset };
     const etcd = this.#etcd();
+    this.#following.add(sampleTraffic(this.#host, this.#meter));
     const methods = [
       ...kvMethods(parts),
       ...relayedMethods(parts),
@@ -193,6 +195,8 @@ export class ProxyRole {
       ...parts,
       checks: (query) => proxyChecks(proxy, this.#near?.id, query, this.#nearReady$?.value),
       metrics: siblings ?? metrics,
+      recent: async () => askRecent(this.#host, Object.values((await this.#group()) ?? {})),
+      servers: () => etcd.directory.list(this.#near && proxy.view),
       traces: {
         find: (request) => getTrace(traced, request),
         noted: () => notedRequests(traced, slowMs),
@@ -228,7 +232,11 @@ export class ProxyRole {
     this.#host.telemetry.log.warn(`INSECURE: ${warning}`);
   }
 
-  #etcd(): { readonly methods: readonly Method[]; readonly routes: readonly Route[] } {
+  #etcd(): {
+    readonly methods: readonly Method[];
+    readonly routes: readonly Route[];
+    readonly directory: ServerDirectory;
+  } {
     const { proxy, watches } = this;
     const { here, limits, progressNotifyMs } = this.#plan;
     const { clock, network, telemetry } = this.#host;
@@ -266,6 +274,7 @@ export class ProxyRole {
       return etcdBackup(own, clock)(call, send).finally(() => own.close());
     };
     return {
+      directory,
       methods: etcdMethods(context, {
         cluster,
         watches,

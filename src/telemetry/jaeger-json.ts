@@ -1,4 +1,4 @@
-import { byStart, type Span, SpanKind } from './span.js';
+import { byStart, type Span, SpanKind, serviceNameOf } from './span.js';
 
 /** A file that Jaeger's page takes under "JSON file" (its own format, not OTLP). */
 export function jaegerJson(all: readonly Span[]): string {
@@ -14,7 +14,8 @@ function traceOf(traceID: string, all: readonly Span[]): object {
   const spans = all.filter(({ traceId }) => traceId === traceID);
   const ids = new Map<string, string>();
   const processes: Record<string, object> = {};
-  const processOf = ({ service, instance }: Span): string => {
+  const processOf = (span: Span): string => {
+    const [service, instance] = [serviceNameOf(span), span.instance];
     const id = ids.get(`${service}/${instance}`) ?? `p${ids.size + 1}`;
     ids.set(`${service}/${instance}`, id);
     processes[id] = { serviceName: service, tags: [tag('service.instance.id', instance)] };

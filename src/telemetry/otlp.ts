@@ -1,13 +1,13 @@
 import type { tracing } from '@opentelemetry/sdk-node';
-import type { Instance, Span } from './span.js';
+import { type Instance, type Span, serviceNameOf } from './span.js';
 
 type ReadableSpan = tracing.ReadableSpan;
 
 /** The process that recorded a span, as an OpenTelemetry resource. */
-function resourceOf({ service, instance }: Instance, version: string) {
+function resourceOf(own: Instance, version: string) {
   return {
-    'service.name': service,
-    'service.instance.id': instance,
+    'service.name': serviceNameOf(own),
+    'service.instance.id': own.instance,
     'service.version': version,
     'service.namespace': 'keychaindb',
   };

@@ -66,8 +66,10 @@ export async function getTrace(
   const known = new Set(remembered.map(nameOf));
   const fresh = made.filter((span) => !known.has(nameOf(span)));
   if (request.keep) for (const span of fresh) traces.record(span);
+  const { server } = traces.own;
+  const own = [...remembered, ...fresh].map((span) => (server ? { ...span, server } : span));
   return {
-    spans: unique([...remembered, ...fresh, ...(elsewhere?.spans ?? [])]),
+    spans: unique([...own, ...(elsewhere?.spans ?? [])]),
     silent: elsewhere?.silent ?? [],
   };
 }

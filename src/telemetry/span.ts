@@ -11,6 +11,14 @@ export interface SpanSink {
 export interface Instance {
   readonly service: string;
   readonly instance: string;
+  /** The id of the server that the process belongs to. */
+  readonly server?: string | undefined;
+}
+
+/** Jaeger labels and colours spans by `service.name`, so each server is a service. */
+export function serviceNameOf({ service, server }: Instance): string {
+  if (server === undefined) return service;
+  return server.startsWith('keychaindb') ? server : `keychaindb-${server}`;
 }
 
 export type Attributes = Readonly<Record<string, string | number | boolean>>;

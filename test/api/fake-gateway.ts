@@ -4,6 +4,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { NEVER } from 'rxjs';
 import type { TraceReader } from '../../src/api/rest/route.js';
 import { proxyChecks, restRoutes } from '../../src/api/rest/routes.js';
+import { recentReport } from '../../src/api/status/recent.js';
 import { noBytes, toHex } from '../../src/base/bytes.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import { KeychainError } from '../../src/base/errors.js';
@@ -85,6 +86,8 @@ export async function startFake(
     cluster: coordinatorsOf(backend),
     limits,
     traces: tracesOf(backend),
+    recent: async () => recentReport([], [], 0),
+    servers: async () => [],
     checks: (query) => proxyChecks(proxy, 'node-1', query, true),
     metrics: { text: () => Promise.resolve('') },
   });

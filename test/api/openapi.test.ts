@@ -35,6 +35,8 @@ t.test('answers are as described', async (t) => {
     ['POST /v1/keys', '', { key: 'k', valueText: '1' }],
     ['GET /v1/chain/members'],
     ['GET /v1/cluster/status'],
+    ['GET /v1/recent'],
+    ['GET /v1/servers'],
     ['GET /healthz'],
     ['GET /v1/openapi.json'],
   ];

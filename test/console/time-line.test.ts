@@ -11,7 +11,11 @@ import {
 type Node = Partial<NodeRow> & Pick<NodeRow, 'id'>;
 
 /** An answer in which the nodes serve, if they don't say otherwise. */
-function sample(at: number, epoch: string, ...nodes: readonly Node[]): Sample {
+function sample(
+  at: number,
+  epoch: string,
+  ...nodes: readonly Node[]
+): Sample & { report: StatusReport } {
   const rows = nodes.map((node) => ({
     ...{ state: 'SERVING', role: '', drained: false, silentMs: 50, activeEpoch: epoch },
     ...node,
@@ -114,7 +118,7 @@ t.test(
 t.test('replicas hang off the member at which their feed begins', async (t) => {
   const sources = { r10: 'r9', r9: 'b', x: 'y', y: 'x', z: '' };
   const spares = Object.entries(sources).map(([id, source]) => replica(id, source));
-  const groups = replicasBySource(sample(0, '3', head, tail, ...spares).report?.nodes ?? []);
+  const groups = replicasBySource(sample(0, '3', head, tail, ...spares).report.nodes);
   t.same(
     [...groups].map(([source, all]) => `${source}: ${all.map(({ id }) => id)}`),
     ['b: r9,r10', ': x,y,z'],

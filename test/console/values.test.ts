@@ -2,7 +2,12 @@ import { equal } from 'node:assert/strict';
 import fc from 'fast-check';
 import t from 'tap';
 import { addKey, emptyUsage, largestFolders } from '../../src/console/model/usage.js';
-import { formatJson, lineSeparatorOf } from '../../src/console/model/value-text.js';
+import {
+  compactJson,
+  formatJson,
+  indentedJson,
+  lineSeparatorOf,
+} from '../../src/console/model/value-text.js';
 
 t.test('formatting changes only the white space between tokens', async (t) => {
   t.equal(
@@ -15,6 +20,13 @@ t.test('formatting changes only the white space between tokens', async (t) => {
       equal(formatJson(JSON.stringify(value)), JSON.stringify(value, undefined, 2)),
     ),
   );
+});
+
+t.test('JSON on one line is indented for reading, and leads back to its bytes', async (t) => {
+  const text = '{"a":[1.10,"x ,\\" y"],"a":{}}\n';
+  t.equal(compactJson(indentedJson(text) ?? ''), text);
+  t.same(['{\n"a":1}', '{"a":', '{}'].map(indentedJson), [undefined, undefined, undefined]);
+  t.equal(compactJson('[1 2]'), '[1 2]');
 });
 
 t.test('CRLF separates lines only if every line ends with it', async (t) => {

@@ -392,6 +392,8 @@ const ofRoutes: Readonly<
   'POST /v1/auth': ['root', () => ['', json({ addRole: { name: 'another' } })]],
   'GET /v1/chain/members': ['none', () => ['']],
   'GET /v1/status': ['none', () => ['']],
+  'GET /v1/recent': ['none', () => ['']],
+  'GET /v1/servers': ['none', () => ['']],
   'GET /v1/cluster/status': ['none', () => ['']],
   'POST /v1/chain/members': ['root', () => ['', '{}']],
   'DELETE /v1/chain/members/': ['root', () => ['nobody']],

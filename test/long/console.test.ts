@@ -34,7 +34,7 @@ interface Scene {
 }
 
 async function sceneFor(t: Test): Promise<Scene> {
-  const lab = await Lab.start({ servers: 3 });
+  const lab = await Lab.start({ servers: 3, hasArchive: true });
   t.teardown(() => lab.stop());
   const browser = await startChromium(path ?? '');
   t.teardown(() => browser.close());
@@ -52,6 +52,7 @@ async function sceneFor(t: Test): Promise<Scene> {
 }
 
 async function losesHead(t: Test, { lab, page, head, see }: Scene): Promise<void> {
+  await see('Losing all servers now would cost no write');
   t.same(await barriersIn(page), []);
   await lab.kill(head);
   await see(`${head}, the head, was evicted from the chain`);
@@ -66,6 +67,51 @@ async function losesHead(t: Test, { lab, page, head, see }: Scene): Promise<void
   await see('Healthy');
   await page.getByRole('img', { name: new RegExp(`${head}, tail, revision \\d+$`) }).waitFor();
   t.equal(await page.locator('.charts canvas').count(), 3);
+  // The server that was killed knows of its own eviction.
+  const survivor = page.url();
+  await page.goto(`http://${lab.named(head).http}`);
+  await see(`${head}, the head, was evicted from the chain`);
+  await see('was elected leader');
+  await page.goto(survivor);
+}
+
+async function restoresKeys(t: Test, { page, client, see }: Scene): Promise<void> {
+  const click = (name: string) => page.getByRole('button', { name }).click();
+  const [binary, large] = [Buffer.from('app/\xff', 'latin1'), Buffer.alloc(3 << 19, 0xfe)];
+  await client.put(binary, large);
+  await client.put('app/a', '{"n":1.10}');
+  const { revision } = await client.put('app/b', 'old');
+  await client.txn({ success: [{ deleteRange: { prefix: 'app/' } }] });
+  await client.put('app/c', 'new');
+  await page.goto(new URL(`#/keys?prefix=app/&key=app/a&at=${revision}`, page.url()).href);
+  await see('1.5 MiB');
+  await click('Restore these keys');
+  await see('3 to create, 0 to change, 1 to delete');
+  t.same(await barriersIn(page), []);
+  await client.put('app/b', 'later');
+  await click('Restore 4 keys');
+  await see('Restored 3 of 4 keys. 1 key changed since the preview');
+  t.equal(String((await client.get('app/b'))?.value), 'later');
+  t.equal(await client.get('app/c'), undefined);
+  t.ok(large.equals((await client.get(binary))?.value ?? Buffer.of()));
+
+  await click('Back to now');
+  await page.getByRole('button', { name: 'Save', disabled: true }).waitFor();
+  await see('"n": 1.10');
+  await page.getByRole('textbox', { name: 'Value' }).fill('{\n  "n": 2.10\n}');
+  await click('Save');
+  await see('Saved as');
+  t.equal(String((await client.get('app/a'))?.value), '{"n":2.10}', 'JSON stays on one line');
+}
+
+async function findsLease(t: Test, { lab, page, head, see }: Scene): Promise<void> {
+  await page.getByRole('link', { name: 'Leases' }).click();
+  await page.getByRole('searchbox').fill('LEADER/');
+  await page.getByRole('link', { name: 'web/leader/' }).nth(1).waitFor();
+  t.equal(await page.locator('tbody tr').count(), 2);
+  await page.getByRole('link', { name: 'Servers' }).click();
+  await see(`http://${lab.named(head).grpc}`);
+  t.same(await barriersIn(page), []);
 }
 
 async function meetsFasterClient(t: Test, { page, client, see }: Scene): Promise<void> {
@@ -188,6 +234,7 @@ async function fill(client: KeychainClient): Promise<void> {
 }
 
 async function bearsRealData(t: Test, { page, client, see }: Scene): Promise<void> {
+  t.setTimeout(400_000);
   await fill(client);
   const watching = new AbortController();
   t.teardown(() => watching.abort());
@@ -218,7 +265,7 @@ async function bearsRealData(t: Test, { page, client, see }: Scene): Promise<voi
     'keys?key=binary': 'A binary value of 1 MiB',
     [`keys?key=${'<img src=x>'.repeat(20)}`]: 'ports',
     locks: 'A semaphore for 2 holders. 0 clients wait',
-    leases: /1,00\d leases/,
+    leases: /services\/web-\d+/,
     usage: '/registry/',
     servers: /^\d+ MiB$/,
     watches: '/registry/kind-0/…',
@@ -242,7 +289,11 @@ async function bearsRealData(t: Test, { page, client, see }: Scene): Promise<voi
   await click('Delete 1,000 keys');
   await see('Deleted 1,000 keys');
   await open('leases');
-  await page.locator('td a').first().click();
+  await page
+    .getByRole('row', { name: / 0 keys$/ })
+    .getByRole('link')
+    .first()
+    .click();
   await click('Revoke');
   await click('Revoke the lease');
   await page.getByText('Decimal id').waitFor({ state: 'detached' });
@@ -288,6 +339,8 @@ t.test('the console in a browser', { skip }, async (t) => {
   await t.test('follows a write, and names the holder of a lock', (t) => followsWrite(t, scene));
   await t.test('fits a phone, in dark colours', (t) => fitsDarkPhone(t, scene));
   await t.test('changes and hides nothing in a store of real size', (t) => bearsRealData(t, scene));
+  await t.test('restores the keys of a past state', (t) => restoresKeys(t, scene));
+  await t.test('finds a lease by its key, and lists servers', (t) => findsLease(t, scene));
   t.same(scene.errors, []);
   await t.test('asks for a login where the cluster needs users', (t) => logsIn(t, scene));
 });

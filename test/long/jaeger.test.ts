@@ -1,6 +1,7 @@
 import t from 'tap';
 import { findJaeger, startJaeger } from '../../src/cmd/demo/jaeger.js';
 import { freePorts } from '../../src/net/socket/free-ports.js';
+import { jaegerJson } from '../../src/telemetry/jaeger-json.js';
 import { until } from '../../tools/lab/base/until.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 
@@ -50,4 +51,15 @@ t.test('a real Jaeger has a write through HTTP as one tree of 16 spans', { skip 
   t.equal(root?.name, 'keychaindb.v1.KV/Put');
   t.equal(below(spans, root?.spanId ?? '').length, 15, 'all other spans descend from the call');
   t.equal(spans.filter(({ name }) => name === 'rocksdb.write').length, 3, 'each server syncs');
+  const names = lab.ids.map((id) => `keychaindb-${id}`);
+  const { services } = (await (await fetch(`${jaeger.page}/api/v3/services`)).json()) as {
+    services: string[];
+  };
+  t.same(
+    services.filter((name) => name.startsWith('keychaindb')).sort(),
+    names,
+    'each server has a name',
+  );
+  const file = jaegerJson((await lab.client().trace(traceId)).spans);
+  t.same([...new Set(file.match(/(?<="serviceName": ")[^"]+/g))].sort(), names, 'also in a file');
 });

@@ -152,6 +152,7 @@ const callersOf: Readonly<Record<string, string>> = {
   'Chain/Peer': 'server node',
   'Chain/Inspect': 'operator',
   'Server/Describe': forData,
+  'Server/RecentChanges': forData,
   'Server/Reclaim': forData,
   'Raft/Messages': 'server coordinator',
   'Raft/PrepareRecords': 'server coordinator',

@@ -68,6 +68,16 @@ export const clusterRoutes: readonly ApiRoute[] = [
       return json(JSON.stringify(statusReport(...(await Promise.all(both)), connection)));
     },
   }),
+  route('GET', '/v1/recent', {
+    says: "Show the last hour's views, elections and rates",
+    answer: anyObject,
+    run: async ({ context }) => json(JSON.stringify(await context.recent())),
+  }),
+  route('GET', '/v1/servers', {
+    says: 'List client URLs',
+    answer: answer({ servers: listOf(answer({ id: text, clientUrls: listOf(text) })) }),
+    run: async ({ context }) => json(JSON.stringify({ servers: await context.servers() })),
+  }),
   route('POST', '/v1/chain/members/{id}/drain', {
     says: 'Take a node out until it is restarted, or added again',
     call: verbs.drainMember,

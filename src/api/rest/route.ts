@@ -22,6 +22,7 @@ import { traceIdOf } from '../../wire/trace-context.js';
 import { badRequest, requestIdOf, textOf } from '../json/fields.js';
 import { dropRedundant, repeatsPath, type Target } from '../json/redundant-fields.js';
 import { closed, Put, Value } from '../json/schemas.js';
+import type { RecentReport } from '../status/recent.js';
 
 /** The parts of a proxy that the routes of our API use. */
 export interface RouteContext extends HealthParts {
@@ -31,6 +32,9 @@ export interface RouteContext extends HealthParts {
   readonly clock: Clock;
   readonly limits: OperationLimits;
   readonly traces: TraceReader;
+  recent(): Promise<RecentReport>;
+  /** Empty if the roles run as separate processes. */
+  servers(): Promise<readonly { readonly id: string; readonly clientUrls: readonly string[] }[]>;
   /** As in `ChainStatusResponse`. */
   readonly clientAuthUnset?: string | undefined;
 }

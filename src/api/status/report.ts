@@ -242,7 +242,7 @@ function vitalsRow(vitals: NodeVitals | undefined) {
   };
 }
 
-function roleOf(member: Member, members: readonly Member[]): string {
+export function roleOf(member: Member, members: readonly Member[]): string {
   if (isReplica(member)) return 'replica';
   const serving = members.filter(isServing);
   const at = serving.indexOf(member);

@@ -17,6 +17,7 @@ import { CollectorExporter } from '../../telemetry/exporter.js';
 import { startLog } from '../../telemetry/log.js';
 import { Metrics, type MetricTable } from '../../telemetry/metrics.js';
 import { Traces } from '../../telemetry/traces.js';
+import { Traffic } from '../../telemetry/traffic.js';
 import { WallTime } from '../../telemetry/wall-time.js';
 import { type ProtocolVersion, protocolVersion } from '../../wire/protocol-version.js';
 import type { TelemetryFlags } from '../flags/role-flags.js';
@@ -34,6 +35,8 @@ export interface HostOptions {
     TlsFlags & { readonly id: string; readonly detectionMs?: number };
   /** The number of this process, if several processes share the id. */
   readonly worker?: number | undefined;
+  /** The id of the server whose worker this process is. */
+  readonly server?: string | undefined;
   /** The protocol version that the process names. */
   readonly protocol?: ProtocolVersion | undefined;
 }
@@ -127,22 +130,24 @@ const limitMetrics: MetricTable<HostOptions['flags']> = {
   slow_write_seconds: ['The value of --slow.', (flags) => flags.slow / 1_000],
 };
 
-function startTelemetry({ role, flags, worker }: HostOptions): ProcessTelemetry {
+function startTelemetry({ role, flags, worker, server }: HostOptions): ProcessTelemetry {
   const { id } = flags;
   const service = `keychaindb-${role}`;
-  const own = { service, instance: worker === undefined ? id : `${id}/${worker}` };
+  const instance = worker === undefined ? id : `${id}/${worker}`;
+  const own = { service, instance, server: role === 'server' ? id : server };
   let lostLines = 0;
   const log = startLog(own, flags.logLevel, () => {
     lostLines += 1;
   });
   const { otlp, otlpProtocol, traceRatio, traceContent, slow } = flags;
+  const named = process.env['OTEL_SERVICE_NAME'];
   const exporter =
     otlp === undefined
       ? undefined
       : new CollectorExporter({
           url: otlp,
           protocol: otlpProtocol,
-          own,
+          own: named ? { service: named, instance } : own,
           version: version(),
           clock: systemClock,
           losing: (isLosing, why) => {
@@ -165,6 +170,7 @@ function startTelemetry({ role, flags, worker }: HostOptions): ProcessTelemetry 
     audit: startAuditLog(log, systemClock),
     traces,
     metrics,
+    traffic: new Traffic(),
     wall: new WallTime(systemClock, performance.timeOrigin),
     ratio: traceRatio ?? (otlp === undefined ? 0 : 1),
     slowMs: slow,

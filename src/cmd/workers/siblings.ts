@@ -4,6 +4,7 @@ import type { Host, ProcessTelemetry } from '../../server/host.js';
 import type { LogLevel } from '../../telemetry/log-levels.js';
 import type { MetricSamples } from '../../telemetry/metrics-sum.js';
 import type { Span } from '../../telemetry/span.js';
+import type { TrafficSlot } from '../../telemetry/traffic.js';
 
 /*
  * The processes of one proxy or server count as one: whichever is asked answers with the metrics and spans of all. It asks the
@@ -13,6 +14,7 @@ import type { Span } from '../../telemetry/span.js';
 /** Asked by one process, answered by all of them. */
 export type Question =
   | { readonly kind: 'metrics' }
+  | { readonly kind: 'traffic' }
   | { readonly kind: 'spans'; readonly traceId: string }
   | { readonly kind: 'noted'; readonly slowMs: number }
   | { readonly kind: 'log-level'; readonly level: LogLevel };
@@ -24,6 +26,7 @@ export interface Answer {
   /** The sum of all samples, as /metrics shows it. */
   readonly metrics?: string;
   readonly spans?: readonly Span[];
+  readonly traffic?: readonly TrafficSlot[];
 }
 
 export type Exchange =
@@ -77,12 +80,14 @@ export class Channel {
 /** The answer of this process alone. */
 export async function ownAnswer(
   question: Question,
-  { log, metrics, traces }: ProcessTelemetry,
+  { log, metrics, traces, traffic }: ProcessTelemetry,
 ): Promise<Answer> {
   try {
     switch (question.kind) {
       case 'metrics':
         return { samples: await metrics.samples() };
+      case 'traffic':
+        return { traffic: traffic.slots };
       case 'spans':
         return { spans: traces.spansOf(question.traceId) };
       case 'noted':
@@ -107,6 +112,7 @@ export function siblingsOf(askAll: Ask): NonNullable<Host['siblings']> {
   return {
     spansOf: async (traceId) => (await ask({ kind: 'spans', traceId })).spans ?? [],
     noted: async (slowMs) => (await ask({ kind: 'noted', slowMs })).spans ?? [],
+    traffic: async () => (await ask({ kind: 'traffic' })).traffic ?? [],
     setLogLevel: async (level) => void (await ask({ kind: 'log-level', level })),
     text: async () => {
       const { metrics } = await ask({ kind: 'metrics' });

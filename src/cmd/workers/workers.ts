@@ -132,9 +132,11 @@ export class Workers {
     const asked = Promise.all(workers.map(({ channel }) => channel.ask(question)));
     const own = this.#own && (await ownAnswer(question, this.#own));
     if (own?.samples !== undefined) this.#metrics.seen(primary, own.samples);
-    const spans = [own, ...(await asked)].flatMap((answer) => answer?.spans ?? []);
+    const answers = [own, ...(await asked)];
+    const spans = answers.flatMap((answer) => answer?.spans ?? []);
+    const traffic = answers.flatMap((answer) => answer?.traffic ?? []);
     this.#gatherings -= 1;
-    if (question.kind !== 'metrics') return { spans };
+    if (question.kind !== 'metrics') return { spans, traffic };
     return this.#metrics.text().then(
       (metrics) => ({ metrics }),
       () => ({}),

@@ -9,6 +9,8 @@ export interface Row {
   readonly path: string;
   /** The part of the path below the open folder. */
   readonly name: string;
+  /** Of the value of a key. */
+  readonly bytes?: number | undefined;
 }
 
 export interface Level {
@@ -20,6 +22,8 @@ export interface Level {
 export interface KeysPage {
   /** In the order of the store. */
   readonly keys: readonly Uint8Array[];
+  /** Of their values. An older node reports none. */
+  readonly sizes?: readonly (number | undefined)[];
   /** There are further keys after these. */
   readonly isCut: boolean;
 }
@@ -28,16 +32,17 @@ export interface KeysPage {
  * The folders and keys right below a prefix, from one page of keys. If the page ends within a folder, the next request leaves
  * the rest of the folder out: a folder of a million keys costs one request.
  */
-export function levelOf(prefix: string, { keys, isCut }: KeysPage): Level {
+export function levelOf(prefix: string, { keys, sizes, isCut }: KeysPage): Level {
   const rows: Row[] = [];
-  for (const key of keys) {
+  for (const [at, key] of keys.entries()) {
     const path = keyText(key);
     const slash = path.indexOf('/', prefix.length);
     const isFolder = slash >= 0;
     const shown = isFolder ? path.slice(0, slash + 1) : path;
     const last = rows.at(-1);
     if (last?.isFolder === true && last.path === shown) continue;
-    rows.push({ isFolder, path: shown, name: shown.slice(prefix.length) });
+    const row = { isFolder, path: shown, name: shown.slice(prefix.length) };
+    rows.push(isFolder || sizes === undefined ? row : { ...row, bytes: sizes[at] });
   }
   const last = rows.at(-1);
   if (!isCut || last === undefined) return { rows, next: undefined };

@@ -1,7 +1,7 @@
 import type { NodeRow } from '../../api/status/report.js';
 
 /** A read replica, or a spare that is down or drained. */
-export function isOutsideSpare({ spare, role }: NodeRow): boolean {
+export function isOutsideSpare({ spare, role }: Pick<NodeRow, 'spare' | 'role'>): boolean {
   return spare && (role === 'replica' || role === '');
 }
 

@@ -1,3 +1,6 @@
+import { secondsBounds } from '../../telemetry/histogram.js';
+import { keyReads, keyWrites, type Rates, ratesOf } from '../../telemetry/traffic.js';
+
 /* Requests a second and their latency, from two answers to GET /metrics. */
 
 /** What a server has counted since its start. */
@@ -18,17 +21,6 @@ interface Tally {
   readonly within: ReadonlyMap<number, number>;
 }
 
-export interface Rates {
-  readonly readsPerSecond: number;
-  readonly writesPerSecond: number;
-  /** Milliseconds; undefined: there was no request. */
-  readonly writeP50: number | undefined;
-  readonly writeP99: number | undefined;
-}
-
-const reads: ReadonlySet<string> = new Set(['get', 'range', 'history']);
-const writes: ReadonlySet<string> = new Set(['put', 'delete', 'txn']);
-
 /** The requests of clients: a server counts the requests of its node and its coordinator besides. */
 export function countsIn(metrics: string, at: number): Counts {
   const seen = { read: emptyTally(), write: emptyTally() };
@@ -43,7 +35,11 @@ export function countsIn(metrics: string, at: number): Counts {
     if (name === 'watches_behind') totals.watchesBehind += value;
     if (name === 'watch_events_total') totals.watchEvents += value;
     const verb = labelOf(labels, 'verb');
-    const tally = reads.has(verb) ? seen.read : writes.has(verb) ? seen.write : undefined;
+    const tally = keyReads.includes(verb)
+      ? seen.read
+      : keyWrites.includes(verb)
+        ? seen.write
+        : undefined;
     if (tally === undefined) continue;
     if (name === 'requests_total') {
       tally.count += value;
@@ -72,39 +68,17 @@ function isFine(code: string): boolean {
 
 /** Undefined: the server has started anew in between. */
 export function ratesBetween(before: Counts, now: Counts): Rates | undefined {
-  const seconds = (now.at - before.at) / 1_000;
-  const readCount = now.reads.count - before.reads.count;
-  const writeCount = now.writes.count - before.writes.count;
-  if (seconds <= 0 || readCount < 0 || writeCount < 0) return undefined;
-  return {
-    readsPerSecond: readCount / seconds,
-    writesPerSecond: writeCount / seconds,
-    writeP50: quantile(0.5, before.writes, now.writes),
-    writeP99: quantile(0.99, before.writes, now.writes),
-  };
+  const reads = now.reads.count - before.reads.count;
+  if (now.at <= before.at || reads < 0 || now.writes.count < before.writes.count) return undefined;
+  const within = [...secondsBounds, Number.POSITIVE_INFINITY].map(
+    (bound) => (now.writes.within.get(bound) ?? 0) - (before.writes.within.get(bound) ?? 0),
+  );
+  const writes = within.map((count, bucket) => count - (within[bucket - 1] ?? 0));
+  return ratesOf({ reads, writes }, now.at - before.at);
 }
 
 /** Requests that failed or took longer than the usual `--slow`. */
 export function notableIn({ reads, writes }: Counts): number {
   const slow = (tally: Tally): number => tally.count - (tally.within.get(0.5) ?? tally.count);
   return reads.failed + writes.failed + slow(reads) + slow(writes);
-}
-
-/** Milliseconds within which this part of the requests was answered, as exact as the buckets are. */
-function quantile(part: number, before: Tally, now: Tally): number | undefined {
-  const bounds = [...now.within.keys()].sort((a, b) => a - b);
-  const countWithin = (bound: number): number =>
-    (now.within.get(bound) ?? 0) - (before.within.get(bound) ?? 0);
-  const wanted = part * countWithin(bounds.at(-1) ?? 0);
-  if (!(wanted > 0)) return undefined;
-  let [low, below] = [0, 0];
-  for (const bound of bounds) {
-    const count = countWithin(bound);
-    if (count >= wanted) {
-      const share = (wanted - below) / (count - below);
-      return 1_000 * (Number.isFinite(bound) ? low + (bound - low) * share : low);
-    }
-    [low, below] = [bound, count];
-  }
-  return undefined;
 }

@@ -1,13 +1,23 @@
-import type { NodeRow, StatusReport } from '../../api/status/report.js';
+import type { PastNode } from '../../api/status/recent.js';
+import type { NodeRow } from '../../api/status/report.js';
 import { isOutsideSpare } from './replicas.js';
 
-/* The last minutes of the chain, from a row of answers to GET /v1/status. */
+/* The last hour of the chain, from past views and from responses to GET /v1/status. */
+
+type ChainNode = PastNode & Pick<NodeRow, 'silentMs' | 'activeEpoch'>;
+
+interface Chain {
+  readonly epoch: string;
+  readonly nodes: readonly ChainNode[];
+}
 
 export interface Sample {
   /** Milliseconds, by the clock of the browser. */
   readonly at: number;
   /** Undefined: no answer came. */
-  readonly report: StatusReport | undefined;
+  readonly report: Chain | undefined;
+  /** A view that the coordinators remember. It does not say when a lost node was heard last. */
+  readonly isPast?: boolean;
 }
 
 export type Phase = 'serves' | 'silent' | 'joins' | 'replica' | 'out' | 'unknown';
@@ -29,7 +39,7 @@ export interface Lane {
 /** A time in which no write could be committed, as far as the samples tell. */
 export interface WriteGap {
   readonly from: number;
-  /** Undefined: it lasts. */
+  /** Undefined: it lasts. Equal to `from`: only its end is known. */
   readonly to: number | undefined;
   /** The node that was lost. */
   readonly lost: string;
@@ -45,18 +55,10 @@ export interface Happening {
 /** Milliseconds without a heartbeat after which the console calls a node silent. */
 const silentMs = 600;
 
-export function phaseOf({ state, role, silentMs: silence }: NodeRow): Phase {
+export function phaseOf({ state, role, silentMs: silence }: ChainNode): Phase {
   if (role === 'replica') return 'replica';
   if (state === 'SERVING') return silence !== null && silence > silentMs ? 'silent' : 'serves';
   return state === 'JOINING' || state === 'SYNCING' ? 'joins' : 'out';
-}
-
-/** Only the samples just before and after a change: they give the same lanes and events. */
-export function turningPoints(samples: readonly Sample[]): readonly Sample[] {
-  const shapes = samples.map(({ report }) =>
-    report?.nodes.map((node) => [node.id, phaseOf(node), node.role, node.activeEpoch]).join(),
-  );
-  return samples.filter((_, at) => shapes[at] !== shapes[at - 1] || shapes[at] !== shapes[at + 1]);
 }
 
 /** A spare that stayed outside the chain has no lane: there may be dozens. */
@@ -85,28 +87,29 @@ function stretchesOf(id: string, samples: readonly Sample[]): readonly Stretch[]
 export function writeGapsOf(samples: readonly Sample[]): readonly WriteGap[] {
   const gaps: WriteGap[] = [];
   let open: WriteGap | undefined;
-  let before: { readonly at: number; readonly report: StatusReport } | undefined;
-  for (const { at, report } of samples) {
+  let before: { readonly at: number | undefined; readonly report: Chain } | undefined;
+  for (const { at, report, isPast } of samples) {
     if (report === undefined) continue;
-    open ??= lossIn(report, at) ?? (before && evictionIn(before, report));
+    open ??=
+      lossIn(report, at) ?? (before && evictionIn({ ...before, at: before.at ?? at }, report));
     if (open !== undefined && isWritable(report)) {
       gaps.push({ ...open, to: at });
       open = undefined;
     }
-    before = { at, report };
+    before = { at: isPast ? undefined : at, report };
   }
   return open === undefined ? gaps : [...gaps, open];
 }
 
-function lossIn({ nodes }: StatusReport, at: number): WriteGap | undefined {
+function lossIn({ nodes }: Chain, at: number): WriteGap | undefined {
   const lost = nodes.find((node) => phaseOf(node) === 'silent');
   return lost && { from: at - (lost.silentMs ?? 0), to: undefined, lost: lost.id };
 }
 
 /** A node that served a moment ago, and was taken out without an order. */
 function evictionIn(
-  before: { readonly at: number; readonly report: StatusReport },
-  { nodes }: StatusReport,
+  before: { readonly at: number; readonly report: Chain },
+  { nodes }: Chain,
 ): WriteGap | undefined {
   const lost = before.report.nodes.find(({ id, state }) => {
     const now = nodes.find((node) => node.id === id);
@@ -120,7 +123,7 @@ function evictionIn(
   return lost && { from: before.at - (lost.silentMs ?? 0), to: undefined, lost: lost.id };
 }
 
-function isWritable({ nodes, epoch }: StatusReport): boolean {
+function isWritable({ nodes, epoch }: Chain): boolean {
   const serving = nodes.filter(({ state }) => state === 'SERVING');
   return (
     serving.length > 0 &&
@@ -129,26 +132,36 @@ function isWritable({ nodes, epoch }: StatusReport): boolean {
 }
 
 /** What happened, newest first. */
-export function happeningsOf(samples: readonly Sample[]): readonly Happening[] {
+export function happeningsOf(
+  samples: readonly Sample[],
+  others: readonly Happening[] = [],
+): readonly Happening[] {
   const all = lanesOf(samples).flatMap(({ id, stretches }) =>
     stretches
       .filter(({ phase }) => phase !== 'unknown')
       .flatMap((now, index, known) => {
         const before = known[index - 1];
-        return before === undefined ? [] : (changeOf(id, before, now) ?? []);
+        return before === undefined ? [] : (changeOf(id, before, now, samples) ?? []);
       }),
   );
   const gaps = writeGapsOf(samples).flatMap(({ from, to, lost: id }): Happening[] =>
-    to === undefined
+    to === undefined || to === from
       ? []
       : [{ at: to, id, text: `Writes go on, after about ${secondsOf(to - from)}`, tone: 'good' }],
   );
   // A loss causes the other changes that have the same time, so the loss counts as the oldest.
   const isLoss = ({ tone }: Happening): number => Number(tone === 'bad');
-  return [...gaps, ...all].sort((a, b) => b.at - a.at || isLoss(a) - isLoss(b));
+  return [...gaps, ...all, ...others].sort((a, b) => b.at - a.at || isLoss(a) - isLoss(b));
 }
 
-function changeOf(id: string, before: Stretch, now: Stretch): Happening | undefined {
+function changeOf(
+  id: string,
+  before: Stretch,
+  now: Stretch,
+  samples: readonly Sample[],
+): Happening | undefined {
+  // Only a sample without a response lay between them.
+  if (before.phase === now.phase && before.role === now.role) return undefined;
   const at = now.from;
   if (now.phase === 'serves') {
     const place = placeOf(now.role);
@@ -164,6 +177,17 @@ function changeOf(id: string, before: Stretch, now: Stretch): Happening | undefi
     case 'replica':
       return { at, id, text: `${id}${was} is now a read replica`, tone: 'plain' };
     default: {
+      const node = samples
+        .findLast((each) => each.at === at)
+        ?.report?.nodes.find((each) => each.id === id);
+      if (node === undefined || node.drained) {
+        return {
+          at,
+          id,
+          text: `${id}${was} ${node ? 'has left the chain' : 'was removed'}`,
+          tone: 'plain',
+        };
+      }
       const what =
         before.phase === 'replica' ? 'is no read replica any more' : 'was evicted from the chain';
       return { at, id, text: `${id}${was} ${what}`, tone: 'bad' };

@@ -57,6 +57,18 @@ export function formatJson(text: string): string {
   return parts.join('') + (text.endsWith('\n') ? separator : '');
 }
 
+/** The same tokens on one line, with the final line break if there is one. A text that is not JSON is returned unchanged. */
+export function compactJson(text: string): string {
+  if (!isJson(text)) return text;
+  return (text.match(jsonTokens) ?? []).join('') + (/\r?\n$/.exec(text)?.[0] ?? '');
+}
+
+/** JSON on one line, indented for reading. Undefined for any other text: its author has chosen the layout. */
+export function indentedJson(text: string): string | undefined {
+  const indented = text.trimEnd().includes('\n') ? text : formatJson(text);
+  return indented === text ? undefined : indented;
+}
+
 /** Bytes of a binary value that a hex dump shows. */
 export const hexBytesMax = 16 << 10;
 

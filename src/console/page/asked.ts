@@ -76,3 +76,8 @@ export function refusalOf(error: unknown): Refusal {
   if (error instanceof Refusal) return error;
   return new Refusal(0, '', error instanceof Error ? error.message : String(error));
 }
+
+/** A search waits so long, so that the next letter cancels it before it sends a request. */
+export function afterTyping(): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, 200));
+}

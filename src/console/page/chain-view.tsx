@@ -1,6 +1,8 @@
+import type { ArchiveReport } from '../../api/status/archive.js';
+import { joined } from '../model/past.js';
 import { ChainDrawing } from './chain-drawing.js';
-import { newestRevision, rates, report, samples, trouble } from './live.js';
-import { countText, numberText } from './numbers.js';
+import { lags, newestRevision, past, rates, report, samples, spanMs, trouble } from './live.js';
+import { countText, durationText, numberText } from './numbers.js';
 import { Message } from './parts.js';
 import { Problems } from './problems.js';
 import { TimeLine } from './time-line-view.js';
@@ -36,11 +38,54 @@ export function ChainView() {
           <b>{numberText(newestRevision(status))}</b> in epoch <b>{numberText(status.epoch)}</b>
         </p>
         <ChainDrawing status={status} isBusy={isBusy} />
+        <Archive archive={status.archive ?? null} />
       </section>
       <Problems problems={status.problems} />
       <Problems problems={status.advice} title="Advice" />
-      <TimeLine samples={samples.value} />
-      <Traffic rates={rates.value} samples={samples.value} />
+      <LastHour />
+    </>
+  );
+}
+
+function Archive({ archive }: { readonly archive: ArchiveReport | null }) {
+  const isBad = archive !== null && (archive.revision === null || archive.error !== '');
+  return (
+    <div class="archive">
+      <h2>Archive</h2>
+      <p class={isBad ? 'bad' : ''}>
+        <Message text={lossText(archive)} /> {archive && <small>{archive.url}</small>}
+      </p>
+      {archive?.error && <p class="note bad">{archive.error}</p>}
+    </div>
+  );
+}
+
+function lossText(archive: ArchiveReport | null): string {
+  if (!archive) return 'none: `server --archive URL` backs up every second';
+  const { revision, lagMs, gaps } = archive;
+  if (lagMs === null) return 'no server writes to it now';
+  if (revision === null) return 'nothing is known to be restorable';
+  const lost = lagMs === 0 ? 'no write' : `the last ${durationText(Math.max(1_000, lagMs))}`;
+  const holes =
+    gaps === 0 ? '' : ` It has ${countText(gaps, 'gap')}: see \`keychaindb archive status\`.`;
+  return `losing all servers now would cost ${lost}: revision ${numberText(revision)} can be restored.${holes}`;
+}
+
+/** A younger cluster is drawn from its beginning, but on at least this much time. */
+const shownMsMin = 30_000;
+
+function LastHour() {
+  const all = joined(past.value.samples, samples.value);
+  const now = all.at(-1)?.at ?? 0;
+  const shownMs = Math.max(shownMsMin, Math.min(spanMs.value, now - (all[0]?.at ?? now)));
+  return (
+    <>
+      <TimeLine samples={all} elections={past.value.elections} now={now} shownMs={shownMs} />
+      <Traffic
+        rates={joined(past.value.rates, rates.value)}
+        lags={joined(past.value.lags, lags.value)}
+        shownMs={shownMs}
+      />
     </>
   );
 }

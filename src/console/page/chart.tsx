@@ -15,16 +15,15 @@ interface ChartProps {
   readonly title: string;
   /** Milliseconds. */
   readonly times: readonly number[];
+  readonly shownMs: number;
   readonly lines: readonly Line[];
   readonly textOf: (value: number) => string;
 }
 
 const height = 150;
-/** Seconds; a page that was just opened shows less. */
-const shown = { least: 30, most: 300 };
 
-/** Lines over the last minutes. The numbers are those of the newest time, or of the place under the pointer. */
-export function Chart({ title, times, lines, textOf }: ChartProps) {
+/** Lines over time. The numbers are those of the newest time, or of the place under the pointer. */
+export function Chart({ title, times, shownMs, lines, textOf }: ChartProps) {
   const { ref, width } = useWidth<HTMLDivElement>();
   const plot = useRef<UPlot | undefined>(undefined);
   const [pointed, setPointed] = useState<number | null>(null);
@@ -42,7 +41,11 @@ export function Chart({ title, times, lines, textOf }: ChartProps) {
     plot.current = made;
     return () => made.destroy();
   }, [width, dark]);
-  useLayoutEffect(() => plot.current?.setData(data), [times]);
+  useLayoutEffect(() => {
+    const now = Date.now();
+    plot.current?.setData(data, false);
+    plot.current?.setScale('x', { min: (now - shownMs) / 1_000, max: now / 1_000 });
+  }, [times, width, dark]);
   const at = pointed ?? times.length - 1;
   return (
     <figure class="chart">
@@ -89,9 +92,7 @@ function optionsOf(
       sync: { key: 'charts' },
     },
     scales: {
-      x: {
-        range: (_, from, to) => [Math.max(to - shown.most, Math.min(from, to - shown.least)), to],
-      },
+      x: { range: (_, from, to) => [from, to] },
       y: { range: (_, _from, to) => [0, Math.max(1, to * 1.15)] },
     },
     axes: [

@@ -1,11 +1,12 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { crumbsOf, type Row } from '../model/folders.js';
-import { useAction, useAsked } from './asked.js';
+import { afterTyping, useAction, useAsked } from './asked.js';
 import { calmRevision, tick } from './live.js';
 import { ErrorNote } from './login.js';
-import { countText, numberText } from './numbers.js';
+import { bytesText, countText, numberText } from './numbers.js';
 import { Question } from './parts.js';
 import { goToKeys, linkTo, type ViewName } from './place.js';
+import { Restore } from './restore.js';
 import {
   countKeys,
   type KeyCount,
@@ -23,8 +24,6 @@ interface Props {
 
 /** Rows that a folder shows at first, and that "Show more" adds. */
 const pageRows = 100;
-/** A search begins when the user has not typed for so long. */
-const typingMs = 200;
 
 /** One folder. Its parent gives it the prefix as its key, so that another folder begins with a new state. */
 export function KeyList({ scope, chosen, at }: Props) {
@@ -63,6 +62,7 @@ export function KeyList({ scope, chosen, at }: Props) {
       </div>
       <Crumbs view="keys" prefix={prefix} at={at} />
       <Summary scope={scope} at={at} />
+      {at !== undefined && text === '' && <Restore key={at} scope={scope} at={at} />}
       {text === '' ? (
         <Folder scope={scope} chosen={chosen} at={at} />
       ) : (
@@ -142,8 +142,8 @@ function Summary({ scope: { prefix, ranges }, at }: Omit<Props, 'chosen'>) {
         >
           {asked.isBusy && <b>A client is writing below this prefix, so nothing was deleted. </b>}
           Delete all keys that begin with <code>{prefix}</code>
-          {asked.isBusy && ', including those written from now until you confirm'}? This cannot be
-          undone.
+          {asked.isBusy && ', including those written from now until you confirm'}? Keys without a
+          lease can be restored until the history is compacted.
         </Question>
       )}
       {deleted !== undefined && (
@@ -188,7 +188,7 @@ function Results({ scope, text, chosen, at }: Props & { readonly text: string })
   const [rounds, setRounds] = useState(1);
   const { answer, error, isWaiting } = useAsked(
     async (signal) => {
-      await new Promise((resolve) => setTimeout(resolve, typingMs));
+      await afterTyping();
       return search(scope, { text, rounds }, { at, signal });
     },
     [rounds, at],
@@ -224,7 +224,7 @@ function Rows({
   const state = at?.toString();
   return (
     <ul class="rows" onKeyDown={moveFocus}>
-      {rows.map(({ isFolder, path, name }) => {
+      {rows.map(({ isFolder, path, name, bytes }) => {
         const to = isFolder ? { prefix: path, at: state } : { prefix, key: path, at: state };
         return (
           <li key={path}>
@@ -235,6 +235,7 @@ function Rows({
             >
               {name || path}
             </a>
+            {bytes !== undefined && <small>{bytesText(bytes)}</small>}
           </li>
         );
       })}

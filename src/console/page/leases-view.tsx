@@ -1,12 +1,13 @@
 import { useState } from 'preact/hooks';
 import { fromBase64, keyText } from '../model/key-text.js';
-import { useAction, useAsked } from './asked.js';
+import { afterTyping, useAction, useAsked } from './asked.js';
 import { tick } from './live.js';
 import { ErrorNote } from './login.js';
 import { countText, durationText, leaseHex, numberText } from './numbers.js';
 import { Facts, Question, Table } from './parts.js';
 import { go, linkTo, place } from './place.js';
 import { ask } from './request.js';
+import { scan } from './stored.js';
 
 interface Lease {
   readonly id: string;
@@ -26,38 +27,41 @@ export function LeasesView() {
     [chosen],
     tick.value,
   );
+  const found = useAsked(
+    async (signal) => (text !== '' ? keysByLease(text, signal) : undefined),
+    [text],
+  );
   // By id, so that rows stay in place while keepalives come.
   const leases = (answer?.leases ?? [])
-    .filter(({ id }) => id.includes(text) || leaseHex(id).includes(text.replace(/^0x/, '')))
+    .filter(
+      ({ id }) =>
+        found.answer?.has(id) ||
+        id.includes(text) ||
+        leaseHex(id).includes(text.replace(/^0x/, '')),
+    )
     .sort((a, b) => a.id.length - b.id.length || (a.id < b.id ? -1 : 1));
   return (
     <>
       {chosen !== undefined && error?.status !== 401 && <LeasePanel key={chosen} id={chosen} />}
-      <ErrorNote error={error} />
+      <ErrorNote error={error ?? found.error} />
       {answer !== undefined && (
-        <section class="stack">
+        <section class="stack leases">
           <h2>{countText(answer.leases.length, 'lease')}</h2>
           <input
             type="search"
             aria-label="Search leases"
-            placeholder="Search by id"
+            placeholder="Search by key or id"
             value={text}
             onInput={(event) => setText(event.currentTarget.value)}
           />
           <Table columns={['Lease', 'TTL', 'Left', 'Keys']}>
-            {leases.slice(0, rows).map(({ id, ttlSeconds, leftMs, keyCount }) => (
-              <tr key={id}>
-                <td>
-                  <a href={linkTo('leases', { lease: id })} onClick={() => scrollTo(0, 0)}>
-                    {leaseHex(id)}
-                  </a>
-                </td>
-                <td>{durationText(Number(ttlSeconds) * 1_000)}</td>
-                <td>{durationText(Number(leftMs))}</td>
-                <td>{numberText(keyCount)}</td>
-              </tr>
+            {leases.slice(0, rows).map((lease) => (
+              <LeaseRow key={lease.id} lease={lease} found={found.answer?.get(lease.id)} />
             ))}
           </Table>
+          {text !== '' && leases.length === 0 && (
+            <p class="hint">{found.isWaiting ? 'Searching…' : 'No lease has such a key or id.'}</p>
+          )}
           {leases.length > rows && (
             <button type="button" onClick={() => setRows(rows + pageRows)}>
               Show more
@@ -69,19 +73,75 @@ export function LeasesView() {
   );
 }
 
+/** For each lease, its first key that contains a text. */
+async function keysByLease(
+  text: string,
+  signal: AbortSignal,
+): Promise<ReadonlyMap<string, string>> {
+  await afterTyping();
+  // Only root may list leases, and root may read all keys.
+  const ranges = [{ from: new Uint8Array(0), to: undefined }];
+  const found = new Map<string, string>();
+  for await (const entries of scan(ranges, { wanted: 'leased keys', signal })) {
+    for (const { key, lease = '' } of entries) {
+      if (!found.has(lease) && key.toLowerCase().includes(text.toLowerCase()))
+        found.set(lease, key);
+    }
+  }
+  return found;
+}
+
+function leaseWithKeys(
+  id: string,
+  signal: AbortSignal,
+): Promise<{ readonly lease: Lease; readonly keys: readonly string[] }> {
+  return ask(`/v1/leases/${encodeURIComponent(id)}?keys=true`, { signal });
+}
+
+interface RowProps {
+  readonly lease: Lease;
+  /** The key that a search has found. */
+  readonly found: string | undefined;
+}
+
+function LeaseRow({ lease: { id, ttlSeconds, leftMs, keyCount }, found }: RowProps) {
+  const count = Number(keyCount);
+  const isAsked = found === undefined && count > 0;
+  const { answer: first } = useAsked(
+    async (signal) => (isAsked ? (await leaseWithKeys(id, signal)).keys[0] : undefined),
+    [isAsked],
+    count,
+  );
+  const key = found ?? (first && keyText(fromBase64(first)));
+  return (
+    <tr>
+      <td>
+        <a href={linkTo('leases', { lease: id })} onClick={() => scrollTo(0, 0)}>
+          {leaseHex(id)}
+        </a>
+      </td>
+      <td>{durationText(Number(ttlSeconds) * 1_000)}</td>
+      <td>{durationText(Number(leftMs))}</td>
+      <td>
+        {key ? (
+          <a href={linkTo('keys', { key })}>
+            <code>{key}</code>
+          </a>
+        ) : (
+          countText(count, 'key')
+        )}
+        {key && count > 1 && <small> and {numberText(count - 1)} more</small>}
+      </td>
+    </tr>
+  );
+}
+
 function LeasePanel({ id }: { readonly id: string }) {
   const path = `/v1/leases/${encodeURIComponent(id)}`;
   const [isAsked, setAsked] = useState(false);
   const [rows, setRows] = useState(10);
   const action = useAction();
-  const { answer, error } = useAsked(
-    (signal) =>
-      ask<{ readonly lease: Lease; readonly keys: readonly string[] }>(`${path}?keys=true`, {
-        signal,
-      }),
-    [],
-    tick.value,
-  );
+  const { answer, error } = useAsked((signal) => leaseWithKeys(id, signal), [], tick.value);
   if (answer === undefined || error !== undefined) return <ErrorNote error={error} />;
   const { lease, keys } = answer;
   const revoke = async (): Promise<void> => {

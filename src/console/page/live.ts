@@ -1,28 +1,25 @@
 import { computed, signal } from '@preact/signals';
+import type { RecentReport } from '../../api/status/recent.js';
 import type { StatusReport } from '../../api/status/report.js';
-import { type Counts, countsIn, type Rates, ratesBetween } from '../model/request-rates.js';
-import { type Sample, turningPoints } from '../model/time-line.js';
+import { recentMs, slotMs } from '../../telemetry/traffic.js';
+import { type LagAt, noPast, pastOf, type RatesAt, withNewest } from '../model/past.js';
+import { type Counts, countsIn, ratesBetween } from '../model/request-rates.js';
+import { place } from './place.js';
 import { ask, askText } from './request.js';
 
-/** Time that the console remembers. */
-const keptMs = 5 * 60_000;
 /** Between two questions. Changes of the chain take less than a second. */
 const statusMs = 500;
 const metricsMs = 2_000;
 
-const savedAs = 'keychaindb-samples';
-const savedMax = 100;
+/** The responses of the last minutes. */
+export const samples = signal<
+  readonly { readonly at: number; readonly report: StatusReport | undefined }[]
+>([]);
+/** The last hour, as the servers remember it. */
+export const past = signal(noPast);
+/** How far back the time line and the graphs go at most. */
+export const spanMs = signal(recentMs);
 
-/** The answers of the last minutes. */
-export const samples = signal<readonly Sample[]>(
-  JSON.parse(sessionStorage.getItem(savedAs) ?? '[]'),
-);
-
-/** The samples outlive a reload. The time in between is a sample without an answer. */
-addEventListener('pagehide', () => {
-  const kept = turningPoints(samples.value).slice(-savedMax);
-  sessionStorage.setItem(savedAs, JSON.stringify([...kept, { at: Date.now() }]));
-});
 /** The newest answer, also while the server is silent. */
 export const report = signal<StatusReport | undefined>(undefined);
 /** Why there is no newer answer; '' if there is one. */
@@ -40,10 +37,7 @@ export function newestRevision(status: StatusReport | undefined): number {
   return Math.max(0, ...(status?.nodes ?? []).map((node) => Number(node.revision ?? 0)));
 }
 
-export interface RatesAt extends Partial<Rates> {
-  readonly at: number;
-}
-
+export const lags = signal<readonly LagAt[]>([]);
 export const rates = signal<readonly RatesAt[]>([]);
 export const counts = signal<Counts | undefined>(undefined);
 
@@ -62,7 +56,7 @@ async function lookAtChain(): Promise<void> {
     trouble.value = '';
   } else if (at - answeredAt > graceMs) trouble.value = answer.message;
   const sample = { at, report: isReport ? answer : undefined };
-  samples.value = [...samples.value.filter((each) => each.at > at - keptMs), sample];
+  samples.value = withNewest(samples.value, sample);
 }
 
 async function lookAtTraffic(): Promise<void> {
@@ -74,7 +68,21 @@ async function lookAtTraffic(): Promise<void> {
   counts.value = now;
   const at = now?.at ?? Date.now();
   const found = now && before && ratesBetween(before, now);
-  rates.value = [...rates.value.filter((each) => each.at > at - keptMs), { at, ...found }];
+  // The first counts give no rate, and are no gap in the graph.
+  if (now === undefined || before !== undefined)
+    rates.value = withNewest(rates.value, { at, ...found });
+  const known = samples.value.at(-1)?.report?.nodes.flatMap(({ lag }) => lag ?? []) ?? [];
+  const entries = known.length === 0 ? undefined : Math.max(...known);
+  if (samples.value.length > 0) lags.value = withNewest(lags.value, { at, entries });
+}
+
+let pastAt = 0;
+
+async function lookAtPast(): Promise<void> {
+  if (place.value.view !== 'chain' || Math.abs(Date.now() - pastAt) < slotMs) return;
+  pastAt = Date.now();
+  const recent = await ask<RecentReport>('/v1/recent').catch(() => undefined);
+  if (recent !== undefined) past.value = pastOf(recent, Date.now());
 }
 
 /** Asks again and again, and never while an answer is missing or nobody sees the page. */
@@ -88,5 +96,6 @@ function repeat(look: () => Promise<void>, pauseMs: number): void {
 
 export function begin(): void {
   repeat(lookAtChain, statusMs);
+  repeat(lookAtPast, statusMs);
   repeat(lookAtTraffic, metricsMs);
 }

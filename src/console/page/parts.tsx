@@ -86,13 +86,14 @@ interface QuestionProps {
   readonly action: string;
   /** What would be lost. */
   readonly children: ComponentChildren;
+  readonly details?: ComponentChild;
   readonly isWaiting: boolean;
   readonly confirm: () => void;
   readonly cancel: () => void;
 }
 
 /** Asks before data is deleted or overwritten. The focus starts on Cancel, so that a second Enter changes nothing. */
-export function Question({ action, children, isWaiting, confirm, cancel }: QuestionProps) {
+export function Question({ action, children, details, isWaiting, confirm, cancel }: QuestionProps) {
   const safe = useRef<HTMLButtonElement>(null);
   useEffect(() => safe.current?.focus(), []);
   return (
@@ -103,6 +104,7 @@ export function Question({ action, children, isWaiting, confirm, cancel }: Quest
       onKeyDown={({ key }) => key === 'Escape' && cancel()}
     >
       <p>{children}</p>
+      {details}
       <div class="buttons">
         <button ref={safe} type="button" onClick={cancel}>
           Cancel

@@ -1,64 +1,104 @@
 import type { NodeRow, StatusReport } from '../../api/status/report.js';
-import { report } from './live.js';
+import { phaseOf } from '../model/time-line.js';
+import { useAsked } from './asked.js';
+import { report, tick } from './live.js';
 import { bytesText, durationText, numberText, roughText } from './numbers.js';
-import { Facts } from './parts.js';
+import { Facts, Table } from './parts.js';
 import { linkTo, place } from './place.js';
 import { Problems } from './problems.js';
+import { ask } from './request.js';
 
-/** All servers, or the one that the address names. Where the roles are separate processes, it shows the nodes. */
+interface ServersJson {
+  readonly servers: readonly { readonly id: string; readonly clientUrls: readonly string[] }[];
+}
+
+/** The facts in the table. A fact that no server has gets no column. */
+const columns = [
+  'State',
+  'Chain role',
+  'Coordinator',
+  'Client address',
+  'Zone',
+  'Version',
+  'Uptime',
+  'Disk free',
+  'Memory',
+  'Sync (p50)',
+] as const;
+
+/** All servers, and the details of the one that the address names. Where the roles are separate processes, it shows the nodes. */
 export function ServersView() {
   const status = report.value;
+  const { answer } = useAsked(
+    (signal) => ask<ServersJson>('/v1/servers', { signal }),
+    [],
+    tick.value,
+  );
   if (status === undefined) return null;
   const { id } = place.value.fields;
-  const nodes = status.nodes.filter((node) => id === undefined || node.id === id);
+  const rows = status.nodes
+    .toSorted((a, b) => a.id.localeCompare(b.id, 'en', { numeric: true }))
+    .map((node) => {
+      const urls = answer?.servers.find((each) => each.id === node.id)?.clientUrls ?? [];
+      return { node, facts: factsOf(node, status, urls) };
+    });
+  const shown = columns.filter((name) => rows.some(({ facts }) => facts[name] !== undefined));
+  const chosen = rows.find(({ node }) => node.id === id);
   return (
     <>
-      <div class="stack">
-        {id !== undefined && <a href={linkTo('servers')}>All servers</a>}
-        {nodes.length === 0 && <p class="note">The cluster has no such member.</p>}
-        {nodes.map((node) => (
-          <Server key={`${node.id} ${node.incarnation}`} node={node} status={status} />
-        ))}
-      </div>
-      <Problems
-        problems={status.problems.filter((problem) => id === undefined || problem.id === id)}
-      />
+      {id !== undefined && (
+        <section class="panel stack" aria-label={id}>
+          <h2>{id}</h2>
+          {chosen ? <Facts of={chosen.facts} /> : <p>The cluster has no such member.</p>}
+        </section>
+      )}
+      <section class="servers" aria-label="Servers">
+        <Table columns={['Server', ...shown]}>
+          {rows.map(({ node, facts }) => (
+            <tr key={`${node.id} ${node.incarnation}`} class={phaseOf(node)}>
+              <td>
+                <a href={linkTo('servers', { id: node.id })} onClick={() => scrollTo(0, 0)}>
+                  {node.id}
+                </a>
+              </td>
+              {shown.map((name) => (
+                <td key={name}>{facts[name] ?? '–'}</td>
+              ))}
+            </tr>
+          ))}
+        </Table>
+      </section>
+      <Problems problems={status.problems} />
     </>
   );
 }
 
-function Server({ node, status }: { readonly node: NodeRow; readonly status: StatusReport }) {
+function factsOf(node: NodeRow, status: StatusReport, clientUrls: readonly string[]) {
   const { id, since, revision, lag, uptimeMs, residentBytes, syncMs } = node;
   const { diskFreeBytes: free, diskTotalBytes: total } = node;
   const server = status.servers.find((each) => each.id === id);
   const coordinator = status.coordinators.find((each) => each.id === server?.coordinator);
-  return (
-    <section class="panel stack" aria-label={id}>
-      <h2>
-        <a href={linkTo('servers', { id })}>{id}</a>
-      </h2>
-      <Facts
-        of={{
-          State: server?.state ?? node.state.toLowerCase(),
-          'In this state for':
-            since === '' ? undefined : durationText(Math.max(0, Date.now() - Date.parse(since))),
-          'Chain role': node.role || undefined,
-          'Fed by': node.replica?.source || undefined,
-          Zone: node.zone || undefined,
-          Coordinator: coordinator && (coordinator.answered ? coordinator.role : 'no answer'),
-          'Peer address': node.address,
-          Version: node.version || undefined,
-          Uptime: uptimeMs === null ? undefined : durationText(uptimeMs),
-          Disk:
-            free === null || total === null
-              ? undefined
-              : `${bytesText(free)} free of ${bytesText(total)}`,
-          Memory: residentBytes === null ? undefined : bytesText(residentBytes),
-          'Sync time (p50)': syncMs === null ? undefined : `${roughText(syncMs)} ms`,
-          Revision: revision === null ? undefined : numberText(revision),
-          Lag: lag === null ? undefined : numberText(lag),
-        }}
-      />
-    </section>
-  );
+  return {
+    State: server?.state ?? node.state.toLowerCase(),
+    'In this state for':
+      since === '' ? undefined : durationText(Math.max(0, Date.now() - Date.parse(since))),
+    'Chain role': node.role || undefined,
+    'Fed by': node.replica?.source || undefined,
+    Zone: node.zone || undefined,
+    Coordinator: coordinator && (coordinator.answered ? coordinator.role : 'no answer'),
+    'Client address': clientUrls.join(' ') || undefined,
+    'Peer address': node.address,
+    Version: node.version || undefined,
+    Uptime: uptimeMs === null ? undefined : durationText(uptimeMs),
+    'Disk free': free === null ? undefined : bytesText(free),
+    'Disk size': total === null ? undefined : bytesText(total),
+    Memory: residentBytes === null ? undefined : bytesText(residentBytes),
+    'Sync (p50)': syncMs === null ? undefined : `${roughText(syncMs)} ms`,
+    Revision: revision === null ? undefined : numberText(revision),
+    Lag: lag === null ? undefined : numberText(lag),
+    'Store checked':
+      node.checkedAt === null
+        ? undefined
+        : `${durationText(Math.max(0, Date.now() - Date.parse(node.checkedAt)))} ago`,
+  };
 }

@@ -1,3 +1,4 @@
+import type { KeyEntry, Target } from '../../undo/undo.js';
 import { afterKey, endOfPrefix, type KeysPage, levelOf, type Row } from '../model/folders.js';
 import { fromBase64, keyOf, keyText, percentEncoded, toBase64 } from '../model/key-text.js';
 import { type KeyRange, rangesWithin } from '../model/rights.js';
@@ -14,7 +15,10 @@ interface ObjectJson {
 }
 
 interface RangeJson {
-  readonly entries: readonly (ObjectJson & { readonly key: string })[];
+  readonly entries: readonly (ObjectJson & {
+    readonly key: string;
+    readonly valueBytes?: number;
+  })[];
   readonly revision: string;
   readonly count: string;
   readonly page: string;
@@ -56,7 +60,12 @@ function rangeQuery({ from, to }: KeyRange): { from: string; to: string | undefi
 
 function readRange(
   range: KeyRange,
-  options: { readonly limit: number; readonly keysOnly?: boolean; readonly count?: boolean },
+  options: {
+    readonly limit: number;
+    readonly keysOnly?: boolean;
+    readonly count?: boolean;
+    readonly sizes?: boolean;
+  },
   { at, signal }: Wanted,
 ): Promise<RangeJson> {
   const fields = { ...rangeQuery(range), ...options, revision: at };
@@ -71,9 +80,15 @@ async function keysFrom(
 ): Promise<KeysPage> {
   const left = rangesWithin(ranges, { from, to: undefined });
   for (const range of left) {
-    const { entries, page } = await readRange(range, { limit, keysOnly: true }, wanted);
+    const { entries, page } = await readRange(
+      range,
+      { limit, keysOnly: true, sizes: true },
+      wanted,
+    );
     const isCut = page !== '' || range !== left.at(-1);
-    if (entries.length > 0) return { keys: entries.map(({ key }) => fromBase64(key)), isCut };
+    const sizes = entries.map(({ valueBytes }) => valueBytes);
+    if (entries.length > 0)
+      return { keys: entries.map(({ key }) => fromBase64(key)), sizes, isCut };
   }
   return { keys: [], isCut: false };
 }
@@ -98,10 +113,30 @@ export async function* scan(
   { wanted, signal }: { readonly wanted: 'values' | 'leased keys'; readonly signal: AbortSignal },
 ): AsyncGenerator<readonly Entry[]> {
   const keysOnly = wanted === 'leased keys';
-  let at: number | undefined;
+  for await (const entries of pagesOf(ranges, keysOnly, { at: undefined, signal })) {
+    yield (keysOnly ? entries.filter(({ lease }) => lease) : entries).map(entryOf);
+  }
+}
+
+/** The keys of some ranges with their values. */
+export async function* entriesAt(
+  ranges: readonly KeyRange[],
+  wanted: Wanted,
+): AsyncIterable<KeyEntry> {
+  for await (const entries of pagesOf(ranges, false, wanted)) {
+    yield* entries.map((entry) => ({ ...storedOf(entry), key: fromBase64(entry.key) }));
+  }
+}
+
+async function* pagesOf(
+  ranges: readonly KeyRange[],
+  keysOnly: boolean,
+  wanted: Wanted,
+): AsyncIterable<RangeJson['entries']> {
+  let { at } = wanted;
   for (const { from: first, to } of ranges) {
     const pageFrom = (from: Uint8Array): Promise<RangeJson> =>
-      readRange({ from, to }, { limit: 10_000, keysOnly }, { at, signal });
+      readRange({ from, to }, { limit: 10_000, keysOnly }, { ...wanted, at });
     for (let next: Promise<RangeJson> | undefined = pageFrom(first); next !== undefined; ) {
       const { entries, revision, page }: RangeJson = await next;
       at = Number(revision);
@@ -109,7 +144,7 @@ export async function* scan(
       // The server reads the next page while this one is decoded. The caller may stop before it.
       next = page !== '' && last ? pageFrom(afterKey(fromBase64(last.key))) : undefined;
       next?.catch(() => undefined);
-      yield (keysOnly ? entries.filter(({ lease }) => lease) : entries).map(entryOf);
+      yield entries;
     }
   }
 }
@@ -178,20 +213,22 @@ export async function search(
   const rowsMax = rounds * searchRound.rows;
   const beginning = { from: new Uint8Array(0), limit: rowsMax + 1 };
   const first = await keysFrom(rangesBelow(prefix + text, ranges), beginning, wanted);
-  const paths = new Set(first.keys.map(keyText));
+  const paths = new Map(first.keys.map((key, at) => [keyText(key), first.sizes?.[at]]));
   const lowerText = text.toLowerCase();
   let from: Uint8Array | undefined = beginning.from;
   let searched = 0;
   while (from !== undefined && paths.size <= rowsMax && searched < rounds * searchRound.keys) {
     const page: KeysPage = await keysFrom(ranges, { from, limit: searchRound.page }, wanted);
-    for (const path of page.keys.map(keyText)) {
-      if (path.slice(prefix.length).toLowerCase().includes(lowerText)) paths.add(path);
+    for (const [at, path] of page.keys.map(keyText).entries()) {
+      if (path.slice(prefix.length).toLowerCase().includes(lowerText))
+        paths.set(path, page.sizes?.[at]);
     }
     searched += page.keys.length;
     const last = page.keys.at(-1);
     from = page.isCut && last !== undefined ? afterKey(last) : undefined;
   }
-  const rows = [...paths].map((path) => ({
+  const rows = [...paths].map(([path, bytes]) => ({
+    bytes,
     isFolder: false,
     path,
     name: path.slice(prefix.length),
@@ -266,7 +303,11 @@ export type Outcome =
 interface TxnJson {
   readonly succeeded: boolean;
   readonly revision: string;
-  readonly results: readonly { readonly object: ObjectJson | null; readonly deleted: string }[];
+  readonly results: readonly {
+    readonly object: ObjectJson | null;
+    readonly deleted: string;
+    readonly txn?: { readonly succeeded: boolean };
+  }[];
 }
 
 async function changeIf(key: string, expected: number, change: object): Promise<Outcome> {
@@ -323,3 +364,19 @@ export async function removePrefix(
   const { succeeded, results } = await ask<TxnJson>('/v1/txn', { method: 'POST', body });
   return succeeded ? Number(results[0]?.deleted) : undefined;
 }
+
+export const undoTarget: Target = {
+  async write(batch) {
+    const success = batch.map(({ key, value, expected }) => {
+      const keyBase64 = toBase64(key);
+      const change =
+        value === undefined
+          ? { delete: { keyBase64 } }
+          : { put: { keyBase64, value: toBase64(value) } };
+      return { txn: { compare: [{ keyBase64, revision: expected }], success: [change] } };
+    });
+    const { results } = await ask<TxnJson>('/v1/txn', { method: 'POST', body: { success } });
+    return results.map(({ txn }) => txn?.succeeded === true);
+  },
+  read: async (key) => (await read(keyText(key), undefined, { at: undefined }))?.value,
+};

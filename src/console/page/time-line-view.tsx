@@ -1,4 +1,7 @@
+import { useState } from 'preact/hooks';
+import { recentMs } from '../../telemetry/traffic.js';
 import {
+  type Happening,
   happeningsOf,
   type Lane,
   lanesOf,
@@ -6,41 +9,68 @@ import {
   type WriteGap,
   writeGapsOf,
 } from '../model/time-line.js';
+import { spanMs } from './live.js';
 import { clockText } from './numbers.js';
 import { useWidth } from './width.js';
 
-/* The last minutes: what each node did, when no write could be committed, and why. */
+/* The last hour: what each node did, when no write could be committed, and why. */
 
-const shown = { leastMs: 30_000, mostMs: 180_000 };
 const lane = { height: 30, bar: 20 };
-const labelWidth = 92;
-/** Pixels that a role needs within its bar. */
-const roleWidth = 50;
+/** Pixels that a letter takes, about. */
+const letterWidth = 8;
+/** Pixels that a role needs within its bar, and the label of a tick. */
+const roleWidth = 56;
+const tickWidth = 80;
+const tickSeconds = [15, 30, 60, 120, 300, 600, 1_800];
+const spans = { '3 min': 180_000, '15 min': 900_000, '1 hour': recentMs };
 const newsMax = 8;
 
-export function TimeLine({ samples }: { readonly samples: readonly Sample[] }) {
+interface Props {
+  readonly samples: readonly Sample[];
+  readonly elections: readonly Happening[];
+  readonly now: number;
+  readonly shownMs: number;
+}
+
+export function TimeLine(props: Props) {
+  const { samples, elections, now } = props;
   const { ref, width } = useWidth<HTMLDivElement>();
-  const now = samples.at(-1)?.at ?? 0;
-  const openMs = now - (samples[0]?.at ?? now);
-  const shownMs = Math.max(shown.leastMs, Math.min(shown.mostMs, openMs));
-  const seen = samples.filter(({ at }) => at >= now - shownMs);
-  const news = happeningsOf(samples).slice(0, newsMax);
+  const [isAll, setAll] = useState(false);
+  const news = happeningsOf(samples, elections).filter(({ at }) => at > now - recentMs);
   return (
     <section>
-      <h2>The last minutes</h2>
+      <div class="buttons">
+        <h2>The last hour</h2>
+        <span class="spans end">
+          {Object.entries(spans).map(([name, ms]) => (
+            <button
+              key={name}
+              type="button"
+              class="quiet"
+              aria-pressed={ms === spanMs.value}
+              onClick={() => {
+                spanMs.value = ms;
+              }}
+            >
+              {name}
+            </button>
+          ))}
+        </span>
+      </div>
       <div ref={ref} class="time-line">
-        {width > 0 && <Lanes samples={seen} now={now} shownMs={shownMs} width={width} />}
+        {width > 0 && <Lanes {...props} width={width} />}
       </div>
       <ul class="legend">
         <li class="serves">serves</li>
         <li class="joins">catches up</li>
         <li class="gap">no write could be committed</li>
+        <li class="election">election</li>
       </ul>
       {news.length === 0 ? (
-        <p class="hint">The chain has not changed since this page was opened.</p>
+        <p class="hint">The chain has not changed in the last hour.</p>
       ) : (
         <ol class="news" aria-live="polite">
-          {news.map(({ at, id, text, tone }) => (
+          {news.slice(0, isAll ? undefined : newsMax).map(({ at, id, text, tone }) => (
             <li key={`${at} ${id} ${text}`} class={tone}>
               <time>{clockText(at)}</time>
               <span>{text}</span>
@@ -48,24 +78,31 @@ export function TimeLine({ samples }: { readonly samples: readonly Sample[] }) {
           ))}
         </ol>
       )}
+      {!isAll && news.length > newsMax && (
+        <button type="button" class="quiet older" onClick={() => setAll(true)}>
+          Show {news.length - newsMax} older
+        </button>
+      )}
     </section>
   );
 }
 
-interface LanesProps {
-  readonly samples: readonly Sample[];
-  readonly now: number;
-  readonly shownMs: number;
-  readonly width: number;
-}
-
-function Lanes({ samples, now, shownMs, width }: LanesProps) {
-  const lanes = lanesOf(samples);
-  const gaps = writeGapsOf(samples);
+function Lanes({ samples, elections, now, shownMs, width }: Props & { readonly width: number }) {
+  const begin = now - shownMs;
+  const shown = samples.slice(
+    Math.max(
+      0,
+      samples.findLastIndex(({ at }) => at <= begin),
+    ),
+  );
+  const lanes = lanesOf(shown);
+  const letters = Math.max(9, ...lanes.map(({ id }) => id.length));
+  const labelWidth = Math.min(width / 3, (letters + 1) * letterWidth);
   const xOf = (at: number): number =>
     labelWidth + Math.max(0, 1 - (now - at) / shownMs) * (width - labelWidth);
   const height = (lanes.length + 1) * lane.height;
-  const tickMs = shownMs > 90_000 ? 30_000 : 15_000;
+  const tickMs =
+    1_000 * (tickSeconds.find((each) => width - xOf(now - 1_000 * each) >= tickWidth) ?? 3_600);
   const ticks = Array.from(
     { length: Math.floor(shownMs / tickMs) + 1 },
     (_, index) => now - index * tickMs,
@@ -80,23 +117,28 @@ function Lanes({ samples, now, shownMs, width }: LanesProps) {
       {ticks.map((at, index) => (
         <g key={index} class="tick">
           <path d={`M${xOf(at)} 0V${height}`} />
-          {(index % 2 === 0 || width > 700) && (
-            <text x={xOf(at)} y={height + 16}>
-              {index === 0 ? 'now' : agoText(index * tickMs)}
-            </text>
-          )}
+          <text x={xOf(at)} y={height + 16}>
+            {index === 0 ? 'now' : agoText(index * tickMs)}
+          </text>
         </g>
       ))}
       {lanes.map((each, index) => (
         <NodeLane key={each.id} of={each} y={index * lane.height} xOf={xOf} />
       ))}
       <WritesLane
-        gaps={gaps}
+        gaps={writeGapsOf(shown)}
         y={lanes.length * lane.height}
-        from={samples[0]?.at ?? now}
+        from={shown.find(({ isPast }) => !isPast)?.at ?? now}
         now={now}
         xOf={xOf}
       />
+      {elections
+        .filter(({ at }) => at >= begin)
+        .map(({ at, text }) => (
+          <circle key={text} cx={xOf(at)} cy={height} r="4">
+            <title>{text}</title>
+          </circle>
+        ))}
     </svg>
   );
 }
@@ -159,6 +201,9 @@ function WritesLane({ gaps, y, from, now, xOf }: WritesProps) {
       <text x="0" y={y + 20}>
         Writes
       </text>
+      <path class="unwatched" d={`M${xOf(0)} ${middle}H${xOf(from)}`}>
+        <title>Before this page was opened, only evictions are marked</title>
+      </path>
       <path d={`M${xOf(from)} ${middle}H${xOf(now)}`} />
       {gaps.map((gap) => (
         <rect

@@ -1,6 +1,5 @@
-import type { Sample } from '../model/time-line.js';
+import type { LagAt, RatesAt } from '../model/past.js';
 import { Chart } from './chart.js';
-import type { RatesAt } from './live.js';
 import { roughText } from './numbers.js';
 
 const millisecondsText = (value: number): string =>
@@ -9,15 +8,16 @@ const millisecondsText = (value: number): string =>
 /** Throughput and latency at this server, and how far the nodes of the chain are behind. */
 export function Traffic({
   rates,
-  samples,
+  lags,
+  shownMs,
 }: {
   readonly rates: readonly RatesAt[];
-  readonly samples: readonly Sample[];
+  readonly lags: readonly LagAt[];
+  readonly shownMs: number;
 }) {
   const times = rates.map(({ at }) => at);
   const valuesOf = (of: (rate: RatesAt) => number | undefined) =>
     rates.map((rate) => of(rate) ?? null);
-  const lags = samples.filter((_, index) => index % 2 === 0);
   return (
     <section>
       <h2>Traffic</h2>
@@ -25,6 +25,7 @@ export function Traffic({
         <Chart
           title="Requests per second at this server"
           times={times}
+          shownMs={shownMs}
           textOf={roughText}
           lines={[
             { name: 'Writes', colour: 'accent', values: valuesOf((rate) => rate.writesPerSecond) },
@@ -34,6 +35,7 @@ export function Traffic({
         <Chart
           title="Write latency at this server"
           times={times}
+          shownMs={shownMs}
           textOf={millisecondsText}
           lines={[
             { name: 'p50', colour: 'soft', values: valuesOf((rate) => rate.writeP50) },
@@ -43,15 +45,17 @@ export function Traffic({
         <Chart
           title="Replication lag"
           times={lags.map(({ at }) => at)}
+          shownMs={shownMs}
           textOf={roughText}
-          lines={[{ name: 'Entries', colour: 'accent', values: lags.map(lagIn) }]}
+          lines={[
+            {
+              name: 'Entries',
+              colour: 'accent',
+              values: lags.map(({ entries }) => entries ?? null),
+            },
+          ]}
         />
       </div>
     </section>
   );
-}
-
-function lagIn({ report }: Sample): number | null {
-  const lags = report?.nodes.flatMap(({ lag }) => lag ?? []) ?? [];
-  return lags.length === 0 ? null : Math.max(...lags);
 }

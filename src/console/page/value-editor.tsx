@@ -94,7 +94,7 @@ export function FormatButton({
   return (
     <button
       type="button"
-      title="Changes only white space"
+      title="Indents the stored value, too. Changes only white space"
       onClick={() => onChange(new TextEncoder().encode(formatted))}
     >
       Format JSON

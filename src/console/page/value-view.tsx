@@ -1,5 +1,12 @@
-import { useMemo } from 'preact/hooks';
-import { comparable, hexBytesMax, hexDump, valueText } from '../model/value-text.js';
+import { useMemo, useRef, useState } from 'preact/hooks';
+import {
+  compactJson,
+  comparable,
+  hexBytesMax,
+  hexDump,
+  indentedJson,
+  valueText,
+} from '../model/value-text.js';
 import type { Action } from './asked.js';
 import { Code } from './code.js';
 import { bytesText } from './numbers.js';
@@ -15,12 +22,9 @@ interface ValueProps {
 const encoder = new TextEncoder();
 
 /** A value as text, or as a hex dump if it is binary. */
-export function Value({ value, label = 'Value', onChange, onSave }: ValueProps) {
+export function Value({ value, label = 'Value', ...editing }: ValueProps) {
   const text = useMemo(() => valueText(value), [value]);
-  if (text !== undefined) {
-    const change = onChange && ((next: string) => onChange(encoder.encode(next)));
-    return <Code label={label} text={text} onChange={change} onSave={onSave} />;
-  }
+  if (text !== undefined) return <TextValue text={text} label={label} {...editing} />;
   return (
     <>
       <Code label={label} text={hexDump(value)} isHex />
@@ -29,6 +33,45 @@ export function Value({ value, label = 'Value', onChange, onSave }: ValueProps) 
         {value.byteLength > hexBytesMax &&
           ` The first ${bytesText(hexBytesMax)} are shown: download it to see all.`}
       </p>
+    </>
+  );
+}
+
+/** What the editor shows for the text of a value. */
+interface Layout {
+  readonly text: string;
+  /** Undefined: the text itself. */
+  readonly indented: string | undefined;
+}
+
+/** JSON on one line is shown and edited with indentation, and stays on one line in the value. */
+function TextValue({
+  text,
+  label,
+  onChange,
+  onSave,
+}: Omit<ValueProps, 'value'> & Readonly<Record<'text' | 'label', string>>) {
+  const [isRaw, setRaw] = useState(false);
+  const layout = useRef<Layout>(undefined);
+  // Only a text from outside is laid out: typing must not move the cursor.
+  if (layout.current?.text !== text) layout.current = { text, indented: indentedJson(text) };
+  const indented = isRaw ? undefined : layout.current.indented;
+  const change = (typed: string): void => {
+    layout.current =
+      indented === undefined
+        ? { text: typed, indented }
+        : { text: compactJson(typed), indented: typed };
+    onChange?.(encoder.encode(layout.current.text));
+  };
+  return (
+    <>
+      <Code label={label} text={indented ?? text} onChange={onChange && change} onSave={onSave} />
+      {layout.current.indented !== undefined && (
+        <label class="check hint">
+          <input type="checkbox" checked={!isRaw} onChange={() => setRaw(!isRaw)} />
+          Show indented; the stored JSON stays on one line
+        </label>
+      )}
     </>
   );
 }

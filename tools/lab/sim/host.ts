@@ -17,6 +17,7 @@ import type {
 import { Metrics } from '../../../src/telemetry/metrics.js';
 import type { SpanSink } from '../../../src/telemetry/span.js';
 import { Traces } from '../../../src/telemetry/traces.js';
+import { Traffic } from '../../../src/telemetry/traffic.js';
 import { WallTime } from '../../../src/telemetry/wall-time.js';
 import type { Acceptor, Channel } from '../../../src/wire/channel.js';
 import type { Network as SimNetwork } from './network.js';
@@ -245,6 +246,7 @@ function telemetryOf({ process, spans, logged }: SimHostOptions): ProcessTelemet
   const write = (line: string): void => logged((JSON.parse(line) as { msg: string }).msg);
   return {
     own,
+    traffic: new Traffic(),
     log: pino({ level: 'warn', base: null, timestamp: false }, { write }),
     audit: () => undefined,
     traces,

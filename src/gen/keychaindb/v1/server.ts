@@ -16,6 +16,7 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
+import { View } from "./coordinator.js";
 
 /** What a server reports about itself to the proxies of the cluster. */
 
@@ -23,6 +24,33 @@ export interface ReclaimRequest {
 }
 
 export interface ReclaimResponse {
+}
+
+export interface RecentChangesRequest {
+}
+
+/** Oldest first. Times are milliseconds since 1970. */
+export interface RecentChangesResponse {
+  readonly views: readonly PastView[];
+  readonly elections: readonly PastElection[];
+  readonly lags: readonly PastLag[];
+}
+
+export interface PastView {
+  readonly at: number;
+  readonly view: View | undefined;
+}
+
+export interface PastElection {
+  readonly at: number;
+  readonly term: number;
+  readonly leader: string;
+}
+
+/** The largest NodeStatus.lag of a running node. */
+export interface PastLag {
+  readonly at: number;
+  readonly entries: number;
 }
 
 export interface DescribeRequest {
@@ -102,6 +130,291 @@ export const ReclaimResponse: MessageFns<ReclaimResponse> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRecentChangesRequest(): RecentChangesRequest {
+  return {};
+}
+
+export const RecentChangesRequest: MessageFns<RecentChangesRequest> = {
+  encode(_: RecentChangesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RecentChangesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRecentChangesRequest() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRecentChangesResponse(): RecentChangesResponse {
+  return { views: [], elections: [], lags: [] };
+}
+
+export const RecentChangesResponse: MessageFns<RecentChangesResponse> = {
+  encode(message: RecentChangesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.views) {
+      PastView.encode(v!, writer.fork(10)).join();
+    }
+    for (const v of message.elections) {
+      PastElection.encode(v!, writer.fork(18)).join();
+    }
+    for (const v of message.lags) {
+      PastLag.encode(v!, writer.fork(26)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RecentChangesResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRecentChangesResponse() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.views.push(PastView.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.elections.push(PastElection.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.lags.push(PastLag.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePastView(): PastView {
+  return { at: 0, view: undefined };
+}
+
+export const PastView: MessageFns<PastView> = {
+  encode(message: PastView, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.at !== 0) {
+      writer.double(9, message.at);
+    }
+    if (message.view !== undefined) {
+      View.encode(message.view, writer.fork(18)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PastView {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePastView() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 9) {
+              break;
+            }
+
+            message.at = reader.double();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.view = View.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePastElection(): PastElection {
+  return { at: 0, term: 0, leader: "" };
+}
+
+export const PastElection: MessageFns<PastElection> = {
+  encode(message: PastElection, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.at !== 0) {
+      writer.double(9, message.at);
+    }
+    if (message.term !== 0) {
+      writer.uint64(16, message.term);
+    }
+    if (message.leader !== "") {
+      writer.string(26, message.leader);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PastElection {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePastElection() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 9) {
+              break;
+            }
+
+            message.at = reader.double();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.term = reader.uint64Number();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.leader = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePastLag(): PastLag {
+  return { at: 0, entries: 0 };
+}
+
+export const PastLag: MessageFns<PastLag> = {
+  encode(message: PastLag, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.at !== 0) {
+      writer.double(9, message.at);
+    }
+    if (message.entries !== 0) {
+      writer.uint64(16, message.entries);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PastLag {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePastLag() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 9) {
+              break;
+            }
+
+            message.at = reader.double();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.entries = reader.uint64Number();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -294,6 +607,17 @@ export const ServerService = {
     responseSerialize: (value: DescribeResponse): Buffer => encoded(DescribeResponse, value),
     responseDeserialize: (value: Buffer): DescribeResponse => DescribeResponse.decode(value),
   },
+  /** The last hour. Only a process with a coordinator serves this, from release 0.4.0 on. */
+  recentChanges: {
+    path: "/keychaindb.v1.Server/RecentChanges" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: RecentChangesRequest): Buffer => encoded(RecentChangesRequest, value),
+    requestDeserialize: (value: Buffer): RecentChangesRequest => RecentChangesRequest.decode(value),
+    responseSerialize: (value: RecentChangesResponse): Buffer =>
+      encoded(RecentChangesResponse, value),
+    responseDeserialize: (value: Buffer): RecentChangesResponse => RecentChangesResponse.decode(value),
+  },
   /** Answers when the node has freed the disk space that its history does not need. */
   reclaim: {
     path: "/keychaindb.v1.Server/Reclaim" as const,
@@ -308,6 +632,8 @@ export const ServerService = {
 
 export interface ServerServer extends UntypedServiceImplementation {
   describe: handleUnaryCall<DescribeRequest, DescribeResponse>;
+  /** The last hour. Only a process with a coordinator serves this, from release 0.4.0 on. */
+  recentChanges: handleUnaryCall<RecentChangesRequest, RecentChangesResponse>;
   /** Answers when the node has freed the disk space that its history does not need. */
   reclaim: handleUnaryCall<ReclaimRequest, ReclaimResponse>;
 }
@@ -327,6 +653,22 @@ export interface ServerClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: DescribeResponse) => void,
+  ): ClientUnaryCall;
+  /** The last hour. Only a process with a coordinator serves this, from release 0.4.0 on. */
+  recentChanges(
+    request: RecentChangesRequest,
+    callback: (error: ServiceError | null, response: RecentChangesResponse) => void,
+  ): ClientUnaryCall;
+  recentChanges(
+    request: RecentChangesRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: RecentChangesResponse) => void,
+  ): ClientUnaryCall;
+  recentChanges(
+    request: RecentChangesRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: RecentChangesResponse) => void,
   ): ClientUnaryCall;
   /** Answers when the node has freed the disk space that its history does not need. */
   reclaim(

@@ -76,6 +76,8 @@ export interface Span {
   readonly links: readonly SpanLink[];
   /** What went wrong; empty: nothing. */
   readonly error: string;
+  /** The id of the server that the process belongs to. Absent for a separate process, and before release 0.4.0. */
+  readonly server?: string | undefined;
 }
 
 export interface SpanLink {
@@ -245,6 +247,7 @@ function createBaseSpan(): Span {
     attributes: undefined,
     links: [],
     error: "",
+    server: undefined,
   };
 }
 
@@ -285,6 +288,9 @@ export const Span: MessageFns<Span> = {
     }
     if (message.error !== "") {
       writer.string(98, message.error);
+    }
+    if (message.server !== undefined) {
+      writer.string(106, message.server);
     }
     return writer;
   },
@@ -396,6 +402,14 @@ export const Span: MessageFns<Span> = {
             }
 
             message.error = reader.string();
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.server = reader.string();
             continue;
           }
         }

@@ -1,6 +1,6 @@
 /*
  * Takes the pictures of docs/console.md from a real cluster, while clients use it and its head dies and comes back:
- * node dist/tools/lab/console-pictures.js [--to docs/pictures] [--seconds 60]
+ * node dist/tools/docs/console-pictures.js [--to docs/pictures] [--seconds 60]
  * Look at them before you commit them. Needs Chromium: on the PATH, or named in CHROMIUM.
  */
 
@@ -9,8 +9,8 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import type { Browser, Page } from 'playwright-core';
 import type { KeychainClient } from '../../src/client/client.js';
-import { chromiumPath, errorsOf, startChromium } from './browser/chromium.js';
-import { Lab } from './processes/cluster.js';
+import { chromiumPath, errorsOf, startChromium } from '../lab/browser/chromium.js';
+import { Lab } from '../lab/processes/cluster.js';
 
 const { values: flags } = parseArgs({
   options: {
@@ -18,11 +18,7 @@ const { values: flags } = parseArgs({
     seconds: { type: 'string', default: '60' },
   },
 });
-/** The pictures of the documents, by the width of the page. */
-const wanted: ReadonlyMap<number, readonly string[]> = new Map([
-  [1_280, ['chain', 'loss', 'keys', 'write', 'locks']],
-  [400, ['loss', 'past']],
-]);
+const width = 1_280;
 const pause = (seconds: number): Promise<void> =>
   new Promise((resolve) => setTimeout(resolve, seconds * 1_000));
 
@@ -30,11 +26,11 @@ async function fill(client: KeychainClient): Promise<void> {
   for (const region of ['ap', 'eu', 'us']) {
     for (const service of ['api', 'mail', 'web']) {
       const settings = { image: `${service}:1.4.2`, port: 8080, replicas: region === 'eu' ? 5 : 3 };
-      await client.put(`services/${region}/${service}`, JSON.stringify(settings, undefined, 2));
+      await client.put(`services/${region}/${service}`, JSON.stringify(settings));
     }
   }
-  for (const theme of ['light', 'dark', 'system']) await client.put('settings/theme', theme);
-  for (const limit of [100, 250, 400, 500]) await client.put('settings/requests', `${limit}`);
+  for (const image of ['web:1.4.3', 'web:1.5.0'])
+    await client.put('services/eu/web', JSON.stringify({ image, port: 8080, replicas: 5 }));
   await client.put('greeting', 'hello');
 }
 
@@ -51,29 +47,25 @@ async function load(client: KeychainClient, signal: AbortSignal): Promise<void> 
   await Promise.all([1, 2, 3, 4].map(one));
 }
 
-async function drain(changes: AsyncIterable<unknown>): Promise<void> {
-  for await (const _ of changes);
-}
-
 interface Pictures {
   readonly page: Page;
   take(name: string): Promise<void>;
 }
 
-async function pictures(browser: Browser, address: string, width: number): Promise<Pictures> {
-  const colorScheme = width < 1_000 ? 'dark' : 'light';
-  const page = await browser.newPage({ viewport: { width, height: 800 }, colorScheme });
+async function pictures(browser: Browser, address: string): Promise<Pictures> {
+  const page = await browser.newPage({ viewport: { width, height: 600 }, bypassCSP: true });
   const errors = errorsOf(page);
   await page.goto(address);
   return {
     page,
     take: async (name) => {
-      if (wanted.get(width)?.includes(name) !== true) return;
       const wide = await page.evaluate<number>('document.documentElement.scrollWidth');
       if (wide > width) throw new Error(`${name} is ${wide} pixels wide in a window of ${width}`);
       await page.screenshot({
         path: join(flags.to, `console-${name}-${width}.png`),
         fullPage: true,
+        // The archive lies in a temporary folder.
+        style: '.archive small { display: none }',
       });
       if (errors.length > 0) throw new Error(errors.join('\n'));
     },
@@ -85,9 +77,7 @@ async function takeOthers({ page, take }: Pictures, address: string, trace: stri
   /** Each place, and a text that stands there when all is read. */
   const places = {
     keys: ['#/keys?prefix=services/eu/&key=services/eu/web', 'History'],
-    past: ['#/keys?prefix=settings/&key=settings/theme&at=12', 'Use this value again'],
     write: [`#/writes?trace=${trace}`, 'acknowledges it'],
-    locks: ['#/locks', 'Held by'],
   } as const;
   for (const [name, [place, text]] of Object.entries(places)) {
     await page.goto(`${address}/${place}`);
@@ -100,7 +90,7 @@ async function takeOthers({ page, take }: Pictures, address: string, trace: stri
 
 async function main(path: string): Promise<void> {
   await mkdir(flags.to, { recursive: true });
-  const lab = await Lab.start({ servers: 3 });
+  const lab = await Lab.start({ servers: 3, hasArchive: true });
   const browser = await startChromium(path);
   const end = new AbortController();
   try {
@@ -111,29 +101,24 @@ async function main(path: string): Promise<void> {
     // The page counts the requests to its own server.
     const client = lab.client({ endpoints: [left[0]?.grpc ?? ''] });
     await fill(client);
-    await client.locks.elect('jobs/leader', 'host-2');
-    await client.locks.acquire('jobs/report', { ttlSeconds: 30 });
-    void drain(client.watch({ prefix: 'orders/', signal: end.signal }));
     const loaded = load(client, end.signal);
-    const both = await Promise.all(
-      [...wanted.keys()].map((width) => pictures(browser, address, width)),
-    );
+    const opened = await pictures(browser, address);
     const part = Number(flags.seconds) / 3;
     await pause(part);
     await lab.kill(head);
     await pause(part);
-    for (const { take } of both) await take('loss');
+    await opened.take('loss');
     lab.start(head);
     await lab.serving(lab.processes.map(({ id }) => id));
     await pause(part);
-    for (const { take } of both) await take('chain');
+    await opened.take('chain');
     const written = await fetch(`${address}/v1/keys/greeting`, {
       method: 'PUT',
       body: '{"valueText":"hello again"}',
       headers: { 'x-keychaindb-trace': '1' },
     });
     const trace = written.headers.get('x-keychaindb-trace-id') ?? '';
-    for (const each of both) await takeOthers(each, address, trace);
+    await takeOthers(opened, address, trace);
     end.abort();
     await loaded;
   } finally {

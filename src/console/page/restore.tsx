@@ -1,0 +1,174 @@
+import { useState } from 'preact/hooks';
+import { commandLine, option } from '../../base/shell-command.js';
+import { applyBatch, type Batch, bytesOfStep, Plan, type Step } from '../../undo/undo.js';
+import { keyOf, keyText, toBase64 } from '../model/key-text.js';
+import { useAction, useAsked } from './asked.js';
+import { ErrorNote } from './login.js';
+import { bytesText, countText, numberText } from './numbers.js';
+import { Question } from './parts.js';
+import { linkTo } from './place.js';
+import { countKeys, entriesAt, type Scope, undoTarget } from './stored.js';
+
+interface Props {
+  readonly scope: Scope;
+  /** The past state. */
+  readonly at: number;
+}
+
+interface Line {
+  readonly action: string;
+  readonly key: string;
+}
+
+interface Preview {
+  readonly plan: Plan;
+  readonly onlyMissing: boolean;
+  readonly lines: readonly Line[];
+  readonly batches: readonly Batch[];
+  /** The present state that was read. */
+  readonly revision: number;
+}
+
+interface Outcome {
+  readonly restored: number;
+  readonly conflicts: readonly Step[];
+}
+
+const linesMax = 200;
+/** The tab holds all past values before it writes the first one. */
+const heldBytesMax = 128 << 20;
+const stepOverheadBytes = 400;
+
+/** `keychaindb undo` for the open folder. Its parent gives it the revision as its key, so that the slider ends a preview. */
+export function Restore(props: Props) {
+  const [isOpen, setOpen] = useState(false);
+  if (isOpen) return <RestoreQuestion {...props} close={() => setOpen(false)} />;
+  return (
+    <button type="button" onClick={() => setOpen(true)}>
+      Restore these keys
+    </button>
+  );
+}
+
+function RestoreQuestion({ close, ...props }: Props & { readonly close: () => void }) {
+  const { scope, at } = props;
+  const [onlyMissing, setOnlyMissing] = useState(false);
+  const [outcome, setOutcome] = useState<Outcome>();
+  const action = useAction();
+  const asked = useAsked((signal) => previewOf(props, onlyMissing, signal), [onlyMissing]);
+  if (asked.error !== undefined) return <ErrorNote error={asked.error} />;
+  if (asked.answer === undefined) return <p class="hint">Comparing with the present keys…</p>;
+  const { plan, lines, batches, revision } = asked.answer;
+  if (outcome !== undefined) {
+    const { restored, conflicts } = outcome;
+    const before = linkTo('keys', { prefix: scope.prefix, at: String(revision) });
+    return (
+      <div class="note stack" role="status">
+        <p>
+          Restored {numberText(restored)} of {countText(plan.writes, 'key')}
+          {action.isWaiting ? ' so far: keep this page open. ' : '. '}
+          {conflicts.length > 0 &&
+            `${countText(conflicts.length, 'key')} changed since the preview and stayed. `}
+          To revert this, restore <a href={before}>revision {numberText(revision)}</a>.
+        </p>
+        <Lines
+          lines={conflicts
+            .slice(0, linesMax)
+            .map(({ key }) => ({ action: 'conflict', key: keyText(key) }))}
+        />
+        <ErrorNote error={action.error} />
+      </div>
+    );
+  }
+  const details = (
+    <>
+      <Lines lines={lines} />
+      <label class="check">
+        <input
+          type="checkbox"
+          checked={onlyMissing}
+          onChange={() => setOnlyMissing(!onlyMissing)}
+        />
+        Only create missing keys
+      </label>
+    </>
+  );
+  return (
+    <Question
+      action={`Restore ${countText(plan.writes, 'key')}`}
+      isWaiting={asked.answer.onlyMissing !== onlyMissing || plan.writes === 0}
+      confirm={() => action.run(() => apply(batches, setOutcome))}
+      cancel={close}
+      details={details}
+    >
+      Restore {scope.prefix === '' ? <b>all keys</b> : <code>{scope.prefix}</code>} to revision{' '}
+      {numberText(at)}? <b>{plan.summary}.</b> Keys that change from now on stay as they are.
+    </Question>
+  );
+}
+
+function Lines({ lines }: { readonly lines: readonly Line[] }) {
+  if (lines.length === 0) return null;
+  return (
+    // biome-ignore lint/a11y/noNoninteractiveTabindex: the list scrolls, also by the keyboard
+    <ul class="steps" tabIndex={0} aria-label="Keys that differ">
+      {lines.map(({ action, key }) => (
+        <li key={key}>
+          <small>{action}</small> <code>{key}</code>
+        </li>
+      ))}
+      {lines.length === linesMax && <li>Only the first {linesMax} are listed.</li>}
+    </ul>
+  );
+}
+
+async function previewOf(
+  props: Props,
+  onlyMissing: boolean,
+  signal: AbortSignal,
+): Promise<Preview> {
+  const { ranges } = props.scope;
+  const { revision } = await countKeys(ranges, { at: undefined, signal });
+  const past = entriesAt(ranges, { at: props.at, signal });
+  const present = entriesAt(ranges, { at: revision, signal });
+  const plan = new Plan();
+  const lines: Line[] = [];
+  const batches: Batch[] = [];
+  let heldBytes = 0;
+  const show = (step: Step): void => {
+    if (lines.length < linesMax) lines.push({ action: step.action, key: keyText(step.key) });
+    if (step.action !== 'skip') heldBytes += stepOverheadBytes + bytesOfStep(step);
+    if (heldBytes > heldBytesMax) throw tooLarge(props);
+  };
+  for await (const batch of plan.batches({ past, present, onlyMissing }, show)) batches.push(batch);
+  return { plan, lines, batches, revision, onlyMissing };
+}
+
+function tooLarge({ scope: { prefix }, at }: Props): Error {
+  // A backslash is an escape in the text of a key, and a backtick would end the command in the message.
+  const keys = /[\\`]/.test(prefix)
+    ? ['--base64', '--prefix', toBase64(keyOf(prefix))]
+    : option('--prefix', prefix);
+  const command = commandLine([
+    'undo',
+    '--endpoints',
+    location.origin,
+    ...keys,
+    '--to-revision',
+    String(at),
+  ]);
+  return new Error(
+    `the console restores at most ${bytesText(heldBytesMax)} at once: run \`${command}\``,
+  );
+}
+
+async function apply(batches: readonly Batch[], show: (outcome: Outcome) => void): Promise<void> {
+  const conflicts: Step[] = [];
+  let steps = 0;
+  show({ restored: 0, conflicts });
+  for (const batch of batches) {
+    conflicts.push(...(await applyBatch(undoTarget, batch)));
+    steps += batch.length;
+    show({ restored: steps - conflicts.length, conflicts });
+  }
+}

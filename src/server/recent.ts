@@ -1,0 +1,54 @@
+import { type RecentReport, recentReport } from '../api/status/recent.js';
+import { type Cancel, type Clock, every } from '../base/clock.js';
+import type { RecentChanges } from '../coordinator/recent-changes.js';
+import type { CoordinatorHandle } from '../coordinator/runtime.js';
+import { ServerService } from '../gen/keychaindb/v1/server.js';
+import type { RaftMember } from '../raft/raft.js';
+import { type Method, unary } from '../rpc/method.js';
+import type { RequestMeter } from '../telemetry/request-meter.js';
+import { slotMs } from '../telemetry/traffic.js';
+import type { Host } from './host.js';
+
+/** A coordinator that is down, or of an older release, adds nothing. */
+const timeoutMs = 1_000;
+
+/** The last hour: views and elections from the coordinators at these addresses, and the traffic of this server. */
+export async function askRecent(
+  host: Host,
+  coordinators: readonly string[],
+): Promise<RecentReport> {
+  const { network, clock, siblings, telemetry } = host;
+  const changes = await Promise.all(
+    coordinators.map((address) =>
+      network.call(address, ServerService.recentChanges, {}, { timeoutMs }).catch(() => []),
+    ),
+  );
+  const traffic = (await siblings?.traffic()) ?? telemetry.traffic.slots;
+  return recentReport(changes.flat(), traffic, clock.wall());
+}
+
+/** Samples by the wall clock, which all workers of a server share. A timer may fire early, so it waits at least half a slot. */
+export function sampleTraffic({ clock, telemetry }: Host, meter: RequestMeter): Cancel {
+  const wait = (): Cancel =>
+    clock.after(1.5 * slotMs - ((clock.wall() + slotMs / 2) % slotMs), () => {
+      telemetry.traffic.sample(meter, clock.wall());
+      cancel = wait();
+    });
+  let cancel = wait();
+  return () => cancel();
+}
+
+/** Records elections and lags. The registry records the views itself. */
+export function recordChanges(
+  recent: RecentChanges,
+  { raft, coordinator }: { readonly raft: RaftMember; readonly coordinator: CoordinatorHandle },
+  clock: Clock,
+): Cancel {
+  const following = raft.status$.subscribe((status) => recent.statusSeen(status, clock.wall()));
+  following.add(every(clock, slotMs, () => recent.nodesSeen(coordinator.nodes(), clock.wall())));
+  return () => following.unsubscribe();
+}
+
+export function recentMethod(recent: RecentChanges, clock: Clock): Method {
+  return unary(ServerService.recentChanges, async () => recent.until(clock.wall()));
+}
