@@ -13,9 +13,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import { parse } from 'yaml';
+import { until } from '../../tools/lab/base/until.js';
 import { main } from '../../tools/lab/processes/cluster.js';
 import { type Command, Containers, whyNoContainers } from '../../tools/lab/processes/containers.js';
-import { until } from '../support/asking.js';
 
 /* Starts the servers of Compose and systemd, with their own commands, names, ports and paths. */
 

@@ -8,8 +8,6 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { finished } from 'node:stream/promises';
 import { parseArgs } from 'node:util';
@@ -22,11 +20,11 @@ import {
   type RequestOp,
 } from '../../src/gen/etcdserverpb/kv.js';
 import { EtcdConnection } from '../../src/import/etcd-connection.js';
-import { freePorts } from '../../src/net/socket/free-ports.js';
-import { filesOf, makeCerts, type TlsFiles } from './processes/command-lines.js';
+import { Lab, type ServersOptions } from './processes/cluster.js';
+import { filesOf, type Product, type TlsFiles } from './processes/command-lines.js';
+import { residentMb } from './processes/usage.js';
 import { ControlPlane } from './programs/control-plane.js';
-import { Program } from './programs/program.js';
-import { restartInTurn, startSecureServers, urlsOf } from './programs/secure-servers.js';
+import { restartInTurn, urlsOf } from './programs/secure-servers.js';
 
 const { values: flags } = parseArgs({
   options: {
@@ -39,72 +37,6 @@ const manifest = new URL('../../../packaging/kubernetes/keychaindb.yaml', import
 const limitMiB =
   1_024 * Number(/limits:\s+memory: (\d+)Gi/.exec(readFileSync(manifest, 'utf8'))?.[1]);
 const readyMs = 600_000;
-
-interface Store {
-  readonly dir: string;
-  readonly urls: readonly string[];
-  pids(): readonly number[];
-  restartInTurn(): Promise<void>;
-  stop(): Promise<void>;
-}
-
-async function startKeychainDb(): Promise<Store> {
-  // As in our image, and with the cache that a server chooses under the manifest's limit.
-  process.env['MALLOC_ARENA_MAX'] = '2';
-  const lab = await startSecureServers({ args: ['--object-cache-bytes', `${limitMiB / 4}MiB`] });
-  return {
-    dir: lab.dir,
-    urls: urlsOf(lab),
-    pids: () => lab.processes.map(({ pid }) => pid),
-    restartInTurn: () => restartInTurn(lab),
-    stop: () => lab.stop(),
-  };
-}
-
-async function startEtcd(): Promise<Store> {
-  const dir = await mkdtemp(join(tmpdir(), 'keychaindb-etcd-'));
-  await makeCerts(['server/etcd', 'client/app'], { dir: join(dir, 'certs'), days: 1 });
-  const { ca, cert, key } = filesOf({ dir }, 'etcd');
-  const all = (await freePorts(6)).map((port) => `https://127.0.0.1:${port}`);
-  const [urls, peers] = [all.slice(0, 3), all.slice(3)];
-  const start = (i: number): Program => {
-    const words = [
-      `--name=e${i}`,
-      `--data-dir=${join(dir, `e${i}`)}`,
-      `--listen-client-urls=${urls[i]}`,
-      `--advertise-client-urls=${urls[i]}`,
-      `--listen-peer-urls=${peers[i]}`,
-      `--initial-advertise-peer-urls=${peers[i]}`,
-      `--initial-cluster=${peers.map((url, n) => `e${n}=${url}`)}`,
-      ...['--', '--peer-'].flatMap((side) => [
-        `${side}cert-file=${cert}`,
-        `${side}key-file=${key}`,
-        `${side}trusted-ca-file=${ca}`,
-      ]),
-    ];
-    return new Program(['etcd', ...words], join(dir, `e${i}.log`));
-  };
-  const members = urls.map((_url, i) => start(i));
-  return {
-    dir,
-    urls,
-    pids: () => members.map(({ pid }) => pid),
-    restartInTurn: async () => {
-      for (const [i, url] of urls.entries()) {
-        await members[i]?.stop('SIGTERM');
-        members[i] = start(i);
-        await members[i].until(
-          'a read',
-          async () => (await read(url, filesOf({ dir }, 'app'), '/')) === undefined,
-        );
-      }
-    },
-    stop: async () => {
-      await Promise.all(members.map((member) => member.stop()));
-      await rm(dir, { recursive: true, force: true });
-    },
-  };
-}
 
 function connectTo(url: string, { ca, cert, key }: TlsFiles): EtcdConnection {
   const tls = { ca: readFileSync(ca), certificate: readFileSync(cert), key: readFileSync(key) };
@@ -159,25 +91,19 @@ async function createFirsts(plane: ControlPlane): Promise<void> {
   await create('secrets', { metadata: { name }, stringData: { text: text(100_000) } });
 }
 
-/** The peak of the resident memory of each process so far. */
-function peaksMiB(store: Store): readonly number[] {
-  return store.pids().map((pid) => {
-    const status = readFileSync(`/proc/${pid}/status`, 'utf8');
-    return Math.round(Number(/VmHWM:\s*(\d+)/.exec(status)?.[1]) / 1_024);
-  });
-}
-
-async function measure(name: string, store: Store): Promise<boolean> {
+async function measure(name: Product, options: ServersOptions = {}): Promise<boolean> {
+  const store = await Lab.found({ ...options, product: name, isSecure: true });
+  const peakMiB = (): number => Math.round(residentMb(store, 'VmHWM'));
   const timed = async (what: string, work: () => Promise<unknown>): Promise<void> => {
     const from = performance.now();
     await work();
     const seconds = ((performance.now() - from) / 1_000).toFixed(1);
-    console.log(`${name}: ${what} in ${seconds} s; peak memory ${peaksMiB(store).join(', ')} MiB`);
+    console.log(`${name}: ${what} in ${seconds} s; peak memory ${peakMiB()} MiB`);
   };
-  const { urls, dir } = store;
+  const urls = urlsOf(store);
   const tls = filesOf(store, 'app');
   const counts = { pods: Number(flags.pods), secrets: Number(flags.secrets) };
-  const plane = await ControlPlane.create({ dir: join(dir, 'kubernetes'), urls, tls });
+  const plane = await ControlPlane.create({ dir: join(store.dir, 'kubernetes'), urls, tls });
   try {
     await plane.startApiServer();
     await createFirsts(plane);
@@ -199,22 +125,25 @@ async function measure(name: string, store: Store): Promise<boolean> {
     for (const [kind, count] of Object.entries(counts)) {
       assert.equal(await plane.count(`/api/v1/${kind}`), count, kind);
     }
-    const peaks = [...peaksMiB(store)];
+    const peakBefore = peakMiB();
     const { acknowledged, failures } = await plane.writeDuring('load', () =>
-      timed('restarted in turn', store.restartInTurn),
+      timed('restarted in turn', () => restartInTurn(store)),
     );
     console.log(
       `${name}: ${failures.length} of ${acknowledged.length + failures.length} writes failed`,
       ...new Set(failures),
     );
-    return failures.length === 0 && Math.max(...peaks, ...peaksMiB(store)) < limitMiB;
+    return failures.length === 0 && Math.max(peakBefore, peakMiB()) < limitMiB;
   } finally {
     await plane.stop();
     await store.stop();
   }
 }
 
-if (flags.only !== 'keychaindb') await measure('etcd', await startEtcd());
-if (flags.only !== 'etcd' && !(await measure('keychaindb', await startKeychainDb()))) {
-  process.exitCode = 1;
-}
+// As in our image, and with the cache that a server chooses under the manifest's limit.
+const asInPod = {
+  env: { MALLOC_ARENA_MAX: '2' },
+  flags: [`--object-cache-bytes=${limitMiB / 4}MiB`],
+};
+if (flags.only !== 'keychaindb') await measure('etcd');
+if (flags.only !== 'etcd' && !(await measure('keychaindb', asInPod))) process.exitCode = 1;

@@ -1,3 +1,4 @@
+/* Closed loops of gets, puts and deletes on few keys. Requests may fail: the recorded history is the check. */
 import { type KeychainClient, KeychainError } from '../../../src/client/client.js';
 import { pause } from '../processes/faults.js';
 import { differencesFromReplay } from '../processes/inspect.js';

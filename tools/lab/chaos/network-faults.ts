@@ -1,3 +1,4 @@
+/* Connections that stay open and carry nothing. These faults need root on Linux, and iproute2. */
 import { statusReport } from '../../../src/api/status/report.js';
 import type { KeychainClient } from '../../../src/client/client.js';
 import { atCleanup } from '../../bench/programs.js';
