@@ -10,6 +10,8 @@ if (major < wanted[0] || (major === wanted[0] && minor < wanted[1])) {
 }
 // RocksDB reads and syncs on libuv's pool: with four threads, too few are left during a sync.
 process.env['UV_THREADPOOL_SIZE'] ??= '8';
+if (['server', 'node'].includes(process.argv[2] ?? ''))
+  (await import('./host/heap-limit.js')).fitHeapToMemory();
 const { programFile } = await import('./program-file.js');
 const { run } = (await import(programFile())) as typeof import('./program.js');
 await run(process.argv);

@@ -22,7 +22,8 @@ import type { CoordinatorFlags, NodeFlags, ProxyFlags, ServerFlags } from './fla
 import { type limitFlags, quarterOfMemory, timingOf } from './flags/role-flags.js';
 import { checkOpenAddress } from './flags/tls-flags.js';
 import { archiveOf, beforeFoundingOf } from './host/archive.js';
-import { checkOwner, directories, warnIfReadable } from './host/directories.js';
+import { directories, warnIfReadable } from './host/directories.js';
+import { checkOwner } from './host/file-owner.js';
 import { type HostOptions, realHost } from './host/host.js';
 import { announce, untilStopped } from './terminal/process.js';
 import { siblingsOf } from './workers/siblings.js';

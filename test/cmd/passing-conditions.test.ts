@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { KeychainError } from '../../src/base/errors.js';
 import { ConnectionLimit } from '../../src/cmd/host/connection-limit.js';
-import { checkOwner } from '../../src/cmd/host/directories.js';
+import { checkOwner } from '../../src/cmd/host/file-owner.js';
 import { untilOwnAddress } from '../../src/cmd/host/own-address.js';
 import { explainSilence } from '../../src/cmd/verbs/client-command.js';
 import { oneAtATime } from '../../src/net/dial/shared-lookup.js';
@@ -72,6 +72,9 @@ t.test('files of another user are named, with the chown that helps', async (t) =
   }
   await t.resolves(checkOwner(dir, denying('lost+found')));
   await t.resolves(checkOwner(join(dir, 'new')));
+  await t.rejects(checkOwner(join(dir, 'new/deep'), denying('.')), {
+    message: /mkdir -p .* && chown -R/,
+  });
 });
 
 t.test('a command that waits for a stalled chain says so within five seconds', async (t) => {

@@ -1,9 +1,7 @@
-import { access, constants, readdir, rm, stat } from 'node:fs/promises';
+import { access, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemClock } from '../../base/clock.js';
-import { KeychainError } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
-import { quoted } from '../../base/shell-command.js';
 import { DataFolder, type Identity, makeFolder, readIdentity } from '../../log/data-folder.js';
 import { storeBytes } from '../../log/disk-space.js';
 import { watchFolder } from '../../log/folder-watch.js';
@@ -66,34 +64,5 @@ export async function warnIfReadable(dir: string, log: Logger): Promise<void> {
   log.warn(
     { dir },
     `other users of this machine can read the data directory ${dir} (mode ${mode.toString(8)}): make it private with chmod 700`,
-  );
-}
-
-/** The entries of a data directory that lead to a store. A mount point has others, such as `lost+found`. */
-const ownEntries: ReadonlySet<string> = new Set(['node', 'coordinator', 'store', 'high-water']);
-
-/** Throws BAD_REQUEST if this user may not use the files of a data directory: a restore, or one start, may have run as root. */
-export async function checkOwner(dir: string, mayUse = isUsable): Promise<void> {
-  const check = async (path: string, isInStore: boolean): Promise<void> => {
-    if (!(await mayUse(path))) {
-      const user = `${process.getuid?.()}:${process.getgid?.()}`;
-      const message = `this process runs as user ${user}, and may not use ${path}. As root, run: chown -R ${user} ${quoted(dir)}`;
-      throw new KeychainError('BAD_REQUEST', message, { dir });
-    }
-    for (const name of await readdir(path).catch(() => []))
-      if (isInStore || ownEntries.has(name)) await check(join(path, name), name === 'store');
-  };
-  await check(dir, false);
-}
-
-/** A server never writes into the directory above `node` and `coordinator` once they exist. Other errors are left to the store. */
-async function isUsable(path: string): Promise<boolean> {
-  const hasRoles = await access(join(path, 'node')).then(
-    () => true,
-    () => false,
-  );
-  return access(path, hasRoles ? constants.X_OK : constants.R_OK | constants.W_OK).then(
-    () => true,
-    ({ code }: NodeJS.ErrnoException) => code !== 'EACCES',
   );
 }

@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import { constants, PerformanceObserver } from 'node:perf_hooks';
-import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import type { Clock } from '../../base/clock.js';
 import { heapFullShare } from '../../base/process-usage.js';
@@ -8,6 +8,7 @@ import type { ProcessHealth } from '../../gen/keychaindb/v1/coordinator.js';
 import type { Certificates } from '../../net/tls/certificates.js';
 import type { MetricTable } from '../../telemetry/metrics.js';
 import type { ConnectionLimit } from './connection-limit.js';
+import { heapBytesMax } from './heap-limit.js';
 
 /** Milliseconds for which a reading is reused. */
 const readingMs = 250;
@@ -59,7 +60,7 @@ export function processHealth(sources: HealthSources): () => ProcessHealth {
 
 /** The heap after the last full collection. Its present size says little: most of that may be garbage. */
 class LiveHeap {
-  readonly bytesMax = oldBytesMax();
+  readonly bytesMax = heapBytesMax();
   #bytes = 0;
   #collectedAt = 0;
   #collect: (() => void) | undefined;
@@ -85,13 +86,6 @@ class LiveHeap {
     }
     return this.#bytes;
   }
-}
-
-/** The limit of the old generation. V8's own figure includes the space for young objects, which it does not name. */
-function oldBytesMax(): number {
-  const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ');
-  const given = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1]);
-  return given > 0 ? given * 2 ** 20 : Math.floor((getHeapStatistics().heap_size_limit * 15) / 16);
 }
 
 function oldBytes(): number {

@@ -77,7 +77,7 @@ export function clientCommand<
     try {
       client = shared ?? (await connectorAs(flags))();
       const isLocal = 'local' in flags && flags.local === true;
-      if (!isLocal) cancelNotice = explainSilence(client.auth, systemClock, say);
+      cancelNotice = explainSilence(isLocal ? localCheck(client) : client.auth, systemClock, say);
       return (await spec.run(client, args, flags)) ?? exitCodes.ok;
     } catch (error) {
       const isEnded =
@@ -92,15 +92,22 @@ export function clientCommand<
 }
 
 /** A command that has run for `silentMs` checks once, within `checkMs`, whether the chain answers at all. */
-const silentMs = 4_000;
+const silentMs = 3_500;
 const checkMs = 1_000;
 
+interface Check {
+  status(options: { readonly timeoutMs: number }): Promise<unknown>;
+}
+
+/** A command with --local needs one node, and no chain. */
+function localCheck(client: KeychainClient): Check {
+  return {
+    status: (options) => client.range({ ...options, local: true, limit: 1, keysOnly: true }),
+  };
+}
+
 /** Says why a command is stuck, if the cluster is the cause. Backups, watches and locks would otherwise wait in silence. */
-export function explainSilence(
-  auth: Pick<KeychainClient['auth'], 'status'>,
-  clock: Clock,
-  tell: (text: string) => void,
-): Cancel {
+export function explainSilence(check: Check, clock: Clock, tell: (text: string) => void): Cancel {
   let isOver = false;
   const explain = (thrown: unknown): void => {
     const { status, message } = KeychainError.from(thrown);
@@ -111,7 +118,7 @@ export function explainSilence(
   };
   const cancel = clock.after(
     silentMs,
-    () => void auth.status({ timeoutMs: checkMs }).catch(explain),
+    () => void check.status({ timeoutMs: checkMs }).catch(explain),
   );
   return () => {
     isOver = true;

@@ -14,6 +14,7 @@ import { stateName } from '../../telemetry/view-spans.js';
 import type { FlagsOf } from '../flags/command.js';
 import { command, group } from '../flags/command.js';
 import { hostPort, list, processId, wholeNumber } from '../flags/parsers.js';
+import { checkOwner, sayOwner } from '../host/file-owner.js';
 import { confirm } from '../terminal/input.js';
 import { print, table } from '../terminal/output.js';
 import type { ClientFlags } from './client-command.js';
@@ -195,7 +196,9 @@ export const cluster = group('cluster', 'the coordinators', [
         readFile(file).catch((error: unknown) => {
           throw unreadableFile(`--from ${file}`, error);
         });
+      await checkOwner(flags.dataDir);
       say(await restoreCluster(flags, async (file) => decodeSnapshot(await read(file), file)));
+      sayOwner(flags.dataDir, flags.id);
     },
   }),
 ]);

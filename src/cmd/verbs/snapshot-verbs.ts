@@ -33,6 +33,7 @@ import type { SnapshotBegin, SnapshotEnd } from '../../gen/keychaindb/v1/backup.
 import type { CommandSpec, FlagsOf } from '../flags/command.js';
 import { command, group } from '../flags/command.js';
 import { hostPort, part, processId, wholeNumber } from '../flags/parsers.js';
+import { checkOwner, sayOwner } from '../host/file-owner.js';
 import { claimStdin, isStdin } from '../terminal/input.js';
 import { print, table } from '../terminal/output.js';
 import { failed, stopSignal } from '../terminal/process.js';
@@ -215,6 +216,7 @@ function makeServerFolder(
 ): Promise<number> {
   const { dataDir, id, peerListen: address, bumpRevision } = flags;
   return inSteps('keys restored', async (progress) => {
+    await checkOwner(flags.dataDir);
     const restored = await restoreSnapshot({
       ...{ file, dataDir, id, address, bumpRevision, continuation },
       ...{ clock: systemClock, random: systemRandom, progress },
@@ -241,10 +243,7 @@ export function sayRestored(
   );
   if (mayBeBehind === true) say(behindNote);
   say(`new revisions begin after ${newRevision}`);
-  if (process.getuid?.() === 0)
-    say(
-      `the files belong to root; if ${id} runs as another user: chown -R USER: ${quoted(dataDir)}`,
-    );
+  sayOwner(dataDir, id);
   say(`start ${id} now: ${start} --listen HOST:PORT`);
   say(
     `then start the other servers, each with an empty data directory and --join ${quoted(address)}`,

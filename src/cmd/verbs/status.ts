@@ -1,7 +1,7 @@
 import { archiveText } from '../../api/status/archive.js';
 import type { NodeRow, StatusReport } from '../../api/status/report.js';
 import { statusReport } from '../../api/status/report.js';
-import { pause, systemClock } from '../../base/clock.js';
+import { every, pause, systemClock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { say, textFor } from '../../base/terminal-text.js';
@@ -32,6 +32,8 @@ const watchMs = 1_000;
 const waitMs = 200;
 /** Milliseconds that one look may take. */
 const lookMs = 2_000;
+/** Milliseconds for which a command may print nothing. */
+const silentMs = 4_500;
 
 export const status = command('status', {
   help: 'print the state of the cluster, its problems and their remedies',
@@ -93,8 +95,8 @@ export const wait = command('wait', {
     }),
 });
 
-/** Milliseconds after which `wait` says again what it waits for. */
-const noticeMs = 4_000;
+/** Milliseconds after which `wait` says again what it waits for. A look may delay that. */
+const noticeMs = silentMs - lookMs;
 
 export function isSo(report: StatusReport, wanted: WaitFor): boolean {
   switch (wanted) {
@@ -129,7 +131,9 @@ async function looking(
       const [chain, cluster] = await Promise.all([
         verbs.chainStatus(timeoutMs),
         verbs.status(timeoutMs),
-      ]);
+      ]).finally(
+        every(systemClock, silentMs, () => say(`still waiting for ${flags.endpoints.join(', ')}`)),
+      );
       const report = statusReport(chain, cluster, connectionFlags(flags));
       return { report, table: `${nodesTable(report)}\n${coordinatorsTable(cluster.coordinators)}` };
     });

@@ -1,0 +1,37 @@
+import { getHeapStatistics } from 'node:v8';
+import { memoryLimitBytes } from '../../base/process-usage.js';
+
+/*
+ * The index lives in V8's heap. Node derives the heap's limit from the memory of the container or machine, but never sets more than
+ * 4 GiB, and a running process can't change it. So a process with more memory executes Node again, under the same pid.
+ */
+
+/** The share of the memory for the heap. The value cache takes up to a quarter. */
+const heapShare = 0.5;
+
+function nodeFlags(): string {
+  return [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ');
+}
+
+/** The limit of the old generation. V8's own figure includes the space for young objects, which it does not name. */
+export function heapBytesMax(): number {
+  const given = Number(
+    [...nodeFlags().matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1],
+  );
+  return given > 0 ? given * 2 ** 20 : Math.floor((getHeapStatistics().heap_size_limit * 15) / 16);
+}
+
+/** Call this before the process has read or opened anything. It needs Node 22.15. A limit that the operator has set stays. */
+export function fitHeapToMemory(): void {
+  const { execve } = process as { execve?: (file: string, args: string[], env: object) => never };
+  const wanted = heapShare * memoryLimitBytes();
+  const isSet = /--max[-_](old[-_]space|heap)[-_]size/.test(nodeFlags());
+  // A channel to the parent, and a file such as <(…), would be closed.
+  const inherits =
+    process.channel !== undefined || process.argv.some((word) => word.includes('/fd/'));
+  if (execve === undefined || process.platform === 'win32' || isSet || inherits) return;
+  if (wanted <= getHeapStatistics().heap_size_limit) return;
+  const { execPath, execArgv, argv, env } = process;
+  const limit = `--max-old-space-size=${Math.floor(wanted / 2 ** 20)}`;
+  execve(execPath, [execPath, ...execArgv, limit, ...argv.slice(1)], env);
+}
