@@ -31,6 +31,7 @@ import { lease } from './verbs/lease-verbs.js';
 import { elect, lock } from './verbs/lock-verbs.js';
 import { log } from './verbs/log-verbs.js';
 import { get, history, ls, watch } from './verbs/read-verbs.js';
+import { recover } from './verbs/recover-verb.js';
 import { snapshot } from './verbs/snapshot-verbs.js';
 import { endpoint, status, wait } from './verbs/status.js';
 import { logLevel, trace } from './verbs/trace-verbs.js';
@@ -187,6 +188,7 @@ const commands: readonly CommandSpec[] = [
   archive,
   status,
   wait,
+  recover,
   chain,
   cluster,
   member,
@@ -212,7 +214,7 @@ const groups: Readonly<Record<string, string>> = {
   'Leases and locks:': 'lease lock elect',
   'Users and certificates:': 'user role auth certs',
   'Backups and data:': 'undo compact import export snapshot archive',
-  'Cluster:': 'status wait chain cluster member endpoint',
+  'Cluster:': 'status wait recover chain cluster member endpoint',
   'Diagnosis:': 'trace log-level log check',
 };
 

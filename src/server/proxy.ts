@@ -60,6 +60,7 @@ import { etcdBackup } from './etcd-backup.js';
 import type { Host, ProcessTelemetry } from './host.js';
 import type { NodeRole } from './node.js';
 import { askRecent, sampleTraffic } from './recent.js';
+import { relayedRecover } from './recovery.js';
 import { type AcceptsCluster, ownCoordinators } from './stored-cluster.js';
 
 export interface ProxyPlan extends ProxyConfig {
@@ -76,6 +77,7 @@ export interface RolesHere {
   /** host:port at which other servers reach them. */
   readonly address: string;
   describe(): DescribeResponse;
+  readonly recover: Method | undefined;
 }
 
 /** Milliseconds between two requests for the coordinators' addresses, and the time for an answer: coordinators come and go. */
@@ -188,6 +190,7 @@ export class ProxyRole {
     const methods = [
       ...kvMethods(parts),
       ...relayedMethods(parts),
+      this.#plan.here?.recover ?? relayedRecover(this.#host.network, this.#near?.address),
       ...telemetryMethods(traced),
       ...etcd.methods,
     ];

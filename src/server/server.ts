@@ -7,7 +7,7 @@ import { pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { serverMetrics } from '../etcd/metrics.js';
 import { defaultClientUrl } from '../etcd/servers.js';
-import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
+import { CoordinatorService, type View } from '../gen/keychaindb/v1/coordinator.js';
 import { type DescribeResponse, ServerService } from '../gen/keychaindb/v1/server.js';
 import type { Listener } from '../net/http/endpoint.js';
 import { type HealthCheck, healthRoutes } from '../net/http/health.js';
@@ -25,7 +25,7 @@ import { meetMethod } from './empty-server.js';
 import { type Addresses, type Host, hostOfRole } from './host.js';
 import { completePlace, type ListedServer } from './joining-server.js';
 import { placeInList } from './listed-place.js';
-import { NodeRole } from './node.js';
+import { type NodePlan, NodeRole } from './node.js';
 import {
   knownCoordinators,
   type Place,
@@ -35,6 +35,8 @@ import {
   roleDirectories,
 } from './place.js';
 import { ProxyRole, type RolesHere } from './proxy.js';
+import { Recovery } from './recovery.js';
+import { followRecovery, namedIn } from './recovery-stores.js';
 import { adoptStored, storedCluster } from './stored-cluster.js';
 import { listenForProbes } from './waiting.js';
 
@@ -94,6 +96,8 @@ class Server {
   #coordinator: CoordinatorRole | undefined;
   #node: NodeRole | undefined;
   #proxy: ProxyRole | undefined;
+  /** Set for a server. */
+  #recovery: Recovery | undefined;
   #strictFlags: ProxyConfig['strictFlags'];
   /** Set with `--cluster`. */
   #listed: ListedServer | undefined;
@@ -125,16 +129,24 @@ class Server {
     const hasRun = nodeDir !== undefined && (await host.directories.hasStore(nodeDir));
     const found = hasRun ? await openNode(nodeDir).catch(repairable) : undefined;
     const existing = found instanceof KeychainError ? undefined : found;
+    const flags =
+      dirs && coordinator
+        ? await followRecovery(
+            { id, address, node: existing, coordinatorDir: dirs.coordinator },
+            coordinator,
+            host,
+          )
+        : coordinator;
     const stored = existing && (await storedCluster(existing));
     if (stored !== undefined) adoptStored(host.handshake.cluster, stored.clusterId, nodeDir ?? '');
     this.#strictFlags = stored?.strictFlags;
     if (address !== '') host.handshake.advertise(address);
 
     let spare = node?.spare ?? false;
-    if (coordinator !== undefined) {
+    if (flags !== undefined) {
       const options = {
-        ...coordinator,
-        dataDir: dirs?.coordinator ?? coordinator.dataDir,
+        ...flags,
+        dataDir: dirs?.coordinator ?? flags.dataDir,
         id,
         address,
         host,
@@ -159,14 +171,31 @@ class Server {
         found instanceof KeychainError
           ? await replaceNodeStore({ id, dir, address, coordinators }, found, host)
           : (found ?? (await openNode(dir)));
-      this.#node = new NodeRole(
-        { ...node, spare, folder, coordinators, accepts: this.#accepts },
-        config,
-        hostOf(host, 'node', folder.id),
+      const plan = { ...node, spare, folder, coordinators, accepts: this.#accepts };
+      network.offer(
+        address,
+        this.#openNode(plan, stored?.view, hostOf(host, 'node', folder.id)).methods,
       );
-      network.offer(address, this.#node.methods);
     }
     if (proxy !== undefined) this.#openProxy(proxy, hostOf(host, 'proxy', id));
+  }
+
+  #openNode(plan: NodePlan, storedView: View | undefined, ofRole: Host): NodeRole {
+    const node = new NodeRole(plan, this.#config, ofRole);
+    this.#node = node;
+    if (this.#config.coordinator === undefined) return node;
+    const parts = {
+      node,
+      folder: plan.folder,
+      storedView,
+      coordinator: this.#coordinator,
+      address: this.#address,
+      named: namedIn(this.#config.coordinator),
+      describe: this.#describe,
+      restart: () => this.#restart(async () => undefined),
+    };
+    this.#recovery = new Recovery(parts, this.#host);
+    return node;
   }
 
   #openProxy(proxy: ProxyConfig, ofRole: Host): void {
@@ -176,6 +205,7 @@ class Server {
       coordinator: this.#coordinator,
       address,
       describe: this.#describe,
+      recover: this.#recovery?.recoverMethod,
     };
     this.#proxy = new ProxyRole(
       { strictFlags: this.#strictFlags, ...proxy, coordinators, here, accepts: this.#accepts },
@@ -242,6 +272,7 @@ class Server {
     const served = workers?.start() ?? Promise.resolve({ grpc, http });
     void served.then((addresses) => {
       this.#clientAddress = addresses.grpc;
+      this.#recovery?.begin();
     });
     telemetry.begin();
     this.#coordinator?.begin();
@@ -253,6 +284,7 @@ class Server {
     const ending = firstValueFrom(this.#ending$.pipe(filter((each) => each !== undefined)));
     const stopped = ending.then(({ leaves }) =>
       this.#stopInOrder({
+        recovery: () => this.#recovery?.stop(),
         // Clients go first, while the node and the coordinator still serve their last calls.
         clients: () => {
           this.#proxy?.watches.close();
@@ -352,6 +384,7 @@ class Server {
         ...(coordinator?.methods ?? (proxy === undefined ? [] : relayedToPeers(proxy))),
         meetMethod(this.#config.id, this.#host),
         ...(node?.methods ?? []),
+        ...(this.#recovery?.methods ?? []),
         ...telemetryMethods(own),
         ...(node === undefined
           ? []

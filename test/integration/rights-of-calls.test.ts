@@ -23,6 +23,7 @@ import { MaintenanceService } from '../../src/gen/etcdserverpb/maintenance.js';
 import { WatchCreateRequest, WatchService } from '../../src/gen/etcdserverpb/watch.js';
 import { CoordinatorService } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { KVService, Operation, WatchStart } from '../../src/gen/keychaindb/v1/kv.js';
+import { RecoveryService } from '../../src/gen/keychaindb/v1/recovery.js';
 import { TelemetryService } from '../../src/gen/keychaindb/v1/telemetry.js';
 import { ElectionClient, ElectionService } from '../../src/gen/v3electionpb/election.js';
 import { LockService } from '../../src/gen/v3lockpb/lock.js';
@@ -165,6 +166,8 @@ const ofCluster: Readonly<Record<string, Rule>> = {
   snapshotCluster: ['root', {}],
   watchViews: ['none', {}],
   heartbeat: 'elsewhere',
+  survey: 'elsewhere',
+  recover: ['root', {}],
   getTrace: ['root', { entry: { generation: 0, index: 1 } }],
   setLogLevel: ['root', { level: 'info' }],
 };
@@ -302,7 +305,7 @@ function expected(right: string, caller: Caller, place: Place): string {
 const tables = [
   ['our calls', proxy, [KVService], ours],
   ['our calls at a node', node, [KVService], ours],
-  ['calls of operators', proxy, [CoordinatorService, TelemetryService], ofCluster],
+  ['calls of operators', proxy, [CoordinatorService, TelemetryService, RecoveryService], ofCluster],
   [
     'calls of etcd',
     proxy,
@@ -325,7 +328,6 @@ t.test('every service has a table, unless certificates alone decide on its calls
   t.same(others.sort(), [
     'ChainService',
     'RaftService',
-    'RecoveryService',
     'ServerReflectionService',
     'ServerService',
   ]);

@@ -87,16 +87,9 @@ class Operator {
   }
 
   /** Follows the step for a quorum of servers that is lost for good. */
-  async foundAgain(id: string): Promise<void> {
-    const { text, command } = await this.step('no-leader', /stop all servers/);
-    await this.lab.kill(id);
-    const survivor = this.lab.named(id);
-    const old = `${survivor.dataDir}-old`;
-    await rename(`${survivor.dataDir}/coordinator`, old);
-    this.shell(command.replace('OLD', old).replace('DIR', survivor.dataDir));
-    const founders = /--initial-cluster (\S+),/.exec(text)?.[1] ?? '';
-    survivor.argv = survivor.argv.with(survivor.argv.indexOf('--initial-cluster') + 1, founders);
-    this.lab.start(id);
+  async recover(): Promise<void> {
+    const { command } = await this.step('no-leader', /lost for good/);
+    this.shell(`cd '${this.lab.dir}' && ${command} --yes`);
   }
 
   /** Starts the command of a step, with a new id, new ports and an empty directory. */
@@ -143,7 +136,7 @@ t.test('servers that die', { timeout }, async (t) => {
   operator.sees('server-1 server-3 server-4', 'a lost quorum returns');
 
   await Promise.all(others.map((id) => lab.kill(id)));
-  await operator.foundAgain('server-1');
+  await operator.recover();
   for (const id of others) {
     await operator.startEmpty(
       id,
@@ -320,8 +313,7 @@ t.test('only a slow server survives', { ...needs('strace'), timeout }, async (t)
   await cure();
   const lost = ['server-2', 'server-3'];
   await Promise.all(lost.map((id) => lab.kill(id)));
-  await operator.foundAgain('server-1');
-  operator.shell((await operator.step('last-serving', /with the copy of server-1/)).command);
+  await operator.recover();
   for (const id of lost) {
     await operator.startEmpty(
       id,

@@ -219,7 +219,10 @@ function addition(role: 'node' | 'coordinator', situation: Situation): Step {
   const others = answering(situation);
   if (hasServers(situation)) {
     const command = processCommand('server', '--join', others);
-    return step('start another server, with a new --id and an empty --data-dir', command);
+    return step(
+      'start another server, with a new --id, an empty --data-dir, and the same --cluster or else',
+      command,
+    );
   }
   const flags = role === 'node' ? ['--join', '--coordinators', others] : ['--join', others];
   const text = `start another ${role}, with a new --id and an empty --data-dir`;
@@ -360,10 +363,10 @@ function downProblem(participant: Participant, situation: Situation): Problem {
   if (hasMajority(situation) && isServer && (!spare || coordinator !== undefined)) {
     steps.push(
       irreversible(
-        `if its disk is lost, start ${id} with an empty --data-dir and its usual flags`,
+        `if its disk is lost, start ${id} with an empty --data-dir and its usual flags; without --cluster, add`,
         processCommand('server', ...option('--replace', id)),
       ),
-      irreversible(`if you no longer need ${id}, remove it; it can never start again`, removal),
+      irreversible(`if you no longer need ${id}, remove it and stop its service`, removal),
     );
   } else if (hasMajority(situation)) {
     steps.push(
@@ -523,10 +526,11 @@ function groupProblems(situation: Situation): readonly Problem[] {
   const what = hasServers(situation) ? 'servers' : 'coordinators';
   const voters = coordinators.filter(({ learner }) => !learner);
   const running = voters.filter(({ answered }) => answered);
-  if (2 * running.length <= voters.length && running.length > 0) {
+  const [survivor] = running;
+  if (2 * running.length <= voters.length && survivor !== undefined) {
     const message = `no quorum: ${running.length} of ${voters.length} voting ${what} run. No member can be evicted, so writes wait for any member that is down`;
     const start = step(`start the ${what} that are down, until ${(voters.length >> 1) + 1} run`);
-    return [lasting('no-leader', '', message, [start, ...restoreStep(running, situation)])];
+    return [lasting('no-leader', '', message, [start, restoreStep(survivor, situation)])];
   }
   if (leader === '') {
     const text = `wait for the election; if it does not end, check the network between the ${what}`;
@@ -550,26 +554,21 @@ function groupProblems(situation: Situation): readonly Problem[] {
   return [lasting('coordinators-few', '', message, [{ ...add, text: first + add.text }])];
 }
 
-/** Founds a new group of coordinators from the log of a survivor. A server that served comes first: it has the newest data. */
-function restoreStep(running: readonly CoordinatorStatus[], situation: Situation): Step[] {
-  const reached = situation.participants.filter(({ coordinator }) => coordinator?.answered);
-  const server = reached.find(({ member }) => isServing(member)) ?? reached[0];
-  const survivor = hasServers(situation) ? server?.coordinator : running[0];
-  if (survivor === undefined) return [step('if their disks are lost, restore a backup')];
-  const { address, term } = survivor;
-  const name = server?.member.id ?? survivor.id;
+/** Founds a new group of coordinators at a survivor. */
+function restoreStep({ id, address, term }: CoordinatorStatus, situation: Situation): Step {
+  if (hasServers(situation)) {
+    const text = 'if they are lost for good, go on with the servers that are left';
+    return irreversible(text, clientCommand(situation, ['recover'], []));
+  }
   const newId = `restored-${term}`;
-  const [all, directory] = server ? ['servers', 'DIR/coordinator'] : ['coordinators', 'DIR'];
-  const restore = ['cluster', 'restore', '--from', 'OLD', '--data-dir', directory];
-  const next =
-    server && isServing(server.member) ? 'replace the other servers' : 'run status again';
-  const rest = server ? next : 'add coordinators';
+  const restore = ['cluster', 'restore', '--from', 'OLD', '--data-dir', 'DIR'];
   const text =
-    `if their disks are lost, stop all ${all}. At ${name}, whose --data-dir is DIR, move ${directory} to OLD and run this command. ` +
-    `Then start ${name} with ${server ? '' : `--id ${newId} `}--initial-cluster ${newId}=${address}, and ${rest}`;
-  return [
-    irreversible(text, commandLine([...restore, '--id', newId, '--listen', address, '--lossy'])),
-  ];
+    `if their disks are lost, stop all coordinators. At ${id}, whose --data-dir is DIR, move DIR to OLD and run this command. ` +
+    `Then start ${id} with --id ${newId} --initial-cluster ${newId}=${address}, and add coordinators`;
+  return irreversible(
+    text,
+    commandLine([...restore, '--id', newId, '--listen', address, '--lossy']),
+  );
 }
 
 /** @param known the problems of single members */

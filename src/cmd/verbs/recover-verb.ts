@@ -6,6 +6,7 @@ import { firstReleaseWith } from '../../base/legacy.js';
 import { Progress } from '../../base/progress.js';
 import { say } from '../../base/terminal-text.js';
 import type { KeychainClient } from '../../client/client.js';
+import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
 import { type RecoveryPlan, RecoveryService } from '../../gen/keychaindb/v1/recovery.js';
 import { SocketNetwork } from '../../net/dial/network.js';
 import { TransportError } from '../../rpc/network.js';
@@ -15,7 +16,7 @@ import { print } from '../terminal/output.js';
 import { clientFlags, connectorAs, connectorOf, exitIfUnreachable } from './client-command.js';
 import { saveTo } from './snapshot-verbs.js';
 
-/* `keychaindb recover`: the operator's side of R36. The servers decide: see src/server/recovery. */
+/* `keychaindb recover`: the operator's side of R36. The servers decide: see src/server/recovery-plan.ts. */
 
 const recoverFlags = {
   ...clientFlags,
@@ -36,8 +37,10 @@ const recoverFlags = {
 type RecoverFlags = FlagsOf<typeof recoverFlags>;
 
 /** Milliseconds that a server may take to show that it runs, and to ask all others. */
-const reachMs = 1_500;
+const reachMs = 2_000;
 const planMs = 8_000;
+/** A login waits for the chain for half of this time, and then asks any node. */
+const loginMs = 5_000;
 /** Milliseconds between two attempts, and between two messages about a long step. */
 const pauseMs = 200;
 const noticeMs = 4_000;
@@ -48,7 +51,7 @@ export const recover = command('recover', {
   examples: ['recover --endpoints 10.0.0.1:7400 --dry-run', 'recover --endpoints 10.0.0.1:7400'],
   async run(_, flags) {
     exitIfUnreachable(flags);
-    const servers = new Survivors(flags, await connectorAs({ ...flags, timeout: planMs }));
+    const servers = new Survivors(flags, await connectorAs({ ...flags, timeout: loginMs }));
     try {
       const { plan, endpoint } = await servers.plan();
       for (const line of planText(plan)) say(line);
@@ -210,29 +213,42 @@ class Survivors {
 
   /** One refusal is enough: that server may reach a quorum that the others are cut off from. */
   async #plansAt(endpoints: readonly string[]): Promise<readonly [Planned, ...Planned[]]> {
-    const silent: string[] = [];
+    const errors: KeychainError[] = [];
     const asking = endpoints.map(async (endpoint) => {
       try {
+        // A login would go on trying a lost server until its deadline.
+        await this.#network
+          .call(endpoint, CoordinatorService.getMembers, { stale: true }, { timeoutMs: reachMs })
+          .catch((error: KeychainError) => {
+            if (
+              error.reason === 'TLS_FAILED' ||
+              (error instanceof TransportError && !error.wasSent)
+            )
+              throw error;
+          });
         return [{ endpoint, plan: await this.#call(endpoint, undefined) }];
       } catch (thrown) {
         const error = KeychainError.from(thrown);
-        if (!isPassing(error) || error.reason === 'CHANGE_PENDING') throw error;
-        silent.push(error.message);
+        if (['BAD_REQUEST', 'CHANGE_PENDING'].includes(error.reason)) throw error;
+        errors.push(error);
         return [];
       }
     });
     const [first, ...more] = (await Promise.all(asking)).flat();
     if (first !== undefined) return [first, ...more];
-    throw new KeychainError(
-      'NOT_SERVING',
-      `start a server that has data, with release ${firstReleaseWith.recovery} or later: ${silent.join('; ')}`,
+    // An empty server that waits for its cluster refuses gRPC in the handshake.
+    const refusal = errors.find((error) => !isPassing(error) && error.reason !== 'TLS_FAILED');
+    const why = errors.map(({ message }) => message).join('; ');
+    throw (
+      refusal ??
+      new KeychainError(
+        'NOT_SERVING',
+        `start a server that has data, with release ${firstReleaseWith.recovery} or later: ${why}`,
+      )
     );
   }
 
   async #call(endpoint: string, confirmed: RecoveryPlan | undefined): Promise<RecoveryPlan> {
-    // A login would go on trying a lost server until its deadline.
-    if ((await this.#network.probe(endpoint, reachMs)) !== 'accepted')
-      throw new TransportError(endpoint, 'no connection', false);
     const token = await this.client(endpoint).token();
     const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
     return this.#network.call(

@@ -1,6 +1,6 @@
-import { type Cancel, every } from '../../base/clock.js';
-import { KeychainError } from '../../base/errors.js';
-import type { View } from '../../gen/keychaindb/v1/coordinator.js';
+import { type Cancel, every } from '../base/clock.js';
+import { KeychainError } from '../base/errors.js';
+import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import {
   type RecoverRequest,
   type RecoveryPlan,
@@ -8,16 +8,16 @@ import {
   Succession,
   type SurvivingCopy,
   type Survivor,
-} from '../../gen/keychaindb/v1/recovery.js';
-import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
-import type { DataFolder } from '../../log/data-folder.js';
-import { type Method, unary } from '../../rpc/method.js';
-import type { Network } from '../../rpc/network.js';
-import type { CoordinatorRole } from '../coordinator.js';
-import type { Host } from '../host.js';
-import type { NodeRole } from '../node.js';
-import { checkConfirmed, foundSuccessor, planRecovery, successorIn } from './plan.js';
-import { takeSurvey } from './survey.js';
+} from '../gen/keychaindb/v1/recovery.js';
+import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
+import type { DataFolder } from '../log/data-folder.js';
+import { type Method, unary } from '../rpc/method.js';
+import type { Network } from '../rpc/network.js';
+import type { CoordinatorRole } from './coordinator.js';
+import type { Host } from './host.js';
+import type { NodeRole } from './node.js';
+import { checkConfirmed, foundSuccessor, planRecovery, successorIn } from './recovery-plan.js';
+import { takeSurvey } from './recovery-survey.js';
 
 /** Milliseconds between two surveys of a server that has no quorum. */
 const pollMs = 1_000;
@@ -61,6 +61,7 @@ export class Recovery {
   );
 
   begin(): void {
+    if (this.#isStopped) return;
     const { node, coordinator } = this.#parts;
     let isAsking = false;
     let polls = 0;
@@ -104,7 +105,7 @@ export class Recovery {
     return plan;
   }
 
-  /** The next start moves the stores: see succession.ts. */
+  /** The next start moves the stores: see recovery-stores.ts. */
   #leave(succession: Succession): Promise<void> {
     const { folder, restart } = this.#parts;
     this.#isStopped = true;

@@ -1,16 +1,16 @@
-import { epochsAhead } from '../../backup/restore-coordinator.js';
-import { assert } from '../../base/assert.js';
-import { equalBytes, noBytes, toHex } from '../../base/bytes.js';
-import { KeychainError } from '../../base/errors.js';
-import { everyoneIn, servingOf } from '../../chain/protocol/views.js';
-import { Member, MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
-import type { RaftGroup } from '../../gen/keychaindb/v1/log.js';
+import { epochsAhead } from '../backup/restore-coordinator.js';
+import { assert } from '../base/assert.js';
+import { equalBytes, noBytes, toHex } from '../base/bytes.js';
+import { KeychainError } from '../base/errors.js';
+import { everyoneIn, servingOf } from '../chain/protocol/views.js';
+import { Member, MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
+import type { RaftGroup } from '../gen/keychaindb/v1/log.js';
 import type {
   RecoveryPlan,
   Succession,
   SurvivingCopy,
   Survivor,
-} from '../../gen/keychaindb/v1/recovery.js';
+} from '../gen/keychaindb/v1/recovery.js';
 
 /*
  * R36: the decisions of a recovery, as pure functions of what the servers answer.

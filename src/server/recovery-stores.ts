@@ -1,25 +1,26 @@
-import { assert } from '../../base/assert.js';
-import { equalBytes, noBytes, toHex } from '../../base/bytes.js';
-import { everyoneIn } from '../../chain/protocol/views.js';
-import { readLeaseMaxKey, seenKey } from '../../chain/store/node-store.js';
-import { storeLoneGroup } from '../../coordinator/lone-group.js';
-import { emptyRegistry } from '../../coordinator/registry/registry-state.js';
-import { View } from '../../gen/keychaindb/v1/coordinator.js';
-import type { RaftGroup } from '../../gen/keychaindb/v1/log.js';
-import { Succession, Survivor } from '../../gen/keychaindb/v1/recovery.js';
-import type { DataFolder } from '../../log/data-folder.js';
-import { putSealed } from '../../log/record.js';
-import type { Host } from '../host.js';
-import { storedCluster } from '../stored-cluster.js';
-import { successorIn } from './plan.js';
-import { takeSurvey } from './survey.js';
+import { assert } from '../base/assert.js';
+import { equalBytes, noBytes, toHex } from '../base/bytes.js';
+import { everyoneIn } from '../chain/protocol/views.js';
+import { readLeaseMaxKey, seenKey } from '../chain/store/node-store.js';
+import { storeLoneGroup } from '../coordinator/lone-group.js';
+import { emptyRegistry } from '../coordinator/registry/registry-state.js';
+import { View } from '../gen/keychaindb/v1/coordinator.js';
+import type { RaftGroup } from '../gen/keychaindb/v1/log.js';
+import { Succession, Survivor } from '../gen/keychaindb/v1/recovery.js';
+import type { DataFolder } from '../log/data-folder.js';
+import { putSealed } from '../log/record.js';
+import type { CoordinatorConfig } from './config.js';
+import type { Host } from './host.js';
+import { successorIn } from './recovery-plan.js';
+import { takeSurvey } from './recovery-survey.js';
+import { storedCluster } from './stored-cluster.js';
 
 /*
  * R36: moves the two stores of a server to the successor of its cluster, before any role starts. One record in the node's store
  * decides the move. Every later step can be repeated, and the last one deletes the record, so a crash leaves no store behind.
  */
 
-export interface StartingServer {
+interface StartingServer {
   readonly id: string;
   /** host:port of this server, and of those that its flags name. */
   readonly address: string;
@@ -29,8 +30,31 @@ export interface StartingServer {
   readonly coordinatorDir: string;
 }
 
+/** Call this before the process takes its cluster. Returns the flags by which the server then finds its place. */
+export async function followRecovery(
+  own: Omit<StartingServer, 'named'>,
+  flags: CoordinatorConfig,
+  host: Host,
+): Promise<CoordinatorConfig> {
+  const server = { ...own, named: namedIn(flags) };
+  await moveToSuccessor(server, host);
+  const isFounder =
+    flags.initialCluster !== undefined && flags.join === undefined && flags.replace === undefined;
+  if (!isFounder || !(await returnsAsFounder(server, host))) return flags;
+  return { ...flags, initialCluster: undefined, join: server.named };
+}
+
+/** host:port of the servers in the flags. */
+export function namedIn({
+  cluster,
+  initialCluster,
+  join = [],
+}: CoordinatorConfig): readonly string[] {
+  return [...((cluster ?? initialCluster)?.values() ?? []), ...join];
+}
+
 /** Finishes a move that was decided before, or makes one if the cluster was recovered while this server was down. */
-export async function moveToSuccessor(server: StartingServer, host: Host): Promise<void> {
+async function moveToSuccessor(server: StartingServer, host: Host): Promise<void> {
   const { node, address, named } = server;
   if (node === undefined) return;
   await finishMove(node, server, host);
@@ -44,7 +68,7 @@ export async function moveToSuccessor(server: StartingServer, host: Host): Promi
 }
 
 /** Does a server that `--initial-cluster` names have to join, because the group that it founded has ended? */
-export async function returnsAsFounder(server: StartingServer, host: Host): Promise<boolean> {
+async function returnsAsFounder(server: StartingServer, host: Host): Promise<boolean> {
   const { id, node, address, named, coordinatorDir } = server;
   if (node !== undefined) return node.contact?.isReturning === true;
   const { answers } = await takeSurvey({ ...Survivor.decode(noBytes), address }, named, host);

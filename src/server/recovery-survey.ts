@@ -1,10 +1,10 @@
-import { noBytes, toHex } from '../../base/bytes.js';
-import { everyoneIn } from '../../chain/protocol/views.js';
-import { RecoveryService, Survivor } from '../../gen/keychaindb/v1/recovery.js';
-import { TransportError } from '../../rpc/network.js';
-import { askStatus } from '../admission.js';
-import type { Host } from '../host.js';
-import { hasQuorum, type Survey, survivorsIn } from './plan.js';
+import { noBytes, toHex } from '../base/bytes.js';
+import { everyoneIn } from '../chain/protocol/views.js';
+import { RecoveryService, Survivor } from '../gen/keychaindb/v1/recovery.js';
+import { TransportError } from '../rpc/network.js';
+import { askStatus } from './admission.js';
+import type { Host } from './host.js';
+import { hasQuorum, type Survey, survivorsIn } from './recovery-plan.js';
 
 /** Milliseconds that a server may take to answer. */
 const answerMs = 1_500;
