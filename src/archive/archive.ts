@@ -64,7 +64,8 @@ export class Archive {
   /** Rejects as `unsealObject`, and with CORRUPT if the object is missing. */
   async get(name: string): Promise<Uint8Array> {
     const { store, keys } = this.#options;
-    const bytes = await this.#call((signal) => store.get(name, signal));
+    // The downloads of a reader share one link, which may be slow.
+    const bytes = await this.#call((signal) => store.get(name, signal), { timeoutGrowth: 2 });
     if (bytes !== undefined) return unsealObject(name, bytes, keys);
     const message = `the archived object ${name} was deleted a moment ago, perhaps by the retention`;
     throw new KeychainError('CORRUPT', message, { object: name, deleted: 'true' });
@@ -105,11 +106,14 @@ export class Archive {
     for (const call of this.#calls) call.abort(interrupted());
   }
 
-  async #call<Result>(work: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
-    const { clock, tries = 4 } = this.#options;
+  async #call<Result>(
+    work: (signal: AbortSignal) => Promise<Result>,
+    { timeoutGrowth = 1 } = {},
+  ): Promise<Result> {
+    const { clock, tries = 4, timeoutMs = timeoutMsDefault } = this.#options;
     for (let tried = 1; ; tried += 1) {
       try {
-        return await this.#timed(work);
+        return await this.#timed(work, timeoutMs * timeoutGrowth ** (tried - 1));
       } catch (error) {
         if (tried >= tries || KeychainError.from(error).reason !== 'NOT_SERVING') throw error;
         await pause(clock, tried * retryMs);
@@ -117,8 +121,11 @@ export class Archive {
     }
   }
 
-  async #timed<Result>(work: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
-    const { clock, signal, timeoutMs = timeoutMsDefault } = this.#options;
+  async #timed<Result>(
+    work: (signal: AbortSignal) => Promise<Result>,
+    timeoutMs: number,
+  ): Promise<Result> {
+    const { clock, signal } = this.#options;
     if (signal?.aborted) throw interrupted();
     const call = new AbortController();
     const cancel = clock.after(timeoutMs, () => {

@@ -12,7 +12,7 @@ import type { NodeHandle } from '../chain/runtime.js';
 import { ArchiveSegment, ArchiveSnapshotEnd } from '../gen/keychaindb/v1/backup.js';
 import type { ShippingStatus } from '../gen/keychaindb/v1/coordinator.js';
 import type { EntryId, Envelope } from '../gen/keychaindb/v1/log.js';
-import { BlocksDropped, type EventLog, leaveDamage } from '../log/event-log.js';
+import { BlocksDropped, type EventLog, isDamage, leaveDamage } from '../log/event-log.js';
 import type { Archive } from './archive.js';
 import { Backlog } from './backlog.js';
 import {
@@ -129,7 +129,8 @@ export class Shipper {
       newestAt: newest?.time,
       snapshotAt: snapshots.at(-1)?.time,
       lagMs: Math.ceil(this.#backlog.lagMs(this.#restorable, this.#now)),
-      gaps: gaps.length,
+      // A snapshot may arrive before the log that leads to it.
+      gaps: gaps.filter(({ after }) => after.index < (this.#position?.index ?? 0)).length,
       error: Object.values(this.#errors).find(Boolean) ?? '',
     };
   }
@@ -243,7 +244,9 @@ export class Shipper {
     try {
       await this.#shipSegment(position);
     } catch (error) {
-      if (!(error instanceof BlocksDropped)) throw error;
+      // If the log is damaged, the next tail has the block (R18). A lone member has no successor.
+      const isLost = isDamage(error) && this.#options.node.state.active?.members.length === 1;
+      if (!(error instanceof BlocksDropped || isLost)) throw error;
       this.#report(error);
       // No snapshot leads to this position, so one is due.
       this.#position = await this.#atWatermark();
@@ -368,6 +371,9 @@ export class Shipper {
     const { node, clock, limits } = this.#options;
     const newest = this.#timeline.snapshots.at(-1);
     if (newest === undefined || this.#hasGap()) return true;
+    // R18: the log has checksums from the head, but a suspect store may hold wrong values.
+    const { damage, disputes } = node.state.findings;
+    if (damage !== undefined || disputes.length > 0) return false;
     const entries = this.#committed - newest.index;
     if (entries >= Math.max(limits.snapshotEntries, node.versions.index.live.keys)) return true;
     const now = Math.max(clock.wall(), node.state.ledger.lastAt);

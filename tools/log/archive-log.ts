@@ -53,7 +53,12 @@ export class ArchiveLog implements LogSource {
     flags: ArchiveLogFlags,
     say: (text: string) => void,
   ): Promise<ArchiveLog> {
-    const timeline = onlyTimeline(await timelinesAt(url, flags));
+    const all = await timelinesAt(url, flags);
+    const { since = 0, before: until = Infinity } = flags;
+    const ofPeriod = all.filter(
+      ({ snapshots, end }) => (snapshots[0]?.time ?? 0) < until && (end?.time ?? 0) >= since,
+    );
+    const timeline = onlyTimeline(ofPeriod.length > 0 ? ofPeriod : all);
     for (const { after, before } of timeline.gaps)
       say(`the archive has a gap between ${pointText(after)} and ${pointText(before)}`);
     return new ArchiveLog(timeline, flags);
