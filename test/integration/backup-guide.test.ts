@@ -1,33 +1,14 @@
 import { execFile } from 'node:child_process';
-import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
-import { connect } from '../../src/client/client.js';
-import { freePorts } from '../../src/net/socket/free-ports.js';
+import { connect, type KeychainClient } from '../../src/client/client.js';
+import { until } from '../../tools/lab/base/until.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
+import { findProgram } from '../support/programs.js';
 
 /* The commands of the pages on backup and upgrade, with ports and directories of this machine in place of other machines. */
-
-const lab = await Lab.start({ servers: 1, args: ['--detection-ms', '5000'] });
-const dir = mkdtempSync(join(tmpdir(), 'keychaindb-guide-'));
-const started: number[] = [];
-t.teardown(async () => {
-  for (const pid of started) process.kill(pid, 'SIGKILL');
-  await lab.stop();
-  rmSync(dir, { recursive: true, force: true, maxRetries: 5 });
-});
-mkdirSync(join(dir, 'backup'));
-writeFileSync(join(dir, 'keychaindb'), `#!/bin/sh\nexec "${process.execPath}" "${main}" "$@"\n`);
-chmodSync(join(dir, 'keychaindb'), 0o755);
-
-const ports = [...(await freePorts(7))];
-const addresses = new Map([['10.0.0.1:7400', lab.named('server-1').grpc]]);
-
-function addressOf(written: string): string {
-  if (!addresses.has(written)) addresses.set(written, `127.0.0.1:${ports.pop()}`);
-  return addresses.get(written) ?? '';
-}
 
 /** The commands of each `sh` block of a page. */
 function blocksOf(page: string): readonly (readonly string[])[] {
@@ -37,55 +18,121 @@ function blocksOf(page: string): readonly (readonly string[])[] {
   );
 }
 
-async function run(t: Test, commands: readonly string[] = []): Promise<void> {
-  for (const command of commands) {
+/** An operator with the server `old` at 10.0.0.1, who restores it as `s1` at 10.0.1.1. */
+class Operator {
+  hasUsers = false;
+  readonly lab: Lab;
+  readonly #t: Test;
+  readonly #env: NodeJS.ProcessEnv;
+
+  constructor(t: Test, lab: Lab) {
+    this.lab = lab;
+    this.#t = t;
+    this.#env = { ...process.env, PATH: `${lab.dir}:${process.env['PATH']}` };
+    const script = (words: string): string => `#!/bin/sh\nexec "${process.execPath}" ${words}\n`;
+    writeFileSync(join(lab.dir, 'keychaindb'), script(`"${main}" "$@"`), { mode: 0o755 });
+    if (findProgram('openssl') === undefined) {
+      const hex = `-p "crypto.randomBytes($3).toString('hex')"`;
+      writeFileSync(join(lab.dir, 'openssl'), script(hex), { mode: 0o755 });
+    }
+    writeFileSync(join(lab.dir, 'password'), 'secret\n');
+    mkdirSync(join(lab.dir, 'backup'));
+  }
+
+  /** Rejects if the command fails. Returns all its output. */
+  async run(command = ''): Promise<string> {
+    const { lab } = this;
+    const login = this.hasUsers ? '--user root --password-file password ' : '';
     const script = command
-      .replaceAll(/10\.0\.\d\.\d:\d+/g, addressOf)
-      .replaceAll('/var/lib/old', lab.named('server-1').dataDir)
-      .replaceAll(/ \/(backup|var\/lib\/keychaindb)\//g, ' $1/')
-      .replace(/ &$/, ' >> servers.log 2>&1 & echo $!');
-    const env = { ...process.env, PATH: `${dir}:${process.env['PATH']}` };
-    const { error, output } = await new Promise<{ error: unknown; output: string }>((resolve) => {
-      execFile('sh', ['-c', script], { cwd: dir, env }, (error, output) =>
-        resolve({ error, output }),
-      );
-    });
-    t.equal(error, null, command);
-    if (command.endsWith('&')) started.push(Number(output));
+      .replace('10.0.0.1:7400', lab.named('old').grpc)
+      .replace('10.0.1.1:7400', lab.named('s1').grpc)
+      .replace(/10\.0\.1\.\d:7100/, lab.peer('s1'))
+      .replace('--endpoints', `${login}--timeout 60s $&`)
+      .replaceAll(/ \/(var\/lib\/(keychaindb\/)?|(?=backup))/g, ` ${lab.dir}/`);
+    const [, variable, file = ''] = /export (\w+)=(\S+)/.exec(script) ?? [];
+    if (variable !== undefined) this.#env[variable] = join(lab.dir, file);
+    const flags = /^keychaindb server … (.*) &$/.exec(script)?.[1]?.split(' ');
+    if (flags !== undefined) {
+      for (const server of lab.processes) Object.assign(server, { flags, env: this.#env });
+      return lab.launch('old').then(() => '');
+    }
+    const options = { cwd: lab.dir, env: this.#env };
+    const { stdout, stderr } = await promisify(execFile)('sh', ['-c', script], options);
+    this.#t.pass(command);
+    return stdout + stderr;
+  }
+
+  client(id: string): KeychainClient {
+    const login = this.hasUsers && { user: 'root', password: 'secret' };
+    const client = connect({ endpoints: [this.lab.named(id).grpc], timeoutMs: 60_000, ...login });
+    this.#t.teardown(() => client.close());
+    return client;
+  }
+
+  async keysAt(id: string): Promise<string> {
+    return (await this.client(id).range()).entries.map(({ key }) => Buffer.from(key)).join();
+  }
+
+  async enableUsers(): Promise<void> {
+    const { auth } = this.client('old');
+    await auth.addUser('root', 'secret');
+    await auth.grantRole('root', 'root');
+    await auth.enable();
+    this.hasUsers = true;
   }
 }
 
-t.test('the page on backups leads to a cluster with the saved data', async (t) => {
-  const [save, first, others, pointInTime = [], move, ...unknown] = blocksOf('backup.md');
-  t.strictSame(unknown, []);
-  const old = lab.client({ timeoutMs: 30_000 });
+async function followBackupPage(t: Test, operator: Operator, hasUsers: boolean): Promise<void> {
+  const [five = [], files = [], [dump, forward] = [], move = [], ...unknown] =
+    blocksOf('backup.md');
+  const [makeKey, server, status, undo, restore] = five;
+  t.strictSame([five.length, unknown], [5, []]);
+  await operator.run(makeKey);
+  await operator.run(server);
+  if (hasUsers) await operator.enableUsers();
+  const old = operator.client('old');
   await old.put('config/a', 'saved');
-  await run(t, save);
-  await run(t, first);
-  await run(t, others);
-  const restored = connect({ endpoints: [addressOf('10.0.1.1:7400')], timeoutMs: 30_000 });
-  t.teardown(() => restored.close());
-  const keys = async () => (await restored.range()).entries.map(({ key }) => `${Buffer.from(key)}`);
-  t.strictSame(await keys(), ['config/a']);
-  const { revision } = await old.put('config/b', 'later');
-  await old.delete('config/a');
-  await run(t, move);
-  t.strictSame(await keys(), ['config/a', 'config/b']);
-  await run(
-    t,
-    pointInTime.map((command) => command.replace('5011', `${revision}`)),
+  for (const command of files) await operator.run(command);
+  const time = new Date().toISOString();
+  const deletedAt = await until('the clock has moved', async () =>
+    new Date().toISOString() > time ? (await old.delete('config/a')).revision : false,
   );
-});
+  const preview = await operator.run(undo?.replace('10m', time));
+  await operator.run(`keychaindb undo ${/ undo (--.*)/.exec(preview)?.[1]}`);
+  t.equal(await operator.keysAt('old'), 'config/a');
+  await until('the archive has the undo', async () =>
+    (await operator.run(status)).includes(`Z  ${deletedAt + 1} `),
+  );
+  await operator.run(restore);
+  await operator.lab.launch('s1');
+  t.equal(await operator.keysAt('s1'), 'config/a');
+  if (hasUsers) await t.rejects(operator.lab.clientOf('s1').get('config/a'), 'users are still on');
+  t.match(await operator.run(dump), /delete +config\/a/);
+  t.match(await operator.run(forward?.replace('5011', `${deletedAt}`)), /: 0 keys as of/);
+  await old.put('config/b', 'later');
+  for (const command of move) await operator.run(command);
+  t.equal(await operator.keysAt('s1'), 'config/a,config/b');
+}
 
-t.test('the page on upgrades leads to a healthy cluster', async (t) => {
-  for (const command of blocksOf('upgrade.md').flat()) {
-    if (command.startsWith('systemctl restart')) {
-      lab.signal('server-1', 'SIGTERM');
-      await lab.gone('server-1');
-      lab.start('server-1');
-    }
-    // test/long/install runs npm.
-    else if (!command.startsWith('npm ')) await run(t, [command]);
-  }
-  t.ok(await lab.client().get('config/b'));
-});
+for (const hasUsers of [false, true]) {
+  t.test(
+    `the pages on backup and upgrade work ${hasUsers ? 'with' : 'without'} users`,
+    async (t) => {
+      const lab = await Lab.plan({ ids: ['old'], flags: ['--detection-ms', '5000'] });
+      t.teardown(() => lab.stop());
+      const restored = await lab.addServer('s1');
+      restored.group = [`--cluster=s1=${restored.peer}`];
+      const operator = new Operator(t, lab);
+      await followBackupPage(t, operator, hasUsers);
+      for (const command of blocksOf('upgrade.md').flat()) {
+        if (command.startsWith('systemctl restart')) {
+          await lab.kill('old', 'SIGTERM');
+          lab.start('old');
+        }
+        // test/long/install runs npm.
+        else if (!command.startsWith('npm ')) await operator.run(command);
+      }
+      t.equal(await operator.keysAt('old'), 'config/a,config/b');
+    },
+  );
+}
