@@ -363,3 +363,18 @@ t.test('a tie is one problem, with a command for each copy', async (t) => {
   const chosen = reportOf(members, [disputing('a', 'b', Standing.UPHELD), b]);
   t.match(chosen.problems, [{ kind: 'state-differs', id: 'b', passing: true }]);
 });
+
+t.test('the archive is a problem after a minute of lag, or if the tail has none', async (t) => {
+  const archiving = (id: string, lagMs?: number): NodeStatus => {
+    const shipping = lagMs && { timeline: 'ab-1', revision: 9, lagMs, gaps: 0, error: 'refused' };
+    const archive = { url: '/archive', shipping: shipping || undefined };
+    return node(id, { vitals: { ...NodeVitals.decode(Buffer.of()), archive } });
+  };
+  const withTail = (tail: NodeStatus) => reportOf(['a', 'b'].map(serving), [archiving('a'), tail]);
+  t.equal(reportOf([serving('a')], [node('a')]).archive, null);
+  t.same(problemsOf(withTail(archiving('b', 60_000))), []);
+  t.same(problemsOf(withTail(node('b'))), ['archive-behind b']);
+  const behind = withTail(archiving('b', 61_000));
+  t.match(behind, { healthy: true, problems: [{ kind: 'archive-behind', command: 'refused' }] });
+  t.match(statusScreen(behind), /through revision 9, the last 61.0 s would be lost/);
+});

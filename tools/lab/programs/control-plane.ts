@@ -49,6 +49,17 @@ export class ControlPlane {
     const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2_048 });
     writeFileSync(this.#file('accounts.key'), privateKey.export({ type: 'pkcs1', format: 'pem' }));
     writeFileSync(this.#file('tokens'), `${this.#token},admin,1,system:masters\n`);
+    const server = `https://127.0.0.1:${this.#port}`;
+    const cluster = { server, 'certificate-authority': this.#file('apiserver.crt') };
+    const config = {
+      apiVersion: 'v1',
+      kind: 'Config',
+      clusters: [{ name: 'lab', cluster }],
+      users: [{ name: 'admin', user: { token: this.#token } }],
+      contexts: [{ name: 'lab', context: { cluster: 'lab', user: 'admin' } }],
+      'current-context': 'lab',
+    };
+    writeFileSync(this.kubeconfig, JSON.stringify(config));
   }
 
   static async create(options: ControlPlaneOptions): Promise<ControlPlane> {
@@ -85,7 +96,6 @@ export class ControlPlane {
     );
   }
 
-  /** The file exists after `startControllers`. */
   get kubeconfig(): string {
     return this.#file('kubeconfig');
   }
@@ -93,17 +103,6 @@ export class ControlPlane {
   /** Starts the controller manager and the scheduler. Each exits if it cannot renew its lease. */
   startControllers(): readonly Program[] {
     const { kubeconfig } = this;
-    const server = `https://127.0.0.1:${this.#port}`;
-    const cluster = { server, 'certificate-authority': this.#file('apiserver.crt') };
-    const config = {
-      apiVersion: 'v1',
-      kind: 'Config',
-      clusters: [{ name: 'lab', cluster }],
-      users: [{ name: 'admin', user: { token: this.#token } }],
-      contexts: [{ name: 'lab', context: { cluster: 'lab', user: 'admin' } }],
-      'current-context': 'lab',
-    };
-    writeFileSync(kubeconfig, JSON.stringify(config));
     const flags = { kubeconfig, 'secure-port': 0, 'kube-api-qps': 500, 'kube-api-burst': 500 };
     return [
       this.#run('kube-controller-manager', {

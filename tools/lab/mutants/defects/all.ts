@@ -1,3 +1,4 @@
+import { archive } from './archive.js';
 import { chain } from './chain.js';
 import { clusterFlag } from './cluster-flag.js';
 import { commitNotices } from './commit-notices.js';
@@ -27,6 +28,7 @@ export const mutants: readonly Mutant[] = [
   ...serving,
   ...questions,
   ...ownCluster,
+  ...archive,
   ...clusterFlag,
 ];
 

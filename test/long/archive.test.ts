@@ -1,0 +1,86 @@
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import {
+  archived,
+  loseAll,
+  planArchived,
+  restoreFirst,
+  useArchiveKey,
+} from '../../tools/lab/archive/servers.js';
+import type { Lab } from '../../tools/lab/processes/cluster.js';
+import { runVerb } from '../../tools/lab/processes/restored.js';
+
+const dir = t.testdir({ short: 'abcd\n' });
+useArchiveKey(dir);
+
+async function keysOf(lab: Lab): Promise<string> {
+  const { entries } = await lab.client({ timeoutMs: 60_000 }).range();
+  return entries.map(({ key }) => Buffer.from(key)).join();
+}
+
+t.test('empty servers wait over an archive, restore it, or begin anew', async (t) => {
+  const url = join(dir, 'lost');
+  const lab = await planArchived(url);
+  t.teardown(() => lab.stop());
+  const startEmpty = async (...flags: readonly string[]): Promise<void> => {
+    await loseAll(lab);
+    // What a restore leaves if it is killed.
+    if (flags.includes('--archive-timeline'))
+      mkdirSync(join(lab.named('s1').dataDir, 'restoring/node'), { recursive: true });
+    for (const server of lab.processes) server.flags = flags;
+    for (const id of lab.ids) lab.start(id);
+  };
+  await lab.launch();
+  const client = lab.client({ timeoutMs: 60_000 });
+  const { revision } = await client.put('a', '1');
+  await archived(lab, (await client.put('b', '2')).revision);
+  const { archive } = await lab.status('s1', (report) => Boolean(report.archive?.shipper));
+  const metrics = await (await lab.fetch(archive?.shipper ?? '', '/metrics')).text();
+  t.match(metrics, /^keychaindb_archive_lag_seconds\{.*\} 0$/m);
+
+  await startEmpty();
+  await lab.logs('s1', /their archive holds data.*archive restore.*--archive-new/);
+  t.equal((await lab.fetch('s1', '/readyz')).status, 503);
+  await lab.kill('s1', 'SIGTERM');
+  await restoreFirst(lab, url, '--to-revision', `${revision}`);
+  lab.start('s1');
+  await lab.ready();
+  t.equal(await keysOf(lab), 'a');
+  const second = await lab.client({ timeoutMs: 60_000 }).put('c', '3');
+  await archived(lab, second.revision);
+
+  await startEmpty('--archive-restore', 'latest');
+  await lab.logs('s1', /2 timelines fit: choose one with --archive-timeline/);
+  await startEmpty('--archive-restore', 'latest', '--archive-timeline', archive?.timeline ?? '');
+  await lab.ready();
+  t.equal(await keysOf(lab), 'a,b', 'the first timeline is untouched');
+  const third = await lab.client({ timeoutMs: 60_000 }).put('d', '4');
+  t.ok(third.revision > second.revision + 2 ** 30, 'no revision of any timeline returns');
+  await lab.killAll();
+  await lab.launch();
+  t.equal(await keysOf(lab), 'a,b,d', 'servers with data restore nothing');
+
+  await startEmpty('--archive-new');
+  await lab.ready();
+  t.equal(await keysOf(lab), '');
+});
+
+t.test('a server refuses wrong flags before it makes its data directory', async (t) => {
+  const lab = await planArchived(join(dir, 'refused'), { count: 1 });
+  t.teardown(() => lab.stop());
+  const { argv, group = [], dataDir } = lab.named('s1');
+  const start = (...flags: readonly string[]) => runVerb(...argv.slice(2), ...group, ...flags);
+  await t.rejects(start('--archive-key-file', join(dir, 'short')), /has no key in line 1/);
+  await t.rejects(start('--archive-key-file', join(dir, 'absent')), /can't be read/);
+  await t.rejects(start('--archive-plain'), /contradicts --archive-key-file/);
+  await t.rejects(start('--archive-keep', '7'), /Add a unit/);
+  await t.rejects(start('--archive-restore', '2026-12-28T10:00:00'), /a time with its zone/);
+  delete process.env['KEYCHAINDB_ARCHIVE_KEY_FILE'];
+  await t.rejects(start(), /--archive needs --archive-key-file/);
+  t.notOk(existsSync(dataDir));
+  writeFileSync(join(dir, 'refused'), '');
+  lab.named('s1').flags = ['--archive-plain'];
+  lab.start('s1');
+  await lab.logs('s1', /the archive may hold data, and can't be read/);
+});
