@@ -3,7 +3,8 @@ import { BehaviorSubject } from 'rxjs';
 import { exitCodes } from '../base/exit-codes.js';
 import { startServer } from '../server/server.js';
 import { proxyProcess } from './roles.js';
-import { collectGarbageRarely, failed, keepDebuggerShut } from './terminal/process.js';
+import { sizeHeapByWork } from './terminal/heap.js';
+import { failed, keepDebuggerShut } from './terminal/process.js';
 import { Channel, ownAnswer, siblingsOf } from './workers/siblings.js';
 import type { FromPrimary, FromWorker, WorkerPlan } from './workers/workers.js';
 
@@ -13,7 +14,7 @@ import type { FromPrimary, FromWorker, WorkerPlan } from './workers/workers.js';
 const gatheredMs = 2_000;
 
 keepDebuggerShut();
-collectGarbageRarely();
+sizeHeapByWork();
 try {
   await work();
   process.exit(exitCodes.ok);

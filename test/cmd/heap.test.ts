@@ -1,0 +1,42 @@
+import { execFileSync } from 'node:child_process';
+import t from 'tap';
+import { HeapPolicy } from '../../src/cmd/terminal/heap.js';
+
+t.test('each generation may grow only while its collections are frequent', async (t) => {
+  const policy = new HeapPolicy();
+  let now = 0;
+  const after = (kind: 'collectedYoung' | 'collectedAll', everyMs: number): string => {
+    for (let i = 0; i < 20; i += 1) {
+      now += everyMs;
+      policy[kind](now);
+    }
+    return policy.flags.map((flag) => flag.split('=')[1]).join();
+  };
+  t.equal(after('collectedYoung', 500), '1,50');
+  t.equal(after('collectedYoung', 50), '2,50');
+  t.equal(after('collectedYoung', 500), '1,50');
+  t.equal(after('collectedAll', 20_000), '1,50');
+  t.equal(after('collectedAll', 1_000), '1,200');
+  t.equal(after('collectedAll', 20_000), '1,200', 'a larger heap alone makes no process calm');
+  t.equal(after('collectedAll', 90_000), '1,50');
+});
+
+t.test('V8 obeys in a running process', async (t) => {
+  // The policy hears of collections only between turns, so the first turn stands for a calm process.
+  const script = `
+    import { setImmediate } from 'node:timers/promises';
+    import { getHeapSpaceStatistics } from 'node:v8';
+    import { sizeHeapByWork } from '${new URL('../../src/cmd/terminal/heap.js', import.meta.url)}';
+    const youngMb = () => getHeapSpaceStatistics().find((s) => s.space_name === 'new_space').space_size / 2 ** 20;
+    const kept = [];
+    const work = () => { for (let i = 0; i < 2e6; i += 1) kept[i % 3e4] = { i }; };
+    sizeHeapByWork();
+    work();
+    const calm = youngMb();
+    for (let i = 0; i < 100 && youngMb() <= calm; i += 1) await setImmediate(work());
+    console.log(calm, youngMb());`;
+  const output = execFileSync(process.execPath, ['--input-type=module', '-e', script]);
+  const [calm = 0, busy = 0] = String(output).split(' ').map(Number);
+  t.ok(calm <= 4, `${calm} MB while calm`);
+  t.ok(busy > calm, `${busy} MB while busy`);
+});
