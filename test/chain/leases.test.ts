@@ -162,7 +162,8 @@ t.test('R25: a head that was removed, and does not know it, renews no lease', as
 t.test('R25: a lease is not renewed while its end is staged', async (t) => {
   const c = chainOf('a b');
   grantWithKey(c, 'a', 5);
-  c.hold = tellsCommit;
+  // The tail says that the end is not committed yet.
+  c.hold = ({ text }) => text === 'blocks';
   c.write('a', revoke('7'));
   const token = c.askLease('a', '7', true);
   t.equal(c.leaseOf(token), 'waits');
@@ -217,6 +218,7 @@ t.test('R26: a new head renews no lease before its first commit', async (t) => {
   grantWithKey(c, 'a', 2);
   c.hold = tellsViews;
   c.show(viewOf(2, 'b a'), 'b');
+  t.equal(renew(c, 'b'), 'waits', 'also while nothing is staged');
   c.pass(500);
   // Node a skips this epoch, and remains the head with the times that it has.
   t.equal(renew(c, 'b'), 'waits');
