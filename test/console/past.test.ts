@@ -32,7 +32,7 @@ t.test(
     restarted.statusSeen({ term: 2, leader: 'b', role: 'follower' }, 7_000);
     restarted.viewApplied(view(3, 'b', 'a'), 8_000);
     const report = recentReport([witness.until(9_000), restarted.until(9_000)], [], 9_000);
-    const { samples, elections } = pastOf(report, 109_020);
+    const { samples, elections } = pastOf(report, { sentAt: 109_000, cameAt: 109_900 });
     t.same(
       happeningsOf(samples, elections).map(({ at, text }) => `${at} ${text}`),
       [
@@ -42,6 +42,11 @@ t.test(
         '105000 a, the head, was evicted from the chain',
         '104000 b was elected leader of the coordinators (term 2)',
       ],
+    );
+    t.equal(
+      pastOf(report, { sentAt: 8_000, cameAt: 11_000 }).samples[0]?.at,
+      1_000,
+      'a slow response',
     );
     t.same(
       writeGapsOf(samples),

@@ -55,7 +55,8 @@ async function losesHead(t: Test, { lab, page, head, see }: Scene): Promise<void
   await see('Losing all servers now would cost no write');
   t.same(await barriersIn(page), []);
   await lab.kill(head);
-  await see(`${head}, the head, was evicted from the chain`);
+  // If the head has led the coordinators, the page first calls it silent.
+  await see(new RegExp(`${head}(, the head,)? was evicted from the chain`));
   await see(/Writes go on, after about/);
   await see(`keychaindb server --replace ${head}`);
   await page.reload();

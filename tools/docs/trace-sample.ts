@@ -36,7 +36,7 @@ async function takePicture(jaeger: string, buffer: Buffer): Promise<void> {
 
 const { jaeger } = parseArgs({ options: { jaeger: { type: 'string' } } }).values;
 const traceId = '0af7651916cd43dd8448eb211c80319c';
-const lab = await Lab.start({ nodes: 5 });
+const lab = await Lab.start({ servers: 5 });
 try {
   const [proxy] = lab.of('proxy');
   const put = async (headers: Readonly<Record<string, string>>): Promise<void> => {

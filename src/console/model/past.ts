@@ -23,10 +23,12 @@ export interface Past {
 
 export const noPast: Past = { samples: [], elections: [], rates: [], lags: [] };
 
-/** @param now when the report came */
-export function pastOf(report: RecentReport, now: number): Past {
-  // In whole seconds, so that the delay of a response does not move the past.
-  const aheadMs = 1_000 * Math.round((now - report.now) / 1_000);
+/** The server has read its clock between these two times. Only a difference beyond them is one of the clocks. */
+export function pastOf(
+  report: RecentReport,
+  { sentAt, cameAt }: Readonly<Record<'sentAt' | 'cameAt', number>>,
+): Past {
+  const aheadMs = Math.max(sentAt, Math.min(cameAt, report.now)) - report.now;
   const local = <Item extends { readonly at: number }>(items: readonly Item[]): Item[] =>
     items.map((item) => ({ ...item, at: item.at + aheadMs }));
   const unheard = { silentMs: null, activeEpoch: '' };
@@ -60,6 +62,19 @@ export function joined<Item extends { readonly at: number }>(
 
 /** How long the page keeps its own observations. */
 const seenMs = 5 * 60_000;
+
+/** The points of a graph. A long one takes those of the servers as far as they go: finer ones would look like noise beside them. */
+export function pointsOf<Item extends { readonly at: number }>(
+  past: readonly Item[],
+  seen: readonly Item[],
+  shownMs: number,
+): readonly Item[] {
+  const from = shownMs > seenMs ? (past.at(-1)?.at ?? 0) + slotMs : 0;
+  return joined(
+    past,
+    seen.filter(({ at }) => at > from),
+  );
+}
 
 /** Adds an observation. After a pause, as in a hidden tab, the older ones give way to those of the servers. */
 export function withNewest<Item extends { readonly at: number }>(

@@ -134,7 +134,7 @@ function Replicas({
   if (replicas === undefined) return null;
   return (
     <div class="replicas">
-      <h2>{source === '' ? 'Spares without a feed' : `Replicas of ${source}`}</h2>
+      <h2>{source === '' ? 'Replicas without a feed' : `Replicas of ${source}`}</h2>
       <ul>
         {replicas.map((node) => (
           <li key={node.id} class={node.replica?.current ? '' : node.role === '' ? 'out' : 'joins'}>

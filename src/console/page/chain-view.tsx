@@ -1,5 +1,5 @@
 import type { ArchiveReport } from '../../api/status/archive.js';
-import { joined } from '../model/past.js';
+import { joined, pointsOf } from '../model/past.js';
 import { ChainDrawing } from './chain-drawing.js';
 import { lags, newestRevision, past, rates, report, samples, spanMs, trouble } from './live.js';
 import { countText, durationText, numberText } from './numbers.js';
@@ -82,8 +82,8 @@ function LastHour() {
     <>
       <TimeLine samples={all} elections={past.value.elections} now={now} shownMs={shownMs} />
       <Traffic
-        rates={joined(past.value.rates, rates.value)}
-        lags={joined(past.value.lags, lags.value)}
+        rates={pointsOf(past.value.rates, rates.value, shownMs)}
+        lags={pointsOf(past.value.lags, lags.value, shownMs)}
         shownMs={shownMs}
       />
     </>

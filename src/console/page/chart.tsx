@@ -6,7 +6,7 @@ import { useWidth } from './width.js';
 
 export interface Line {
   readonly name: string;
-  readonly colour: 'accent' | 'soft';
+  readonly colour: 'accent' | 'wait';
   /** Null: there is none at that time. */
   readonly values: readonly (number | null)[];
 }
@@ -69,6 +69,12 @@ export function Chart({ title, times, shownMs, lines, textOf }: ChartProps) {
   );
 }
 
+/** A value between two gaps has no line, such as the latency of a rare write. */
+function lonePoints({ data }: UPlot, series: number): number[] {
+  const known = Array.from<unknown, boolean>(data[series] ?? [], (value) => value !== null);
+  return known.flatMap((is, at) => (is && !known[at - 1] && !known[at + 1] ? at : []));
+}
+
 function optionsOf(
   element: HTMLElement,
   width: number,
@@ -115,8 +121,8 @@ function optionsOf(
       {},
       ...lines.map(({ colour }) => ({
         stroke: colourOf(colour),
-        width: 2,
-        points: { show: false },
+        width: 1.5,
+        points: { show: false, size: 3, filter: lonePoints },
       })),
     ],
     hooks: { setCursor: [({ cursor }) => setPointed(cursor.idx ?? null)] },

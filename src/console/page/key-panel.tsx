@@ -37,7 +37,7 @@ export function KeyPanel({ name, at }: { readonly name: string; readonly at: num
         Back to the list
       </a>
       <header>
-        <h2>{name}</h2>
+        <h2>{name.split(/(?<=\/)/).map((part, at) => [part, <wbr key={at} />])}</h2>
         <CopyButton text={name} />
       </header>
       <ErrorNote error={error} />

@@ -82,7 +82,7 @@ async function lookAtPast(): Promise<void> {
   if (place.value.view !== 'chain' || Math.abs(Date.now() - pastAt) < slotMs) return;
   pastAt = Date.now();
   const recent = await ask<RecentReport>('/v1/recent').catch(() => undefined);
-  if (recent !== undefined) past.value = pastOf(recent, Date.now());
+  if (recent !== undefined) past.value = pastOf(recent, { sentAt: pastAt, cameAt: Date.now() });
 }
 
 /** Asks again and again, and never while an answer is missing or nobody sees the page. */

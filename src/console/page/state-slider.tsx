@@ -1,3 +1,4 @@
+import { report } from './live.js';
 import { numberText } from './numbers.js';
 import { slideTo } from './place.js';
 
@@ -69,7 +70,14 @@ function Limit({ from }: { readonly from: number }) {
   return (
     <p class="hint">
       History begins at revision {numberText(from)}. A larger <code>--log-bytes-max</code> keeps
-      more, and so does a longer <code>--history-age</code>.
+      more, and so does a longer <code>--history-age</code>, unless a client compacts it, as
+      Kubernetes does.
+      {report.value?.archive && (
+        <>
+          {' '}
+          <code>keychaindb undo --archive</code> reaches further back.
+        </>
+      )}
     </p>
   );
 }

@@ -23,7 +23,7 @@ const roleWidth = 56;
 const tickWidth = 80;
 const tickSeconds = [15, 30, 60, 120, 300, 600, 1_800];
 const spans = { '3 min': 180_000, '15 min': 900_000, '1 hour': recentMs };
-const newsMax = 8;
+const newsMax = 7;
 
 interface Props {
   readonly samples: readonly Sample[];
@@ -63,6 +63,7 @@ export function TimeLine(props: Props) {
       <ul class="legend">
         <li class="serves">serves</li>
         <li class="joins">catches up</li>
+        <li class="out">outside the chain</li>
         <li class="gap">no write could be committed</li>
         <li class="election">election</li>
       </ul>

@@ -29,7 +29,7 @@ export function Traffic({
           textOf={roughText}
           lines={[
             { name: 'Writes', colour: 'accent', values: valuesOf((rate) => rate.writesPerSecond) },
-            { name: 'Reads', colour: 'soft', values: valuesOf((rate) => rate.readsPerSecond) },
+            { name: 'Reads', colour: 'wait', values: valuesOf((rate) => rate.readsPerSecond) },
           ]}
         />
         <Chart
@@ -38,7 +38,7 @@ export function Traffic({
           shownMs={shownMs}
           textOf={millisecondsText}
           lines={[
-            { name: 'p50', colour: 'soft', values: valuesOf((rate) => rate.writeP50) },
+            { name: 'p50', colour: 'wait', values: valuesOf((rate) => rate.writeP50) },
             { name: 'p99', colour: 'accent', values: valuesOf((rate) => rate.writeP99) },
           ]}
         />

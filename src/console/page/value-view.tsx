@@ -30,6 +30,8 @@ export function Value({ value, label = 'Value', ...editing }: ValueProps) {
       <Code label={label} text={hexDump(value)} isHex />
       <p class="hint">
         A binary value of {bytesText(value.byteLength)}.
+        {String.fromCharCode(...value.subarray(0, 4)) === 'k8s\0' &&
+          ' It is a Kubernetes object in protobuf: kubectl shows it as text.'}
         {value.byteLength > hexBytesMax &&
           ` The first ${bytesText(hexBytesMax)} are shown: download it to see all.`}
       </p>

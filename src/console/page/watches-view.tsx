@@ -1,3 +1,4 @@
+import { compareKeys } from '../../base/key-order.js';
 import { fromBase64, keyText } from '../model/key-text.js';
 import { useAsked } from './asked.js';
 import { counts, tick } from './live.js';
@@ -37,7 +38,7 @@ export function WatchesView() {
       <ErrorNote error={error} />
       {answer !== undefined && answer.watched.length > 0 && (
         <Table columns={['Keys', 'Watches', 'Paused']}>
-          {answer.watched.map((row) => (
+          {answer.watched.toSorted(inOrder).map((row) => (
             <tr key={`${row.type} ${row.from} ${row.to}`}>
               <td>
                 <Keys row={row} />
@@ -52,6 +53,14 @@ export function WatchesView() {
         <p class="note">{countText(answer.more, 'further row is', 'further rows are')} left out.</p>
       )}
     </section>
+  );
+}
+
+function inOrder(a: Watched, b: Watched): number {
+  return (
+    b.paused - a.paused ||
+    b.watches - a.watches ||
+    compareKeys(fromBase64(a.from), fromBase64(b.from))
   );
 }
 

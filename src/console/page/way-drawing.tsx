@@ -2,7 +2,7 @@ import { type Extent, type Hop, timeText, type Way } from '../model/hops.js';
 import { numberText } from './numbers.js';
 import { useWidth } from './width.js';
 
-/* One write: down the chain to the disk of each node, and its acknowledgments up again. */
+/* One write: down the chain to the disk of each node, and the tail's commit back to each of them. */
 
 const row = { height: 54, bar: 16 };
 const right = 66;
@@ -39,6 +39,7 @@ export function WayDrawing({ way }: { readonly way: Way }) {
                 xOf={xOf}
               />
             ))}
+            <Acknowledgments hops={way.hops} xOf={xOf} />
           </svg>
         )}
       </div>
@@ -84,7 +85,7 @@ function HopRow({ hop, y, xOf }: { readonly hop: Hop; readonly y: number; readon
   );
 }
 
-/** The lines between two rows: the write on its way down, and the acknowledgment on its way up. */
+/** The write on its way from one row to the next. */
 function Steps({
   from,
   to,
@@ -100,13 +101,20 @@ function Steps({
   const [top, bottom] = [y + row.height / 2 + row.bar / 2, y + row.height * 1.5 - row.bar / 2];
   const sent = from.syncs?.from ?? from.whole.from;
   const down = xOf(to.whole.from);
-  const up = xOf(to.acknowledges?.to ?? to.whole.to);
-  return (
-    <>
-      <path class="step" d={`M${Math.min(xOf(sent), down)} ${top}L${down} ${bottom}`} />
-      <path class="ack" d={`M${up} ${bottom}V${top}`} />
-    </>
-  );
+  return <path class="step" d={`M${Math.min(xOf(sent), down)} ${top}L${down} ${bottom}`} />;
+}
+
+/** R15: the tail notifies each member. A proxy hears of the commit from the node of its own server, or else from the head. */
+function Acknowledgments({ hops, xOf }: { readonly hops: readonly Hop[]; readonly xOf: Scale }) {
+  const endOf = (index: number): number =>
+    hops[index]?.acknowledges?.from ?? hops[index]?.whole.to ?? 0;
+  const lines = hops.slice(0, -1).map(({ role, instance }, index) => {
+    const near = hops.findLastIndex((hop) => hop.instance === instance.split('/')[0]);
+    const source = role === 'proxy' ? Math.max(1, near) : hops.length - 1;
+    const from = `${xOf(Math.min(endOf(source), endOf(index)))} ${(source + 0.5) * row.height - row.bar / 2}`;
+    return `M${from}L${xOf(endOf(index))} ${(index + 0.5) * row.height + row.bar / 2}`;
+  });
+  return <path class="ack" d={lines.join('')} />;
 }
 
 function inWords({ hops }: Way): string {
