@@ -120,7 +120,7 @@ const tooLarge = ['BAD_REQUEST', 'REQUEST_TOO_LARGE', 'VALUE_TOO_LARGE'];
 export async function applyBatch(target: Target, batch: Batch): Promise<readonly Step[]> {
   let written: readonly boolean[];
   try {
-    written = await target.write(batch);
+    written = await writeSurely(target, batch);
   } catch (error) {
     if (batch.length === 1 || !tooLarge.includes(Object(error).reason)) throw error;
     const half = batch.length >> 1;
@@ -129,8 +129,23 @@ export async function applyBatch(target: Target, batch: Batch): Promise<readonly
   }
   const conflicts: Step[] = [];
   for (const step of batch.filter((_, at) => written[at] !== true)) {
-    // An interrupted run of the same undo may have written the key.
+    // An earlier attempt, or an interrupted run of the same undo, may have written the key.
     if (!isSameValue(await target.read(step.key), step.value)) conflicts.push(step);
   }
   return conflicts;
+}
+
+/** COMPACTED: the transaction has run before a failover, and the new head can't rebuild its results. */
+const resultLost = ['OUTCOME_UNKNOWN', 'COMPACTED'];
+const attemptsMax = 3;
+
+/** The comparisons make a repetition harmless. Giving up is worse: history may have lost the past values by the next run. */
+async function writeSurely(target: Target, batch: Batch): Promise<readonly boolean[]> {
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      return await target.write(batch);
+    } catch (error) {
+      if (attempt === attemptsMax || !resultLost.includes(Object(error).reason)) throw error;
+    }
+  }
 }

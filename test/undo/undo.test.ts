@@ -87,3 +87,25 @@ t.test('batches are bounded, and come back from the file as they were', async (t
   await stored.close();
   t.doesNotThrow(() => assert.deepEqual(read, batches));
 });
+
+t.test(
+  'a batch whose response is lost is sent again, and is no conflict with itself',
+  async (t) => {
+    const keys: Keys = new Map();
+    const [batch = []] = await batchesOf(
+      new Map([['a', { value: Buffer.of(1), revision: 2 }]]),
+      keys,
+    );
+    const losing = (responses: number): Target => ({
+      ...targetOn(keys),
+      async write(steps) {
+        const written = await targetOn(keys).write(steps);
+        responses -= 1;
+        if (responses < 0) return written;
+        throw new KeychainError('OUTCOME_UNKNOWN', 'lost');
+      },
+    });
+    t.same(await applyBatch(losing(2), batch), []);
+    await t.rejects(applyBatch(losing(3), batch), { message: 'lost' });
+  },
+);
