@@ -93,6 +93,12 @@ t.test('a lane shows each time in which a node did not change', async (t) => {
   ]);
 });
 
+t.test('a silence that is older than the page begins with the last heartbeat', async (t) => {
+  const past = { ...sample(0, '3', head), isPast: true };
+  const seen = sample(600_000, '3', { ...head, silentMs: 500_000 });
+  t.match(happeningsOf([past, seen]), [{ at: 100_000, text: 'a, the head, is silent' }]);
+});
+
 function replica(id: string, source: string): Node {
   return { id, state: 'WAITING', role: 'replica', spare: true, replica: { current: true, source } };
 }

@@ -99,7 +99,10 @@ async function restoresKeys(t: Test, { page, client, see }: Scene): Promise<void
   await click('Back to now');
   await page.getByRole('button', { name: 'Save', disabled: true }).waitFor();
   await see('"n": 1.10');
-  await page.getByRole('textbox', { name: 'Value' }).fill('{\n  "n": 2.10\n}');
+  const value = page.getByRole('textbox', { name: 'Value' });
+  // Typing over coloured text makes Chromium try an inline style, which the page's policy refuses.
+  for (const key of ['Control+A', 'Backspace']) await value.press(key);
+  await page.keyboard.insertText('{ "n": 2.10 }');
   await click('Save');
   await see('Saved as');
   t.equal(String((await client.get('app/a'))?.value), '{"n":2.10}', 'JSON stays on one line');

@@ -78,7 +78,11 @@ function stretchesOf(id: string, samples: readonly Sample[]): readonly Stretch[]
     const last = stretches.at(-1);
     if (last?.phase === phase && last.role === role)
       stretches[stretches.length - 1] = { ...last, to };
-    else stretches.push({ from: at, to, phase, role });
+    else if (phase === 'silent' && last !== undefined && samples[index - 1]?.isPast) {
+      // Without a quorum no view records the loss, which may be much older than the page.
+      const from = Math.max(last.from, at - (node?.silentMs ?? 0));
+      stretches.splice(-1, 1, { ...last, to: from }, { from, to, phase, role });
+    } else stretches.push({ from: at, to, phase, role });
   }
   return stretches;
 }

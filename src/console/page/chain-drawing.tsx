@@ -99,7 +99,7 @@ function NodeCard({ node, width }: { readonly node: NodeRow; readonly width: num
       : [
           ['Revision', node.revision === null ? '–' : numberText(node.revision)],
           ['Lag', node.lag === null ? '–' : numberText(node.lag)],
-          ['Read lease', leaseText(node)],
+          ['Read lease', phase === 'silent' ? '–' : leaseText(node)],
         ];
   return (
     <g class={`node ${phase}`}>

@@ -1,9 +1,11 @@
 import type { ArchiveReport } from '../../api/status/archive.js';
+import type { StatusReport } from '../../api/status/report.js';
 import { joined, pointsOf } from '../model/past.js';
+import { phaseOf } from '../model/time-line.js';
 import { ChainDrawing } from './chain-drawing.js';
 import { lags, newestRevision, past, rates, report, samples, spanMs, trouble } from './live.js';
 import { countText, durationText, numberText } from './numbers.js';
-import { Message } from './parts.js';
+import { Alert, Message } from './parts.js';
 import { Problems } from './problems.js';
 import { TimeLine } from './time-line-view.js';
 import { Traffic } from './traffic.js';
@@ -19,10 +21,6 @@ export function ChainView() {
   }
   const before = samples.value.at(-2)?.report;
   const isBusy = before !== undefined && newestRevision(before) < newestRevision(status);
-  const serving = status.nodes.filter(({ state }) => state === 'SERVING').length;
-  const current = status.nodes.filter(
-    ({ role, replica }) => role === 'replica' && replica?.current,
-  ).length;
   return (
     <>
       {trouble.value !== '' && (
@@ -32,10 +30,8 @@ export function ChainView() {
       )}
       <section aria-label="Chain">
         <p class="lead">
-          {countText(serving, status.servers.length > 0 ? 'server' : 'node')}{' '}
-          {current > 0 && `and ${countText(current, 'replica')} `}
-          {serving + current === 1 ? 'serves' : 'serve'} revision{' '}
-          <b>{numberText(newestRevision(status))}</b> in epoch <b>{numberText(status.epoch)}</b>
+          {servingText(status)} revision <b>{numberText(newestRevision(status))}</b> in epoch{' '}
+          <b>{numberText(status.epoch)}</b>
         </p>
         <ChainDrawing status={status} isBusy={isBusy} />
         <Archive archive={status.archive ?? null} />
@@ -47,6 +43,19 @@ export function ChainView() {
   );
 }
 
+/** The headline, up to the revision. */
+function servingText({ nodes, servers }: StatusReport): string {
+  const silent = nodes.filter((node) => phaseOf(node) === 'silent').map(({ id }) => id);
+  if (silent.length > 0) return `The chain waits for ${silent.join(' and ')} at`;
+  const serving = nodes.filter(({ state }) => state === 'SERVING').length;
+  const current = nodes.filter(
+    ({ role, replica }) => role === 'replica' && replica?.current,
+  ).length;
+  const members = countText(serving, servers.length > 0 ? 'server' : 'node');
+  const replicas = current > 0 ? ` and ${countText(current, 'replica')}` : '';
+  return `${members}${replicas} ${serving + current === 1 ? 'serves' : 'serve'}`;
+}
+
 function Archive({ archive }: { readonly archive: ArchiveReport | null }) {
   const isBad = archive !== null && (archive.revision === null || archive.error !== '');
   return (
@@ -55,7 +64,7 @@ function Archive({ archive }: { readonly archive: ArchiveReport | null }) {
       <p class={isBad ? 'bad' : ''}>
         <Message text={lossText(archive)} /> {archive && <small>{archive.url}</small>}
       </p>
-      {archive?.error && <p class="note bad">{archive.error}</p>}
+      {archive?.error && <Alert text={archive.error} />}
     </div>
   );
 }
