@@ -44,3 +44,24 @@ t.test('heartbeats out of turn do not hide that the timer is late', async (t) =>
   t.equal(dialer.to('c').sent.at(-1)?.lateMs, 40);
   heartbeats.close();
 });
+
+t.test(
+  'a coordinator that replays its log does not send a node back to retired ones',
+  async (t) => {
+    const dialer = new FakeDialer<NodeHeartbeat, CoordinatorPush>();
+    const heartbeats = new Heartbeats(
+      ['retired'],
+      dialer,
+      new ManualClock(),
+      100,
+      () => beatOf('a'),
+      () => undefined,
+    );
+    const rest = { clusterId: new Uint8Array(0), notice: '', gone: false, newestIncarnation: 0 };
+    dialer.to('retired').handler.message({ ...rest, view: view(9, 'a'), coordinators: ['new'] });
+    heartbeats.now();
+    dialer.to('new').handler.message({ ...rest, view: view(1, 'a'), coordinators: ['retired'] });
+    t.notOk(dialer.to('new').isClosed);
+    heartbeats.close();
+  },
+);

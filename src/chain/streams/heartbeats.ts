@@ -17,6 +17,8 @@ export class Heartbeats {
   readonly #channels = new Map<string, Channel<NodeHeartbeat>>();
   readonly #cancel: Cancel;
   readonly #lateness: Lateness;
+  /** Of the newest view that came with addresses. */
+  #epoch = 0;
   #closed = false;
 
   /** @param beat makes a heartbeat; `lateMs`: how late the timers of this process are */
@@ -53,6 +55,10 @@ export class Heartbeats {
 
   /** `--join` may name spares, which run no coordinator. */
   #follow({ coordinators, view }: CoordinatorPush): void {
+    // A new coordinator replays its log, and so names groups whose members may all be retired.
+    const { epoch = this.#epoch } = view ?? {};
+    if (epoch < this.#epoch) return;
+    this.#epoch = epoch;
     const spares = view?.others.filter(({ spare }) => spare).map(({ address }) => address);
     this.#named = this.#named.filter((address) => spares?.includes(address) !== true);
     this.#addresses = [...new Set([...this.#named, ...coordinators])];
