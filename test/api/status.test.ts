@@ -3,6 +3,7 @@ import t from 'tap';
 import { problemKinds } from '../../src/api/status/problems.js';
 import { type StatusReport, statusReport } from '../../src/api/status/report.js';
 import { statusScreen } from '../../src/cmd/verbs/status-screen.js';
+import { emptyRegistry } from '../../src/coordinator/registry/registry-state.js';
 import {
   type CoordinatorStatus,
   type Member,
@@ -377,4 +378,19 @@ t.test('the archive is a problem after a minute of lag, or if the tail has none'
   const behind = withTail(archiving('b', 61_000));
   t.match(behind, { healthy: true, problems: [{ kind: 'archive-behind', command: 'refused' }] });
   t.match(statusScreen(behind), /through revision 9, the last 61.0 s would be lost/);
+});
+
+t.test('a server from before a recovery is no stranger that needs another address', async (t) => {
+  const member = memberOf('b', MemberState.OFFLINE);
+  const recoveredFrom = { clusterIds: [Uint8Array.of(7)] };
+  const view = { ...emptyRegistry.view, others: [member], recoveredFrom };
+  const strangers = [{ process: 'server b', address: member.address, cluster: '07' }];
+  const { problems } = statusReport(
+    { view, nodes: [], refused: [], strangers },
+    { members: {}, leader: '', term: 1, coordinators: [], heard: [] },
+  );
+  t.match(
+    problems.find(({ kind }) => kind === 'stranger'),
+    { id: 'b', command: /stop all such servers/ },
+  );
 });

@@ -8,6 +8,13 @@ export function strangerProblems(situation: Situation): readonly Problem[] {
   return situation.chain.strangers.flatMap((stranger) => {
     const id = ownerOf(stranger.address, situation);
     if (id === undefined) return [];
+    const predecessors = situation.chain.view?.recoveredFrom?.clusterIds ?? [];
+    if (predecessors.some((each) => toHex(each) === stranger.cluster)) {
+      const message = `${id} still runs in the cluster from before the recovery. It joins by itself, unless it has a quorum there`;
+      const text =
+        'if this lasts, stop all such servers, then start them: what they have written since is set aside';
+      return lasting('stranger', id, message, [step(text)]);
+    }
     const message = `${described(stranger, situation)}. It has the address of ${id}, and is ignored`;
     const move = step(`give ${id} or that process another address`);
     return lasting('stranger', id, message, [move]);

@@ -98,7 +98,7 @@ async function carryOut(
     `recovered: ${kept} takes writes, as cluster ${clusterId}. Watches have to list their keys again`,
   );
   say(
-    `while ${kept} runs, start ${lost} as usual, with or without the old data; or \`keychaindb member remove\` each`,
+    `while ${kept} runs, start ${lost} as usual (an empty one needs ${kept} in its --cluster), or remove each with \`keychaindb member remove\``,
   );
   return { backup, clusterId };
 }
