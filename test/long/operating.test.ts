@@ -14,12 +14,14 @@ import { metadataOf } from '../../src/net/dial/grpc-call.js';
 import { freeAddresses } from '../../src/net/socket/free-ports.js';
 import { until } from '../../tools/lab/base/until.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
+import { Operated } from '../support/operated.js';
 
 /* An operator's bad days, one after the other on one cluster. The clock of s1 is two hours ahead, and s3 has few descriptors. */
 
 const ahead = 'data:text/javascript,const now = Date.now; Date.now = () => now() + 7200000;';
 const lab = await Lab.plan();
-t.teardown(() => lab.stop());
+const cluster = new Operated(t, lab);
+const three = lab.ids;
 lab.named('s1').env = { NODE_OPTIONS: `--import="${ahead}"` };
 lab.named('s3').wrapper = ['sh', '-c', 'ulimit -n 256 && exec "$@"', 'sh'];
 await lab.launch();
@@ -50,16 +52,21 @@ t.test('clients that leak connections are refused, and the server goes on', asyn
 
 t.test('a server that the others cannot reach is not admitted', async (t) => {
   const [nowhere = ''] = await freeAddresses(1);
-  await lab.addServer('s4', { group: ['--join', lab.peer('s2'), '--advertise', nowhere] });
+  await lab.addServer('s4', { flags: ['--advertise', nowhere] });
+  cluster.list(three);
   lab.start('s4');
   await lab.logs('s4', new RegExp(`no coordinator can connect to it at ${nowhere}`));
   t.same(Object.keys((await client.status()).members), ['s1', 's2', 's3']);
   const { members, others } = await client.members();
   t.notOk([...members, ...others].some(({ id }) => id === 's4'));
-  await lab.kill('s4');
+  await lab.addServer('s5');
+  cluster.list(three);
+  await t.resolves(lab.launch('s5'), 'it blocks no other join');
+  await cluster.retire('s5', 's2');
+  await lab.wipe('s4');
 });
 
-t.test('a server joins again under the id of one that was removed', async (t) => {
+t.test('with --join, a server joins again under the id of one that was removed', async (t) => {
   const flags = ['--join', lab.peer('s2')];
   await lab.addServer('s4', { group: flags });
   lab.start('s4');
@@ -85,11 +92,7 @@ t.test('one wrong clock refuses no login, and status names it', async (t) => {
     problems.filter(({ kind }) => kind === 'clock-differs'),
     [{ id: 's1', message: /^the clock of s1 is 7\d{3} s ahead of the others$/ }],
   );
-  const { auth } = client;
-  await auth.addUser('root', 'secret-pw');
-  await auth.addRole('root');
-  await auth.grantRole('root', 'root');
-  await auth.enable();
+  await cluster.enableUsers('s2');
   const body = JSON.stringify({ name: 'root', password: 'secret-pw' });
   const login = await lab.fetch('s2', '/v3/auth/authenticate', { method: 'POST', body });
   const { token } = (await login.json()) as { token: string };
@@ -103,7 +106,13 @@ t.test('one wrong clock refuses no login, and status names it', async (t) => {
   t.equal((await lab.fetch('s2', '/v3/lease/grant', grant)).status, 200);
 });
 
+async function expected(): Promise<object> {
+  const { count } = await cluster.client('s2').range({ local: true, count: true, limit: 1 });
+  return { keys: count, leases: 1, users: 1, mayBeBehind: true };
+}
+
 t.test('the last server gives a backup without a quorum', async (t) => {
+  await cluster.hasAllWrites(t, three);
   for (const id of ['s1', 's3', 's4']) await lab.kill(id);
   const [file, password] = [join(lab.dir, 'backup'), join(lab.dir, 'password')];
   await writeFile(password, 'secret-pw\n');
@@ -111,7 +120,7 @@ t.test('the last server gives a backup without a quorum', async (t) => {
   const saved = await run('snapshot', 'save', file, '--local', ...endpoint('s2'), ...user);
   t.match(saved.stderr, /it may lack the newest acknowledged writes/);
   const status = JSON.parse((await run('snapshot', 'status', file, '-o', 'json')).stdout);
-  t.match(status, { keys: 1, leases: 1, users: 1, mayBeBehind: true });
+  t.match(status, await expected());
   const restored = await run(
     'snapshot',
     'restore',
@@ -123,7 +132,7 @@ t.test('the last server gives a backup without a quorum', async (t) => {
     '--peer-listen',
     '127.0.0.1:1',
   );
-  t.match(restored.stderr, /1 keys as of revision/);
+  t.match(restored.stderr, `${status.keys} keys as of revision`);
 });
 
 t.test('etcd’s Snapshot call falls back to such a backup by itself', async (t) => {
@@ -145,5 +154,5 @@ t.test('etcd’s Snapshot call falls back to such a backup by itself', async (t)
     file,
     answers.map(({ blob }: { blob: Uint8Array }) => blob),
   );
-  t.match(await statusOf(file), { keys: 1, leases: 1, users: 1, mayBeBehind: true });
+  t.match(await statusOf(file), await expected());
 });

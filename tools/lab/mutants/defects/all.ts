@@ -8,6 +8,7 @@ import { type Mutant, one } from './mutant.js';
 import { ownCluster } from './own-cluster.js';
 import { questions } from './questions.js';
 import { raft } from './raft.js';
+import { recovery } from './recovery.js';
 import { replicas } from './replicas.js';
 import { serving, streams, users, wire } from './serving.js';
 import { log, store } from './storage.js';
@@ -29,6 +30,7 @@ export const mutants: readonly Mutant[] = [
   ...questions,
   ...ownCluster,
   ...archive,
+  ...recovery,
   ...clusterFlag,
 ];
 

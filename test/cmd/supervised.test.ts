@@ -1,0 +1,38 @@
+import { execFileSync } from 'node:child_process';
+import { chmodSync, existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+
+function evaluated(script: string, env: NodeJS.ProcessEnv): string {
+  const options = {
+    cwd: new URL('../../src/cmd', import.meta.url),
+    env,
+    encoding: 'utf8',
+  } as const;
+  return execFileSync(process.execPath, ['--input-type=module', '--eval', script], options);
+}
+
+t.test('a process that listens notifies systemd, if that waits for it', async (t) => {
+  const dir = t.testdir({ 'systemd-notify': '#!/bin/sh\necho "$@" > "$0.args"' });
+  const args = join(dir, 'systemd-notify.args');
+  chmodSync(join(dir, 'systemd-notify'), 0o755);
+  const script = `(await import('./terminal/process.js')).announce({ info() {}, warn: console.log }, '')`;
+  evaluated(script, { PATH: dir });
+  t.notOk(existsSync(args));
+  const NOTIFY_SOCKET = join(dir, 'socket');
+  evaluated(script, { PATH: dir, NOTIFY_SOCKET });
+  t.equal(readFileSync(args, 'utf8'), '--ready\n');
+  t.match(evaluated(script, { PATH: join(dir, 'none'), NOTIFY_SOCKET }), /Install systemd-notify/);
+});
+
+t.test('the heap gets half of a large memory, unless the operator has set its limit', async (t) => {
+  const script = (gibibytes: number): string => `
+    (await import('node:os')).default.totalmem = () => 2 ** 40;
+    (await import('node:module')).syncBuiltinESMExports();
+    process.constrainedMemory = () => ${gibibytes} * 2 ** 30;
+    process.execve = (_, args) => console.log(args.at(-1));
+    (await import('./host/heap-limit.js')).fitHeapToMemory();`;
+  t.equal(evaluated(script(64), {}), '--max-old-space-size=32768\n');
+  t.equal(evaluated(script(0.25), {}), '');
+  t.equal(evaluated(script(64), { NODE_OPTIONS: '--max-old-space-size=512' }), '');
+});
