@@ -75,8 +75,11 @@ export class Disasters implements Surroundings {
   }
 
   storeMoves(machine: Machine): void {
-    if (this.random.chance(this.#cutChance))
-      this.schedule.after(this.random.between(0, 8), () => machine.isUp && machine.restart(true));
+    if (!this.random.chance(this.#cutChance)) return;
+    // The first cut comes at once, and the later ones spread over the steps of a move.
+    const delayMs = this.random.between(0, 12 * (1 - this.#cutChance));
+    this.#cutChance *= 0.75;
+    this.schedule.after(delayMs, () => machine.isUp && machine.restart(true));
   }
 
   #fail(what: string): void {
@@ -178,7 +181,7 @@ export class Disasters implements Surroundings {
     const refusal = await this.ask(random.pick(this.machines));
     check(refusal instanceof KeychainError, 'recovery', 'a cluster with a quorum is not recovered');
     const { lost, survivors, hasAll } = await this.#loseQuorum();
-    this.#cutChance = random.pick([0, 0.4]);
+    this.#cutChance = 1;
     const { kept, copy, clusterId, wasServing } = await this.recoverAt(random.pick(survivors));
     const former = toHex(clusterId);
     this.#ended.add(former);
