@@ -13,6 +13,7 @@ const root = fileURLToPath(new URL('../..', import.meta.url));
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
 const alerts = read('monitoring/prometheus/alerts.yml');
 const dashboard = read('monitoring/grafana/keychaindb.json');
+const ruleTests = ['alerts_test.yml', 'clusters_test.yml'];
 const known = metricNames();
 
 function metricsIn(text: string): readonly string[] {
@@ -37,8 +38,15 @@ t.test('every alert is answered by a section of the operations guide', async (t)
   t.equal(sections.size, named.length);
 });
 
+t.test('every alert has a test for promtool', async (t) => {
+  const tests = ruleTests.map((file) => read(`monitoring/prometheus/${file}`)).join();
+  for (const [, name = ''] of alerts.matchAll(/- alert: (\w+)/g)) {
+    t.ok(new RegExp(`alertname(: |=")${name}\\b`).test(tests), name);
+  }
+});
+
 t.test('WritesSlow counts every kind of write', async (t) => {
-  const [, verbs = ''] = /alert: WritesSlow\n.*verb=~"([^"]*)"/.exec(alerts) ?? [];
+  const [, verbs = ''] = /alert: WritesSlow\n.*?verb=~"([^"]*)"/s.exec(alerts) ?? [];
   t.same(verbs.split('|').sort(), [...writeVerbs].sort());
 });
 
@@ -77,7 +85,7 @@ t.test('promtool accepts the rules and their tests', needs('promtool'), async (t
   for (const args of [
     ['check', 'rules', 'alerts.yml'],
     ['check', 'config', 'prometheus.yml'],
-    ['test', 'rules', 'alerts_test.yml'],
+    ['test', 'rules', ...ruleTests],
   ]) {
     t.match(execFileSync(promtool, args, { cwd }).toString(), 'SUCCESS', args.join(' '));
   }

@@ -42,7 +42,8 @@ groups:
           description: "{{ $labels.id }} runs and has not served for 2 minutes."
           runbook: docs/operations.md#nodenotserving
       - alert: ReplicaLags
-        expr: "keychaindb_replica_lag_seconds > 1"
+        # A replica without reads confirms its state only twice in --detection-ms.
+        expr: "keychaindb_replica_lag_seconds > 1 unless keychaindb_replica_lag_seconds < ignoring (role) group_left keychaindb_detection_seconds"
         for: 1m
         labels:
           severity: warning
@@ -61,7 +62,8 @@ groups:
           runbook: docs/operations.md#processdown
       - alert: ReadLeaseInvalid
         expr: "keychaindb_serving == 1 and keychaindb_read_lease_valid == 0"
-        for: 5s
+        # Longer than a scrape interval: every failover makes the lease invalid for a moment.
+        for: 20s
         labels:
           severity: critical
         annotations:
@@ -125,7 +127,11 @@ groups:
           description: "What comes beyond the bound is refused with OVERLOADED."
           runbook: docs/operations.md#queuenearlyfull
       - alert: WritesSlow
-        expr: 'histogram_quantile(0.99, sum by (job, namespace, cluster, le) (rate(keychaindb_request_duration_seconds_bucket{role="proxy",verb=~"put|delete|txn|compact|grantLease|revokeLease|changeAuth"}[2m]))) > 0.5'
+        # The limit is --slow. Releases before 0.4.0 do not export it, and get its default.
+        expr: >-
+          histogram_quantile(0.99, sum by (job, namespace, cluster, le) (rate(keychaindb_request_duration_seconds_bucket{role="proxy",verb=~"put|delete|txn|compact|grantLease|revokeLease|changeAuth"}[2m])))
+          > (max by (job, namespace, cluster) (keychaindb_slow_write_seconds)
+            or 0.5 * group by (job, namespace, cluster) (keychaindb_request_duration_seconds_bucket{le="+Inf"}))
         for: 2m
         labels:
           severity: warning
@@ -153,7 +159,12 @@ groups:
           description: "They may have been applied."
           runbook: docs/operations.md#outcomeunknown
       - alert: DataCorrupt
-        expr: 'increase(keychaindb_requests_total{role="node",reason="CORRUPT"}[10m]) > 0 or (keychaindb_requests_total{role="node",reason="CORRUPT"} unless keychaindb_requests_total offset 10m) > 0'
+        # The scrub finds damage that no request reads.
+        expr: >-
+          max_over_time(keychaindb_store_damaged[10m]) > 0
+          or time() - (keychaindb_store_discarded_timestamp_seconds > 0) < 600
+          or increase(keychaindb_requests_total{role="node",reason="CORRUPT"}[10m]) > 0
+          or (keychaindb_requests_total{role="node",reason="CORRUPT"} unless keychaindb_requests_total offset 10m) > 0
         for: 0s
         labels:
           severity: critical
@@ -210,7 +221,10 @@ groups:
           runbook: docs/operations.md#watchesbehind
       - alert: EventLoopBlocked
         # The greatest since the last scrape: one long stall is less than a hundredth of the samples.
-        expr: 'max_over_time(nodejs_eventloop_lag_max_seconds{job=~"keychaindb.*"}[1m]) > 0.35'
+        # The limit is half of --detection-ms, or of its default for releases before 0.4.0.
+        expr: >-
+          max_over_time(nodejs_eventloop_lag_max_seconds{job=~"keychaindb.*"}[1m])
+          > (keychaindb_detection_seconds / 2 or 0.35 + 0 * nodejs_eventloop_lag_max_seconds)
         for: 0s
         labels:
           severity: warning
@@ -237,7 +251,7 @@ groups:
           description: "Writes will stall when RocksDB must wait for compactions."
           runbook: docs/operations.md#compactionbehind
       - alert: DescriptorsHigh
-        expr: 'process_open_fds{job=~"keychaindb.*"} > 0.8 * process_max_fds'
+        expr: 'process_open_fds{job=~"keychaindb.*"} > 0.8 * process_max_fds or keychaindb_connections > 0.8 * keychaindb_connections_limit'
         for: 1m
         labels:
           severity: warning
@@ -255,7 +269,10 @@ groups:
           description: "Its queues are bounded; what is beyond is RocksDB, large values, or a leak."
           runbook: docs/operations.md#memoryhigh
       - alert: CertificateExpires
-        expr: "keychaindb_certificate_expires_timestamp_seconds - time() < 14 * 86400"
+        # A short-lived certificate is usually renewed when a third of its life is left.
+        expr: >-
+          keychaindb_certificate_expires_timestamp_seconds - time() < 14 * 86400
+          unless keychaindb_certificate_expires_timestamp_seconds - time() > ignoring (purpose) group_left keychaindb_certificate_lifetime_seconds / 5
         for: 1m
         labels:
           severity: warning
@@ -263,3 +280,64 @@ groups:
           summary: "a certificate of {{ $labels.id }} expires in {{ $value | humanizeDuration }}"
           description: "After that nobody can connect with TLS: the certificate is for {{ $labels.purpose }}."
           runbook: docs/operations.md#certificateexpires
+      - alert: ArchiveBehind
+        expr: >-
+          max by (job, namespace, cluster) (keychaindb_archive_lag_seconds) > 60
+          or max by (job, namespace, cluster) (keychaindb_archive_shipping) == 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "the archive is over a minute behind, or no node writes it"
+          description: "The loss of all disks would lose the writes that it lacks."
+          runbook: docs/operations.md#archivebehind
+      - alert: CopiesFew
+        expr: >-
+          max by (job, namespace, cluster) (keychaindb_members{state="SERVING"} and ignoring (state) keychaindb_raft_is_leader == 1)
+          < max by (job, namespace, cluster) (keychaindb_raft_members and keychaindb_raft_is_leader == 1)
+          and on (job, namespace, cluster) keychaindb_build_info{role="server"}
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "only {{ $value }} of the voting servers hold a copy"
+          description: "The cluster tolerates fewer failures than its size promises."
+          runbook: docs/operations.md#copiesfew
+      - alert: ClockDiffers
+        expr: "max by (job, namespace, cluster, member) (abs(keychaindb_member_clock_ahead_seconds)) > 0"
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the clock of {{ $labels.member }} is off by {{ $value | humanizeDuration }}"
+          description: "Certificates and the times in the log depend on it."
+          runbook: docs/operations.md#clockdiffers
+      - alert: StrangerSeen
+        expr: "keychaindb_strangers > 0"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.id }} meets a process of another cluster"
+          description: "It is ignored, but may have the address of a member."
+          runbook: docs/operations.md#strangerseen
+      - alert: HeapHigh
+        expr: "keychaindb_heap_live_bytes / keychaindb_heap_limit_bytes > 0.8"
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the heap of {{ $labels.id }} is {{ $value | humanizePercentage }} full"
+          description: "A head with a full heap refuses writes that add data."
+          runbook: docs/operations.md#heaphigh
+      - alert: ScrubOverdue
+        expr: >-
+          time() - keychaindb_store_checked_timestamp_seconds > 7 * 86400
+          and ignoring (role) time() - process_start_time_seconds > 2 * 86400
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the store of {{ $labels.id }} has not passed a check for a week"
+          description: "Damage may go unnoticed until the other copies are needed."
+          runbook: docs/operations.md#scruboverdue

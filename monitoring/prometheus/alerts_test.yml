@@ -88,10 +88,10 @@ tests:
       - series: 'keychaindb_read_lease_valid{role="node",id="node-1"}'
         values: "1 0x9"
     alert_rule_test:
-      - eval_time: 0s
+      - eval_time: 15s
         alertname: ReadLeaseInvalid
         exp_alerts: []
-      - eval_time: 15s
+      - eval_time: 30s
         alertname: ReadLeaseInvalid
         exp_alerts:
           - exp_labels:

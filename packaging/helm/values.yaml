@@ -23,7 +23,8 @@ resources:
 
 # Certificates come from `existingSecret`, or from cert-manager, or else from Helm. Helm keeps its CA in the secret NAME-ca for
 # ten years, and issues all other certificates again at each upgrade. `helm template`, and so Argo CD, can't read that secret
-# and would make a new CA each time: choose one of the other sources there.
+# and would make a new CA each time: choose one of the other sources there. A later change of the source must keep the CA and the
+# common name, or restarted servers can't reach the others.
 tls:
   # Each name gets the secret NAME-client-<name> with ca.crt, tls.crt and tls.key, except with `existingSecret`.
   clients: [app]
@@ -74,7 +75,8 @@ archive:
   plain: false
   keep: 7d
   # What happens if the volumes of all members are empty, and the archive is not. `latest`, a revision, or a time such as
-  # 2026-12-28T10:00:00Z restores. `none` begins an empty cluster. Empty: the servers wait.
+  # 2026-12-28T10:00:00Z restores. `none` begins an empty cluster. Empty: the servers wait. Clear a revision or a time
+  # afterwards, or the next loss of all volumes goes back to it again.
   restore: ""
   # The timeline to restore, if the archive has several.
   timeline: ""
@@ -98,8 +100,8 @@ monitoring:
   dashboard: false
   # The labels by which your Prometheus selects monitors and rules.
   labels: {}
-  # Some alerts need two scrapes in 30 s.
-  interval: 10s
+  # Some alerts fire after 10 s, so with a longer interval one unlucky scrape raises them.
+  interval: 5s
   # With `tls.existingSecret`: a secret with ca.crt, tls.crt and tls.key of a client.
   clientSecret: ""
 

@@ -5,14 +5,11 @@ import { systemClock } from '../../src/base/clock.js';
 import type { KeychainError } from '../../src/base/errors.js';
 import { clusterVerbs } from '../../src/client/cluster-verbs.js';
 import type { View } from '../../src/gen/keychaindb/v1/coordinator.js';
-import { KeyValue } from '../../src/gen/mvccpb/kv.js';
-import { seal, unseal } from '../../src/log/record.js';
-import { RocksEngine } from '../../src/log/rocks-engine.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { differencesFromReplay } from '../../tools/lab/processes/inspect.js';
 import { Load } from '../../tools/lab/processes/load.js';
 import { Recorder } from '../../tools/lab/processes/recorder.js';
-import { newestRecordOf } from '../log-tools/support.js';
+import { alter, type Change, change, flip } from '../support/changed-records.js';
 import { refusal } from '../support/refusal.js';
 
 /* R18 with real processes and stores. */
@@ -57,23 +54,7 @@ async function statusUntil(
   }
 }
 
-type Change = (record: Uint8Array, stored: Uint8Array) => Uint8Array;
-
-const alter: Change = (record, stored) => {
-  const object = KeyValue.decode(unseal(record, stored));
-  return seal(record, KeyValue.encode({ ...object, value: Buffer.from('altered') }).finish());
-};
 const often = ['--compare-interval', '500ms'];
-const flip: Change = (_, stored) => stored.map((byte, i) => (i === 3 ? byte ^ 0xff : byte));
-
-/** Changes what is stored under a key at a node that doesn't run. */
-async function change(lab: Lab, id: string, key: string, by: Change): Promise<void> {
-  const record = await newestRecordOf(lab.named(id).dataDir, key);
-  const engine = await RocksEngine.open(lab.named(id).dataDir);
-  const value = by(record, (await engine.get(record)) ?? new Uint8Array(0));
-  await engine.write([{ type: 'put', key: record, value }], { sync: true });
-  await engine.close();
-}
 
 /** Kills a node, changes what is stored under a key of its store, and starts it again with these flags. */
 async function restartWith(
@@ -85,7 +66,7 @@ async function restartWith(
 ): Promise<void> {
   await lab.kill(id);
   await lab.serving(all.filter((other) => other !== id));
-  await change(lab, id, key, by);
+  await change(lab.named(id).dataDir, key, by);
   const [command = '', ...args] = lab.named(id).argv;
   lab.adopt(id, spawn(command, [...args, ...flags], { stdio: 'ignore' }));
   await lab.serving(all);
@@ -162,7 +143,7 @@ t.test('what is wrong in a store is found, shown, and mended', async (t) => {
     await lab.kill('node-1');
     await lab.serving(['node-2']);
     await lab.kill('node-2');
-    await change(lab, 'node-2', 'key-9', flip);
+    await change(lab.named('node-2').dataDir, 'key-9', flip);
     lab.start('node-2');
     await lab.serving(['node-2']);
     const { problems } = await statusUntil(lab, (report) => {
