@@ -1,0 +1,240 @@
+/* A real control plane with the kubelet's stand-in, and what an operator does in one of its namespaces. */
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { chmodSync, mkdirSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import type { Test } from 'tap';
+import type { StatusReport } from '../../src/api/status/report.js';
+import { version } from '../../src/base/version.js';
+import { Kubelet } from '../../tools/lab/kubelet/kubelet.js';
+import type { Pod, Texts } from '../../tools/lab/kubelet/objects.js';
+import type { RunningPod } from '../../tools/lab/kubelet/running-pod.js';
+import { Lab, main } from '../../tools/lab/processes/cluster.js';
+import { filesOf } from '../../tools/lab/processes/command-lines.js';
+import { Containers } from '../../tools/lab/processes/containers.js';
+import { ControlPlane } from '../../tools/lab/programs/control-plane.js';
+import { programPath } from '../support/programs.js';
+import { root } from '../support/release-builds.js';
+
+const waitMs = 240_000;
+const controllers = [
+  'statefulset',
+  'job',
+  'endpointslice',
+  'disruption',
+  'garbagecollector',
+  'serviceaccount',
+  'persistentvolume-binder',
+  'pvc-protection',
+];
+
+export interface Kubernetes {
+  readonly plane: ControlPlane;
+  readonly kubelet: Kubelet;
+  /** The operator's folder, with packaging/ as in a checkout. */
+  readonly dir: string;
+}
+
+/** It has no nodes yet. @param images the built checkout for each name */
+export async function startKubernetes(t: Test, images: Texts): Promise<Kubernetes> {
+  const store = await Lab.found({ count: 1, isSecure: true, flags: ['--detection-ms=30000'] });
+  const { dir } = store;
+  const plane = await ControlPlane.create({
+    dir: join(dir, 'plane'),
+    urls: [store.urlOf(store.named('s1').grpc)],
+    tls: filesOf(store, 'app'),
+    pathOf: programPath,
+    flags: {
+      // On by default from Kubernetes 1.35.
+      'kube-apiserver': { 'feature-gates': 'PodTopologyLabelsAdmission=true' },
+      'kube-controller-manager': { 'leader-elect': 'false', controllers: controllers.join() },
+      'kube-scheduler': { 'leader-elect': 'false' },
+    },
+  });
+  let kubelet: Kubelet | undefined;
+  t.teardown(async () => {
+    await kubelet?.stop();
+    await plane.stop();
+    await store.stop();
+  });
+  await plane.startApiServer(waitMs);
+  plane.startControllers();
+  for (const build of Object.values(images)) chmodSync(join(build, 'dist/src/cmd/main.js'), 0o755);
+  kubelet = new Kubelet({ plane, containers: await Containers.start(dir, []), dir, images });
+  const home = join(dir, 'home');
+  mkdirSync(home);
+  const links = {
+    packaging: join(root, 'packaging'),
+    keychaindb: main,
+    helm: programPath('helm'),
+    kubectl: programPath('kubectl'),
+  };
+  for (const [name, target] of Object.entries(links)) symlinkSync(target, join(home, name));
+  return { plane, kubelet, dir: home };
+}
+
+/** Prints each key whose write was acknowledged. */
+const writerScript = `
+  const { connect } = await import('/opt/keychaindb/dist/src/client/client.js');
+  const [endpoint, name] = process.argv.slice(1);
+  const tls = { ca: '/certs/ca.crt', cert: '/certs/tls.crt', key: '/certs/tls.key' };
+  const client = connect({ endpoints: [endpoint], tls, timeoutMs: 60000 });
+  process.on('SIGTERM', () => process.exit());
+  for (let i = 0; ; i += 1) {
+    const key = 'app/' + name + '/' + i;
+    const start = Date.now();
+    console.log(await client.put(key, 'v').then(() => key, (error) => 'failed: ' + error.message));
+    if (Date.now() - start > 3000) console.log('waited', Date.now() - start, 'ms until', new Date());
+    await new Promise((resolve) => setTimeout(resolve, 100));
+  }`;
+
+/** A namespace with the pod security level `restricted`. Its release, if it has one, is called keychaindb. */
+export class Namespace {
+  readonly name: string;
+  readonly #cluster: Kubernetes;
+
+  private constructor(cluster: Kubernetes, name: string) {
+    this.name = name;
+    this.#cluster = cluster;
+  }
+
+  static async create(cluster: Kubernetes, name: string): Promise<Namespace> {
+    const namespace = new Namespace(cluster, name);
+    const metadata = { name, labels: { 'pod-security.kubernetes.io/enforce': 'restricted' } };
+    await cluster.plane
+      .call(`/api/v1/namespaces/${name}`, 'PATCH', { metadata })
+      .catch(() => cluster.plane.call('/api/v1/namespaces', 'POST', { metadata }));
+    await namespace.until(
+      'an account',
+      async () => (await namespace.list('serviceaccounts')).length > 0,
+    );
+    await namespace.shell(
+      `cp ${cluster.plane.kubeconfig} $KUBECONFIG; kubectl config set-context --current --namespace ${name}`,
+    );
+    return namespace;
+  }
+
+  get started(): readonly RunningPod[] {
+    return this.#cluster.kubelet.pods(this.name);
+  }
+
+  pod(name: string): RunningPod {
+    return this.#cluster.kubelet.pod(this.name, name);
+  }
+
+  /** Runs an operator's commands, and resolves with their output. The stand-in answers a `kubectl exec`. */
+  async shell(script: string): Promise<string> {
+    const [, pod, line] = /^kubectl exec (?:-n \S+ )?(\S+) -- (.*)$/.exec(script) ?? [];
+    if (pod !== undefined && line !== undefined) {
+      const { code, output } = await this.pod(pod).exec(line.split(' '));
+      if (code === 0) return output;
+      throw new Error(`${script}: ${output}`);
+    }
+    const { dir } = this.#cluster;
+    const env = {
+      PATH: `${dir}:${process.env['PATH']}`,
+      HOME: dir,
+      KUBECONFIG: join(dir, `${this.name}.config`),
+    };
+    const running = promisify(execFile)('sh', ['-ec', script], { cwd: dir, env, timeout: waitMs });
+    return (await running.catch((error: Error) => this.#fail(error.message))).stdout;
+  }
+
+  keychaindb(line: string): Promise<string> {
+    return this.shell(`kubectl exec keychaindb-0 -- keychaindb ${line} --timeout=60s`);
+  }
+
+  /** Resolves with the notes. */
+  upgrade(values: string): Promise<string> {
+    return this.shell(`helm upgrade keychaindb packaging/helm --reset-then-reuse-values ${values}`);
+  }
+
+  /** Resolves when every pod is up to date and ready, and the cluster is healthy with exactly these servers. */
+  async settled(members: number, replicas = 0): Promise<StatusReport> {
+    await this.shell('kubectl rollout status statefulset');
+    await this.until(`${members + replicas} ready pods`, async () => {
+      const pods = await this.list<Pod>('pods?labelSelector=app.kubernetes.io/name');
+      return pods.length === members + replicas && pods.every(isReady);
+    });
+    const output = await this.keychaindb('wait --for healthy -o json').catch((error: Error) =>
+      this.#fail(error.message),
+    );
+    const report: StatusReport = JSON.parse(output.split('\n', 1).join());
+    const spares = report.nodes.filter(({ spare }) => spare).length;
+    assert.deepEqual(
+      [report.nodes.length - spares, report.coordinators.length, spares],
+      [members, members, replicas],
+    );
+    return report;
+  }
+
+  async list<Kind>(kind: string): Promise<readonly Kind[]> {
+    return (
+      await this.#cluster.plane.call<{ items: Kind[] }>(`/api/v1/namespaces/${this.name}/${kind}`)
+    ).items;
+  }
+
+  async create(kind: string, name: string, content: object): Promise<void> {
+    await this.#cluster.plane.call(`/api/v1/namespaces/${this.name}/${kind}`, 'POST', {
+      metadata: { name },
+      ...content,
+    });
+  }
+
+  until(what: string, isSo: () => Promise<boolean>): Promise<void> {
+    return this.#cluster.plane
+      .until(what, isSo, waitMs)
+      .catch(() => this.#fail(`not seen: ${what}`));
+  }
+
+  /** Starts a pod that writes with the certificate in the secret `app`. */
+  async startWriter(name: string, endpoint: string): Promise<void> {
+    const container = {
+      name,
+      image: `keychaindb:${version()}`,
+      command: ['node', '--input-type=module', '-e', writerScript, endpoint, name],
+      volumeMounts: [{ name: 'certs', mountPath: '/certs', readOnly: true }],
+      securityContext: {
+        runAsNonRoot: true,
+        allowPrivilegeEscalation: false,
+        capabilities: { drop: ['ALL'] },
+        seccompProfile: { type: 'RuntimeDefault' },
+      },
+    };
+    const volumes = [{ name: 'certs', secret: { secretName: 'app' } }];
+    await this.create('pods', name, {
+      spec: {
+        containers: [container],
+        volumes,
+        restartPolicy: 'Never',
+        automountServiceAccountToken: false,
+      },
+    });
+    await this.nextWrite();
+  }
+
+  /** The keys of all writers in this namespace. */
+  get acknowledged(): readonly string[] {
+    return this.started.flatMap(({ log }) => log.match(/^app\/.*(?=\n)/gm) ?? []);
+  }
+
+  nextWrite(): Promise<void> {
+    const before = this.acknowledged.length;
+    return this.until('a write', async () => this.acknowledged.length > before);
+  }
+
+  #fail(message: string): never {
+    const logs = this.started
+      .slice(-5)
+      .map(({ pod, log }) => `${pod.metadata.name}: ${log.slice(-1_500)}`);
+    throw new Error([message, ...logs].join('\n'));
+  }
+}
+
+export function isReady({ metadata, status: { conditions = [] } }: Pod): boolean {
+  return (
+    !metadata.deletionTimestamp &&
+    conditions.some(({ type, status }) => type === 'Ready' && status === 'True')
+  );
+}

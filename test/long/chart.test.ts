@@ -1,0 +1,274 @@
+/* The procedures of docs/kubernetes.md, with real helm and kubectl, under a writing client. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import type { StatusReport } from '../../src/api/status/report.js';
+import { version } from '../../src/base/version.js';
+import type { Data, Pod } from '../../tools/lab/kubelet/objects.js';
+import { whyNoContainers } from '../../tools/lab/processes/containers.js';
+import { needs } from '../support/programs.js';
+import { built, needsHistory, root } from '../support/release-builds.js';
+import { isReady, type Kubernetes, Namespace, startKubernetes } from './chart-cluster.js';
+
+const programs = needs(
+  'helm',
+  'kubectl',
+  'curl',
+  'kube-apiserver',
+  'kube-controller-manager',
+  'kube-scheduler',
+);
+const skip = programs.skip || needsHistory.skip || (whyNoContainers() ?? false);
+const manifest = 'packaging/kubernetes/keychaindb.yaml';
+const manifestSteps = (
+  readFileSync(join(root, manifest), 'utf8').match(/(?<=^# {3}).*/gm) ?? []
+).join('\n');
+const endpoint = 'keychaindb.store.svc:7400';
+const archive = '--set archive.existingClaim=archive,archive.keySecret=archive';
+const users = `--set-json 'auth=${JSON.stringify({
+  enabled: true,
+  users: { app: { roles: ['app'] }, ann: { roles: ['root'], passwordSecret: 'ann' } },
+  roles: { app: [{ access: 'both', prefix: 'app/' }] },
+})}'`;
+
+/** The namespaces of a release, and of its client. */
+interface Places {
+  readonly store: Namespace;
+  readonly shop: Namespace;
+}
+
+async function nothingIsLost(t: Test, { store, shop }: Places): Promise<void> {
+  await shop.nextWrite();
+  const { acknowledged } = shop;
+  const stored = new Set((await store.keychaindb('ls app/')).split('\n'));
+  t.same(
+    acknowledged.filter((key) => !stored.has(key)),
+    [],
+    `all ${acknowledged.length} acknowledged writes are there`,
+  );
+  t.same(
+    shop.started.flatMap(({ log }) => log.match(/^failed: .*/gm) ?? []),
+    [],
+    'no write has failed',
+  );
+  t.same(
+    store.started.filter(({ restarts }) => restarts > 0).map(({ log }) => log.slice(-3_000)),
+    [],
+    'no container has crashed',
+  );
+}
+
+/** Runs the commands for shrinking that Helm has printed. */
+async function follow(store: Namespace, advice: string): Promise<void> {
+  for (const line of advice.match(/(?<=^ +)kubectl .*(remove|pvc).*/gm) ?? [])
+    await store.shell(line);
+}
+
+/** An HTTP request from the writer's pod. @param flags of curl */
+async function request(
+  shop: Namespace,
+  url: string,
+  flags = '--cert /certs/tls.crt --key /certs/tls.key',
+): Promise<string> {
+  return shop.shell(
+    `kubectl exec writer -- curl -sS --cacert /certs/ca.crt ${flags} https://${url}`,
+  );
+}
+
+async function install(t: Test, { kubelet }: Kubernetes, { store, shop }: Places): Promise<void> {
+  await kubelet.addNode('n1', 'a');
+  await kubelet.addNode('n2', 'b');
+  await store.shell('helm install keychaindb packaging/helm --set image=first');
+  await store.until('the third member stays pending', async () =>
+    /2 node\(s\) didn't match pod anti-affinity/.test(JSON.stringify(await store.list('pods'))),
+  );
+  t.same((await store.list<Pod>('pods')).map(({ spec }) => spec.nodeName).sort(), [
+    'n1',
+    'n2',
+    undefined,
+  ]);
+  await kubelet.addNode('n3', 'c');
+  t.same((await store.settled(3)).nodes.map(({ zone }) => zone).sort(), ['a', 'b', 'c']);
+  for (const name of ['n4', 'n5']) await kubelet.addNode(name);
+
+  const [secret] = await store.list<Data>(
+    'secrets?fieldSelector=metadata.name=keychaindb-client-app',
+  );
+  await shop.create('secrets', 'app', { data: secret?.data });
+  await shop.startWriter('writer', endpoint);
+  t.match(await request(shop, `${endpoint}/metrics`, '--include'), /CERTIFICATE_NEEDED/);
+  await store.shell("kubectl wait pdb/keychaindb --for 'jsonpath={.status.disruptionsAllowed}=1'");
+}
+
+/** @param issue makes certificates for 800 days */
+async function renew(
+  t: Test,
+  { store, shop }: Places,
+  domain: string,
+  issue: () => Promise<unknown>,
+): Promise<void> {
+  const before = store.started.length;
+  await issue();
+  for (const i of [0, 1, 2]) {
+    await store.until('the new certificate', async () => {
+      const shown = await request(
+        shop,
+        `keychaindb-${i}.keychaindb-servers${domain}:7400/livez`,
+        '--verbose',
+      );
+      return Date.parse(/expire date: (.*)/.exec(shown)?.[1] ?? '') > Date.now() + 799 * 86_400_000;
+    });
+  }
+  t.equal(store.started.length, before);
+}
+
+const secondDay: Readonly<Record<string, (t: Test, places: Places) => Promise<void>>> = {
+  async 'a volume and its pod are deleted'(t, { store }) {
+    await store.shell('kubectl delete pvc/data-keychaindb-0 pod/keychaindb-0');
+    t.ok((await store.settled(3)).coordinators.some(({ id }) => id === 'keychaindb-0-2'));
+  },
+
+  'an upgrade renews the certificates without a restart': (t, places) =>
+    renew(t, places, '.store.svc', () => places.store.upgrade('--set tls.days=800')),
+
+  async 'members and replicas are added without a restart'(t, { store, shop }) {
+    const before = store.started.length;
+    await store.upgrade('--set members=5,readReplicas=1');
+    await store.settled(5, 1);
+    t.equal(store.started.length, before + 3);
+    await store.until('a read at the service of the replicas', async () =>
+      /"dg=="/.test(
+        await request(shop, `keychaindb-replica.store.svc:7400/v1/keys/${shop.acknowledged[0]}`),
+      ),
+    );
+  },
+
+  async 'the notes say how to finish shrinking'(_, { store }) {
+    await follow(store, await store.upgrade('--set members=3,readReplicas=0'));
+    await store.settled(3);
+  },
+
+  async 'an upgrade changes the image, and adds users and the archive'(t, { store, shop }) {
+    await store.create('secrets', 'ann', { stringData: { password: 'secret' } });
+    await store.create('secrets', 'archive', { stringData: { key: '5a3c'.repeat(16) } });
+    await store.create('persistentvolumeclaims', 'archive', {
+      spec: { accessModes: ['ReadWriteMany'], resources: { requests: { storage: '1Gi' } } },
+    });
+    await store.upgrade(`--set image=second ${users} ${archive}`);
+    await store.settled(3);
+    t.equal(store.pod('keychaindb-0').pod.spec.containers[0].image, 'second');
+    t.match(await request(shop, `${endpoint}/v1/keys/other`), /NOT_PERMITTED/);
+    t.match(await store.keychaindb('user ls'), /ann +yes +root/);
+  },
+
+  async 'all volumes are lost, and the release is installed from the archive'(t, { store, shop }) {
+    await shop.shell('kubectl delete pod writer');
+    await store.until('the archive has every write', async () => {
+      const report: StatusReport = JSON.parse(await store.keychaindb('status -o json'));
+      return report.nodes.every(({ revision }) => revision === report.archive?.revision);
+    });
+    await store.shell(
+      'helm uninstall keychaindb; kubectl delete pvc -l app.kubernetes.io/name=keychaindb',
+    );
+    t.equal((await store.list('persistentvolumeclaims')).length, 1);
+    await store.shell(
+      `helm install keychaindb packaging/helm ${users} ${archive} --set archive.restore=latest`,
+    );
+    await store.settled(3);
+    await shop.startWriter('next-writer', endpoint);
+  },
+
+  async 'a later loss of the first volume restores nothing, and kubectl scale adds a member'(
+    _,
+    { store },
+  ) {
+    await store.shell('kubectl delete pvc/data-keychaindb-0 pod/keychaindb-0');
+    await store.shell('kubectl scale statefulset keychaindb --replicas 4');
+    await store.settled(4);
+  },
+};
+
+const fromManifest: typeof secondDay = {
+  async 'a cluster of the manifest of 0.3.0 is upgraded'(_, { store }) {
+    await store.shell(manifestSteps.replace(manifest, join(built('0.3.0'), manifest)));
+    await store.shell(
+      'kubectl create secret generic app --from-file=certs/ca.crt,tls.crt=certs/app.crt,tls.key=certs/app.key',
+    );
+    await store.shell('kubectl rollout status statefulset');
+    await store.startWriter('writer', 'keychaindb.default.svc:7400');
+    await store.shell(`kubectl apply -f ${manifest}`);
+    await store.settled(3);
+  },
+
+  'an own secret is renewed without a restart': (t, places) =>
+    renew(t, places, '', () =>
+      places.store.shell(
+        `kubectl delete secret keychaindb-certs\n${manifestSteps.replaceAll('keychaindb certs', '$& --days 800')}`,
+      ),
+    ),
+
+  async 'Helm takes it over without a restart'(t, { store }) {
+    const before = store.started.length;
+    await store.shell(
+      'helm install keychaindb packaging/helm -f packaging/kubernetes/values.yaml --take-ownership --server-side=false',
+    );
+    await store.settled(3);
+    t.equal(store.started.length, before);
+  },
+
+  async 'shrinking below the quorum is refused until the members are removed'(t, { store }) {
+    const refusal = await store.upgrade('--set members=1').catch(String);
+    t.match(refusal, /members=1 may cost the quorum/);
+    await follow(store, refusal);
+    await store.until(
+      'one ready member',
+      async () =>
+        (await store.list<Pod>('pods?labelSelector=app.kubernetes.io/name')).filter(isReady)
+          .length === 1,
+    );
+    await store.upgrade('--set members=1');
+    await store.settled(1);
+  },
+
+  async 'the members return on the volumes that were kept'(_, { store }) {
+    await store.upgrade('--set members=3');
+    await store.settled(3);
+  },
+};
+
+/** Each step builds on the one before, so the first failure ends them. */
+async function run(t: Test, steps: typeof secondDay, places: Places): Promise<void> {
+  for (const [name, step] of Object.entries(steps)) {
+    await t.test(name, (t) => step(t, places).then(() => nothingIsLost(t, places)));
+    if (!t.passing()) break;
+  }
+  for (const { log } of places.shop.started) {
+    for (const line of log.match(/^waited .*/gm) ?? []) t.comment(`a write ${line}`);
+  }
+}
+
+t.test('the chart', { skip }, async (t) => {
+  const images = {
+    first: root,
+    second: root,
+    [`keychaindb:${version()}`]: root,
+    'keychaindb:0.3.0': built('0.3.0'),
+  };
+  const cluster = await startKubernetes(t, images);
+  const places = {
+    store: await Namespace.create(cluster, 'store'),
+    shop: await Namespace.create(cluster, 'shop'),
+  };
+  await t.test('the image alone gives a secure cluster, on three nodes', (t) =>
+    install(t, cluster, places),
+  );
+  if (!t.passing()) return;
+  const old = await Namespace.create(cluster, 'default');
+  t.jobs = 2;
+  await Promise.all([
+    t.test('the second day', { buffered: true }, (t) => run(t, secondDay, places)),
+    t.test('a cluster of the manifest', { buffered: true }, (t) =>
+      run(t, fromManifest, { store: old, shop: old }),
+    ),
+  ]);
+});
