@@ -70,7 +70,11 @@ async function moveToSuccessor(server: StartingServer, host: Host): Promise<void
 /** Does a server that `--initial-cluster` names have to join, because the group that it founded has ended? */
 async function returnsAsFounder(server: StartingServer, host: Host): Promise<boolean> {
   const { id, node, address, named, coordinatorDir } = server;
-  if (node !== undefined) return node.contact?.isReturning === true;
+  if (node !== undefined)
+    return (
+      node.contact?.isReturning === true ||
+      (await storedCluster(node)).view?.recoveredFrom !== undefined
+    );
   const { answers } = await takeSurvey({ ...Survivor.decode(noBytes), address }, named, host);
   const isMissed = answers.some(
     ({ view }) =>

@@ -7,6 +7,7 @@ import { type RecoveryPlan, RecoveryService } from '../../../src/gen/keychaindb/
 import { noPages } from '../../../src/net/http/web-pages.js';
 import { isVoter } from '../../../src/raft/group.js';
 import type { ServerConfig } from '../../../src/server/config.js';
+import { coordinatorsMax } from '../../../src/server/place.js';
 import { CheckFailure, check } from '../base/check.js';
 import { SeededRandom } from '../base/seeded-random.js';
 import { Machine, type Surroundings } from './machine.js';
@@ -162,11 +163,10 @@ export class Disasters implements Surroundings {
     const isBack = (machine: Machine): boolean => {
       const { raft, node, cluster } = machine;
       if (cluster !== running[0]?.cluster) return false;
+      const votes = running.filter((each) => each.raft !== undefined).length;
+      const needsVote = this.voters.includes(machine) && votes < coordinatorsMax;
       if (raft === undefined)
-        return (
-          !this.voters.includes(machine) &&
-          (serves(machine) || node?.state.replica.isCurrent === true)
-        );
+        return !needsVote && (serves(machine) || node?.state.replica.isCurrent === true);
       return (
         serves(machine) &&
         running.every((each) => !each.raft || isVoter(each.raft.appliedEntry.group, raft.id))
@@ -199,6 +199,10 @@ export class Disasters implements Surroundings {
     const emptied = lost.filter(() => this.voters.includes(this.named(kept)) && random.chance(0.3));
     for (const machine of emptied) machine.loseDisks();
     await this.bringBack(lost);
+    // The usual command line also works at later starts, with a vote or without.
+    const restarted = lost.find(({ raft }) => raft === undefined) ?? this.named(kept);
+    restarted.crash(false);
+    await this.bringBack([restarted]);
     await this.checkData(known + 2 ** 29);
     for (const machine of this.machines.filter(
       (each) => each.id !== kept && !emptied.includes(each),
