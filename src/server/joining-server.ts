@@ -1,10 +1,13 @@
+import { combineLatest, takeWhile } from 'rxjs';
 import { pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { decodeRegistry } from '../coordinator/registry/registry-state.js';
+import { isVoter } from '../raft/group.js';
 import { type ClusterVerbs, retriedVerbs } from '../retry/cluster-verbs.js';
 import type { CoordinatorRole } from './coordinator.js';
 import type { ServerList } from './founding.js';
 import { type ClusterFacts, type JoiningStep, joiningStep } from './joining.js';
+import type { NodeRole } from './node.js';
 import type { PlaceOptions } from './place.js';
 import { probeOwnAddress } from './reachable.js';
 import { WaitReason } from './waiting.js';
@@ -23,7 +26,7 @@ export interface ListedServer extends PlaceOptions {
 
 /** The roles of a server that has started. */
 export interface RunningRoles {
-  readonly node: string;
+  readonly node: NodeRole;
   readonly coordinator: CoordinatorRole | undefined;
   /** host:port of the coordinators that were known at the start. */
   readonly coordinators: readonly string[];
@@ -34,10 +37,10 @@ export interface RunningRoles {
 export async function takeJoiningStep(
   server: ListedServer,
   verbs: ClusterVerbs,
-  roles?: RunningRoles,
+  roles?: Pick<RunningRoles, 'node' | 'coordinator'> & { isOver(): boolean },
 ): Promise<JoiningStep & { readonly coordinators: readonly string[] }> {
   const { address, cluster: list, detectionMs, spare: wantsSpare = false } = server;
-  const id = roles?.node ?? server.id;
+  const id = roles?.node.id ?? server.id;
   const coordinator = roles?.coordinator?.id;
   const isRunning = roles !== undefined;
   try {
@@ -45,7 +48,7 @@ export async function takeJoiningStep(
     const own = { id, address, list, wantsSpare, isRunning, coordinator, detectionMs };
     const step = joiningStep(own, facts);
     const coordinators = facts.group.members.map((member) => member.address);
-    if (roles?.isStopping() === true) return { type: 'wait', why: 'it stops', coordinators };
+    if (roles?.isOver() === true) return { type: 'wait', why: '', coordinators };
     if (isRunning ? step.type === 'addCoordinator' : step.type !== 'wait') {
       const answering = facts.group.members.filter((member) =>
         facts.coordinators.some((each) => each.id === member.id && each.answered),
@@ -102,12 +105,14 @@ export async function completePlace(
   const addresses = [...new Set(others), ...(roles.coordinator === undefined ? [] : [address])];
   const verbs = retriedVerbs({ addresses, clock, network, cluster: () => handshake.cluster.id });
   const reason = new WaitReason(id, host);
-  for (; !roles.isStopping(); await pause(clock, pauseMs)) {
+  const wasPlaced = watchPlace(roles);
+  const isOver = (): boolean => roles.isStopping() || wasPlaced();
+  for (; !isOver(); await pause(clock, pauseMs)) {
     // R34: a stranger would answer a server that does not know its cluster yet.
     if (handshake.cluster.hex === '') continue;
-    const step = await takeJoiningStep(server, verbs, roles);
+    const step = await takeJoiningStep(server, verbs, { ...roles, isOver });
     if (step.type === 'placed') break;
-    if (step.type === 'wait' && !roles.isStopping()) reason.set(step.why);
+    if (step.type === 'wait' && !isOver()) reason.set(step.why);
     if (step.type === 'addCoordinator') return () => storeVote(server, step.name);
     if (step.type === 'dropVote') {
       telemetry.log.warn(`the coordinator ${roles.coordinator?.id} was removed: ${id} joins again`);
@@ -115,6 +120,18 @@ export async function completePlace(
     }
   }
   return undefined;
+}
+
+/** Has the server served and voted since its start? An operator may remove it then, before the next poll sees it in its place. */
+function watchPlace({ node, coordinator }: RunningRoles): () => boolean {
+  if (coordinator === undefined) return () => false;
+  let wasPlaced = false;
+  combineLatest([node.serving$, coordinator.raft.status$])
+    .pipe(takeWhile(() => !wasPlaced))
+    .subscribe(([serves, { id, leader, group }]) => {
+      wasPlaced = serves && leader !== undefined && isVoter(group, id);
+    });
+  return () => wasPlaced;
 }
 
 /** Gives the unused store of the coordinator the name that the group has added. */

@@ -221,7 +221,8 @@ class Server {
     const { timing, proxy } = this.#config;
     this.#listed = cluster && { ...options, cluster, detectionMs: timing.detectionMs };
     const placeOf = node === undefined ? placeOfCoordinator : placeOfServer;
-    const own = { id, dir, address, coordinators: knownCoordinators(options) };
+    const isListed = cluster !== undefined;
+    const own = { id, dir, address, isListed, coordinators: knownCoordinators(options) };
     return startOrReplaceStore(own, host, async () => {
       const place = await (this.#listed ? placeInList(this.#listed, proxy) : placeOf(options));
       const plan = place === 'restored' ? undefined : place.coordinator;
@@ -279,8 +280,7 @@ class Server {
 
     const store = node?.openStore();
     const running = store?.then((log) => node?.run(log, this.#address));
-    // Workers that are still starting can't be stopped for a restart.
-    served.then(() => this.#keepPlace()).catch(this.#host.fatal);
+    this.#keepPlace(served).catch(this.#host.fatal);
     const ending = firstValueFrom(this.#ending$.pipe(filter((each) => each !== undefined)));
     const stopped = ending.then(({ leaves }) =>
       this.#stopInOrder({
@@ -331,12 +331,14 @@ class Server {
   }
 
   /** R35: a server with `--cluster` completes its place. If it is removed later, it stays out until its next start. */
-  async #keepPlace(): Promise<void> {
-    const [listed, node, coordinator] = [this.#listed, this.#node?.id, this.#coordinator];
+  async #keepPlace(served: Promise<unknown>): Promise<void> {
+    const [listed, node, coordinator] = [this.#listed, this.#node, this.#coordinator];
     if (listed === undefined || node === undefined) return;
     const isStopping = (): boolean => this.#ending$.value !== undefined;
     const roles = { node, coordinator, coordinators: this.#coordinators, isStopping };
     const between = await completePlace(listed, roles);
+    // Workers that are still starting can't be stopped for a restart.
+    await served;
     if (between !== undefined) this.#restart(between, true);
     else if (coordinator !== undefined) {
       await coordinator.raft.removed;
