@@ -4,7 +4,7 @@ import { liveThroughFaults } from '../../tools/lab/sim/server-lives.js';
 
 /* KEYCHAINDB_SEED is the first seed, and KEYCHAINDB_SEEDS their number. */
 const first = Number(process.env['KEYCHAINDB_SEED'] ?? 1);
-const seeds = Number(process.env['KEYCHAINDB_SEEDS'] ?? 6);
+const seeds = Number(process.env['KEYCHAINDB_SEEDS'] ?? 8);
 
 t.setTimeout(120_000 + seeds * 20_000);
 t.test(

@@ -24,6 +24,16 @@ const loseDisk: Fault = (servers, machine) => {
   restartLater(servers, machine);
 };
 
+/** The empty server hears nobody for longer than a founding takes. */
+const loseDiskInIsolation: Fault = (servers, machine) => {
+  const { network, schedule, machines } = servers;
+  for (const { id } of machines) {
+    network.cut(machine.id, id);
+    schedule.after(2 * faultMs, () => network.heal(machine.id, id));
+  }
+  loseDisk(servers, machine);
+};
+
 /** The disk was only not mounted. Once all disks of its cluster are gone, the others rightly found another one. */
 const returnDisk: Fault = (servers, machine) => {
   const { clusterOn, machines } = servers;
@@ -87,8 +97,7 @@ const removeAndStart: Fault = (servers, machine) => {
 
 const faults = [
   restartLater,
-  loseDisk,
-  loseDisk,
+  loseDiskInIsolation,
   returnDisk,
   pauseProcess,
   partition,
@@ -105,9 +114,14 @@ export async function liveThroughFaults(
   const { random, machines } = servers;
   for (let count = random.pick([1, 2, 3, 3, 3, 3, 4, 5, 6]); count > 0; count -= 1) servers.add();
   for (const machine of machines) servers.start(machine);
-  const mix = [restartLater, ...faults.filter(() => random.chance(0.5))];
+  const mix = [loseDisk, ...faults.filter(() => random.chance(0.5))];
   // Founding takes place in the fourth second.
-  await servers.run(random.between(2_700, random.pick([3_700, 7_000])));
+  await servers.run(random.between(2_700, 3_300));
+  if (random.chance(0.7)) {
+    const founders = 1 + random.int(machines.length);
+    await servers.run(healMs, () => servers.clusterOn.size >= founders);
+    await servers.run(random.pick([0, 300, 2_000, 2_000]));
+  }
   for (let count = 1 + random.int(8); count > 0; count -= 1) {
     random.pick(mix)(servers, random.pick(machines));
     await servers.run(random.between(0, random.pick([100, 1_500, 4_000])));
