@@ -61,7 +61,7 @@ import type { Host, ProcessTelemetry } from './host.js';
 import type { NodeRole } from './node.js';
 import { askRecent, sampleTraffic } from './recent.js';
 import { relayedRecover } from './recovery.js';
-import { type AcceptsCluster, ownCoordinators } from './stored-cluster.js';
+import { type AcceptsCluster, ownCoordinators, ownNodes } from './stored-cluster.js';
 
 export interface ProxyPlan extends ProxyConfig {
   /** host:port of the coordinators that are known at the start. */
@@ -155,7 +155,7 @@ export class ProxyRole {
     const { view$, logins } = this.proxy;
     this.#learnStrictFlags(plan.strictFlags);
     view$.subscribe((view) => this.#learnStrictFlags(strictFlagsOf(view)));
-    const nodes = network.dialer(KVService.watch);
+    const nodes = ownNodes(network.dialer(KVService.watch), host);
     const operation = askedOf('getAuth', { local: true, summary: true });
     this.#watching = {
       view$,

@@ -3,12 +3,14 @@ import { KeychainError } from '../base/errors.js';
 import { everyoneIn } from '../chain/protocol/views.js';
 import { rememberSeen } from '../chain/store/node-store.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
+import { KVService } from '../gen/keychaindb/v1/kv.js';
 import type { DataFolder } from '../log/data-folder.js';
 import { leaveDamage } from '../log/event-log.js';
 import { getChecked } from '../log/record.js';
 import { type StrictFlags, strictFlagsOf } from '../rpc/client-auth.js';
 import type { OwnCluster } from '../rpc/own-cluster.js';
-import type { Dialer } from '../wire/channel.js';
+import { connectMs, type Dialer } from '../wire/channel.js';
+import type { Host } from './host.js';
 
 /* R34: what a process stores about its cluster, and how it starts from that without asking anybody. */
 
@@ -74,6 +76,52 @@ export function ownCoordinators<Out, In>(
         },
         closed: (...how) => handler.closed(...how),
       });
+      return channel;
+    },
+  };
+}
+
+/**
+ * Streams to nodes whose messages are held until the node has shown a view of our cluster. A stream of watches carries no view, so a
+ * short stream of operations asks for it. The node's send window bounds what is held.
+ */
+export function ownNodes<Out, In>(
+  dialer: Dialer<Out, In>,
+  { network, clock, handshake }: Pick<Host, 'network' | 'clock' | 'handshake'>,
+): Dialer<Out, In> {
+  const sessions = network.dialer(KVService.session);
+  return {
+    dial(address, handler) {
+      let isOurs: boolean | undefined;
+      const held: (() => void)[] = [];
+      const pass = (event: () => void): void =>
+        void (isOurs === undefined ? held.push(event) : event());
+      const channel = dialer.dial(address, {
+        message: (message) => pass(() => isOurs && handler.message(message)),
+        closed: (...how) => pass(() => handler.closed(...how)),
+      });
+      const decide = (verdict: boolean): void => {
+        isOurs ??= verdict;
+        if (!isOurs) channel.close('it is not known to belong to this cluster');
+        for (const event of held.splice(0)) event();
+      };
+      if (channel.isWithinProcess === true) {
+        decide(true);
+        return channel;
+      }
+      const cancel = clock.after(connectMs, () => session.close('no view in time'));
+      const session = sessions.dial(address, {
+        message: ({ view }) => {
+          if (view === undefined) return;
+          decide(handshake.cluster.is(view.clusterId));
+          session.close('it has shown its view');
+        },
+        closed: () => {
+          cancel();
+          decide(false);
+        },
+      });
+      session.send({ operations: [], cancelled: [] });
       return channel;
     },
   };

@@ -2,6 +2,13 @@ import { type Mutant, one } from './mutant.js';
 
 export const ownCluster: readonly Mutant[] = [
   one(
+    'a watch follows any node at the address of a member',
+    'R34',
+    'server/stored-cluster.ts',
+    'decide(handshake.cluster.is(view.clusterId));',
+    'decide(true);',
+  ),
+  one(
     'a process does not take its cluster from the data directory',
     'R34',
     'server/stored-cluster.ts',
