@@ -10,7 +10,7 @@ import { setV8Flags } from './process.js';
 
 /** The young generation may grow while it is collected more than so often within so many milliseconds. */
 const youngCollectionsMax = 10;
-const windowMs = 2_000;
+const windowMs = 4_000;
 /**
  * After a full collection the heap may grow by this many per cent: in a calm process, and in a busy one. V8 would give a small heap a few
  * megabytes, and the buffers of writes fill them several times a second.
@@ -18,7 +18,7 @@ const windowMs = 2_000;
 const calmPercent = 50;
 const busyPercent = 200;
 /** Milliseconds between two full collections below which a process becomes busy, and above which it is calm again. */
-const busyGapMs = 5_000;
+const busyGapMs = 10_000;
 const calmGapMs = 60_000;
 
 export class HeapPolicy {
