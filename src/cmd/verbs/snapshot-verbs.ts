@@ -244,7 +244,8 @@ export function sayRestored(
   if (mayBeBehind === true) say(behindNote);
   say(`new revisions begin after ${newRevision}`);
   sayOwner(dataDir, id);
-  say(`start ${id} now: ${start} --listen HOST:PORT`);
+  say('with --cluster, start all servers as usual, the others with empty data directories');
+  say(`without it, start ${id} now: ${start} --listen HOST:PORT`);
   say(
     `then start the other servers, each with an empty data directory and --join ${quoted(address)}`,
   );
