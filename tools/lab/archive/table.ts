@@ -82,7 +82,7 @@ export async function* measure(store: Store, options: TableOptions): AsyncIterab
     yield* costs([lab, none], store, options);
     await none.killAll();
     yield* delays(lab, store, options);
-    yield* totalLoss(lab, store, options);
+    yield* totalLoss(lab, store);
   } finally {
     await Promise.all([lab.stop(), none.stop()]);
   }
@@ -223,7 +223,7 @@ async function contentOf(client: KeychainClient) {
   return { keys, leases, users: (await client.auth.save()).saved };
 }
 
-async function* totalLoss(lab: Lab, { url }: Store, { roundMs }: TableOptions): AsyncIterable<Row> {
+async function* totalLoss(lab: Lab, { url }: Store): AsyncIterable<Row> {
   const client = await atHead(lab);
   await client.auth.addRole('reader');
   await client.auth.grantPermission('reader', 'read', { prefix: 'load/' });
@@ -232,7 +232,7 @@ async function* totalLoss(lab: Lab, { url }: Store, { roundMs }: TableOptions): 
   const { id: lease } = await client.leases.grant(3_600);
   await archived(lab, (await client.put('leased', 'x', { lease })).revision);
   const wanted = await contentOf(client);
-  const end = sleep(roundMs + 1_000 * Math.random());
+  const end = sleep(1_000 * (2 + Math.random()));
   const writing = write(client, 1, end);
   await end;
   const killedAt = performance.now();
@@ -256,6 +256,7 @@ async function* totalLoss(lab: Lab, { url }: Store, { roundMs }: TableOptions): 
       createRevision,
       version: version + 1,
       lease: undefined,
+      valueBytes: undefined,
     });
   }
   await lab.launch();
