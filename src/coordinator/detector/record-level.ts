@@ -1,3 +1,4 @@
+import { equalBytes } from '../../base/bytes.js';
 import { recordLevelKnown } from '../../base/record-level.js';
 import type { Timing } from '../../base/timing.js';
 import type { RegistryCommand, View } from '../../gen/keychaindb/v1/coordinator.js';
@@ -14,9 +15,15 @@ function levelHeard(
   { detectionMs }: Timing,
   now: number,
 ): number {
-  const ofMembers = members.map(({ id, incarnation }) => {
+  const ofMembers = members.map(({ id, incarnation, address, storeId }) => {
     const beat = heard.get(id)?.beat;
-    return beat?.incarnation === incarnation ? beat.records : 0;
+    if (beat === undefined) return 0;
+    // A member that has moved with its store may need the new level to register at all (`mayShareAddress`).
+    const hasMoved =
+      beat.incarnation > incarnation &&
+      beat.address !== address &&
+      equalBytes(beat.storeId, storeId);
+    return beat.incarnation === incarnation || hasMoved ? beat.records : 0;
   });
   // Silent nodes outside the chain don't count: with an older program they are refused when they return.
   const ofHeard = [...heard.values()].flatMap(({ beat, at }) =>
