@@ -72,7 +72,8 @@ async function losesHead(t: Test, { lab, page, head, see }: Scene): Promise<void
   const survivor = page.url();
   await page.goto(`http://${lab.named(head).http}`);
   await see(`${head}, the head, was evicted from the chain`);
-  await see('was elected leader');
+  await page.getByRole('button', { name: 'older' }).click();
+  await page.locator('.news').getByText('was elected leader').first().waitFor();
   await page.goto(survivor);
 }
 

@@ -12,12 +12,15 @@ export function WayDrawing({ way }: { readonly way: Way }) {
   const left = width < 600 ? 84 : 130;
   const xOf = (micros: number): number =>
     left + (Math.max(0, micros) / Math.max(1, way.lengthUs)) * (width - left - right);
+  // The client has its response before the last node is done.
+  const request = way.hops.find(({ role }) => role === 'proxy')?.whole;
+  const tookUs = request === undefined ? way.lengthUs : request.to - request.from;
   const height = way.hops.length * row.height;
   return (
     <figure class="way">
       <figcaption>
         {way.revision === '' ? 'This write' : `Revision ${numberText(way.revision)}`} took{' '}
-        <b>{timeText(way.lengthUs)}</b>
+        <b>{timeText(tookUs)}</b>
       </figcaption>
       <div ref={ref}>
         {width > 0 && (
