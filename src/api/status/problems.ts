@@ -363,7 +363,7 @@ function downProblem(participant: Participant, situation: Situation): Problem {
   if (hasMajority(situation) && isServer && (!spare || coordinator !== undefined)) {
     steps.push(
       irreversible(
-        `if its disk is lost, start ${id} with an empty --data-dir and its usual flags; without --cluster, add`,
+        `if its disk is lost, start ${id} with an empty --data-dir and its usual flags; without --cluster, add --replace`,
         processCommand('server', ...option('--replace', id)),
       ),
       irreversible(`if you no longer need ${id}, remove it and stop its service`, removal),
