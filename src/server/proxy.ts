@@ -318,7 +318,11 @@ export class ProxyRole {
 
   /** host:port of the coordinators by id; undefined if none answers. */
   async #group(): Promise<Readonly<Record<string, string>> | undefined> {
-    return (await this.cluster.status(coordinatorsMs, true).catch(() => undefined))?.members;
+    const status = await this.cluster.status(coordinatorsMs, true).catch(() => undefined);
+    // A new coordinator replays groups that it is no member of, and whose members may all be retired.
+    const { coordinators = [] } = status ?? {};
+    const isReplaying = coordinators.length > 0 && !coordinators.some(({ answered }) => answered);
+    return isReplaying ? undefined : status?.members;
   }
 
   /** host:port of every other node and coordinator, by id. */
