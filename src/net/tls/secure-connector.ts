@@ -59,8 +59,11 @@ export class SecureConnector {
   async secure(socket: Socket, address: string, protocol?: 'h2'): Promise<Socket> {
     const { remoteAddress: host = '', remotePort: port = 0 } = socket;
     const { certificates, looks = false } = this.#options;
+    // The other end may reset the connection while the files are read.
+    socket.on('error', () => undefined);
     // If a file is missing for a moment, the former certificates are still good.
     if (looks) await certificates.look().catch(() => false);
+    if (socket.destroyed) throw new Error(`${address} has closed the connection`);
     try {
       const secured = await this.#shakeHands(socket, address, protocol);
       this.#troubles.delete(address);
