@@ -56,11 +56,13 @@ async function losesHead(t: Test, { lab, page, head, see }: Scene): Promise<void
   t.same(await barriersIn(page), []);
   await lab.kill(head);
   // If the head has led the coordinators, the page first calls it silent.
-  await see(new RegExp(`${head}(, the head,)? was evicted from the chain`));
+  const evicted = new RegExp(`${head}(, the head,)? was evicted from the chain`);
+  await see(evicted);
   await see(/Writes go on, after about/);
   await see(`keychaindb server --replace ${head}`);
   await page.reload();
-  await see(`${head}, the head, was evicted from the chain`);
+  await see(evicted);
+  await see(/Writes go on, after about/);
   await shoot(page, 'loss');
   t.same(await barriersIn(page), []);
   lab.start(head);
@@ -111,7 +113,7 @@ async function restoresKeys(t: Test, { page, client, see }: Scene): Promise<void
 
 async function findsLease(t: Test, { lab, page, head, see }: Scene): Promise<void> {
   await page.getByRole('link', { name: 'Leases' }).click();
-  await page.getByRole('searchbox').fill('LEADER/');
+  await page.getByRole('searchbox', { name: 'Search leases' }).fill('LEADER/');
   await page.getByRole('link', { name: 'web/leader/' }).nth(1).waitFor();
   t.equal(await page.locator('tbody tr').count(), 2);
   await page.getByRole('link', { name: 'Servers' }).click();

@@ -61,6 +61,14 @@ export function phaseOf({ state, role, silentMs: silence }: ChainNode): Phase {
   return state === 'JOINING' || state === 'SYNCING' ? 'joins' : 'out';
 }
 
+/** Only the samples just before and after a change: they give the same lanes and events. */
+export function turningPoints(samples: readonly Sample[]): readonly Sample[] {
+  const shapes = samples.map(({ report }) =>
+    report?.nodes.map((node) => [node.id, phaseOf(node), node.role, node.activeEpoch]).join(),
+  );
+  return samples.filter((_, at) => shapes[at] !== shapes[at - 1] || shapes[at] !== shapes[at + 1]);
+}
+
 /** A spare that stayed outside the chain has no lane: there may be dozens. */
 export function lanesOf(samples: readonly Sample[]): readonly Lane[] {
   const nodes = samples.flatMap(({ report }) => report?.nodes ?? []);

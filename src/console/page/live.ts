@@ -4,6 +4,7 @@ import type { StatusReport } from '../../api/status/report.js';
 import { recentMs, slotMs } from '../../telemetry/traffic.js';
 import { type LagAt, noPast, pastOf, type RatesAt, withNewest } from '../model/past.js';
 import { type Counts, countsIn, ratesBetween } from '../model/request-rates.js';
+import { turningPoints } from '../model/time-line.js';
 import { place } from './place.js';
 import { ask, askText } from './request.js';
 
@@ -11,10 +12,20 @@ import { ask, askText } from './request.js';
 const statusMs = 500;
 const metricsMs = 2_000;
 
+const savedAs = 'keychaindb-samples';
+const savedMax = 100;
+
 /** The responses of the last minutes. */
 export const samples = signal<
   readonly { readonly at: number; readonly report: StatusReport | undefined }[]
->([]);
+>(JSON.parse(sessionStorage.getItem(savedAs) ?? '[]'));
+
+/** The samples outlive a reload, because only they tell how long writes paused. The time in between is a sample without a response. */
+addEventListener('pagehide', () => {
+  const kept = turningPoints(samples.value).slice(-savedMax);
+  sessionStorage.setItem(savedAs, JSON.stringify([...kept, { at: Date.now() }]));
+});
+
 /** The last hour, as the servers remember it. */
 export const past = signal(noPast);
 /** How far back the time line and the graphs go at most. */
