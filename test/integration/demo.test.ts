@@ -197,7 +197,9 @@ t.test('a demo passes on every flag that its processes take', async (t) => {
   const known = program().commands.find((each) => each.name() === 'server')?.options ?? [];
   const shared = known.map((option) => option.attributeName()).filter((name) => name in flags);
   t.ok(shared.includes('historyAge'));
-  for (const name of shared) if (name !== 'dataDir') t.equal(taken[name], flags[name], name);
+  const own = ['dataDir', 'archive'];
+  for (const name of shared) if (!own.includes(name)) t.equal(taken[name], flags[name], name);
+  t.equal(taken['archive'], join(t.testdirName, 'archive'));
 });
 
 t.test('a demo has the HTTP ports of 0.1.0, where they are free', async (t) => {

@@ -50,7 +50,7 @@ t.test('ten lines lead to a secured cluster of three machines', async (t) => {
     const own = start.replace('ID=s1 HOST=10.0.0.1', `ID=s${number} HOST=10.0.0.${number}`);
     servers.push(spawn('sh', ['-ec', here(own)], { cwd: dir, stdio: 'ignore' }));
   }
-  t.match(await shell(look.replace('status', 'wait --timeout 60s')), /^healthy; /);
+  t.match(await shell(look.replace('status', 'wait --timeout 60s')), /^healthy; /m);
   t.match(await shell(look), /^healthy; /);
   const asClient = look.replaceAll('admin', 'app');
   t.match(await shell(asClient.replace('status', 'put a b')), /^revision/);
