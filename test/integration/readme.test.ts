@@ -20,7 +20,7 @@ interface Sample {
 
 /** The samples in the order of a document. */
 function samplesOf(document: string): readonly Sample[] {
-  return [...document.matchAll(/^```(sh|js|ts)\n([\s\S]*?)^```/gm)].map(
+  return [...document.matchAll(/^```(sh|console|js|ts)\n([\s\S]*?)^```/gm)].map(
     ([, language = '', text = '']) => ({ language, text }),
   );
 }
@@ -39,7 +39,7 @@ function shell(command: string, env: NodeJS.ProcessEnv): Promise<{ code: number;
 
 /** A new cluster, in place of `npm start`: each document may kill one server. */
 async function demo(t: Test): Promise<Lab> {
-  const lab = await Lab.start({ servers: 3 });
+  const lab = await Lab.start({ servers: 3, hasArchive: true });
   t.teardown(() => lab.stop());
   return lab;
 }
@@ -60,10 +60,39 @@ function here(text: string, lab: Lab): string {
     .replaceAll('curl ', 'curl -sS --fail-with-body ');
 }
 
+/** A reader of the manual at a demo, who logs in as root if the demo has users. */
+interface Reader {
+  readonly lab: Lab;
+  readonly env: NodeJS.ProcessEnv;
+  adapt(text: string): string;
+}
+
+async function readerAt(lab: Lab, hasUsers: boolean): Promise<Reader> {
+  const env = { KEYCHAINDB_ENDPOINTS: endpointOf(lab) };
+  if (!hasUsers) return { lab, env, adapt: (text) => here(text, lab) };
+  const { auth } = lab.client();
+  await auth.addUser('root', 'secret');
+  await auth.grantRole('root', 'root');
+  await auth.enable();
+  const login = { user: 'root', password: 'secret' };
+  const request = { method: 'POST', body: JSON.stringify(login) };
+  const response = await fetch(`http://${endpointOf(lab)}/v1/login`, request);
+  const { token } = (await response.json()) as { token: string };
+  const file = join(lab.dir, 'password');
+  writeFileSync(file, login.password);
+  const logins = { KEYCHAINDB_USER: 'root', KEYCHAINDB_PASSWORD_FILE: file };
+  const adapt = (text: string): string =>
+    here(text, lab)
+      .replace('curl ', `$&-H 'authorization: Bearer ${token}' `)
+      .replace('etcdctl ', '$&--user root:secret ')
+      .replace('connect({', `$& ...${JSON.stringify(login)},`);
+  return { lab, env: { ...env, ...logins }, adapt };
+}
+
 /** Starts a watch, as in another terminal. The list that it returns grows with each line of output. */
-async function leftOpen(t: Test, command: string, lab: Lab): Promise<string[]> {
-  const env = { ...process.env, KEYCHAINDB_ENDPOINTS: endpointOf(lab) };
-  const watch = spawn('sh', ['-c', `exec ${command}`], { env, cwd: root });
+async function leftOpen(t: Test, command: string, { lab, env }: Reader): Promise<string[]> {
+  const options = { env: { ...process.env, ...env }, cwd: root };
+  const watch = spawn('sh', ['-c', `exec ${command}`], options);
   t.teardown(() => void watch.kill('SIGKILL'));
   const lines: string[] = [];
   createInterface({ input: watch.stdout }).on('line', (line) => lines.push(line));
@@ -78,50 +107,77 @@ async function leftOpen(t: Test, command: string, lab: Lab): Promise<string[]> {
   return lines;
 }
 
+/** The commands of a sample. In a `console` sample, the lines after a command are its output. */
+function commandsOf({ language, text }: Sample): readonly (readonly string[])[] {
+  const parts = language === 'sh' ? text.split('\n') : text.split(/^\$ /m);
+  return parts.filter((part) => part !== '').map((part) => part.trimEnd().split('\n'));
+}
+
+/** A line without what differs from run to run: the order of the servers, ports, times, ids, and the drawing of a trace. */
+function lasting(line: string): string {
+  return line
+    .replaceAll(/server-\d|127\.0\.0\.1:\d+|[\d.]+ [mµ]?s\b|[\da-f]{32}/g, '*')
+    .replaceAll(/[\s\u2500-\u259f]+/g, ' ')
+    .trim();
+}
+
+/** `…` stands for lines that the page leaves out. */
+function mustPrint(t: Test, command: string, output: string, shown: readonly string[]): void {
+  const [lines, wanted] = [output.trimEnd().split('\n').map(lasting), shown.map(lasting)];
+  if (!wanted.includes('…')) t.same(lines, wanted, command);
+  else {
+    const lacking = wanted.filter((line) => line !== '…' && !lines.includes(line));
+    t.same(lacking, [], command, { output });
+  }
+}
+
 /** Runs the commands of a document one after the other. Returns their outputs. */
-async function run(t: Test, document: string, lab: Lab): Promise<Map<string, string[]>> {
-  const env = { KEYCHAINDB_ENDPOINTS: endpointOf(lab) };
+async function run(t: Test, document: string, reader: Reader): Promise<Map<string, string[]>> {
+  const { env, adapt } = reader;
   const outputs = new Map<string, string[]>();
-  for (const { language, text } of samplesOf(document)) {
-    if (language === 'js') writeFileSync(example, here(text, lab));
-    if (language !== 'sh') continue;
-    for (const line of text.trim().split('\n')) {
+  for (const sample of samplesOf(document)) {
+    if (sample.language === 'js') writeFileSync(example, adapt(sample.text));
+    if (!['sh', 'console'].includes(sample.language)) continue;
+    for (const [line = '', ...shown] of commandsOf(sample)) {
       if (line.startsWith('npm ')) continue;
       if (line.startsWith('./keychaindb watch ')) {
-        outputs.set(line, await leftOpen(t, line, lab));
+        outputs.set(line, await leftOpen(t, line, reader));
         continue;
       }
       if (line.startsWith('etcdctl ') && needs('etcdctl').skip) {
         t.pass(line, needs('etcdctl'));
         continue;
       }
-      const { code, output } = await shell(here(line, lab), env);
+      const { code, output } = await shell(adapt(line), env);
       outputs.set(line, [...(outputs.get(line) ?? []), output]);
       t.ok(code === 0, line, { output });
+      if (shown.length > 0) mustPrint(t, line, output, shown.map(adapt));
     }
   }
   return outputs;
 }
 
-t.test('every sample of the README runs, one after the other', async (t) => {
-  const outputs = await run(t, readme, await demo(t));
-  t.same(outputs.get('node example.mjs'), ['hello\n']);
-  t.same(outputs.get('./keychaindb get greeting')?.[0], 'hello');
-});
+for (const hasUsers of [false, true]) {
+  const users = `${hasUsers ? 'with' : 'without'} users`;
 
-t.test('so do those of the tutorial and of the pages for clients', async (t) => {
-  const lab = await demo(t);
-  const tutorial = await run(t, documentAt('docs/tutorial.md'), lab);
-  t.same(tutorial.get('./keychaindb get shop/sold'), ['2', '3']);
-  t.same(tutorial.get('node example.mjs'), ['3 sold\ncounting\n']);
-  const watched = tutorial.get('./keychaindb watch --prefix shop/') ?? [];
-  await until('the watch prints both changes', () => watched.length >= 2);
-  t.match(watched, [/shop\/sold.*3/, /shop\/plums.*7/]);
-  await run(t, documentAt('docs/http.md'), lab);
-  await run(t, documentAt('docs/cli.md'), lab);
-  const typescript = await run(t, documentAt('docs/typescript.md'), lab);
-  t.same(typescript.get('node example.mjs'), ['shop/apples\nshop/pears\nshop/plums\nshop/sold\n']);
-});
+  t.test(`the samples of the README print what it shows, ${users}`, async (t) => {
+    const outputs = await run(t, readme, await readerAt(await demo(t), hasUsers));
+    t.same(outputs.get('node example.mjs'), ['hello\n']);
+  });
+
+  t.test(`so do those of the tutorial, ${users}`, async (t) => {
+    const reader = await readerAt(await demo(t), hasUsers);
+    const tutorial = await run(t, documentAt('docs/tutorial.md'), reader);
+    const watched = tutorial.get('./keychaindb watch --prefix shop/') ?? [];
+    await until('the watch prints all changes', () => watched.length >= 8);
+    t.match([watched[0], watched[7]], [/shop\/pears.*5/, /shop\/sold.*3/]);
+    if (hasUsers) return;
+    await run(t, documentAt('docs/http.md'), reader);
+    await run(t, documentAt('docs/cli.md'), reader);
+    const typescript = await run(t, documentAt('docs/typescript.md'), reader);
+    t.same(typescript.get('node example.mjs'), ['shop/apples\nshop/pears\nshop/sold\n']);
+  });
+}
 
 t.test('each command of npm is one that CI or long/install runs', async (t) => {
   const covered = [
