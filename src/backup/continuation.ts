@@ -201,8 +201,9 @@ function refuse({ dir }: SurvivingLog, why: string): never {
 class ContinuedState {
   /** Seconds to live, by id. */
   readonly #leases: Map<string, number>;
-  readonly #at: number;
   readonly #savedRevision: number | undefined;
+  /** The history of the restored cluster begins here: it gives the restored state for every later time. */
+  #at: number;
   #users: Users;
   #revision: number;
   #keys: number;
@@ -245,6 +246,7 @@ class ContinuedState {
       this.#takeOthers(record);
       if (revision === this.#savedRevision) continue;
       this.#revision = revision;
+      this.#at = Math.max(this.#at, entry.at);
       for (const value of deletedRangesOf(record)) {
         this.#keys -= value.keys;
         yield keys();

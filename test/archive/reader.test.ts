@@ -31,6 +31,13 @@ t.test('a target is the end, a revision or a time', async (t) => {
   );
 });
 
+t.test('a restored state has the time of its last entry, not that of its snapshot', async (t) => {
+  const it = await abc();
+  const end = locate(await listTimelines(it.archive.reader()), {});
+  const parts = await readState(end, (all) => Readable.from(all).toArray());
+  t.equal(parts.at(-1).value.at, parseSegment(it.names('/log/').at(-1) ?? '')?.last.time);
+});
+
 t.test('a lease that expired long ago is restored as it was at the target', async (t) => {
   const it = await ArchivedCluster.start();
   await it.write((request) => ({
