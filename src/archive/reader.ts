@@ -21,7 +21,7 @@ export interface Target {
   readonly index?: number | undefined;
   /** Its name, or the beginning of that. */
   readonly timeline?: string | undefined;
-  /** Hex. If several timelines have the target, those of this cluster count. */
+  /** Hex. The timeline of another cluster counts only if it is named. */
   readonly clusterId?: string | undefined;
 }
 
@@ -75,10 +75,18 @@ export function onlyTimeline(fitting: readonly Timeline[]): Timeline {
 export function locate(all: readonly Timeline[], target: Target): Located {
   const named = timelinesNamed(all, target.timeline);
   const isEnd = measures.every((measure) => target[measure] === undefined);
-  const covers = ({ from, to }: Span): boolean =>
+  const covers = ({ from, to }: Pick<Span, 'from' | 'to'>): boolean =>
     !isAfter(from, target) && measures.every((measure) => to[measure] >= (target[measure] ?? 0));
-  const fitting = named.filter(({ spans }) => isEnd || spans.some(covers));
+  // A timeline with a gap at the target fits, too: the one that could fill the gap may be that of a drill.
+  const surrounds = ({ spans: [first], end }: Timeline): boolean =>
+    first !== undefined && end !== undefined && covers({ from: first.from, to: end });
+  const fitting = named.filter((each) => isEnd || each.spans.some(covers) || surrounds(each));
   const own = fitting.filter(({ name }) => name.startsWith(`${target.clusterId}-`));
+  const wantsOwn = target.clusterId !== undefined && target.timeline === undefined;
+  if (wantsOwn && own.length === 0 && fitting.length > 0) {
+    const message = `only the timeline of another cluster has ${targetText(target)}: if this cluster was restored or recovered from it, name it with --timeline. ${contentsText(fitting)}`;
+    throw new KeychainError('BAD_REQUEST', message);
+  }
   const timeline = fitting.length > 0 ? onlyTimeline(own.length > 0 ? own : fitting) : undefined;
   const span = timeline?.spans.findLast(covers);
   const [newest, ...older] = span?.snapshots.filter((it) => !isAfter(it, target)).reverse() ?? [];

@@ -18,5 +18,8 @@ export async function restoreArchive(
   // Clients may know the revisions of any timeline.
   const lastRevision = Math.max(...all.map(({ end }) => end?.revision ?? 0));
   const located = locate(all, target);
+  // The target may lie after the last write of the wanted timeline, and within that of a drill.
+  if (all.length > 1)
+    options.notice?.(`of ${all.length} timelines, ${located.timeline.name} is restored`);
   return readState(located, (file) => restoreSnapshot({ ...options, file, lastRevision }), options);
 }

@@ -65,6 +65,20 @@ t.test('of two timelines none is chosen silently', async (t) => {
   t.equal((await it.archive.restore({ clusterId: name.split('-')[0] })).count, 1);
 });
 
+t.test('a drill does not stand in for a gap, nor another cluster for the own one', async (t) => {
+  const [it, drill] = [await abc({ snapshotEntries: 3 }), await abc({ seed: 2 })];
+  const [own = '', other] = [(await it.timeline()).name, (await drill.timeline()).name];
+  await drill.ship('d', 'e');
+  await it.until(() => it.names('/end-').length === 2);
+  it.archive.objects.delete(it.names('/log/')[1] ?? '');
+  it.receive(drill);
+  await t.rejects(it.archive.restore({ revision: 3 }), /2 timelines fit/);
+  const clusterId = own.split('-')[0];
+  await t.rejects(it.archive.restore({ revision: 3, clusterId }), /is in a gap/);
+  await t.rejects(it.archive.restore({ revision: 6, clusterId }), /another cluster.*--timeline/);
+  t.equal((await it.archive.restore({ revision: 6, clusterId, timeline: other })).count, 5);
+});
+
 t.test('a missing or damaged segment ends a restore, which names what is whole', async (t) => {
   const it = await abc();
   const second = it.names('/log/')[1] ?? '';
