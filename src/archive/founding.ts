@@ -82,6 +82,11 @@ async function restore(
     notice(`restored ${keys} keys as of revision ${revision} from ${archive.url}`);
     return 'restored';
   } catch (error) {
+    if (!(await holdsData(archive).catch(() => true))) {
+      return {
+        wait: `--archive-restore finds no data in ${archive.url}: check --archive. To begin with no data, start all servers without --archive-restore`,
+      };
+    }
     const { message } = KeychainError.from(error);
     const inServerFlags = message
       .replace('--timeline', '--archive-timeline')

@@ -66,6 +66,38 @@ t.test('empty servers wait over an archive, restore it, or begin anew', async (t
   t.equal(await keysOf(lab), '');
 });
 
+t.test('after a restore, an undo to an earlier time reads the old timeline', async (t) => {
+  const url = join(dir, 'undone');
+  const lab = await planArchived(url, { count: 1 });
+  t.teardown(() => lab.stop());
+  const server = lab.named('s1');
+  server.flags = ['--archive-restore', 'latest'];
+  lab.start('s1');
+  await lab.logs('s1', /finds no data.*without --archive-restore/);
+  await lab.kill('s1');
+  server.flags = [];
+  await lab.launch();
+  const client = lab.client({ timeoutMs: 60_000 });
+  await archived(lab, (await client.put('a', '1')).revision);
+  const { archive } = await lab.status('s1', (report) => Boolean(report.archive?.shipper));
+  const time = new Date().toISOString();
+  await client.delete('a');
+  await archived(lab, (await client.put('b', '2')).revision);
+  await loseAll(lab);
+  await restoreFirst(lab, url);
+  await lab.launch();
+  await archived(lab, (await lab.client({ timeoutMs: 60_000 }).put('c', '3')).revision);
+  const flags = ['--endpoints', server.grpc, '--timeout=60s', '--archive', url, '--to-time', time];
+  const undo = (...more: readonly string[]) => runVerb('undo', ...flags, '--prefix=a', ...more);
+  await t.rejects(undo(), /history begins at.*another cluster.*--timeline/s);
+  await undo('--timeline', archive?.timeline ?? '', '--apply');
+  t.equal(await keysOf(lab), 'a,b,c');
+
+  await loseAll(lab);
+  const { stderr } = await restoreFirst(lab, url, '--to-time', time);
+  t.match(stderr, `of 2 timelines, ${archive?.timeline} is restored`);
+});
+
 t.test('a server refuses wrong flags before it makes its data directory', async (t) => {
   const lab = await planArchived(join(dir, 'refused'), { count: 1 });
   t.teardown(() => lab.stop());
