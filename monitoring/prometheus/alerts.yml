@@ -281,9 +281,11 @@ groups:
           description: "After that nobody can connect with TLS: the certificate is for {{ $labels.purpose }}."
           runbook: docs/operations.md#certificateexpires
       - alert: ArchiveBehind
+        # Replicas never write the archive, and may have a job of their own.
         expr: >-
           max by (job, namespace, cluster) (keychaindb_archive_lag_seconds) > 60
           or max by (job, namespace, cluster) (keychaindb_archive_shipping) == 0
+          and on (job, namespace, cluster) keychaindb_serving == 1
         for: 30s
         labels:
           severity: critical

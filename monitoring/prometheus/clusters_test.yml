@@ -206,6 +206,14 @@ tests:
         values: "0x50"
       - series: 'keychaindb_archive_shipping{cluster="b",id="s2"}'
         values: "1x50"
+      - series: 'keychaindb_serving{cluster="a",id="s1"}'
+        values: "1x50"
+      - series: 'keychaindb_serving{cluster="b",id="s1"}'
+        values: "1x50"
+      - series: 'keychaindb_archive_shipping{cluster="b",job="keychaindb-replicas",id="r1"}'
+        values: "0x50"
+      - series: 'keychaindb_serving{cluster="b",job="keychaindb-replicas",id="r1"}'
+        values: "0x50"
     promql_expr_test:
       - expr: count by (cluster) (ALERTS{alertname="ArchiveBehind",alertstate="firing"})
         eval_time: 11m
