@@ -28,7 +28,7 @@ resources:
 tls:
   # Each name gets the secret NAME-client-<name> with ca.crt, tls.crt and tls.key, except with `existingSecret`.
   clients: [app]
-  # Further host names in the servers' certificate.
+  # Further host names and IP addresses in the servers' certificate.
   extraHosts: []
   # The life of the certificates that Helm or cert-manager issues.
   days: 365
@@ -76,7 +76,7 @@ archive:
   keep: 7d
   # What happens if the volumes of all members are empty, and the archive is not. `latest`, a revision, or a time such as
   # 2026-12-28T10:00:00Z restores. `none` begins an empty cluster. Empty: the servers wait. Clear a revision or a time
-  # afterwards, or the next loss of all volumes goes back to it again.
+  # afterwards, or the next loss of all volumes goes back to it again. With a target, servers also wait if the archive is empty.
   restore: ""
   # The timeline to restore, if the archive has several.
   timeline: ""

@@ -1,5 +1,6 @@
 /* What the chart renders for the values that test/long/chart can't run, and which values it refuses. */
 import { execFileSync } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
@@ -37,6 +38,10 @@ t.test('wrong values are refused, by their names', helm, async (t) => {
     'replicas=5': /replicas.* not allowed/,
     'members=0': /members.*(minimum|greater)/,
     'archive.restore=2026-12-28T10:00:00': /restore.* not match/,
+    'archive.restore=2026-12-28T10Z': /restore.* not match/,
+    'archive.keep=7dd': /keep.* not match/,
+    'archive.keep=0d': /keep.* not match/,
+    'archive.url=s3://id:secret@bucket,archive.plain=true': /url.* not match/,
     'archive.restore=latest': /needs archive.url/,
     'archive.url=s3://bucket': /needs either archive.keySecret or archive.plain/,
     'tls.clients={keychaindb-server}': /could act as a server/,
@@ -70,6 +75,14 @@ t.test('cert-manager makes the secrets that Helm would', helm, async (t) => {
   });
   t.ok(certificates.at(-1).dnsNames.includes('db-keychaindb.shop.svc'));
   t.ok(secrets.includes(all('ServiceMonitor')[0].spec.endpoints[0].tlsConfig.keySecret.name));
+});
+
+t.test('an address among the extra hosts is certified as an address', helm, async (t) => {
+  const secret = render('tls.extraHosts={db.example,192.0.2.7,2001:db8::7}')('Secret').at(-1);
+  const certificate = new X509Certificate(Buffer.from(secret.data['tls.crt'], 'base64'));
+  t.ok(certificate.checkHost('db.example'));
+  for (const address of ['127.0.0.1', '192.0.2.7', '2001:db8::7'])
+    t.ok(certificate.checkIP(address), address);
 });
 
 t.test('a bucket gets its credentials, and a large revision keeps its digits', helm, async (t) => {

@@ -2,7 +2,15 @@
 {{- $tls := .Values.tls }}
 {{- $namespace := .Release.Namespace }}
 
-{{- $hosts := prepend $tls.extraHosts "localhost" }}
+{{- $hosts := list "localhost" }}
+{{- $addresses := list "127.0.0.1" }}
+{{- range $tls.extraHosts }}
+  {{- if regexMatch "^[0-9.]+$|:" . }}
+    {{- $addresses = append $addresses . }}
+  {{- else }}
+    {{- $hosts = append $hosts . }}
+  {{- end }}
+{{- end }}
 {{- range list $name (print $name "-replica") }}
   {{- $hosts = append $hosts . }}
   {{- range list (print . "." $namespace) (print "*." . "-servers." $namespace) }}
@@ -11,7 +19,7 @@
 {{- end }}
 
 {{- /* By the name of each secret. */}}
-{{- $holders := dict (print $name "-tls") (dict "commonName" $tls.commonName "hosts" $hosts "addresses" (list "127.0.0.1")) }}
+{{- $holders := dict (print $name "-tls") (dict "commonName" $tls.commonName "hosts" $hosts "addresses" $addresses) }}
 {{- range concat $tls.clients (ternary (list "prometheus") list .Values.monitoring.serviceMonitor) }}
   {{- $_ := set $holders (print $name "-client-" .) (dict "commonName" . "hosts" list "addresses" list) }}
 {{- end }}
