@@ -1,5 +1,15 @@
 import { existsSync } from 'node:fs';
-import { copyFile, link, mkdir, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
+import {
+  copyFile,
+  link,
+  mkdir,
+  open,
+  readdir,
+  rename,
+  rm,
+  stat,
+  writeFile,
+} from 'node:fs/promises';
 import { join } from 'node:path';
 import { KeychainError } from '../base/errors.js';
 import { releaseReserve } from './disk-space.js';
@@ -12,10 +22,12 @@ const triesMax = 20;
 const table = /\.(sst|ldb)$/;
 /** An empty file in a copy that may be deleted without an operator. Other copies may hold writes that no member has. */
 const damageMark = 'damaged';
+/** In so many places no later copy replaces an unmarked one. Further places are reused, or a crash loop would fill the disk. */
+const lastingPlaces = 3;
 
 /**
- * Copies a store before it is emptied; nobody may write to the store meanwhile. The copy replaces an earlier one of its kind unless
- * that is larger: then it goes to `set-aside-2`, and so on. Returns its directory, which `keychaindb log` can read.
+ * Copies a store before it is emptied; nobody may write to the store meanwhile. The copy goes to `set-aside`, `set-aside-2`, and so
+ * on. It replaces only a copy of its kind that is not larger. Returns its directory, which `keychaindb log` can read.
  * @param dir the data directory
  * @param isDamaged the store is given up for its own damage, and another member has all of its data
  */
@@ -69,6 +81,7 @@ async function placeFor(dir: string, bytes: number, isDamaged: boolean): Promise
   for (let number = 1; ; number += 1) {
     const place = join(dir, number === 1 ? 'set-aside' : `set-aside-${number}`);
     if (!taken.includes(place)) return place;
+    if (!isDamaged && number <= lastingPlaces) continue;
     if (isDamagedCopy(place) === isDamaged && (await bytesOf(place)) <= bytes) return place;
   }
 }
@@ -87,8 +100,7 @@ async function copyStore(dir: string, kept: string): Promise<boolean> {
       const from = join(dir, file);
       const to = join(kept, file);
       if (table.test(file)) await link(from, to);
-      // A second name needs neither room nor a file that can be read.
-      else await copyFile(from, to).catch(() => link(from, to));
+      else await copyOrLink(from, to);
     }
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
@@ -98,6 +110,19 @@ async function copyStore(dir: string, kept: string): Promise<boolean> {
   return (
     before.size === after.size && [...before].every(([file, size]) => after.get(file) === size)
   );
+}
+
+/** The original is deleted next, so the copy must survive a power cut. */
+async function copyOrLink(from: string, to: string): Promise<void> {
+  try {
+    await copyFile(from, to);
+    const file = await open(to, 'r+');
+    await file.sync().finally(() => file.close());
+  } catch {
+    // A second name needs neither room nor a file that can be read.
+    await rm(to, { force: true });
+    await link(from, to);
+  }
 }
 
 /** The size of each file of the store, and of those beside it. */

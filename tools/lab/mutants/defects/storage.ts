@@ -23,6 +23,20 @@ export const log: readonly Mutant[] = [
     'if (receipts.length <= 1_000_000) return;',
   ),
   one(
+    'a store that is set aside is not fsynced',
+    'R18',
+    'log/set-aside.ts',
+    'await file.sync().finally(() => file.close());',
+    'await file.close();',
+  ),
+  one(
+    'a later copy replaces one side of a tie',
+    'R18',
+    'log/set-aside.ts',
+    'if (!isDamaged && number <= lastingPlaces) continue;',
+    'if (number > lastingPlaces + 1_000) continue;',
+  ),
+  one(
     'a node that is out for lack of room frees nothing',
     'R31',
     'server/old-copies.ts',
