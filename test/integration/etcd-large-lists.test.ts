@@ -91,6 +91,17 @@ t.test('a list of more than 64 MiB comes as JSON', async (t) => {
   ]);
 });
 
+t.test('so does a transaction that only reads', async (t) => {
+  const success = [{ request_range: { key: btoa('big/'), range_end: btoa('big0') } }];
+  const url = `http://${lab.of('proxy')[0]?.http}/v3/kv/txn`;
+  const response = await fetch(url, { method: 'POST', body: JSON.stringify({ success }) });
+  t.equal(response.status, 200);
+  const { responses } = JSON.parse(await response.text());
+  const { kvs } = responses[0].response_range;
+  t.equal(kvs.length, keys.length);
+  t.ok(contentOf('big/69').equals(Buffer.from(kvs.at(-1).value, 'base64')));
+});
+
 t.test('transactions that only read wait for memory, too, and are all answered', async (t) => {
   const value = { ...RangeRequest.decode(noBytes), key: Buffer.from('big/07') };
   const read = async (): Promise<string> => {
