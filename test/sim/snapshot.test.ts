@@ -381,3 +381,15 @@ t.test('R20: a running list keeps its state through a compaction, for a minute',
   await pass(60_000);
   t.match(await chain.range({ page, held: true }), gone);
 });
+
+t.test('R31: a node with little room frees deleted keys once a list has let go', async (t) => {
+  const chain = new Chain(5, { ...logBoundsDefault, quotaBytes: 1 << 20 });
+  await chain.serve(2);
+  await chain.write(7);
+  await chain.range({ limit: 1, hold: true });
+  for (let i = 0; i < 7; i += 1) await chain.del(`key-${i}`);
+  await chain.compact(15);
+  const compactedAt = chain.cluster.schedule.now;
+  await chain.until(() => chain.head.node?.state.space.reading.dataBytes === 0);
+  t.ok(chain.cluster.schedule.now - compactedAt < 5_000);
+});

@@ -92,7 +92,7 @@ export class Compaction {
   #deletedBytes = 0;
   /** Callers of `reclaim` that wait: the work goes on without rests. */
   #hurried = 0;
-  /** The beginning of history when space was last freed because it was short (R31). */
+  /** The oldest state that was kept when space was last freed because it was short (R31). A list may have held it. */
   #reclaimedFrom = emptyRevision;
 
   constructor(parts: CompactionParts, options: CompactionOptions) {
@@ -113,10 +113,10 @@ export class Compaction {
     const { clock, state, versions, failed } = this.#parts;
     if (this.isRunning || this.#pace.isStopped || clock.monotonic() < this.#notBefore) return;
     const { bytes, live } = versions.index;
-    const { historyFrom } = state.ledger;
-    const mayGain = historyFrom > this.#reclaimedFrom && bytes > live.bytes;
+    const keptFrom = this.#keptFrom(activeListMs);
+    const mayGain = keptFrom > this.#reclaimedFrom && bytes > live.bytes;
     if (mayGain && isTight(state) && canRewrite(state, live.bytes)) {
-      this.#reclaimedFrom = historyFrom;
+      this.#reclaimedFrom = keptFrom;
       this.reclaim().catch(failed);
       return;
     }
