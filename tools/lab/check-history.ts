@@ -1,6 +1,6 @@
 /*
  * Checks whether the history in a file is linearizable: node dist/tools/lab/check-history.js FILE (or -, for stdin).
- * docs/testing.md.
+ * tools/lab/README.md.
  */
 import { readFileSync } from 'node:fs';
 import { formatOperation, HistoryError, parseHistory } from './history/file.js';
@@ -8,7 +8,7 @@ import { checkHistory } from './history/linearizability.js';
 import type { HistoryOperation } from './history/operation.js';
 
 const usage =
-  'usage: check-history FILE (- for stdin): one JSON object a line, see docs/testing.md';
+  'usage: check-history FILE (- for stdin): one JSON object a line, see tools/lab/README.md';
 const [file, ...more] = process.argv.slice(2);
 
 function fail(message: string): never {

@@ -16,7 +16,7 @@ const shownMax = 24;
 const writersShownMax = 4;
 
 /**
- * Decides whether one order of the operations explains every answer; see docs/testing.md. Herlihy & Wing 1990 call such a history
+ * Decides whether one order of the operations explains every answer; see tools/lab/README.md. Herlihy & Wing 1990 call such a history
  * linearizable, and show why each key can be checked alone.
  */
 export function checkHistory(

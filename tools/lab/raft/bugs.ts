@@ -15,7 +15,7 @@ import {
 } from './group.js';
 import { type Script, stand, together } from './scenarios.js';
 
-/** A known bug of Raft implementations (docs/testing.md), and the steps that show it. */
+/** A known bug of Raft implementations (tools/lab/README.md), and the steps that show it. */
 export interface Bug extends Script {
   readonly id: string;
 }
