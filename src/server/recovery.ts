@@ -11,6 +11,8 @@ import {
 } from '../gen/keychaindb/v1/recovery.js';
 import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
 import type { DataFolder } from '../log/data-folder.js';
+import { mayLead } from '../raft/election.js';
+import { hearsLeader } from '../raft/state.js';
 import { type Method, unary } from '../rpc/method.js';
 import type { Network } from '../rpc/network.js';
 import type { CoordinatorRole } from './coordinator.js';
@@ -66,8 +68,7 @@ export class Recovery {
     let isAsking = false;
     let polls = 0;
     this.#stopPolling = every(this.#host.clock, pollMs, () => {
-      const isWell =
-        coordinator === undefined ? node.isReady : coordinator.raft.status.leader !== undefined;
+      const isWell = coordinator === undefined ? node.isReady : this.#hasLeader;
       polls = isWell || isAsking ? 0 : polls + 1;
       if (polls * askedPerPoll <= (node.current?.view?.others.length ?? 0)) return;
       polls = 0;
@@ -119,6 +120,13 @@ export class Recovery {
     return [...named, ...(folder.contact?.coordinators ?? [])];
   }
 
+  /** A voter drops a silent leader at its next election. A learner stands for none, and names that leader for ever. */
+  get #hasLeader(): boolean {
+    const state = this.#parts.coordinator?.raft.state;
+    if (state?.leader === undefined) return false;
+    return mayLead(state) || hearsLeader(state, this.#host.clock.monotonic());
+  }
+
   #own(): Survivor {
     const { node, coordinator, address } = this.#parts;
     return {
@@ -128,7 +136,7 @@ export class Recovery {
       view: node.current?.state.seen ?? this.#parts.storedView,
       coordinator: coordinator?.id ?? '',
       group: coordinator?.raft.status.group,
-      hasLeader: coordinator?.raft.status.leader !== undefined,
+      hasLeader: this.#hasLeader,
       copy: this.#copy(),
       isStarting: node.current === undefined,
     };

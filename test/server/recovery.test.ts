@@ -71,5 +71,20 @@ simulated(
   },
 );
 
+simulated(
+  'a learner whose leader has lost its power blocks no recovery, and follows it',
+  4,
+  { voters: 3, replicas: 1, isListed: true },
+  async (world) => {
+    const [lost, learner] = [world.voters.slice(0, 2), world.named('s3')];
+    learner.loseDisks();
+    learner.start();
+    while (learner.raft?.status.leader === undefined) await world.pass(1);
+    for (const machine of lost) machine.crash(true);
+    await world.recoverAt(world.named('s4'));
+    await world.bringBack([]);
+  },
+);
+
 for (let count = 0; count < Number(process.env['SEEDS'] ?? 2); count += 1)
   simulated('a quorum is lost', first + count, undefined, (world) => world.disaster());

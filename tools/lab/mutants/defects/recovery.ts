@@ -33,6 +33,13 @@ export const recovery: readonly Mutant[] = [
     '...former,',
     '...former, strictFlags: undefined,',
   ),
+  one(
+    'a learner takes a lost leader for a quorum',
+    'R36',
+    'server/recovery.ts',
+    'return mayLead(state) ||',
+    'return mayLead(state) || state.leader !== "" ||',
+  ),
   stores(
     'a server votes before it asks for a recovery',
     'if (successor === undefined) return;',
