@@ -230,6 +230,29 @@ t.test('a node with an expired certificate offers no removal of the others', asy
   t.match(advice(999 * day), /^renew the expired certificate/);
 });
 
+t.test('a server that restarts with an expired certificate offers no recovery', async (t) => {
+  const ids = ['a', 'b', 'c'];
+  const coordinators = ids.map((id) => coordinator(id, { answered: id === 'a' }));
+  const restarted = { ...withHealth('a', { certificateTo: 999 * day }), incarnation: 2 };
+  const report = reportOf(ids.map(serving), [restarted], coordinators, '');
+  t.equal(problemsOf(report)[0], 'certificate-expired a');
+  t.notMatch(report.problems.map(({ command }) => command).join(), /recover/);
+  const former = reportOf(ids.map(serving), [{ ...restarted, silentMs: 9_000 }], coordinators, '');
+  t.notMatch(problemsOf(former).join(), /certificate/, 'a process that has ended is not blamed');
+});
+
+t.test('servers without a vote are not healthy while one failure ends the quorum', async (t) => {
+  const ids = ['a', 'b', 'c', 'd'];
+  const withVotes = (count: number): StatusReport => {
+    const coordinators = ids.slice(0, count).map((id) => coordinator(id));
+    const nodes = ids.map((id) => node(id));
+    return reportOf(ids.map(serving), nodes, coordinators, 'a');
+  };
+  t.match(withVotes(1).problems, [{ kind: 'coordinators-few', command: /restart b, c, d,/ }]);
+  t.match(withVotes(2).problems, [{ kind: 'coordinators-few', command: /restart c, d,/ }]);
+  t.same(problemsOf(withVotes(3)), []);
+});
+
 t.test('every field and kind stands in the manual', async (t) => {
   const names = readFileSync(new URL('../../../docs/cli.md', import.meta.url), 'utf8');
   const [, section = ''] = names.split('\n## status\n');

@@ -1,4 +1,5 @@
 import t from 'tap';
+import { statusReport } from '../../src/api/status/report.js';
 import { everyoneIn } from '../../src/chain/protocol/views.js';
 import { removeServer } from '../../src/retry/remove-server.js';
 import { ListedServers, type Machine } from '../../tools/lab/sim/listed-servers.js';
@@ -90,6 +91,27 @@ t.test('three servers become one, and three again', async (t) => {
   servers.changeDisk(s3);
   await startAll(servers);
   t.equal(groupAt(s1), 's1,s2-2,s3-2');
+});
+
+t.test('a server without a vote takes a free one at its next start', async (t) => {
+  const servers = new ListedServers(1);
+  const [s1, s6] = [servers.add(), servers.add('s6')];
+  const leaving = ['s2', 's3', 's4', 's5'].map((id) => servers.add(id));
+  await startAll(servers);
+  for (const machine of leaving) {
+    await done(servers, removeServer(servers.operator(), machine.id, 1_000));
+    servers.kill(machine);
+  }
+  const problems = async () => {
+    const verbs = servers.operator();
+    const asked = Promise.all([verbs.chainStatus(1_000), verbs.status(1_000)]);
+    await servers.run(1_000);
+    return statusReport(...(await asked)).problems;
+  };
+  t.match(await problems(), [{ kind: 'coordinators-few', command: /restart s6/ }]);
+  servers.kill(s6);
+  await startAll(servers, [s1, s6]);
+  t.equal(groupAt(s1), 's1,s6');
 });
 
 t.test('servers take the addresses of each other', async (t) => {

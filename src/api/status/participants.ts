@@ -28,7 +28,7 @@ export interface Participant {
 }
 
 /** Milliseconds without a heartbeat that confirm that a process is down, if its coordinator is silent or nobody can evict it. */
-const silentMsMax = 500;
+export const silentMsMax = 500;
 
 export function isServing({ state }: Member): boolean {
   return state === MemberState.SERVING || state === MemberState.LASTSRV;

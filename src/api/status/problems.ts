@@ -538,6 +538,16 @@ function groupProblems(situation: Situation): readonly Problem[] {
       lasting('no-leader', '', `the ${what} have no leader: the chain cannot change`, [step(text)]),
     ];
   }
+  if (coordinators.length > 2) return [];
+  // A server that joined a full group takes a free vote only when it starts.
+  const voteless = situation.participants.flatMap(({ member, isServer, coordinator }) =>
+    isServer && coordinator === undefined && !member.spare && isServing(member) ? member.id : [],
+  );
+  if (voteless.length > 0) {
+    const message = `no coordinator runs in ${voteless.join(', ')}, and fewer than three tolerate no failure`;
+    const text = `if this lasts, restart ${voteless.join(', ')}, one at a time: with --cluster or --join, a server takes a free vote`;
+    return [lasting('coordinators-few', '', message, [step(text)])];
+  }
   // Serving spares look like a cluster that tolerates a failure, but they have no vote.
   const looksSafe =
     hasServers(situation) &&

@@ -1,5 +1,6 @@
 import { heapFullShare } from '../../base/process-usage.js';
 import type { NodeStatus } from '../../gen/keychaindb/v1/coordinator.js';
+import { silentMsMax } from './participants.js';
 import {
   clientCommand,
   lasting,
@@ -18,14 +19,22 @@ const soonShare = 0.1;
 const soonMsMax = 7 * 86_400_000;
 
 export function processProblems(situation: Situation): readonly Problem[] {
-  const heard = situation.participants.flatMap(({ heard, isDown }) =>
-    isDown ? [] : (heard ?? []),
-  );
   const checks = [certificateProblem, clockProblem, connectionProblem, heapProblem];
   return [
-    ...heard.flatMap((node) => checks.flatMap((check) => check(node, situation) ?? [])),
+    ...runningNodes(situation).flatMap((node) =>
+      checks.flatMap((check) => check(node, situation) ?? []),
+    ),
     ...missingNodes(situation),
   ];
+}
+
+/** Without a quorum the view does not learn of a restart, so it may name a former process of a node that runs. */
+function runningNodes({ chain, participants }: Situation): readonly NodeStatus[] {
+  return chain.nodes.filter((node) => {
+    const known = participants.find(({ heard }) => heard === node);
+    if (known !== undefined) return !known.isDown;
+    return node.silentMs <= silentMsMax && participants.some(({ member }) => member.id === node.id);
+  });
 }
 
 /** A process with an expired certificate takes all others for down. They must not be removed or replaced on its word. */

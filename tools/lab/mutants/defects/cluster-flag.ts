@@ -79,6 +79,13 @@ export const clusterFlag: readonly Mutant[] = [
     'serving.length >= 0 ||',
   ),
   one(
+    'servers without a vote count as healthy',
+    'R35',
+    'api/status/problems.ts',
+    'if (voteless.length > 0) {',
+    'if (voteless.length > 9) {',
+  ),
+  one(
     '--cluster: a removed server joins again by itself',
     'R35',
     'server/server.ts',
