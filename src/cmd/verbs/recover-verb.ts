@@ -74,7 +74,7 @@ function planText({ kept, copy, wasServing, rejoining, lost }: RecoveryPlan): re
       : `may lose: every later write, even if it was acknowledged: ${kept} was not serving`,
     ...(copy?.damage ? [`warning: this copy is damaged: ${copy.damage}`] : []),
     ...(rejoining.length > 0 ? [`resyncs: ${rejoining.join(', ')}`] : []),
-    `gives up: ${lost.join(', ')}`,
+    ...(lost.length > 0 ? [`gives up: ${lost.join(', ')}`] : []),
   ];
 }
 
@@ -86,7 +86,10 @@ async function carryOut(
 ): Promise<object> {
   const { kept } = plan;
   const lost = plan.lost.join(', ');
-  const demand = `Make sure that these servers are stopped, not only cut off: ${lost}. Otherwise there will be two clusters.`;
+  const stopped = lost
+    ? `these servers are stopped, not only cut off: ${lost}`
+    : 'no other server of this cluster runs';
+  const demand = `Make sure that ${stopped}. Otherwise there will be two clusters.`;
   if (flags.yes !== true && !(process.stdin.isTTY && process.stderr.isTTY))
     throw new KeychainError('BAD_REQUEST', `nothing was changed. ${demand} Then add --yes`);
   await confirm(demand, flags);
@@ -97,9 +100,10 @@ async function carryOut(
   say(
     `recovered: ${kept} takes writes, as cluster ${clusterId}. Watches have to list their keys again`,
   );
-  say(
-    `while ${kept} runs, start ${lost} as usual (an empty one needs ${kept} in its --cluster), or remove each with \`keychaindb member remove\``,
-  );
+  if (lost)
+    say(
+      `while ${kept} runs, start ${lost} as usual (an empty one needs ${kept} in its --cluster), or remove each with \`keychaindb member remove\``,
+    );
   return { backup, clusterId };
 }
 
