@@ -320,14 +320,17 @@ function slowProblem({ member }: Participant, slow: Slowness, situation: Situati
 }
 
 function spaceProblems(situation: Situation): readonly Problem[] {
+  const noSpace = noSpaceOf(situation.chain);
+  const enlarge = noSpace.startsWith('the heap of ')
+    ? 'restart the servers, one at a time, with a larger heap'
+    : 'make room on the disks, enlarge them, or raise --quota-bytes';
   const steps = [
-    step('make room on the disks, enlarge them, or raise --quota-bytes'),
+    step(enlarge),
     irreversible(
       'or delete keys, and then compact the history',
       clientCommand(situation, ['compact'], ['REVISION']),
     ),
   ];
-  const noSpace = noSpaceOf(situation.chain);
   if (noSpace !== '') {
     return [lasting('no-space', '', `writes that add data are refused: ${noSpace}`, steps)];
   }
