@@ -20,17 +20,17 @@ export const memoryBounds = {
   operations: { what: 'waiting operations', all: 128 * MiB },
   responses: { what: 'large responses', all: 128 * MiB, each: 16 * MiB },
   streamedPages: { what: 'of these, `RangeStream` pages', each: 64 * MiB },
-  overdraft: { what: 'responses to writes, on top', all: 128 * MiB, each: 64 * MiB },
-  nodeResults: { what: 'results for a proxy', each: 16 * MiB },
+  overdraft: { what: 'extra for responses to writes', all: 128 * MiB, each: 64 * MiB },
+  nodeResults: { what: "a node's results for a proxy", each: 16 * MiB },
   watchWindows: { what: 'changes for slow watchers', all: windowsBytes, each: MiB },
-  watchReserve: { what: "on top, in etcd's API", all: 128 * MiB },
+  watchReserve: { what: "extra for watchers of etcd's API", all: 128 * MiB },
   watchReplays: { what: 'replayed changes', all: 16 * MiB, each: 4 * MiB },
   nodeWindows: { what: 'changes for slow proxies', all: windowsBytes },
   staged: { what: 'uncommitted writes', all: 64 * MiB },
-  link: { what: 'blocks on a link', each: 16 * MiB },
-  recentBlocks: { what: 'newest blocks', all: 4 * MiB },
+  link: { what: 'writes on their way to the next member', each: 16 * MiB },
+  recentBlocks: { what: 'cache of the newest writes', all: 4 * MiB },
   writeBuffers: { what: 'write buffers of the store', all: 32 * MiB },
-  valueCache: { what: '`--object-cache-bytes`', all: 64 * MiB },
+  valueCache: { what: 'values, with `--object-cache-bytes 64MiB`', all: 64 * MiB },
 } as const satisfies Record<string, MemoryBound>;
 
 /** No load fills all buffers at once, but their sum must stay below the memory that docs/deploy.md asks for. */
