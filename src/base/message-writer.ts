@@ -126,8 +126,11 @@ export class MessageWriter {
     return bytes;
   }
 
-  /** As `finish`, but small messages share Node's pool: memory of its own costs a message more than its encoding. */
-  finishInPool(): Buffer {
+  /**
+   * As `finish`, but small messages share Node's pool: memory of its own costs a message more than its encoding. The result is a
+   * Node buffer. Its type does not say so, because the client's types include this class, and must not need those of Node.
+   */
+  finishInPool(): Uint8Array {
     const bytes = Buffer.allocUnsafe(this.#end);
     bytes.set(this.#bytes.subarray(0, this.#end));
     this.#end = 0;
@@ -185,7 +188,7 @@ export function encoded<Message>(
   const writer = free ?? new MessageWriter();
   free = undefined;
   if (head !== undefined) writer.raw(head);
-  const bytes = type.encode(message, writer).finishInPool();
+  const bytes = type.encode(message, writer).finishInPool() as Buffer;
   if (bytes.length <= keptBytesMax) free = writer;
   return bytes;
 }
