@@ -8,6 +8,7 @@ import t from 'tap';
 import type { StatusReport } from '../../src/api/status/report.js';
 import { connect } from '../../src/client/client.js';
 import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
+import { freeAddresses } from '../../src/net/socket/free-ports.js';
 import { Lab, main, servingIds } from '../../tools/lab/processes/cluster.js';
 import { refusal } from '../support/refusal.js';
 
@@ -149,7 +150,8 @@ t.test('a spare restarts with its command while the coordinators have no leader'
 });
 
 t.test('a spare is refused as the replacement of a full member', async (t) => {
-  const place = ['--listen', '127.0.0.1:0', '--peer-listen', lab.named('spare-2').peer ?? ''];
+  const [peer = ''] = await freeAddresses(1);
+  const place = ['--listen', '127.0.0.1:0', '--peer-listen', peer];
   const flags = [...place, '--data-dir', join(lab.dir, 'new'), '--join', first];
   await t.rejects(
     run('server', '--id', 'spare-2', ...flags, '--replace', 'server-3'),
