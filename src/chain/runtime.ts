@@ -38,8 +38,8 @@ import type {
 import type { DurableBatch, EventLog } from '../log/event-log.js';
 import { nodePolicy, OperationStream } from '../rpc/operation-stream.js';
 import type { Acceptor, Channel, ChannelHandler, Dialer } from '../wire/channel.js';
-import { emptyMessages } from '../wire/empty-messages.js';
-import { LinkWatch } from '../wire/link-watch.js';
+import { Keepalive } from '../wire/keepalive.js';
+import { pings } from '../wire/pings.js';
 import { inspect, type Queue, queuesOf } from './inspect.js';
 import { nodePipelines } from './pipelines.js';
 import { type ComparePace, comparePaceDefault } from './protocol/comparison.js';
@@ -168,7 +168,7 @@ export class NodeHandle {
   readonly #pending: PendingRequests;
   readonly #reads: Reads;
   readonly #writes: Writes;
-  readonly #linkWatch: LinkWatch;
+  readonly #keepalive: Keepalive;
   readonly #peers: Peers;
   readonly #heartbeats: Heartbeats;
   readonly #compaction: Compaction;
@@ -196,14 +196,14 @@ export class NodeHandle {
     const state = startState(identity, chainId, timing, clock.monotonic(), remembered, start);
     const wall = (): number => clock.wall() + (options.clockCorrection?.ms ?? 0);
     const tickets = new Tickets(() => state.ledger, { wall }, tokenTtlMs);
-    const watch = new LinkWatch({ clock, everyMs, silenceMs });
+    const watch = new Keepalive({ clock, everyMs, silenceMs });
     const [give, now, stored] = [this.#give, this.#now, this.#stored];
     const parts = { state, clock, log, versions, tickets, notice, give, now, stored, pace };
     this.#options = options;
     this.state = state;
     this.versions = versions;
     this.#tickets = tickets;
-    this.#linkWatch = watch;
+    this.#keepalive = watch;
     this.removed = new Promise((resolve) => {
       this.#onRemoved = resolve;
     });
@@ -221,8 +221,8 @@ export class NodeHandle {
     this.#reads = new Reads(parts, this.#pending);
     this.#writes = new Writes(parts, this.#pending, options.random);
     this.watches = new Watches({ ...parts, history: versions, traces: this.tracing });
-    this.#peers = new Peers(watch.dialer(options.peers, emptyMessages.peer));
-    this.links = new Links(parts, watch.dialer(options.links, emptyMessages.follow), this.#hops);
+    this.#peers = new Peers(watch.dialer(options.peers, pings.peer));
+    this.links = new Links(parts, watch.dialer(options.links, pings.follow), this.#hops);
     this.#compaction = new Compaction({ ...parts, failed: this.#compactionFailed }, pace);
     this.#scrubber = new Scrubber(parts);
     this.#installer = new Installer({
@@ -231,15 +231,15 @@ export class NodeHandle {
       failed: (why) => this.#over({ wipe: true, why, above: 0 }),
     });
     this.#loop = this.#newLoop();
-    this.acceptPeer = this.#own(watch.acceptor(() => this.#peer, emptyMessages.peer));
-    const follow = watch.acceptor((channel) => this.links.accept(channel), emptyMessages.follow);
+    this.acceptPeer = this.#own(watch.acceptor(() => this.#peer, pings.peer));
+    const follow = watch.acceptor((channel) => this.links.accept(channel), pings.follow);
     this.acceptFollow = this.#own(follow);
     this.acceptOperations = this.#own((channel) => this.#acceptOperations(channel));
     this.acceptWatch = this.#own(this.watches.accept);
     this.#synced = log.durable$.subscribe((batch) => this.#onSynced(batch));
     this.#heartbeats = new Heartbeats(
       coordinators.addresses,
-      watch.dialer(coordinators.dialer, emptyMessages.heartbeat),
+      watch.dialer(coordinators.dialer, pings.heartbeat),
       clock,
       everyMs,
       (lateMs) => this.#heartbeat(lateMs),
@@ -423,7 +423,7 @@ export class NodeHandle {
   readonly #peer: ChannelHandler<PeerMessage> = {
     message: (message) => {
       const view = message.message?.$case === 'view' ? message.message.value : undefined;
-      // An empty message only shows that the stream works.
+      // A ping only shows that the stream works.
       if (view === undefined && message.header !== undefined) {
         this.#loop.give({ type: 'PeerSaid', message, now: this.#now() });
       } else if (view !== undefined && mayPeerShow(this.state.seen, view)) this.#showView(view);
@@ -526,7 +526,7 @@ export class NodeHandle {
     this.#pending.failAll(this.#shuttingDown());
     // A pause that ends this incarnation may do so before its first tick.
     this.#vitals.ticked(this.#now(), this.#ticks.everyMs);
-    const quiet = [this.#hops, this.tracing, this.#loop, this.#ticks, this.#linkWatch];
+    const quiet = [this.#hops, this.tracing, this.#loop, this.#ticks, this.#keepalive];
     const streams = [this.#heartbeats, this.links, this.#peers, this.watches];
     for (const part of [...quiet, ...streams]) part.close();
     for (const channel of this.#accepted) channel.close('this incarnation is over');

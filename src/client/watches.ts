@@ -5,8 +5,8 @@ import type { WatchRequest, WatchResponse } from '../gen/keychaindb/v1/kv.js';
 import { watchedChanges } from '../retry/watched-changes.js';
 import { ResumingWatches, type Watching } from '../retry/watches.js';
 import type { Dialer } from '../wire/channel.js';
-import { emptyMessages } from '../wire/empty-messages.js';
-import { LinkWatch } from '../wire/link-watch.js';
+import { Keepalive } from '../wire/keepalive.js';
+import { pings } from '../wire/pings.js';
 import type { Changes, WatchOptions } from './keychain-client.js';
 import { watchLook } from './limits.js';
 import type { Login } from './login.js';
@@ -24,18 +24,18 @@ export interface WatchesOptions {
 
 /** The watches of a client, on one stream to the endpoint in use. */
 export class Watches {
-  readonly #link: LinkWatch;
+  readonly #link: Keepalive;
   readonly #watches: ResumingWatches;
   readonly #login: Login | undefined;
 
   constructor({ clock, random, targets, login }: WatchesOptions) {
     this.#login = login;
-    this.#link = new LinkWatch({ clock, ...watchLook });
+    this.#link = new Keepalive({ clock, ...watchLook });
     let target = targets.current;
     const proxies: Dialer<WatchRequest, WatchResponse> = {
       dial: (_, handler) => target.connection.watch(handler),
     };
-    const dialer = this.#link.dialer(proxies, emptyMessages.watch);
+    const dialer = this.#link.dialer(proxies, pings.watch);
     this.#watches = new ResumingWatches({
       clock,
       random,

@@ -27,8 +27,8 @@ import {
 } from '../gen/keychaindb/v1/coordinator.js';
 import type { RaftMember, RaftStatus } from '../raft/raft.js';
 import type { Acceptor, Channel, ChannelHandler } from '../wire/channel.js';
-import { emptyMessages } from '../wire/empty-messages.js';
-import { LinkWatch } from '../wire/link-watch.js';
+import { Keepalive } from '../wire/keepalive.js';
+import { pings } from '../wire/pings.js';
 import type { Prober } from '../wire/probe.js';
 import { Clocks } from './clocks.js';
 import {
@@ -91,7 +91,7 @@ export class CoordinatorHandle {
   #nextStream = 1;
   readonly #clocks = new Clocks();
   readonly #watchers = new Set<Channel<View>>();
-  readonly #watch: LinkWatch;
+  readonly #watch: Keepalive;
   /** The last entry in the snapshot that this coordinator started from; 0: there was none. */
   readonly #restored: number;
   /** The present time on `#awake`. */
@@ -138,10 +138,10 @@ export class CoordinatorHandle {
     const { heartbeatMs: everyMs, detectionMs: silenceMs } = timing;
     // Keep the stream of a node that was paused for a moment, so that it is heard again without dialing. Nodes notice a dead
     // stream in time themselves.
-    this.#watch = new LinkWatch({ clock, everyMs, silenceMs, patientMs: 3 * silenceMs });
+    this.#watch = new Keepalive({ clock, everyMs, silenceMs, patientMs: 3 * silenceMs });
     this.acceptHeartbeat = this.#watch.acceptor(
       (channel) => this.#acceptNode(channel),
-      emptyMessages.heartbeat,
+      pings.heartbeat,
     );
     const inputs$ = merge<CoordinatorInput[]>(
       leads$.pipe(map(() => ({ type: 'LeadershipChanged' }))),

@@ -106,7 +106,7 @@ export class NodeLink {
     this.#cancelTimer = clock.after(connectedAfterMs, () => {
       if (!channel.isClosed) this.#connected();
     });
-    // An empty message: the node's answer shows that the link works, and brings the node's view.
+    // A ping: the node's answer shows that the link works, and brings the node's view.
     channel.send({ operations: [], cancelled: [] });
   }
 

@@ -30,9 +30,9 @@ import { Logins, type Resend } from '../login/logins.js';
 import { callerWaits } from '../rpc/call.js';
 import type { Edge } from '../rpc/operations.js';
 import type { Dialer } from '../wire/channel.js';
-import { emptyMessages } from '../wire/empty-messages.js';
-import { LinkWatch } from '../wire/link-watch.js';
+import { Keepalive } from '../wire/keepalive.js';
 import { errorResult } from '../wire/operation-error.js';
+import { pings } from '../wire/pings.js';
 import { contextBytes } from '../wire/trace-context.js';
 import { allViews$, type ViewSources } from './coordinator-views.js';
 import { NodeLink } from './node-link.js';
@@ -120,7 +120,7 @@ class RunningProxy implements ProxyHandle {
   /** Since when a node has not been heard, in monotonic milliseconds; only nodes without a working link. */
   readonly #lostAt = new Map<string, number>();
   readonly #startedAt: number;
-  readonly #linkWatch: LinkWatch;
+  readonly #keepalive: Keepalive;
   /** Opens operation streams that close when they are dead. */
   readonly #dialer: ProxyOptions['nodes'];
   /** By token; bounded by the core's `operationsMax`. */
@@ -148,8 +148,8 @@ class RunningProxy implements ProxyHandle {
       namesUsers: options.certificateNamesUser,
       route: (operation, edge, resend) => this.#route(operation, edge, resend),
     });
-    this.#linkWatch = new LinkWatch({ clock, everyMs, silenceMs });
-    this.#dialer = this.#linkWatch.dialer(nodes, emptyMessages.session);
+    this.#keepalive = new Keepalive({ clock, everyMs, silenceMs });
+    this.#dialer = this.#keepalive.dialer(nodes, pings.session);
     this.state = initialState(options.random.bytes(16), options.near);
     const { telemetry } = options;
     this.#tracing =
@@ -278,7 +278,7 @@ class RunningProxy implements ProxyHandle {
     this.#cancelTick?.();
     this.#closed.next();
     this.#watch.unsubscribe();
-    this.#linkWatch.close();
+    this.#keepalive.close();
     for (const link of this.#links.values()) link.close('the proxy is shutting down');
     this.#links.clear();
     this.#views.complete();

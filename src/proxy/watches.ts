@@ -15,8 +15,8 @@ import {
   type WatchReader,
 } from '../retry/watches.js';
 import type { Acceptor, ChannelHandler, Dialer } from '../wire/channel.js';
-import { emptyMessages } from '../wire/empty-messages.js';
-import { LinkWatch } from '../wire/link-watch.js';
+import { Keepalive } from '../wire/keepalive.js';
+import { pings } from '../wire/pings.js';
 import { WatchMemory } from '../wire/send-window.js';
 import { replicasFor, servingOf } from './routing/route.js';
 import { acceptWatches } from './watch-stream.js';
@@ -46,8 +46,8 @@ export class ProxyWatches implements ClientWatches {
   readonly memory = new WatchMemory();
   readonly accept: Acceptor<WatchResponse, WatchRequest>;
   readonly #options: WatchesOptions;
-  readonly #nodes: LinkWatch;
-  readonly #clients: LinkWatch;
+  readonly #nodes: Keepalive;
+  readonly #clients: Keepalive;
   readonly #watches: ResumingWatches;
   readonly #traces: WatchTraces | undefined;
   readonly #views: Subscription;
@@ -60,10 +60,10 @@ export class ProxyWatches implements ClientWatches {
     const { clock, random, nodes, view$, telemetry } = options;
     const { heartbeatMs: everyMs, detectionMs: silenceMs } = options.timing;
     this.#options = options;
-    this.#nodes = new LinkWatch({ clock, everyMs, silenceMs });
-    this.#clients = new LinkWatch({ clock, everyMs, silenceMs, patientMs: clientSilenceMs });
+    this.#nodes = new Keepalive({ clock, everyMs, silenceMs });
+    this.#clients = new Keepalive({ clock, everyMs, silenceMs, patientMs: clientSilenceMs });
     this.#traces = telemetry && new WatchTraces(telemetry, clock);
-    const dialer = this.#nodes.dialer(nodes, emptyMessages.watch);
+    const dialer = this.#nodes.dialer(nodes, pings.watch);
     this.#watches = new ResumingWatches({
       ...{ clock, random, useToken: options.useToken },
       dial: (handler) => {
@@ -75,7 +75,7 @@ export class ProxyWatches implements ClientWatches {
         this.#lost = this.#node;
       },
     });
-    this.accept = this.#clients.acceptor(acceptWatches(this, clock), emptyMessages.watch);
+    this.accept = this.#clients.acceptor(acceptWatches(this, clock), pings.watch);
     this.#views = view$.subscribe((view) => this.#seen(view));
     const ready$ = options.nearReady$?.pipe(distinctUntilChanged(), filter(Boolean));
     this.#views.add(ready$?.subscribe(() => this.#nearIsReady()));

@@ -14,8 +14,8 @@ import type { GroupChange, RaftMessage } from '../gen/keychaindb/v1/raft.js';
 import { decodeBlock } from '../log/block.js';
 import type { EventLog, LogBlock } from '../log/event-log.js';
 import type { Acceptor, Dialer } from '../wire/channel.js';
-import { emptyMessages } from '../wire/empty-messages.js';
-import { LinkWatch } from '../wire/link-watch.js';
+import { Keepalive } from '../wire/keepalive.js';
+import { pings } from '../wire/pings.js';
 import type { Prober } from '../wire/probe.js';
 import {
   answerApplied,
@@ -131,7 +131,7 @@ export class RaftHandle implements RaftMember {
   readonly #options: RaftOptions;
   readonly #clock: Clock;
   readonly #loop: Loop<RaftInput, RaftEvent, RaftEffect>;
-  readonly #watch: LinkWatch;
+  readonly #watch: Keepalive;
   readonly #links: PeerLinks;
   readonly #waiting = new Map<number, Waiting>();
   readonly #lateness: Lateness;
@@ -151,8 +151,8 @@ export class RaftHandle implements RaftMember {
     });
     const { clock, timing, dialer } = options;
     const { heartbeatMs: everyMs, detectionMs: silenceMs } = timing;
-    this.#watch = new LinkWatch({ clock, everyMs, silenceMs });
-    const watched = this.#watch.dialer(dialer, emptyMessages.raft);
+    this.#watch = new Keepalive({ clock, everyMs, silenceMs });
+    const watched = this.#watch.dialer(dialer, pings.raft);
     this.#links = new PeerLinks(watched, clock, (id, address) => this.#lost(id, address));
     this.#loop = this.#newLoop();
     this.#link();
@@ -165,7 +165,7 @@ export class RaftHandle implements RaftMember {
         },
         closed: () => channel.close('closed by the peer'),
       }),
-      emptyMessages.raft,
+      pings.raft,
     );
     this.#lateness = new Lateness(clock, tickMsOf(timing));
     this.#stopTicks = every(clock, tickMsOf(timing), () => {

@@ -209,7 +209,7 @@ export class OperationStream implements ChannelHandler<SessionRequest> {
     else this.finished();
   }
 
-  /** Answers an empty message: the caller learns that the link works, and which chain it reaches. */
+  /** Answers a ping: the caller learns that the link works, and which chain it reaches. */
   #greet(): void {
     const view = this.#host.view();
     const isShown = this.#policy.servesProxy && view?.epoch === this.#shown;

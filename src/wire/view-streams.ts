@@ -2,7 +2,7 @@ import { type Clock, every } from '../base/clock.js';
 import type { Timing } from '../base/timing.js';
 import type { View, WatchViewsRequest } from '../gen/keychaindb/v1/coordinator.js';
 import type { Acceptor, Dialer } from './channel.js';
-import { beatsPerSilence, type EmptyMessage, LinkWatch } from './link-watch.js';
+import { beatsPerSilence, Keepalive, type Ping } from './keepalive.js';
 
 export interface RepeatOptions {
   readonly clock: Clock;
@@ -13,7 +13,7 @@ export interface RepeatOptions {
 }
 
 /**
- * For the coordinator: sends the present view again and again, so that silence means a dead connection. An empty message would
+ * For the coordinator: sends the present view again and again, so that silence means a dead connection. A ping would
  * not do: clients and older proxies would take it for a view without members.
  */
 export function repeatingViews(
@@ -36,7 +36,7 @@ export function repeatingViews(
   };
 }
 
-const request: EmptyMessage<WatchViewsRequest> = { message: undefined, isEmpty: () => false };
+const request: Ping<WatchViewsRequest> = { message: undefined, isEmpty: () => false };
 
 /**
  * For the proxy: closes a stream that falls silent after it has repeated a view. The silence of a coordinator
@@ -47,7 +47,7 @@ export function watchedViews(
   clock: Clock,
   { heartbeatMs: everyMs, detectionMs: silenceMs }: Pick<Timing, 'heartbeatMs' | 'detectionMs'>,
 ): Dialer<WatchViewsRequest, View> {
-  const watch = new LinkWatch({ clock, everyMs, silenceMs });
+  const watch = new Keepalive({ clock, everyMs, silenceMs });
   return {
     dial: (address, handler) =>
       watch.dialer(dialer, { up: request, down: repeatedView() }).dial(address, handler),
@@ -55,7 +55,7 @@ export function watchedViews(
 }
 
 /** Of one stream: remembers the newest epoch that came. */
-function repeatedView(): EmptyMessage<View> {
+function repeatedView(): Ping<View> {
   let newest = -1;
   return {
     message: undefined,

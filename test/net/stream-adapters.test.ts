@@ -17,8 +17,8 @@ import {
   type ChannelHandler,
   channelQueueMax,
 } from '../../src/wire/channel.js';
-import { emptyMessages } from '../../src/wire/empty-messages.js';
-import { LinkWatch } from '../../src/wire/link-watch.js';
+import { Keepalive } from '../../src/wire/keepalive.js';
+import { pings } from '../../src/wire/pings.js';
 import { listenWith } from '../../tools/lab/base/listener.js';
 import { Relay } from '../../tools/lab/processes/relay.js';
 
@@ -225,7 +225,7 @@ eachAdapter('a process that is gone closes the channel at the other end', async 
 });
 
 eachAdapter('a stream that is open and dead ends, and the next one works', async (t, dial) => {
-  const watch = new LinkWatch({ clock: systemClock, everyMs: 20, silenceMs: 200 });
+  const watch = new Keepalive({ clock: systemClock, everyMs: 20, silenceMs: 200 });
   t.teardown(() => watch.close());
   const heard: string[] = [];
   const accept = watch.acceptor<RaftMessage, RaftMessage>(
@@ -235,10 +235,10 @@ eachAdapter('a stream that is open and dead ends, and the next one works', async
       },
       closed: () => undefined,
     }),
-    emptyMessages.raft,
+    pings.raft,
   );
   const relay = await accepting(t, accept);
-  const dialer = watch.dialer(dial(connections(t), RaftService.messages), emptyMessages.raft);
+  const dialer = watch.dialer(dial(connections(t), RaftService.messages), pings.raft);
   for (const from of ['first', 'second']) {
     const noting = new Noting();
     dialer.dial(relay.address, noting).send(saying(from));

@@ -13,7 +13,7 @@ import {
 } from '../../src/gen/keychaindb/v1/kv.js';
 import { gatheredBytesMax, gatheringMax, gatherMs } from '../../src/proxy/gathered-changes.js';
 import { ProxyWatches, type WatchesOptions } from '../../src/proxy/watches.js';
-import { beatsPerSilence } from '../../src/wire/link-watch.js';
+import { beatsPerSilence } from '../../src/wire/keepalive.js';
 import { toOperationError } from '../../src/wire/operation-error.js';
 import { FakeChannel, FakeDialer } from '../support/fake-channel.js';
 import { ManualClock, settled } from '../support/manual-clock.js';

@@ -49,14 +49,14 @@ export type NodeEvent = Kinds<{
   PeerStopped: { name: Name };
   UpDialed: { dial: number; to: Name; isSpare: boolean };
   UpHeard: { now: number };
-  /** An empty message: the predecessor sends one at every interval in which it says nothing else. */
+  /** A ping: the predecessor sends one at every interval in which it says nothing else. */
   UpBeat: { now: number };
   UpReconciled: { syncedThrough: EntryId };
   UpSynced: { through: EntryId };
   UpClosed: unknown;
   DownReconciled: Reconciled;
   DownAcked: { synced: EntryId; now: number };
-  /** DownHeard: a message that acknowledges no entries. DownBeat: an empty message. */
+  /** DownHeard: a message that acknowledges no entries. DownBeat: a ping. */
   DownHeard: { now: number };
   DownBeat: { now: number };
   DownClosed: unknown;

@@ -106,7 +106,7 @@ const rules: Rules<NodeState, Exclude<ChainEvent, { readonly type: 'Committed' }
     state.upHeardAt = now;
   },
   UpBeat: (state, { now }) => {
-    // Until the predecessor has answered the hello, an empty message shows only that its process lives, not that the link works.
+    // Until the predecessor has answered the hello, a ping shows only that its process lives, not that the link works.
     if (state.up?.heard !== true) return;
     state.up.beats = true;
     state.upHeardAt = now;

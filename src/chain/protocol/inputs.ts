@@ -43,7 +43,7 @@ export type ChainInput = { readonly now: number } & Kinds<{
     chunks: readonly SnapshotChunk[];
   };
   SuccessorSaid: { link: number; message: FollowUp };
-  /** An empty message came: the link works. */
+  /** A ping came: the link works. */
   UpLinkBeat: { dial: number };
   DownLinkBeat: { link: number };
   UpLinkClosed: { dial: number };

@@ -15,7 +15,7 @@ import {
   sameEntry,
 } from '../../log/event-log.js';
 import type { Channel, ChannelHandler, Dialer } from '../../wire/channel.js';
-import { emptyMessages } from '../../wire/empty-messages.js';
+import { pings } from '../../wire/pings.js';
 import { downMessage, feedEnd } from '../protocol/downstream.js';
 import type { ChainEffect, ChainInput } from '../protocol/inputs.js';
 import type { NodeState } from '../protocol/state.js';
@@ -128,7 +128,7 @@ export class Links {
     return {
       message: (message) => {
         const now = this.#now();
-        const isEmpty = emptyMessages.follow.up.isEmpty(message);
+        const isEmpty = pings.follow.up.isEmpty(message);
         this.#parts.give(
           isEmpty
             ? { type: 'DownLinkBeat', link, now }
@@ -162,7 +162,7 @@ export class Links {
 
   #predecessorSaid(dial: number, message: FollowDown): void {
     if (this.#up?.dial !== dial) return;
-    if (emptyMessages.follow.down.isEmpty(message)) {
+    if (pings.follow.down.isEmpty(message)) {
       this.#parts.give({ type: 'UpLinkBeat', dial, now: this.#now() });
       return;
     }

@@ -57,7 +57,7 @@ export class SnapshotFeed {
   async run(first: FollowDown): Promise<void> {
     const { log, versions, chunkBytes, epochRanges, level } = this.#source;
     const forwarder = this.#forwarder;
-    // After one message the follower takes empty messages as signs of life, however long the next one takes.
+    // After one message the follower takes pings as signs of life, however long the next one takes.
     forwarder.say({ ...first, common: undefined });
     const whole = await readWholeBase(log);
     if (whole === undefined)

@@ -11,8 +11,8 @@ import type { WatchRequest, WatchResponse } from '../../gen/keychaindb/v1/kv.js'
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { BlocksDropped, type EventLog, isDamage } from '../../log/event-log.js';
 import type { Acceptor, Channel } from '../../wire/channel.js';
-import { emptyMessages } from '../../wire/empty-messages.js';
-import { LinkWatch } from '../../wire/link-watch.js';
+import { Keepalive } from '../../wire/keepalive.js';
+import { pings } from '../../wire/pings.js';
 import { WatchMemory } from '../../wire/send-window.js';
 import { emptyRevision } from '../ledger/fold.js';
 import { awaitsLossEntry } from '../protocol/history.js';
@@ -52,7 +52,7 @@ export class Watches {
   readonly accept: Acceptor<WatchResponse, WatchRequest>;
   readonly meter: WatchMeter = { events: 0 };
   readonly #options: WatchesOptions;
-  readonly #clients: LinkWatch;
+  readonly #clients: Keepalive;
   readonly #streams = new Set<WatchStream>();
   /** Streams that came while this node had lost its read lease. They get the committed past, and then end, even if the lease returns. */
   readonly #replaying = new Set<Reader>();
@@ -91,8 +91,8 @@ export class Watches {
     this.#near = this.#newCatchUp();
     this.#far = this.#newCatchUp();
     const { heartbeatMs: everyMs, detectionMs: silenceMs } = state.timing;
-    this.#clients = new LinkWatch({ clock, everyMs, silenceMs, patientMs: clientSilenceMs });
-    this.accept = this.#clients.acceptor((channel) => this.#accept(channel), emptyMessages.watch);
+    this.#clients = new Keepalive({ clock, everyMs, silenceMs, patientMs: clientSilenceMs });
+    this.accept = this.#clients.acceptor((channel) => this.#accept(channel), pings.watch);
   }
 
   #newCatchUp(): CatchUp {

@@ -8,8 +8,8 @@ import {
   type WatchResponse,
 } from '../../../src/gen/keychaindb/v1/kv.js';
 import { type OpenWatch, ResumingWatches, type WatchReader } from '../../../src/retry/watches.js';
-import { emptyMessages } from '../../../src/wire/empty-messages.js';
-import { LinkWatch } from '../../../src/wire/link-watch.js';
+import { Keepalive } from '../../../src/wire/keepalive.js';
+import { pings } from '../../../src/wire/pings.js';
 import { check } from '../base/check.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { keyRangeOf } from '../revisions/key-range.js';
@@ -125,13 +125,13 @@ export function lastingWatches(
   const { clock } = process;
   const proxies = cluster.of('proxy');
   let index = random.int(proxies.length);
-  const dialer = new LinkWatch({ clock, ...watchLook }).dialer(
+  const dialer = new Keepalive({ clock, ...watchLook }).dialer(
     cluster.network.dialer<WatchRequest, WatchResponse>(
       process,
       KVService.watch.path,
       cluster.token === undefined ? {} : { token: cluster.token },
     ),
-    emptyMessages.watch,
+    pings.watch,
   );
   return new ResumingWatches({
     ...{ clock, random },

@@ -6,7 +6,7 @@ import { patienceMs, patienceMsMax } from '../base/timing.js';
 import type { Acceptor, Channel, ChannelHandler, CloseReason, Dialer } from './channel.js';
 
 /** A message without content: it shows that its direction of a stream still works. Every receiver ignores it. */
-export interface EmptyMessage<Message> {
+export interface Ping<Message> {
   /** Undefined: there is no need to send one, since this direction is never idle or carries answers. */
   readonly message: Message | undefined;
   /** This direction carries only answers: one to each message of the other direction. */
@@ -14,15 +14,15 @@ export interface EmptyMessage<Message> {
   isEmpty(message: Message): boolean;
 }
 
-/** The empty messages of one kind of stream: `up` comes from the process that dials. */
-export interface EmptyMessages<Up, Down> {
-  readonly up: EmptyMessage<Up>;
-  readonly down: EmptyMessage<Down>;
+/** The pings of one kind of stream: `up` comes from the process that dials. */
+export interface Pings<Up, Down> {
+  readonly up: Ping<Up>;
+  readonly down: Ping<Down>;
 }
 
-export interface LinkWatchOptions {
+export interface KeepaliveOptions {
   readonly clock: Clock;
-  /** Milliseconds between two looks at the streams. */
+  /** Milliseconds between two ticks at the streams. */
   readonly everyMs: number;
   /** Milliseconds without a message after which a stream is dead; several times `everyMs`. */
   readonly silenceMs: number;
@@ -30,9 +30,9 @@ export interface LinkWatchOptions {
   readonly patientMs?: number;
 }
 
-/** An idle stream carries at least this many empty messages in `silenceMs`. */
+/** An idle stream carries at least this many pings in `silenceMs`. */
 export const beatsPerSilence = 3;
-/** How late a look may be, as a part of `everyMs`, before the delay counts as a pause of this process. */
+/** How late a tick may be, as a part of `everyMs`, before the delay counts as a pause of this process. */
 const lateness = 0.1;
 /** A peer gets at most this many times `silenceMs`, after its streams fell silent again and again. */
 const patienceMax = 8;
@@ -42,17 +42,17 @@ const calmMs = 5_000;
 const accepted = '';
 
 /**
- * Notices streams that are open and dead: an open connection may carry nothing any more. Both ends send an empty message on
+ * Notices streams that are open and dead: an open connection may carry nothing any more. Both ends send a ping on
  * an idle stream, and close a stream on which nothing arrives. The owner of the stream dials again.
  *
- * The accepting end begins. An end that has received an empty message sends its own, and expects more. So an older program
+ * The accepting end begins. An end that has received a ping sends its own, and expects more. So an older program
  * gets no message that it would misunderstand, and is not blamed for its silence.
  */
-export class LinkWatch {
-  readonly #options: LinkWatchOptions;
+export class Keepalive {
+  readonly #options: KeepaliveOptions;
   /** A clock that stops while this process is paused or late, so that this time does not count as silence of its peers. */
   readonly #awake: AwakeClock;
-  readonly #lookMs: number;
+  readonly #tickMs: number;
   /** While this process is late, its peers on the same machine probably are, too (decision 21). */
   #lateness: Lateness;
   /** Runs while there are streams. */
@@ -62,18 +62,15 @@ export class LinkWatch {
   /** Addresses of peers with streams that fell silent. */
   readonly #lost = new Map<string, { readonly at: number; readonly patience: number }>();
 
-  constructor(options: LinkWatchOptions) {
+  constructor(options: KeepaliveOptions) {
     const { clock, everyMs } = options;
     this.#options = options;
-    this.#lookMs = (1 + lateness) * everyMs;
-    this.#awake = new AwakeClock(clock, this.#lookMs);
+    this.#tickMs = (1 + lateness) * everyMs;
+    this.#awake = new AwakeClock(clock, this.#tickMs);
     this.#lateness = new Lateness(clock, everyMs);
   }
 
-  dialer<Up, Down>(
-    dialer: Dialer<Up, Down>,
-    { up, down }: EmptyMessages<Up, Down>,
-  ): Dialer<Up, Down> {
+  dialer<Up, Down>(dialer: Dialer<Up, Down>, { up, down }: Pings<Up, Down>): Dialer<Up, Down> {
     return {
       dial: (address, handler) => {
         const stream = this.#watched(address, up, down);
@@ -87,7 +84,7 @@ export class LinkWatch {
 
   acceptor<Up, Down>(
     accept: Acceptor<Down, Up>,
-    { up, down }: EmptyMessages<Up, Down>,
+    { up, down }: Pings<Up, Down>,
   ): Acceptor<Down, Up> {
     return (channel) => {
       const stream = this.#watched(accepted, down, up);
@@ -102,11 +99,7 @@ export class LinkWatch {
     };
   }
 
-  #watched<Out, In>(
-    address: string,
-    own: EmptyMessage<Out>,
-    theirs: EmptyMessage<In>,
-  ): WatchedStream<Out, In> {
+  #watched<Out, In>(address: string, own: Ping<Out>, theirs: Ping<In>): WatchedStream<Out, In> {
     return new WatchedStream({
       address,
       patience: this.#patience(address),
@@ -132,11 +125,11 @@ export class LinkWatch {
     this.#lateness = new Lateness(clock, everyMs);
     this.#stop = every(clock, everyMs, () => {
       this.#lateness.ticked();
-      this.#look();
+      this.#tick();
     });
   }
 
-  #look(): void {
+  #tick(): void {
     const { clock, everyMs, silenceMs, patientMs = silenceMs } = this.#options;
     const now = this.#awake.monotonic();
     const sentAt = clock.monotonic();
@@ -145,8 +138,8 @@ export class LinkWatch {
         this.#streams.delete(stream);
         continue;
       }
-      const silentMs = stream.look(now, sentAt);
-      // The last message may have come just after the previous look.
+      const silentMs = stream.tick(now, sentAt);
+      // The last message may have come just after the previous tick.
       if (silentMs < patientMs - everyMs) continue;
       // If another stream died after this one was opened, this one gets no more time: both may have used one connection.
       const patience = Math.min(stream.patience, this.#patience(stream.address));
@@ -161,7 +154,7 @@ export class LinkWatch {
 
   /** The limit for silence: longer while this process is late, and never more than 10 s of real time because of that. */
   #patient(silenceMs: number): number {
-    const mostMs = patienceMsMax * this.#lateness.awakeShare(this.#lookMs);
+    const mostMs = patienceMsMax * this.#lateness.awakeShare(this.#tickMs);
     return patienceMs(silenceMs, this.#lateness.ms, mostMs);
   }
 
@@ -188,16 +181,16 @@ export class LinkWatch {
 
 type Watched = Pick<
   WatchedStream<never, never>,
-  'address' | 'patience' | 'isClosed' | 'look' | 'close'
+  'address' | 'patience' | 'isClosed' | 'tick' | 'close'
 >;
 
 interface WatchedStreamOptions<Out, In> {
   readonly address: string;
   readonly patience: number;
-  /** Milliseconds after which an idle stream carries an empty message. */
+  /** Milliseconds after which an idle stream carries a ping. */
   readonly beatMs: number;
-  readonly own: EmptyMessage<Out>;
-  readonly theirs: EmptyMessage<In>;
+  readonly own: Ping<Out>;
+  readonly theirs: Ping<In>;
   /** On the clock that stops while this process is paused. */
   readonly now: number;
 }
@@ -207,18 +200,18 @@ class WatchedStream<Out, In> implements Channel<Out>, ChannelHandler<In> {
   /** Patience with the peer when the stream was opened: a multiple of `silenceMs`. */
   readonly patience: number;
   readonly #beatMs: number;
-  readonly #own: EmptyMessage<Out>;
-  readonly #theirs: EmptyMessage<In>;
+  readonly #own: Ping<Out>;
+  readonly #theirs: Ping<In>;
   channel: Channel<Out> | undefined;
   handler: ChannelHandler<In> | undefined;
-  /** Time awake at the first look after the last message that arrived. */
+  /** Time awake at the first tick after the last message that arrived. */
   #heardAt: number;
-  /** Time at the first look after the last message that was sent. Pauses count here: the peers expect a message all the same. */
+  /** Time at the first tick after the last message that was sent. Pauses count here: the peers expect a message all the same. */
   #sentAt = Number.NEGATIVE_INFINITY;
-  /** Since the last look. */
+  /** Since the last tick. */
   #hasHeard = false;
   #hasSent = false;
-  /** The peer knows empty messages: it gets them, and its silence counts. */
+  /** The peer knows pings: it gets them, and its silence counts. */
   #isKnowing = false;
   #speaks = false;
 
@@ -273,7 +266,7 @@ class WatchedStream<Out, In> implements Channel<Out>, ChannelHandler<In> {
     this.handler?.closed(reason);
   }
 
-  /** Empty messages go out from now on. */
+  /** Pings go out from now on. */
   speak(): void {
     this.#speaks = true;
     const { message } = this.#own;
@@ -281,7 +274,7 @@ class WatchedStream<Out, In> implements Channel<Out>, ChannelHandler<In> {
   }
 
   /** Returns the milliseconds for which the peer has been silent; 0 if its silence means nothing. */
-  look(awake: number, now: number): number {
+  tick(awake: number, now: number): number {
     if (this.#hasHeard) this.#heardAt = awake;
     if (this.#hasSent) this.#sentAt = now;
     this.#hasHeard = false;

@@ -8,25 +8,25 @@ import {
   WatchResponse,
 } from '../gen/keychaindb/v1/kv.js';
 import { RaftMessage } from '../gen/keychaindb/v1/raft.js';
-import type { EmptyMessage, EmptyMessages } from './link-watch.js';
+import type { Ping, Pings } from './keepalive.js';
 
-const betweenNodes: EmptyMessage<PeerMessage> = {
+const betweenNodes: Ping<PeerMessage> = {
   message: PeerMessage.decode(noBytes),
   isEmpty: ({ message }) => message === undefined,
 };
 
-const betweenCoordinators: EmptyMessage<RaftMessage> = {
+const betweenCoordinators: Ping<RaftMessage> = {
   message: RaftMessage.decode(noBytes),
   isEmpty: ({ message }) => message === undefined,
 };
 
-const follow: EmptyMessages<FollowUp, FollowDown> = {
+const follow: Pings<FollowUp, FollowDown> = {
   up: { message: FollowUp.decode(noBytes), isEmpty: ({ header }) => header === undefined },
   down: { message: FollowDown.decode(noBytes), isEmpty: ({ header }) => header === undefined },
 };
 
-/** Nodes of every version send a heartbeat at every interval, so each heartbeat counts as an empty message. */
-const heartbeat: EmptyMessages<NodeHeartbeat, CoordinatorPush> = {
+/** Nodes of every version send a heartbeat at every interval, so each heartbeat counts as a ping. */
+const heartbeat: Pings<NodeHeartbeat, CoordinatorPush> = {
   up: { message: undefined, isEmpty: () => true },
   down: {
     message: CoordinatorPush.decode(noBytes),
@@ -35,7 +35,7 @@ const heartbeat: EmptyMessages<NodeHeartbeat, CoordinatorPush> = {
 };
 
 /** The process that accepts a session answers each request without operations, and sends nothing by itself. */
-const session: EmptyMessages<SessionRequest, SessionResponse> = {
+const session: Pings<SessionRequest, SessionResponse> = {
   up: {
     message: SessionRequest.decode(noBytes),
     isEmpty: ({ operations }) => operations.length === 0,
@@ -43,7 +43,7 @@ const session: EmptyMessages<SessionRequest, SessionResponse> = {
   down: { message: undefined, isAnswer: true, isEmpty: ({ results }) => results.length === 0 },
 };
 
-const watch: EmptyMessages<WatchRequest, WatchResponse> = {
+const watch: Pings<WatchRequest, WatchResponse> = {
   up: {
     message: WatchRequest.decode(noBytes),
     isEmpty: ({ start, cancel, progress }) => start.length + cancel.length + progress.length === 0,
@@ -51,8 +51,8 @@ const watch: EmptyMessages<WatchRequest, WatchResponse> = {
   down: { message: WatchResponse.decode(noBytes), isEmpty: ({ ids }) => ids.length === 0 },
 };
 
-/** The empty messages that show that a stream between our processes still works, by kind of stream (link-watch.ts). */
-export const emptyMessages = {
+/** The pings that show that a stream between our processes still works, by kind of stream (keepalive.ts). */
+export const pings = {
   follow,
   heartbeat,
   peer: { up: betweenNodes, down: betweenNodes },

@@ -1,9 +1,9 @@
 import t, { type Test } from 'tap';
 import type { RaftMessage } from '../../src/gen/keychaindb/v1/raft.js';
 import type { Acceptor, Channel, Dialer } from '../../src/wire/channel.js';
-import { emptyMessages } from '../../src/wire/empty-messages.js';
-import { LinkWatch } from '../../src/wire/link-watch.js';
+import { Keepalive } from '../../src/wire/keepalive.js';
 import { openLocalChannel } from '../../src/wire/local-channel.js';
+import { pings } from '../../src/wire/pings.js';
 import { StreamChannel } from '../../src/wire/stream-channel.js';
 import { FakeChannel, FakeDialer } from '../support/fake-channel.js';
 import { ManualClock } from '../support/manual-clock.js';
@@ -14,7 +14,7 @@ const silenceMs = 700;
 /** A process of its own, with a clock of its own. */
 class Peer {
   readonly clock = new ManualClock();
-  readonly watch = new LinkWatch({ clock: this.clock, everyMs, silenceMs });
+  readonly watch = new Keepalive({ clock: this.clock, everyMs, silenceMs });
   readonly heard: string[] = [];
   readonly closed: string[] = [];
 
@@ -37,10 +37,10 @@ class Pair {
   isLost = { up: false, down: false };
   streams = 0;
 
-  /** @param isOld the accepting process knows no empty messages */
+  /** @param isOld the accepting process knows no pings */
   constructor(isOld = { a: false, b: false }) {
     const accept: Acceptor<RaftMessage, RaftMessage> = () => this.b.handler;
-    const acceptor = isOld.b ? accept : this.b.watch.acceptor(accept, emptyMessages.raft);
+    const acceptor = isOld.b ? accept : this.b.watch.acceptor(accept, pings.raft);
     const dialer: Dialer<RaftMessage, RaftMessage> = {
       dial: (address, handler) => {
         this.streams += 1;
@@ -68,7 +68,7 @@ class Pair {
         return up;
       },
     };
-    const watched = isOld.a ? dialer : this.a.watch.dialer(dialer, emptyMessages.raft);
+    const watched = isOld.a ? dialer : this.a.watch.dialer(dialer, pings.raft);
     this.channel = watched.dial('b', this.a.handler);
   }
 
@@ -82,17 +82,17 @@ class Pair {
   }
 }
 
-t.test('a channel within the process carries no empty messages', async (t) => {
+t.test('a channel within the process carries no pings', async (t) => {
   const { clock, watch, handler } = new Peer();
   let arrived = 0;
   const count = (): void => {
     arrived += 1;
   };
-  const accept = watch.acceptor(() => ({ ...handler, message: count }), emptyMessages.raft);
+  const accept = watch.acceptor(() => ({ ...handler, message: count }), pings.raft);
   const dialer: Dialer<RaftMessage, RaftMessage> = {
     dial: (_address, own) => openLocalChannel(accept, own, clock),
   };
-  const dialed = watch.dialer(dialer, emptyMessages.raft).dial('b', { ...handler, message: count });
+  const dialed = watch.dialer(dialer, pings.raft).dial('b', { ...handler, message: count });
   await clock.pass(10 * silenceMs);
   t.equal(arrived, 0);
   t.notOk(dialed.isClosed);
@@ -143,17 +143,14 @@ t.test('a stream on which only one end talks is not taken for dead', async (t) =
   t.equal(pair.b.heard.length, 60);
 });
 
-t.test(
-  'an older program gets no empty message, and its silence is not held against it',
-  async (t) => {
-    const accepts = new Pair({ a: false, b: true });
-    await accepts.pass(20_000);
-    t.same([accepts.carried.up, accepts.a.closed], [0, []]);
-    const dials = new Pair({ a: true, b: false });
-    await dials.pass(20_000);
-    t.same([dials.carried.up, dials.b.closed], [0, []]);
-  },
-);
+t.test('an older program gets no ping, and its silence is not held against it', async (t) => {
+  const accepts = new Pair({ a: false, b: true });
+  await accepts.pass(20_000);
+  t.same([accepts.carried.up, accepts.a.closed], [0, []]);
+  const dials = new Pair({ a: true, b: false });
+  await dials.pass(20_000);
+  t.same([dials.carried.up, dials.b.closed], [0, []]);
+});
 
 t.test('a process whose timers are always late keeps its streams', async (t) => {
   const pair = new Pair();
@@ -179,11 +176,11 @@ t.test(
   'a peer whose streams fall silent again and again is given longer, until it is calm',
   async (t) => {
     const clock = new ManualClock();
-    const watch = new LinkWatch({ clock, everyMs, silenceMs });
+    const watch = new Keepalive({ clock, everyMs, silenceMs });
     const dialer = new FakeDialer<RaftMessage, RaftMessage>();
-    const { message } = emptyMessages.raft.down;
+    const { message } = pings.raft.down;
     const lastedMs = async (t: Test): Promise<number> => {
-      const channel = watch.dialer(dialer, emptyMessages.raft).dial('b', {
+      const channel = watch.dialer(dialer, pings.raft).dial('b', {
         message: () => undefined,
         closed: () => undefined,
       });
@@ -204,11 +201,11 @@ t.test(
 
 t.test('streams to one peer that fall silent together are closed together', async (t) => {
   const clock = new ManualClock();
-  const watch = new LinkWatch({ clock, everyMs, silenceMs });
-  const { message } = emptyMessages.raft.down;
+  const watch = new Keepalive({ clock, everyMs, silenceMs });
+  const { message } = pings.raft.down;
   const dial = async (): Promise<Channel<RaftMessage>> => {
     const dialer = new FakeDialer<RaftMessage, RaftMessage>();
-    const channel = watch.dialer(dialer, emptyMessages.raft).dial('b', {
+    const channel = watch.dialer(dialer, pings.raft).dial('b', {
       message: () => undefined,
       closed: () => undefined,
     });
@@ -236,7 +233,7 @@ t.test('the owner of an accepted stream sees the token of its user', async (t) =
   const accept = watch.acceptor<RaftMessage, RaftMessage>((channel) => {
     seen = channel.token;
     return handler;
-  }, emptyMessages.raft);
+  }, pings.raft);
   accept(new StreamChannel<RaftMessage, RaftMessage>('the token'));
   t.equal(seen, 'the token');
 });
