@@ -6,9 +6,10 @@
  * - Calls name no protocol version, and a heartbeat may name no process. Streams between processes use gRPC, not frames.
  * - A coordinator founds no group, names no voters, reports nothing about its log, and repeats no view.
  * - A store notes neither the epoch in which it served, nor when a session expired.
+ * - Entries and bases name no revision, and the epoch ranges have another key.
  * - Its demo has HTTP at port 7480.
  * Before 0.3.0:
- * - Heartbeats say nothing about the disk.
+ * - Heartbeats say nothing about the disk. A node feeds no spare, and answers one only with pings.
  * - A head takes the fingerprint of a transaction from its three lists alone.
  * Before 0.4.0:
  * - The handshake names no cluster. Servers lack the methods for founding, for recovery, and for probing an address.

@@ -150,7 +150,7 @@ function stageEntry(
   }
 }
 
-/** Of the data after an entry. An entry of 0.1.0 names none: there the revision was the index. */
+/** Of the data after an entry. An entry of record level 0 names none: its revision is its index. */
 export function revisionOf({ revision, index }: Pick<Envelope, 'revision' | 'index'>): number {
   return revision ?? index;
 }
@@ -325,7 +325,7 @@ function commitBlock(ledger: Ledger, block: StagedBlock, changes: StoreChanges):
     if (record.$case === 'compacted' && record.value.revision <= revisionOf(envelope)) {
       ledger.historyFrom = Math.max(ledger.historyFrom, record.value.revision);
     }
-    // Entries of 0.1.0 don't name the versions that they replaced.
+    // Entries of record level 0 don't name the versions that they replaced.
     if (envelope.revision === undefined) ledger.historyFrom = envelope.index;
     if (record.$case === 'sessionsExpired') {
       for (const id of record.value.clientIds) {
@@ -432,7 +432,7 @@ function expire(ledger: Ledger, client: string, at: number, changes: StoreChange
   for (const [oldest] of ledger.expired) {
     if (ledger.expired.size <= expiredSessionsMax) break;
     ledger.expired.delete(oldest);
-    // A log of 0.1.0 may hold a write of a client after its expiry.
+    // A log of record level 0 may hold a write of a client after its expiry.
     const left = ledger.sessions.get(oldest);
     changes.session?.(oldest, left && recordOf(left));
   }

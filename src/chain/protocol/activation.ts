@@ -60,7 +60,7 @@ export function onViewPersisted(turn: Turn, view: View, now: number): void {
   afterReadLeaseChange(turn, now);
 }
 
-/** A spare with an older program would misread the chain's records. The coordinators admit no such member. */
+/** A spare must know the chain's record level, or it would misread the log. The coordinators admit no such member. */
 function takesPartIn(view: View, self: Name): boolean {
   if (memberOf(view, self) !== undefined) return true;
   return isSpareIn(view, self) && view.records <= recordLevelKnown;

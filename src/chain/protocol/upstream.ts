@@ -76,7 +76,7 @@ export function onPredecessorSaid(turn: Turn, input: Input<'PredecessorSaid'>): 
   const { up, active } = state;
   if (state.removed || active === undefined || up === undefined) return;
   if (message.dial !== up.dial || !isForMe(state, message.header)) return;
-  // For a spare only an answer counts: a source of an earlier release would keep it waiting for ever.
+  // For a spare only an answer counts: a source that only sends pings would keep it waiting for ever.
   if (up.isSpare && message.watermark === undefined) return;
   turn.emit({ type: 'UpHeard', now });
   if (!sameName(message.header.from, up.to)) return;

@@ -100,7 +100,7 @@ export function entryOf(base: Pick<SnapshotBase, 'at'> | undefined): EntryId {
   return base?.at ?? origin;
 }
 
-/** Of the data in a base. A base of a former release names none: there the revision was the log index. */
+/** Of the data in a base. A base of record level 0 names none: its revision is its log index. */
 export function revisionOfBase(base: SnapshotBase | undefined): number {
   if (base === undefined) return emptyRevision;
   return base.revision === 0 ? entryOf(base).index : base.revision;

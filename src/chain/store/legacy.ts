@@ -1,7 +1,7 @@
 import { KeychainError } from '../../base/errors.js';
 import type { SnapshotBase, SnapshotRecord } from '../../gen/keychaindb/v1/log.js';
 import { bytesOf, type WriteOp } from '../../log/engine.js';
-import type { EventLog } from '../../log/event-log.js';
+import { type EventLog, refuseDropped } from '../../log/event-log.js';
 import {
   baseKey,
   metaKey,
@@ -21,10 +21,12 @@ import {
   type Records,
   readBase,
   recordBase,
+  revisionOfBase,
 } from './base.js';
 import { readWatermark } from './node-store.js';
 import { BaseTally, hashStored } from './state-hash.js';
-import { objectIn, putObject, putVersions } from './version-record.js';
+import { pagesOfState, StoredState } from './stored-state.js';
+import { objectIn, objectRecordOf, putObject, putVersions } from './version-record.js';
 import { VersionStore } from './version-store.js';
 
 /*
@@ -101,6 +103,18 @@ async function* convertedRecords(log: EventLog): AsyncIterable<readonly WriteOp[
     throw new KeychainError('CORRUPT', `no base stands for the log through entry ${index}`);
   }
   for await (const block of log.read(entryOf(base))) yield putVersions(block);
+}
+
+/** The chunks of a snapshot for a follower before 0.3.0: the objects at a base in the order of their keys, which it searches them by. */
+export async function* objectsAt(
+  { log, versions, chunkBytes }: { log: EventLog; versions: VersionStore; chunkBytes: number },
+  base: SnapshotBase,
+): AsyncIterable<readonly SnapshotRecord[]> {
+  const state = new StoredState(versions, revisionOfBase(base));
+  const check = (): void => refuseDropped(log, entryOf(base));
+  for await (const page of pagesOfState(state, { bytesMax: chunkBytes }, check)) {
+    yield page.map(([key, object]) => objectRecordOf(key, object));
+  }
 }
 
 function deleteConverted(log: EventLog): Promise<void> {

@@ -54,7 +54,7 @@ export const readLeaseMaxKey = metaKey('lease-max');
 export const servedKey = metaKey('served');
 /** Damage and disputes, which a restart must not forget (R18). */
 export const findingsKey = metaKey('findings');
-/** The name under which 0.1.0 stores the epoch ranges. */
+/** The name of the epoch ranges in a data directory of format 2 or below. */
 const spansKey = metaKey('spans');
 
 /** Loads the state for a start: the ledger as it was at the stored watermark, with the log above it staged. */
@@ -164,7 +164,7 @@ export async function rememberLedger(log: EventLog): Promise<Ledger> {
 
 /**
  * The epoch ranges through the watermark. The record only saves a walk over the log, so it is used only if it agrees with the log
- * at both ends. It doesn't in a store of 0.1.0, nor in one that 0.2.0 took over: there the list begins at the upgrade.
+ * at both ends. It doesn't in a store that began with `spansKey`: there the list is absent, or begins at the upgrade.
  */
 async function rememberEpochRanges(log: EventLog, watermark: EntryId): Promise<EpochRange[]> {
   const { start } = log;

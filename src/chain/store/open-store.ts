@@ -29,7 +29,7 @@ export interface OpenStoreOptions {
   readonly askForPeer?: () => Promise<Peer>;
   /** Called before a damaged store is emptied. Rejects if the store must stay. */
   readonly beforeGivingUp?: (what: string) => Promise<void>;
-  /** Called before a store of an older program is converted. Rejects if the disk lacks the space. */
+  /** Called before a store is converted (legacy.ts). Rejects if the disk lacks the space. */
   readonly beforeConversion?: () => Promise<void>;
 }
 
@@ -46,7 +46,7 @@ export async function openStore(options: OpenStoreOptions): Promise<EventLog> {
   }
   await repairReadLeaseLimit(options);
   const { log, damage: ofLog } = await openLog({ engine, fatal });
-  // A snapshot was interrupted, or an older release was emptying this store: nothing in it counts (R17).
+  // A state transfer or the emptying of this store was interrupted: nothing in it counts (R17).
   if ((await engine.get(incompleteKey).catch(leaveDamage)) !== undefined) {
     await log.release();
     return emptyAndSay(`the store in ${dir} holds a part of a snapshot only`, options);

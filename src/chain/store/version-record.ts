@@ -90,7 +90,7 @@ export function putObject(key: Uint8Array, object: KeyValue): Put {
   return put(versionKey(index, key, false), encodeVersion(key, modRevision, object));
 }
 
-/** An object as the old layout stores it, and as snapshots carry it to older programs. */
+/** A whole object under its key, as the hash of a state and legacy.ts take it. */
 export function objectRecordOf(key: Uint8Array, object: KeyValue): SnapshotRecord {
   const { value, createRevision, modRevision, version, index = 0, lease } = object;
   const fields = { value, createRevision, modRevision, version, index, lease, replaced: undefined };

@@ -8,9 +8,8 @@ import { afterKey, parseVersionKey, versionsBetween } from '../../log/keys.js';
 import { unseal } from '../../log/record.js';
 import { cutAfter } from '../ledger/epoch-ranges.js';
 import { chunkOf, entryOf, inChunks, readWholeBase, revisionOfBase } from '../store/base.js';
+import { objectsAt } from '../store/legacy.js';
 import { BaseTally } from '../store/state-hash.js';
-import { pagesOfState, StoredState } from '../store/stored-state.js';
-import { objectRecordOf } from '../store/version-record.js';
 import { replaced, type VersionStore } from '../store/version-store.js';
 import type { Forwarder } from './forwarder.js';
 
@@ -70,7 +69,7 @@ export class SnapshotFeed {
     const tally = new BaseTally();
     const hasVersions = level >= versionsLevel;
     let chunks = hasVersions ? Math.ceil(versions.index.live.bytes / chunkBytes) : 0;
-    // An older program needs the exact number of chunks and the hash of all objects first, so they are read twice.
+    // A snapshot of objects begins with the exact number of chunks and their hash, so the objects are read twice.
     const hashed = hasVersions ? [] : objectsAt(this.#source, base);
     for await (const records of this.#paced(hashed, others)) {
       for (const record of records) tally.take(record);
@@ -163,16 +162,4 @@ async function* versionsAt(
   if (found === base.objects) return;
   // An iterator skips damaged parts of a table without an error.
   throw new KeychainError('CORRUPT', `records of versions through entry ${at.index} are missing`);
-}
-
-/** The objects of that state in the order of their keys, which older programs search them by. */
-async function* objectsAt(
-  { log, versions, chunkBytes }: SnapshotSource,
-  base: SnapshotBase,
-): Chunks {
-  const state = new StoredState(versions, revisionOfBase(base));
-  const check = (): void => refuseDropped(log, entryOf(base));
-  for await (const page of pagesOfState(state, { bytesMax: chunkBytes }, check)) {
-    yield page.map(([key, object]) => objectRecordOf(key, object));
-  }
 }
