@@ -14,7 +14,7 @@ import type { Product } from './processes/command-lines.js';
 const { values } = parseArgs({
   options: {
     trials: { type: 'string', default: '500' },
-    /** No trial of a cluster begins after its share of this time. */
+    /** No trial of a product begins after its share of this time. */
     seconds: { type: 'string', default: 'Infinity' },
     'heal-seconds': { type: 'string', default: '60' },
     seed: { type: 'string', default: String(Date.now() % 1e9) },
@@ -32,7 +32,7 @@ const failedStartsMax = 3;
 
 async function runTrials(setup: Setup, name: string, trials: number): Promise<readonly Outcome[]> {
   const random = new SeededRandom(Number(values.seed) + setup.members);
-  const seconds = Number(values.seconds) / products.length / shapes.length;
+  const seconds = Number(values.seconds) / products.length;
   const deadline = performance.now() + 1_000 * seconds;
   const seen: Outcome[] = [];
   let subject: Subject | undefined;
@@ -55,25 +55,28 @@ async function runTrials(setup: Setup, name: string, trials: number): Promise<re
   return seen;
 }
 
+let hasFailed = false;
+
+async function rowOf(product: Product, shape: string): Promise<string[]> {
+  const [members = 1, replicas = 0] = shape.split('+').map(Number);
+  const isOurs = product === 'keychaindb';
+  const healMs = 1_000 * Number(values['heal-seconds']);
+  const checkout = values.checkout === undefined ? {} : { checkout: values.checkout };
+  const setup = { product, members, replicas, healMs, isLevelDb: isOurs && values.leveldb };
+  const servers = isOurs ? shape : String(members);
+  const trials = Math.ceil(Number(values.trials) / shapes.length);
+  const seen = await runTrials({ ...setup, ...checkout }, `${product} ${servers}`, trials);
+  const counts = outcomes.map((outcome) => seen.filter((each) => each === outcome).length);
+  const isFault = (it: Outcome): boolean => (members > 1 ? it !== 'whole' : it === 'wrong answer');
+  hasFailed ||= isOurs && seen.some(isFault);
+  return [product, servers, ...[seen.length, ...counts].map(String)];
+}
+
 print(`seed ${values.seed}${products.includes('etcd') ? `, etcd ${etcdVersion()}` : ''}`);
 const rows = [['product', 'servers', 'trials', ...outcomes]];
-let hasFailed = false;
 for (const product of products) {
-  for (const shape of shapes) {
-    const [members = 1, replicas = 0] = shape.split('+').map(Number);
-    const isOurs = product === 'keychaindb';
-    const healMs = 1_000 * Number(values['heal-seconds']);
-    const checkout = values.checkout === undefined ? {} : { checkout: values.checkout };
-    const setup = { product, members, replicas, healMs, isLevelDb: isOurs && values.leveldb };
-    const servers = isOurs ? shape : String(members);
-    const trials = Math.ceil(Number(values.trials) / shapes.length);
-    const seen = await runTrials({ ...setup, ...checkout }, `${product} ${servers}`, trials);
-    const counts = outcomes.map((outcome) => seen.filter((each) => each === outcome).length);
-    rows.push([product, servers, ...[seen.length, ...counts].map(String)]);
-    const isFault = (it: Outcome): boolean =>
-      members > 1 ? it !== 'whole' : it === 'wrong answer';
-    hasFailed ||= isOurs && seen.some(isFault);
-  }
+  // A trial mostly waits for its servers, so the clusters run side by side.
+  rows.push(...(await Promise.all(shapes.map((shape) => rowOf(product, shape)))));
 }
 print(table(rows));
 process.exit(hasFailed ? 1 : 0);
