@@ -13,7 +13,7 @@ import {
   removing,
   transferring,
 } from './group.js';
-import { type Script, stand, together } from './scenarios.js';
+import { carry, type Script, stand, together } from './scenarios.js';
 
 /** A known bug of Raft implementations (tools/lab/README.md), and the steps that show it. */
 export interface Bug extends Script {
@@ -32,12 +32,17 @@ function members(group: Group, ...ids: readonly string[]): readonly Member[] {
   return ids.map((id) => group.member(id));
 }
 
-/** Delivers only the messages from one member to another, in their order. */
-function carry(group: Group, from: string, to: string): void {
-  for (const message of group.messages.filter((m) => m.from === from && m.to === to)) {
-    group.messages.splice(group.messages.indexOf(message), 1);
-    group.deliver(message);
-  }
+/** @param wanted undefined: the request has no answer yet */
+function mustAnswer(member: Member, token: number, wanted: string | undefined, what: string): void {
+  const answer = member.resolved.get(token);
+  must(answer === wanted, what, { answer });
+}
+
+function receiveSnapshot(to: Member, from: Member, snapshot: Member['disk']['snapshot']): void {
+  const { durable, round } = from.state;
+  const header = { from: from.id, to: to.id, term: durable.term, clusterId: noBytes, address: '' };
+  const value = { snapshot, round, acknowledged: undefined };
+  to.receive({ ...header, message: { $case: 'snapshotRequest', value } });
 }
 
 /** Makes m1 the leader, with this number of committed entries. */
@@ -63,7 +68,7 @@ export const bugs: readonly Bug[] = [
       // Ongaro, raft-dev 2015: four members; each of two leaders in turn changes the group by one.
       const group = new Group(4);
       const m1 = ledBy(group);
-      const [m2] = members(group, 'm2') as [Member];
+      const m2 = group.member('m2');
       group.start('m5');
       // m1 adds m5, and only these two hear of that.
       together(group, 'm1', 'm5');
@@ -72,13 +77,11 @@ export const bugs: readonly Bug[] = [
       together(group, 'm2', 'm3', 'm4');
       stand(group, m2);
       m2.change(2, removing('m1'));
-      must(m2.resolved.get(2) === 'CHANGE_PENDING', 'refused before an own entry is committed', {
-        answer: m2.resolved.get(2),
-      });
+      mustAnswer(m2, 2, 'CHANGE_PENDING', 'refused before an own entry is committed');
       group.settle();
       m2.change(3, removing('m1'));
       group.settle();
-      must(m2.resolved.get(3) === 'did group', 'done after it', { answer: m2.resolved.get(3) });
+      mustAnswer(m2, 3, 'did group', 'done after it');
     },
   },
   {
@@ -97,16 +100,12 @@ export const bugs: readonly Bug[] = [
       const isMade = (): boolean => !isSeen(currentGroup(m1.state.durable).group, 'm5');
       must(isMade() && m1.resolved.get(1) === undefined, 'one change is made and not committed');
       m1.change(2, removing('m4'));
-      must(m1.resolved.get(2) === 'CHANGE_PENDING', 'another one has to wait for it', {
-        answer: m1.resolved.get(2),
-      });
+      mustAnswer(m1, 2, 'CHANGE_PENDING', 'another one has to wait for it');
       group.settle();
-      must(m1.resolved.get(1) === 'did group', 'the first is done', { answer: m1.resolved.get(1) });
+      mustAnswer(m1, 1, 'did group', 'the first is done');
       m1.change(3, removing('m4'));
       group.settle();
-      must(m1.resolved.get(3) === 'did group', 'and the other one after it', {
-        answer: m1.resolved.get(3),
-      });
+      mustAnswer(m1, 3, 'did group', 'and the other one after it');
     },
   },
   {
@@ -141,7 +140,7 @@ export const bugs: readonly Bug[] = [
     name: 'a member that is a group of its own leads one term twice',
     run() {
       const group = new Group(1);
-      const [m1] = members(group, 'm1') as [Member];
+      const m1 = group.member('m1');
       m1.state.electionAt = group.now;
       m1.tick();
       must(m1.state.role !== 'leader', 'its own vote counts when it is on the disk');
@@ -156,9 +155,9 @@ export const bugs: readonly Bug[] = [
       const group = new Group(1);
       const m1 = ledBy(group);
       m1.propose(1, 'a');
-      must(m1.resolved.get(1) === undefined, 'not before the sync');
+      mustAnswer(m1, 1, undefined, 'not before the sync');
       m1.sync();
-      must(m1.resolved.get(1) === 'did a', 'after it');
+      mustAnswer(m1, 1, 'did a', 'after it');
     },
   },
   {
@@ -180,7 +179,7 @@ export const bugs: readonly Bug[] = [
     run() {
       const group = new Group(3);
       const m1 = ledBy(group);
-      const [m2] = members(group, 'm2') as [Member];
+      const m2 = group.member('m2');
       m1.propose(1, 'a');
       group.settle();
       // m2 has the entry, but has not heard that it is committed.
@@ -189,7 +188,7 @@ export const bugs: readonly Bug[] = [
       carry(group, 'm1', 'm2');
       m2.sync();
       carry(group, 'm2', 'm1');
-      must(m1.resolved.get(2) === 'did b', 'm1 has committed it');
+      mustAnswer(m1, 2, 'did b', 'm1 has committed it');
       group.messages = [];
       together(group, 'm2', 'm3');
       stand(group, m2);
@@ -199,9 +198,7 @@ export const bugs: readonly Bug[] = [
       must(answer === 'NO_LEADER' || answer === 'read at 4', 'refused, or as new', { answer });
       m2.read(8);
       group.settle();
-      must(m2.resolved.get(8) === 'read at 4', 'after its first commit it answers', {
-        answer: m2.resolved.get(8),
-      });
+      mustAnswer(m2, 8, 'read at 4', 'after its first commit it answers');
     },
   },
   {
@@ -210,7 +207,7 @@ export const bugs: readonly Bug[] = [
     run() {
       const group = new Group(3);
       const m1 = ledBy(group);
-      const [m2] = members(group, 'm2') as [Member];
+      const m2 = group.member('m2');
       together(group, 'm2', 'm3');
       stand(group, m2);
       m2.propose(1, 'newer');
@@ -218,12 +215,10 @@ export const bugs: readonly Bug[] = [
       must(m1.state.role === 'leader', 'm1 believes that it leads');
       m1.read(9);
       group.settle();
-      must(m1.resolved.get(9) === undefined, 'nobody confirms it', { answer: m1.resolved.get(9) });
+      mustAnswer(m1, 9, undefined, 'nobody confirms it');
       group.cut.clear();
       group.pass(4 * electionMs);
-      must(m1.resolved.get(9) === 'NO_LEADER', 'it is refused when it steps down', {
-        answer: m1.resolved.get(9),
-      });
+      mustAnswer(m1, 9, 'NO_LEADER', 'it is refused when it steps down');
     },
   },
   {
@@ -232,7 +227,7 @@ export const bugs: readonly Bug[] = [
     run() {
       const group = new Group(3);
       const m1 = ledBy(group);
-      const [m2] = members(group, 'm2') as [Member];
+      const m2 = group.member('m2');
       // A heartbeat is answered, and the answers are late.
       group.now += heartbeatMs;
       m1.tick();
@@ -245,9 +240,7 @@ export const bugs: readonly Bug[] = [
       m1.read(9);
       group.cut.clear();
       for (const message of late) group.deliver(message);
-      must(m1.resolved.get(9) === undefined, 'it says nothing of now', {
-        answer: m1.resolved.get(9),
-      });
+      mustAnswer(m1, 9, undefined, 'it says nothing of now');
     },
   },
   {
@@ -257,7 +250,7 @@ export const bugs: readonly Bug[] = [
       const random = new SeededRandom(1);
       const group = new Group(3, { random: () => random.float() });
       const m1 = ledBy(group);
-      const [m2] = members(group, 'm2') as [Member];
+      const m2 = group.member('m2');
       m2.read(7);
       carry(group, 'm2', 'm1');
       for (let i = 0; i < 2; i += 1) {
@@ -278,13 +271,9 @@ export const bugs: readonly Bug[] = [
       group.settle();
       m2.read(8);
       for (const message of late) group.deliver(message);
-      must(m2.resolved.get(8) === undefined, 'it is another question', {
-        answer: m2.resolved.get(8),
-      });
+      mustAnswer(m2, 8, undefined, 'it is another question');
       group.settle();
-      must(m2.resolved.get(8) === 'read at 2', 'which has its own answer', {
-        answer: m2.resolved.get(8),
-      });
+      mustAnswer(m2, 8, 'read at 2', 'which has its own answer');
     },
   },
   {
@@ -293,7 +282,7 @@ export const bugs: readonly Bug[] = [
     run() {
       const group = new Group(3);
       const m1 = ledBy(group);
-      const [m2] = members(group, 'm2') as [Member];
+      const m2 = group.member('m2');
       // Many rounds, and the message of the last one to m2 is late.
       for (let i = 0; i < 50; i += 1) {
         group.now += heartbeatMs;
@@ -315,9 +304,7 @@ export const bugs: readonly Bug[] = [
       group.settle();
       must(m1.state.role === 'leader', 'm1 believes that it leads');
       m1.read(9);
-      must(m1.resolved.get(9) === undefined, 'it says nothing of now', {
-        answer: m1.resolved.get(9),
-      });
+      mustAnswer(m1, 9, undefined, 'it says nothing of now');
     },
   },
   {
@@ -359,7 +346,7 @@ export const bugs: readonly Bug[] = [
     run() {
       const group = new Group(3);
       const m1 = ledBy(group, 3);
-      const [m3] = members(group, 'm3') as [Member];
+      const m3 = group.member('m3');
       // m3 has all entries and knows of few commits; a snapshot of the past arrives.
       m1.propose(1, 'a');
       m1.propose(2, 'b');
@@ -373,17 +360,7 @@ export const bugs: readonly Bug[] = [
       must(snapshot !== undefined && before > (snapshot.at?.index ?? 0), 'it is of the past');
       m3.state.commit = 0;
       m3.state.applied = 0;
-      m3.receive({
-        from: 'm1',
-        to: 'm3',
-        term: m1.state.durable.term,
-        clusterId: noBytes,
-        address: '',
-        message: {
-          $case: 'snapshotRequest',
-          value: { snapshot, round: m1.state.round, acknowledged: undefined },
-        },
-      });
+      receiveSnapshot(m3, m1, snapshot);
       must(m3.state.durable.log.last.index === before, 'what follows it stays', {
         before,
         after: m3.state.durable.log.last.index,
@@ -425,7 +402,7 @@ export const bugs: readonly Bug[] = [
     run() {
       const group = new Group(3);
       const m1 = ledBy(group, 2);
-      const [m3] = members(group, 'm3') as [Member];
+      const m3 = group.member('m3');
       m1.takeSnapshot();
       m1.sync();
       const { snapshot } = m1.state.durable;
@@ -433,17 +410,7 @@ export const bugs: readonly Bug[] = [
       group.settle();
       group.pass(2 * heartbeatMs);
       const before = m3.state.commit;
-      m3.receive({
-        from: 'm1',
-        to: 'm3',
-        term: m1.state.durable.term,
-        clusterId: noBytes,
-        address: '',
-        message: {
-          $case: 'snapshotRequest',
-          value: { snapshot, round: m1.state.round, acknowledged: undefined },
-        },
-      });
+      receiveSnapshot(m3, m1, snapshot);
       must(m3.state.commit === before && m3.state.applied === before, 'nothing goes back');
       group.settle();
     },
@@ -487,11 +454,10 @@ export const bugs: readonly Bug[] = [
       const progress = m1.state.progress.get('m3');
       must(progress?.mode === 'replicate', 'it is fed as the others are', { progress });
       must(progress?.match === m1.state.durable.log.last.index, 'and has all', { progress });
-      let sent = 0;
       group.messages = [];
       group.now += heartbeatMs;
       m1.tick();
-      sent = group.messages.filter((m) => m.message?.$case === 'snapshotRequest').length;
+      const sent = group.messages.filter((m) => m.message?.$case === 'snapshotRequest').length;
       must(sent === 0, 'no snapshot is sent to who needs none');
       group.settle();
     },
@@ -545,20 +511,18 @@ export const bugs: readonly Bug[] = [
     run() {
       const group = new Group(3);
       const m1 = ledBy(group, 1);
-      const [m3] = members(group, 'm3') as [Member];
+      const m3 = group.member('m3');
       alone(group, 'm3');
       m1.change(1, removing('m3'));
       group.settle();
-      must(m1.resolved.get(1) === 'did group', 'it is removed');
+      mustAnswer(m1, 1, 'did group', 'it is removed');
       group.cut.clear();
       const { term } = m1.state.durable;
       group.pass(10 * electionMs);
       must(m1.state.durable.term === term && m1.state.role === 'leader', 'nobody is disturbed');
       must(m3.isRemoved, 'it is told');
       m1.change(2, adding('m3'));
-      must(m1.resolved.get(2) === 'MEMBER_REMOVED', 'its id never returns', {
-        answer: m1.resolved.get(2),
-      });
+      mustAnswer(m1, 2, 'MEMBER_REMOVED', 'its id never returns');
     },
   },
   {
@@ -572,10 +536,10 @@ export const bugs: readonly Bug[] = [
       // With m3 dead, m2 may not go: m1 and m3 would be left, and m3 doesn't answer.
       m1.change(1, removing('m2'));
       group.pass(2 * electionMs);
-      must(m1.resolved.get(1) === 'LAST_MAJORITY', 'refused', { answer: m1.resolved.get(1) });
+      mustAnswer(m1, 1, 'LAST_MAJORITY', 'refused');
       m1.change(2, removing('m3'));
       group.pass(electionMs);
-      must(m1.resolved.get(2) === 'did group', 'the dead one goes', { answer: m1.resolved.get(2) });
+      mustAnswer(m1, 2, 'did group', 'the dead one goes');
       must(m2.state.durable.log.last.index === m1.state.durable.log.last.index, 'm2 follows');
     },
   },
@@ -585,7 +549,7 @@ export const bugs: readonly Bug[] = [
     run() {
       const group = new Group(2);
       const m1 = ledBy(group);
-      const [m2] = members(group, 'm2') as [Member];
+      const m2 = group.member('m2');
       // The entry that removes m1 is in its log alone when it loses its leadership.
       m1.change(1, removing('m1'));
       for (let turn = 0; turn < 20 && m1.state.removal !== undefined; turn += 1) {
@@ -614,7 +578,7 @@ export const bugs: readonly Bug[] = [
       m1.sync();
       carry(group, 'm1', 'm2');
       carry(group, 'm2', 'm1');
-      must(m1.resolved.get(1) === undefined, 'm2 has it, and not on its disk');
+      mustAnswer(m1, 1, undefined, 'm2 has it, and not on its disk');
       m2.crash();
       m2.restart();
       group.cut.clear();
@@ -631,16 +595,16 @@ export const bugs: readonly Bug[] = [
       const random = new SeededRandom(1);
       const group = new Group(3, () => random.float());
       const m1 = ledBy(group);
-      const [m2] = members(group, 'm2') as [Member];
+      const m2 = group.member('m2');
       m1.propose(1, 'a');
       m1.change(2, transferring('m2'));
       must(!group.messages.some((m) => m.message?.$case === 'timeoutNow'), 'not before it has all');
       m1.propose(3, 'b');
-      must(m1.resolved.get(3) === 'NO_LEADER', 'nothing new is taken meanwhile');
+      mustAnswer(m1, 3, 'NO_LEADER', 'nothing new is taken meanwhile');
       group.settle();
       must(m2.state.role === 'leader', 'm2 leads', { role: m2.state.role });
-      must(m1.resolved.get(1) === 'did a', 'what was asked for before is done');
-      must(m1.resolved.get(2) === '', 'the transfer is done', { answer: m1.resolved.get(2) });
+      mustAnswer(m1, 1, 'did a', 'what was asked for before is done');
+      mustAnswer(m1, 2, '', 'the transfer is done');
       m2.crash();
       group.cut.add('m1>m2');
       m1.resolved.clear();
@@ -655,7 +619,7 @@ export const bugs: readonly Bug[] = [
       );
       leader.propose(5, 'c');
       group.pass(electionMs);
-      must(leader.resolved.get(5) === 'did c', 'and the leader goes on');
+      mustAnswer(leader, 5, 'did c', 'and the leader goes on');
     },
   },
   {
@@ -668,7 +632,7 @@ export const bugs: readonly Bug[] = [
       together(group, 'm1', 'm2');
       m1.propose(1, 'E');
       group.settle();
-      must(m1.resolved.get(1) === 'did E', 'E is acknowledged');
+      mustAnswer(m1, 1, 'did E', 'E is acknowledged');
       m1.loseFolder();
       for (const member of [m2, m3]) member.crash();
       group.messages = [];
@@ -762,7 +726,7 @@ export const bugs: readonly Bug[] = [
       group.pass(5 * electionMs);
       m1.propose(1, 'E');
       group.settle();
-      must(m1.resolved.get(1) === 'did E', 'm1 and m3 have E');
+      mustAnswer(m1, 1, 'did E', 'm1 and m3 have E');
       m1.crash();
       m3.loseFolder();
       m2.restart();
@@ -816,7 +780,7 @@ export const bugs: readonly Bug[] = [
       together(group, 'm1', 'm2');
       m1.propose(1, 'E');
       group.settle();
-      must(m1.resolved.get(1) === 'did E', 'E is on the disks of m1 and m2');
+      mustAnswer(m1, 1, 'did E', 'E is on the disks of m1 and m2');
       m2.goBack(copy);
       m2.restart();
       group.pass(2 * heartbeatMs);

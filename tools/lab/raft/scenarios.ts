@@ -18,6 +18,14 @@ export function together(group: Group, ...ids: string[]): void {
   }
 }
 
+/** Delivers only the messages from one member to another, in their order. */
+export function carry(group: Group, from: string, to: string): void {
+  for (const message of group.messages.filter((m) => m.from === from && m.to === to)) {
+    group.messages.splice(group.messages.indexOf(message), 1);
+    group.deliver(message);
+  }
+}
+
 /** The candidate is elected by the members that hear it. After that no more messages are delivered. */
 export function stand(group: Group, candidate: Member): void {
   standWithout(group, candidate, undefined);
@@ -94,34 +102,27 @@ export const scripts: readonly Script[] = [
     name: 'a vote is not forgotten when its giver waits for another election',
     run() {
       const group = new Group(3);
-      const [m1, m2, m3] = ['m1', 'm2', 'm3'].map((id) => group.member(id));
-      if (m1 === undefined || m2 === undefined || m3 === undefined) return;
-      const carry = (from: string, to: string): void => {
-        for (const message of group.messages.filter((m) => m.from === from && m.to === to)) {
-          group.messages.splice(group.messages.indexOf(message), 1);
-          group.deliver(message);
-        }
-      };
+      const [m1, m2, m3] = [group.member('m1'), group.member('m2'), group.member('m3')];
       // Both stand for term 1, with the help of m3, which votes for m1.
       for (const member of [m1, m2]) {
         member.state.electionAt = group.now;
         member.tick();
-        carry(member.id, 'm3');
+        carry(group, member.id, 'm3');
         m3.sync();
-        carry('m3', member.id);
+        carry(group, 'm3', member.id);
         member.sync();
       }
-      carry('m1', 'm3');
+      carry(group, 'm1', 'm3');
       m3.sync();
-      carry('m3', 'm1');
+      carry(group, 'm3', 'm1');
       check(m1.state.role === 'leader', 'script', 'm1 leads term 1');
       // m3 does not hear of this leader, asks for votes in vain, and then m2's request arrives.
       m3.state.electionAt = group.now;
       m3.tick();
       m3.sync();
-      carry('m2', 'm3');
+      carry(group, 'm2', 'm3');
       m3.sync();
-      carry('m3', 'm2');
+      carry(group, 'm3', 'm2');
       group.check();
       check(m2.state.role !== 'leader', 'raft script', 'one leader in a term');
     },
@@ -130,8 +131,7 @@ export const scripts: readonly Script[] = [
     name: 'a sync of an entry that was cut says nothing of the one in its place',
     run() {
       const { group } = led(3);
-      const [m1, m2, m3] = ['m1', 'm2', 'm3'].map((id) => group.member(id));
-      if (m1 === undefined || m2 === undefined || m3 === undefined) return;
+      const [m1, m2] = [group.member('m1'), group.member('m2')];
       // m1, cut off, begins to sync an entry of term 1. m2 leads term 2 and puts its own entry at that index.
       together(group, 'm2', 'm3');
       m1.propose(1, 'old');
