@@ -3,18 +3,20 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { tlsArgs } from '../../src/cmd/demo/tls.js';
-import { freeAddresses } from '../../src/net/socket/free-ports.js';
 import { until } from '../../tools/lab/base/until.js';
-import { type Lab, main } from '../../tools/lab/processes/cluster.js';
+import type { Lab } from '../../tools/lab/processes/cluster.js';
 import { filesOf } from '../../tools/lab/processes/command-lines.js';
-import { Program } from '../../tools/lab/programs/program.js';
+import { restoreInto } from '../../tools/lab/processes/restored.js';
 import { startSecureServers, urlsOf } from '../../tools/lab/programs/secure-servers.js';
-import { needs, programPath } from '../support/programs.js';
+import { planLab } from '../support/labs.js';
+import { needsVersion, programPath } from '../support/programs.js';
 import { mainOf, needsHistory } from '../support/release-builds.js';
 
 /* etcdctl's commands for operators, over TLS. It knows the address of one server. */
 
 const run = promisify(execFile);
+/** Older versions print other columns for `endpoint status`. */
+const needsEtcdctl = needsVersion('etcdctl', '3.6');
 
 /** Resolves with the output as rows of fields. */
 type Etcdctl = (line: string, at?: string, holder?: string) => Promise<readonly string[][]>;
@@ -33,16 +35,12 @@ function etcdctlOf(lab: Lab): Etcdctl {
 
 /** Starts a new cluster of one server from a file of `etcdctl snapshot save`, and returns its URL. */
 async function restore(t: Test, lab: Lab, file: string): Promise<string> {
-  const [listen = '', peer = ''] = await freeAddresses(2);
   const id = 'server-1';
-  const place = ['--id', id, '--data-dir', join(lab.dir, 'restored'), '--peer-listen', peer];
-  await run(process.execPath, [main, 'snapshot', 'restore', file, ...place]);
-  const flags = [...place, '--listen', listen, '--initial-cluster', `${id}=${peer}`];
-  const words = [process.execPath, main, 'server', ...flags, ...tlsArgs(id, lab.dir)];
-  const server = new Program(words, join(lab.dir, 'restored.log'));
-  t.teardown(() => server.stop());
-  const url = `https://${listen}`;
-  await server.until('health', () => etcdctlOf(lab)('endpoint health', url).then(() => true));
+  const restored = await planLab(t, { ids: [id], flags: tlsArgs(id, lab.dir) });
+  await restoreInto(restored, id, 'snapshot', 'restore', file);
+  restored.start(id);
+  const url = `https://${restored.named(id).grpc}`;
+  await until('health', () => etcdctlOf(lab)('endpoint health', url), 90_000);
   return url;
 }
 
@@ -83,7 +81,7 @@ async function operate(t: Test, lab: Lab) {
 
 for (const workers of [undefined, 2]) {
   const title = `etcdctl operates a cluster${workers === undefined ? '' : ' with workers'}`;
-  t.test(title, needs('etcdctl'), async (t) => {
+  t.test(title, needsEtcdctl, async (t) => {
     const lab = await startSecureServers(workers === undefined ? {} : { workers });
     t.teardown(() => lab.stop());
     const etcdctl = etcdctlOf(lab);
@@ -107,7 +105,7 @@ for (const workers of [undefined, 2]) {
   });
 }
 
-const needsBoth = { skip: needs('etcdctl').skip || needsHistory.skip };
+const needsBoth = { skip: needsEtcdctl.skip || needsHistory.skip };
 
 t.test('etcdctl operates a cluster whose other servers run 0.2.0', needsBoth, async (t) => {
   const lab = await startSecureServers({ from: mainOf('0.2.0') });

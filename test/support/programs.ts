@@ -3,6 +3,7 @@
  *
  *   t.test('etcdctl lists the members', needs('etcdctl'), async (t) => run(programPath('etcdctl'), …));
  */
+import { spawnSync } from 'node:child_process';
 import { accessSync, constants } from 'node:fs';
 import { delimiter, join } from 'node:path';
 
@@ -24,6 +25,14 @@ export function programPath(name: string): string {
 export function needs(...names: readonly string[]): { readonly skip: string | false } {
   const missing = names.filter((name) => findProgram(name) === undefined);
   return { skip: missing.length > 0 && `needs ${missing.join(' and ')}` };
+}
+
+/** Like `needs`, for a test that depends on the output of a newer program. @param least MAJOR.MINOR, as `NAME version` prints it */
+export function needsVersion(name: string, least: string): { readonly skip: string | false } {
+  const path = findProgram(name);
+  const found = path && /\d+\.\d+/.exec(spawnSync(path, ['version']).stdout.toString())?.[0];
+  const isRecent = found && found.localeCompare(least, 'en', { numeric: true }) >= 0;
+  return { skip: !isRecent && `needs ${name} ${least} or newer` };
 }
 
 function isExecutable(path: string): boolean {

@@ -11,6 +11,12 @@ export async function runVerb(
   return run(process.execPath, [main, ...args]);
 }
 
+/** Runs a command that fills the data directory of this server. */
+export function restoreInto(lab: Lab, id: string, ...words: readonly string[]) {
+  const place = ['--data-dir', lab.named(id).dataDir, '--id', id, '--peer-listen', lab.peer(id)];
+  return runVerb(...words, ...place);
+}
+
 /**
  * Restores a snapshot as an operator does: into the folder of one server, at an address that the old cluster never had. The
  * other servers join with empty folders. Resolves when all of them serve.
@@ -23,8 +29,7 @@ export async function restoredLab(
 ): Promise<Lab> {
   const id = 'restored-1';
   const lab = await Lab.plan({ dir, ids: [id] });
-  const place = ['--data-dir', lab.named(id).dataDir, '--id', id, '--peer-listen', lab.peer(id)];
-  await runVerb('snapshot', 'restore', file, ...place, ...restoreFlags);
+  await restoreInto(lab, id, 'snapshot', 'restore', file, ...restoreFlags);
   for (let n = 2; n <= servers; n += 1) {
     await lab.addServer(`restored-${n}`, { group: ['--join', lab.peer(id)] });
   }
