@@ -1,55 +1,42 @@
 import { ChannelCredentials, Metadata } from '@grpc/grpc-js';
 import t from 'tap';
 import { KVClient } from '../../src/gen/keychaindb/v1/kv.js';
-import { checkHistory } from '../../tools/lab/history/linearizability.js';
-import { Lab, servingIds } from '../../tools/lab/processes/cluster.js';
+import { type Lab, servingIds } from '../../tools/lab/processes/cluster.js';
 import { differencesFromReplay } from '../../tools/lab/processes/inspect.js';
-import { Load } from '../../tools/lab/processes/load.js';
-import { Recorder } from '../../tools/lab/processes/recorder.js';
-import { endsAllRight } from '../support/all-right.js';
+import { startLoad } from '../support/all-right.js';
+import { startLab } from '../support/labs.js';
 
 /** Every test leaves all three nodes serving for the next one. */
-const lab = await Lab.start();
-t.teardown(() => lab.stop());
+const lab = await startLab(t);
 const all = ['node-1', 'node-2', 'node-3'];
 
 for (const position of ['head', 'middle', 'tail'] as const) {
   t.test(`the death of the ${position} loses no write and fails no read`, async (t) => {
-    const recorder = new Recorder();
-    const clients = [lab.client()];
-    const rates = { readsPerSecond: 200, writesPerSecond: 60 };
-    const load = new Load({ clients, ...rates, recorder, prefix: position });
-    await load.prepare();
-    load.start();
+    const endLoad = await startLoad(lab, {
+      readsPerSecond: 200,
+      writesPerSecond: 60,
+      prefix: position,
+    });
     const ids = servingIds(await lab.serving(all));
     const victim = ids[{ head: 0, middle: 1, tail: 2 }[position]] ?? '';
     await lab.kill(victim);
     await lab.serving(ids.filter((id) => id !== victim));
     lab.start(victim);
     await lab.serving(ids);
-    await endsAllRight(t, lab, load, recorder);
+    await endLoad(t);
   });
 }
 
-/** Milliseconds since a node was heard, as the proxy reports them; null if it never was. */
-async function silenceOf(lab: Lab, id: string): Promise<number | null> {
-  const answer = await fetch(`http://${lab.of('proxy')[0]?.http}/v1/status`);
-  const { nodes } = (await answer.json()) as { nodes: { id: string; silentMs: number | null }[] };
-  return nodes.find((node) => node.id === id)?.silentMs ?? null;
-}
-
 /** Resolves when the node's silence, as the proxy reports it, is as wanted. */
-async function untilSilence(lab: Lab, id: string, isSo: (ms: number) => boolean): Promise<void> {
-  for (;;) {
-    const silence = await silenceOf(lab, id);
-    if (silence !== null && isSo(silence)) return;
-  }
+async function untilSilence(lab: Lab, node: string, isSo: (ms: number) => boolean): Promise<void> {
+  await lab.status('proxy-1', ({ nodes }) =>
+    nodes.some(({ id, silentMs }) => id === node && silentMs !== null && isSo(Number(silentMs))),
+  );
 }
 
 t.test('silence that is shorter than the detection time', async (t) => {
   // Longer than these tests may take.
-  const patient = await Lab.start({ args: ['--detection-ms', '60000'] });
-  t.teardown(() => patient.stop());
+  const patient = await startLab(t, { args: ['--detection-ms', '60000'] });
   const client = patient.client({ timeoutMs: 30_000 });
   await client.put('who', 'all');
 
@@ -77,12 +64,11 @@ t.test('silence that is shorter than the detection time', async (t) => {
 });
 
 t.test('a chain serves down to its last node', async (t) => {
-  const recorder = new Recorder();
-  const clients = [lab.client()];
-  const rates = { readsPerSecond: 200, writesPerSecond: 40 };
-  const load = new Load({ clients, ...rates, recorder, prefix: 'last' });
-  await load.prepare();
-  load.start();
+  const endLoad = await startLoad(lab, {
+    readsPerSecond: 200,
+    writesPerSecond: 40,
+    prefix: 'last',
+  });
   await lab.kill('node-1');
   await lab.serving(['node-2', 'node-3']);
   await lab.kill('node-3');
@@ -90,10 +76,7 @@ t.test('a chain serves down to its last node', async (t) => {
   lab.start('node-1');
   lab.start('node-3');
   await lab.serving(all);
-  const report = await load.stop();
-  t.same([...report.failedReads, ...report.failedWrites, ...report.staleReads], []);
-  t.match(checkHistory(recorder.operations), { ok: true });
-  t.same(await differencesFromReplay(lab), []);
+  await endLoad(t);
 });
 
 t.test('a whole cluster that is killed while it writes has every acknowledged write', async (t) => {

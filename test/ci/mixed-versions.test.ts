@@ -1,7 +1,3 @@
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import t from 'tap';
 import type { StatusReport } from '../../src/api/status/report.js';
 import { pause, systemClock } from '../../src/base/clock.js';
@@ -9,16 +5,18 @@ import { keyBytesMaxDefault, valueBytesMaxDefault } from '../../src/base/limits.
 import { timingDefault } from '../../src/base/timing.js';
 import type { NodeFlags } from '../../src/cmd/flags/role-flags.js';
 import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
-import { Lab, main } from '../../tools/lab/processes/cluster.js';
+import { runCommand } from '../support/commands.js';
+import { startLab } from '../support/labs.js';
 
 /* A node of another version beside a cluster of this one. */
 
-const lab = await Lab.start({ nodes: 1 });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { nodes: 1 });
 const coordinators = lab.of('coordinator');
 
-/** A process that claims to speak another version. Its log goes to the function that is returned. */
-function node(id: string, dataDir: string, protocol: { major: number; minor: number }) {
+/** Starts a node that claims to speak another version. */
+async function startNode(id: string, protocol: { major: number; minor: number }): Promise<void> {
+  const node = await lab.addRole('node', id, {});
+  const { dataDir } = node;
   const flags: NodeFlags = {
     ...timingDefault,
     ...{ id, dataDir, listen: '127.0.0.1:0', http: '127.0.0.1:0', join: true },
@@ -32,37 +30,25 @@ function node(id: string, dataDir: string, protocol: { major: number; minor: num
   const script = `import { runNode } from ${JSON.stringify(new URL('../../src/cmd/roles.js', import.meta.url).href)};
     await runNode(${JSON.stringify(flags)}, ${JSON.stringify(protocol)});
     process.exit();`;
-  const child = spawn(process.execPath, ['--input-type=module', '--eval', script], {
-    stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
-  });
-  const lines: string[] = [];
-  child.stderr?.setEncoding('utf8').on('data', (text: string) => lines.push(text));
-  return { child, log: () => lines.join('') };
+  node.argv = [process.execPath, '--input-type=module', '--eval', script];
+  lab.start(id);
 }
 
-async function ended(child: ChildProcess): Promise<void> {
-  child.kill('SIGTERM');
-  if (child.exitCode === null) await once(child, 'exit');
-}
-
-function statusNow(): Promise<{ readonly code: number; readonly report: StatusReport }> {
-  const [proxy] = lab.of('proxy');
-  const line = [main, 'status', '-o', 'json', '--endpoints', proxy?.grpc ?? ''];
-  return new Promise((resolve) => {
-    execFile(process.execPath, line, (error, stdout) =>
-      resolve({
-        code: Number(error?.code ?? 0),
-        report: JSON.parse(stdout) as StatusReport,
-      }),
-    );
-  });
+async function statusNow(): Promise<{ readonly code: number; readonly report: StatusReport }> {
+  const { code, stdout } = await runCommand([
+    'status',
+    '-o',
+    'json',
+    '--endpoints',
+    lab.peer('proxy-1'),
+  ]);
+  return { code, report: JSON.parse(stdout) };
 }
 
 const refusalsIn = (log: string): number => log.match(/"VERSION_UNKNOWN"/g)?.length ?? 0;
 
 t.test('a node of a newer minor version joins, serves, and leaves', async (t) => {
-  const { child } = node('newer', join(t.testdir(), 'newer'), { major: 1, minor: 7 });
-  t.teardown(() => child.kill('SIGKILL'));
+  await startNode('newer', { major: 1, minor: 7 });
   await lab.until('both serve', ({ members }) => {
     const serving = members.filter(({ state }) => state === MemberState.SERVING);
     return serving.length === 2;
@@ -71,14 +57,12 @@ t.test('a node of a newer minor version joins, serves, and leaves', async (t) =>
   await client.put('greeting', 'hello');
   const found = await client.get('greeting', { node: 'newer' });
   t.equal(Buffer.from(found?.value ?? []).toString(), 'hello');
-  await ended(child);
+  await lab.kill('newer', 'SIGTERM');
 });
 
 t.test('a node of another major version is refused, and status says so', async (t) => {
   const before = (await statusNow()).report.epoch;
-  const dataDir = join(t.testdir(), 'next');
-  const { child, log } = node('next', dataDir, { major: 2, minor: 0 });
-  t.teardown(() => child.kill('SIGKILL'));
+  await startNode('next', { major: 2, minor: 0 });
   let now = await statusNow();
   while (!now.report.problems.some(({ kind }) => kind === 'version-unknown')) {
     now = await statusNow();
@@ -98,23 +82,21 @@ t.test('a node of another major version is refused, and status says so', async (
   t.equal(now.report.epoch, before, 'the chain is as it was');
   const found = await lab.client().get('greeting');
   t.equal(Buffer.from(found?.value ?? []).toString(), 'hello');
-  const logs = (): readonly number[] =>
-    coordinators.map(({ id }) => refusalsIn(readFileSync(join(lab.dir, `${id}.log`), 'utf8')));
+  const logs = (): readonly number[] => coordinators.map(({ id }) => refusalsIn(lab.log(id)));
   // Each coordinator hears from the node many times a second.
-  while (logs().includes(0) || refusalsIn(log()) < coordinators.length)
+  while (logs().includes(0) || refusalsIn(lab.log('next')) < coordinators.length)
     await pause(systemClock, 50);
   await pause(systemClock, 5 * timingDefault.heartbeatMs);
   t.same(logs(), [1, 1, 1], 'each coordinator says it once');
-  t.equal(refusalsIn(log()), coordinators.length, 'so does the node, of each');
+  t.equal(refusalsIn(lab.log('next')), coordinators.length, 'so does the node, of each');
   const metrics = await (await fetch(`http://${coordinators[0]?.http}/metrics`)).text();
   t.match(metrics, /^keychaindb_peers_refused\{[^}]*\} 1$/m);
-  await ended(child);
+  await lab.kill('next', 'SIGTERM');
 
-  const again = node('next', dataDir, { major: 1, minor: 2 }).child;
-  t.teardown(() => again.kill('SIGKILL'));
+  await startNode('next', { major: 1, minor: 2 });
   await lab.client().removeMember('newer');
   await lab.serving(['node-1', 'next']);
   while (now.code !== 0) now = await statusNow();
   t.same(now.report.problems, [], 'with its former program, as status advises, all is well');
-  await ended(again);
+  await lab.kill('next', 'SIGTERM');
 });

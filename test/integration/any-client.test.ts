@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import {
   type ClientHttp2Session,
   type ClientHttp2Stream,
@@ -9,24 +9,20 @@ import {
   type Settings,
 } from 'node:http2';
 import { type AddressInfo, connect as connectTcp, createServer } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 import t, { type Test } from 'tap';
 import { KVService, PutRequest } from '../../src/gen/etcdserverpb/kv.js';
 import { MaintenanceService, SnapshotResponse } from '../../src/gen/etcdserverpb/maintenance.js';
 import { WatchService } from '../../src/gen/etcdserverpb/watch.js';
 import { grpcFrame } from '../../tools/lab/http2/client-frames.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
 import { filesOf } from '../../tools/lab/processes/command-lines.js';
 import { restartWith } from '../../tools/lab/programs/secure-servers.js';
+import { planLab } from '../support/labs.js';
 
 /* What clients and proxies other than etcd's Go client do. One server serves all tests, with and without TLS. */
 
-const dir = mkdtempSync(join(tmpdir(), 'keychaindb-any-client-'));
-const lab = await Lab.plan({ dir, count: 1 });
+const lab = await planLab(t, { count: 1 });
 await lab.certify();
-t.teardown(() => lab.stop().then(() => rmSync(dir, { recursive: true })));
 const { ca: caFile, cert, key } = filesOf(lab, 's1');
 await restartWith(lab, () => [
   `--cert-file=${cert}`,
@@ -37,7 +33,6 @@ await restartWith(lab, () => [
 const address = lab.named('s1').grpc;
 const port = Number(address.split(':')[1]);
 const ca = readFileSync(caFile);
-const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
 function dial(t: Test, url = `http://${address}`, settings: Settings = {}): ClientHttp2Session {
   const session = connect(url, { ca, settings, maxSessionMemory: 1_000 });
@@ -134,22 +129,22 @@ for (const scheme of ['http', 'https']) {
       session.request({ ':path': `/v1/watch?key=${scheme}` }),
       session
         .request({ ':method': 'POST', ':path': '/v3/watch' })
-        .end(JSON.stringify({ create_request: { key: base64(scheme) } })),
+        .end(JSON.stringify({ create_request: { key: btoa(scheme) } })),
     ];
     await Promise.all(watches.map((watch) => once(watch, 'data')));
     const seen = watches.map(async (watch) => {
-      for await (const chunk of watch) if (String(chunk).includes(base64(scheme))) return true;
+      for await (const chunk of watch) if (String(chunk).includes(btoa(scheme))) return true;
       return false;
     });
     t.equal(await put(session, putOf(scheme, 1)), '0');
     t.same(await Promise.all(seen), [true, true]);
 
-    const value = base64('v'.repeat(3 << 20));
+    const value = btoa('v'.repeat(3 << 20));
     t.equal(
-      await status('POST', '/v3beta/kv/put', JSON.stringify({ key: base64(scheme), value })),
+      await status('POST', '/v3beta/kv/put', JSON.stringify({ key: btoa(scheme), value })),
       200,
     );
-    const success = [{ request_range: { key: base64(scheme) } }];
+    const success = [{ request_range: { key: btoa(scheme) } }];
     const { body } = await http(session, 'POST', '/v3/kv/txn', JSON.stringify({ success }));
     t.ok(JSON.parse(String(body)).responses[0].response_range.kvs[0].value === value);
   });

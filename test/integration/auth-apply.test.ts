@@ -1,21 +1,13 @@
 import t from 'tap';
-import { connect, type KeychainClient } from '../../src/client/client.js';
+import type { KeychainClient } from '../../src/client/client.js';
 import { applyAccounts, declaredAccounts } from '../../src/import/declared-accounts.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import { clientFor, startLab } from '../support/labs.js';
 import { refusal } from '../support/refusal.js';
 
-const lab = await Lab.start({ servers: 1 });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { servers: 1 });
 
 function as(user: string, password: string): KeychainClient {
-  const client = connect({
-    endpoints: lab.processes.map(({ grpc }) => grpc),
-    user,
-    password,
-    timeoutMs: 60_000,
-  });
-  t.teardown(() => client.close());
-  return client;
+  return clientFor(t, { endpoints: lab.addresses('proxy'), user, password, timeoutMs: 60_000 });
 }
 
 const admin = as('root', 'secret');

@@ -1,21 +1,18 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { connect, type KeychainClient } from '../../src/client/client.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import type { KeychainClient } from '../../src/client/client.js';
+import { clientFor, startLab } from '../support/labs.js';
 import { refusal } from '../support/refusal.js';
 
 /* Users at real servers: their rights hold at every server, also after servers have died. */
 
-const lab = await Lab.start({ servers: 3 });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { servers: 3 });
 const endpoints = lab.of('proxy').map(({ grpc }) => grpc);
 const passwords = { root: 'the-secret-of-root', ann: 'the-secret-of-ann' };
 
 function as(user: string, password: string, at = endpoints): KeychainClient {
-  const client = connect({ endpoints: at, user, password, timeoutMs: 10_000 });
-  t.teardown(() => client.close());
-  return client;
+  return clientFor(t, { endpoints: at, user, password, timeoutMs: 10_000 });
 }
 
 const root = as('root', passwords.root);

@@ -3,9 +3,10 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
-import { connect, type KeychainClient } from '../../src/client/client.js';
+import type { KeychainClient } from '../../src/client/client.js';
 import { until } from '../../tools/lab/base/until.js';
-import { Lab, main } from '../../tools/lab/processes/cluster.js';
+import { type Lab, main } from '../../tools/lab/processes/cluster.js';
+import { clientFor, enableUsers, planLab } from '../support/labs.js';
 import { findProgram } from '../support/programs.js';
 
 /* The commands of the pages on backup and upgrade, with ports and directories of this machine in place of other machines. */
@@ -64,9 +65,11 @@ class Operator {
 
   client(id: string): KeychainClient {
     const login = this.hasUsers && { user: 'root', password: 'secret' };
-    const client = connect({ endpoints: [this.lab.named(id).grpc], timeoutMs: 60_000, ...login });
-    this.#t.teardown(() => client.close());
-    return client;
+    return clientFor(this.#t, {
+      endpoints: [this.lab.named(id).grpc],
+      timeoutMs: 60_000,
+      ...login,
+    });
   }
 
   async keysAt(id: string): Promise<string> {
@@ -74,10 +77,7 @@ class Operator {
   }
 
   async enableUsers(): Promise<void> {
-    const { auth } = this.client('old');
-    await auth.addUser('root', 'secret');
-    await auth.grantRole('root', 'root');
-    await auth.enable();
+    await enableUsers(this.client('old'));
     this.hasUsers = true;
   }
 }
@@ -118,8 +118,7 @@ for (const hasUsers of [false, true]) {
   t.test(
     `the pages on backup and upgrade work ${hasUsers ? 'with' : 'without'} users`,
     async (t) => {
-      const lab = await Lab.plan({ ids: ['old'], flags: ['--detection-ms', '5000'] });
-      t.teardown(() => lab.stop());
+      const lab = await planLab(t, { ids: ['old'], flags: ['--detection-ms', '5000'] });
       const restored = await lab.addServer('s1');
       restored.group = [`--cluster=s1=${restored.peer}`];
       const operator = new Operator(t, lab);

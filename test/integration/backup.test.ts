@@ -1,35 +1,33 @@
-import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isDeepStrictEqual, promisify } from 'node:util';
+import { isDeepStrictEqual } from 'node:util';
 import { credentials } from '@grpc/grpc-js';
 import t from 'tap';
 import { continuationOf } from '../../src/backup/continuation.js';
 import { statusOf } from '../../src/backup/snapshot-file.js';
-import { connect, type KeychainClient, type RangeEntry } from '../../src/client/client.js';
+import type { KeychainClient, RangeEntry } from '../../src/client/client.js';
 import { MaintenanceClient } from '../../src/gen/etcdserverpb/maintenance.js';
 import { until } from '../../tools/lab/base/until.js';
-import { Lab, main } from '../../tools/lab/processes/cluster.js';
+import type { Lab } from '../../tools/lab/processes/cluster.js';
 import { restoredLab, runVerb } from '../../tools/lab/processes/restored.js';
 import { LogFolder } from '../../tools/log/folder.js';
+import { runCommand } from '../support/commands.js';
+import { clientFor, startLab } from '../support/labs.js';
 import { refusal } from '../support/refusal.js';
 
 /* All data of a cluster is saved while clients write, and restored on other addresses. */
 
 const dir = t.testdir({ password: 'secret', other: 'other' });
 const file = join(dir, 'backup');
-const lab = await Lab.start({ servers: 1 });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { servers: 1 });
 const endpoint = lab.of('proxy')[0]?.grpc ?? '';
 const at = ['--endpoints', endpoint];
 const asRoot = ['--user', 'root', '--password-file', join(dir, 'password')];
 
 function rootOf(of: Lab): KeychainClient {
   const endpoints = of.of('proxy').map(({ grpc }) => grpc);
-  const client = connect({ endpoints, user: 'root', password: 'secret', timeoutMs: 30_000 });
-  t.teardown(() => client.close());
-  return client;
+  return clientFor(t, { endpoints, user: 'root', password: 'secret', timeoutMs: 30_000 });
 }
 
 async function all(client: KeychainClient, revision?: number): Promise<readonly RangeEntry[]> {
@@ -47,15 +45,15 @@ t.test('lines of JSON take keys from one cluster to another', async (t) => {
   t.equal(stdout.trim().split('\n').length, 2);
   await client.delete(Buffer.of(255, 0));
   await client.put('a', 'newer');
-  const importing = (...flags: readonly string[]) => {
-    const run = promisify(execFile)(process.execPath, [main, 'import', '-', ...at, ...flags]);
-    run.child.stdin?.end(stdout);
-    return run;
-  };
-  const kept = await importing('-o', 'json').catch((error: unknown) => error);
+  const importing = (...flags: readonly string[]) =>
+    runCommand(['import', '-', ...at, ...flags], { input: stdout });
+  const kept = await importing('-o', 'json');
   t.match(kept, { code: 3, stdout: /"written":1,"equal":0,"kept":1/ });
   t.match(await client.get('a'), { value: Buffer.from('newer') }, 'clients win');
-  t.match(await importing('-o', 'json', '--overwrite'), { stdout: /"written":1,"equal":1/ });
+  t.match(await importing('-o', 'json', '--overwrite'), {
+    code: 0,
+    stdout: /"written":1,"equal":1/,
+  });
   t.match(await client.get('a'), { value: Buffer.from('text') });
   t.match(await client.get(Buffer.of(255, 0)), { value: Buffer.of(1, 254), version: 1 });
 });

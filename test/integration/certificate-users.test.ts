@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { join } from 'node:path';
@@ -5,44 +6,30 @@ import { text } from 'node:stream/consumers';
 import { credentials, Metadata } from '@grpc/grpc-js';
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
-import {
-  type ClientTls,
-  connect,
-  type KeychainClient,
-  KeychainError,
-} from '../../src/client/client.js';
+import { type KeychainClient, KeychainError } from '../../src/client/client.js';
 import { makeCerts } from '../../src/cmd/verbs/certs.js';
-import { KVClient, RangeRequest } from '../../src/gen/etcdserverpb/kv.js';
 import { LoginRequest, KVClient as OwnClient } from '../../src/gen/keychaindb/v1/kv.js';
+import { EtcdClient } from '../../tools/lab/etcd-api/client.js';
 import { Attacker, attacksOn } from '../../tools/lab/processes/attacks.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import { filesOf } from '../../tools/lab/processes/command-lines.js';
+import { credentialsOf } from '../../tools/lab/programs/secure-servers.js';
+import { clientFor, enableUsers, startLab } from '../support/labs.js';
 import { refusal } from '../support/refusal.js';
 
 /* A certificate stands for a login: its common name is the name of the user. */
 
-const lab = await Lab.start({
+const lab = await startLab(t, {
   nodes: 1,
   coordinators: 1,
   proxies: 1,
   args: ['--secure', '--no-users'],
 });
-t.teardown(() => lab.stop());
 const dir = join(lab.dir, 'certs');
 await makeCerts(['client/ann', 'client/nobody', 'client/root', 'node/thief'], { dir, days: 1 });
 const address = lab.of('proxy')[0]?.grpc ?? '';
 
-function filesOf(name: string): ClientTls {
-  return {
-    ca: join(dir, 'ca.crt'),
-    cert: join(dir, `${name}.crt`),
-    key: join(dir, `${name}.key`),
-  };
-}
-
 function as(name: string, at = address): KeychainClient {
-  const client = connect({ endpoints: [at], tls: filesOf(name), timeoutMs: 10_000 });
-  t.teardown(() => client.close());
-  return client;
+  return clientFor(t, { endpoints: [at], tls: filesOf(lab, name), timeoutMs: 10_000 });
 }
 
 /** The reason of a refusal. */
@@ -56,13 +43,11 @@ function why(work: Promise<unknown>): Promise<string> {
 const [root, ann, nobody, admin] = [as('root'), as('ann'), as('nobody'), as('admin')];
 await nobody.put('app/1', 'before users are needed');
 const drainedWithoutUsers = await why(root.drainMember('no-node'));
-await root.auth.addUser('root', 'secret');
-await root.auth.grantRole('root', 'root');
 await root.auth.addUser('ann');
 await root.auth.addRole('app');
 await root.auth.grantPermission('app', 'both', { prefix: 'app/' });
 await root.auth.grantRole('ann', 'app');
-await root.auth.enable();
+await enableUsers(root);
 
 t.test('a client acts as the user that its certificate names', async (t) => {
   t.match(await ann.get('app/1'), { revision: 2 });
@@ -82,54 +67,48 @@ t.test('the login of an operator is as good as the certificate of one', async (t
   t.equal(await why(nobody.drainMember('no-node')), 'LOGIN_NEEDED');
   t.match(await http('root', '/v1/chain/members/no-node', 'DELETE'), /MEMBER_NOT_FOUND/);
   t.match(await http('ann', '/v1/chain/members/no-node', 'DELETE'), /NOT_PERMITTED/);
-  const byPassword = connect({
-    ...{ endpoints: [address], tls: filesOf('nobody'), user: 'root', password: 'secret' },
+  const byPassword = clientFor(t, {
+    endpoints: [address],
+    tls: filesOf(lab, 'nobody'),
+    user: 'root',
+    password: 'secret',
   });
-  t.teardown(() => byPassword.close());
   t.equal(await why(byPassword.drainMember('no-node')), 'MEMBER_NOT_FOUND');
 });
 
 t.test('a token counts more than a certificate', async (t) => {
-  const client = connect({
-    ...{ endpoints: [address], tls: filesOf('ann'), user: 'root', password: 'secret' },
+  const client = clientFor(t, {
+    endpoints: [address],
+    tls: filesOf(lab, 'ann'),
+    user: 'root',
+    password: 'secret',
   });
-  t.teardown(() => client.close());
   t.match(await client.auth.status(), { caller: 'root' });
 });
 
 function contentsOf(name: string) {
-  const { ca = '', cert = '', key = '' } = filesOf(name);
+  const { ca = '', cert = '', key = '' } = filesOf(lab, name);
   return { ca: readFileSync(ca), cert: readFileSync(cert), key: readFileSync(key) };
 }
 
-function http(name: string, path: string, method = 'GET'): Promise<string> {
-  return new Promise((resolve, reject) => {
-    const options = { ...contentsOf(name), method };
-    const asked = request(`https://${address}${path}`, options, (response) => {
-      text(response).then(resolve, reject);
-    });
-    asked.on('error', reject).end();
-  });
+async function http(name: string, path: string, method = 'GET'): Promise<string> {
+  const asked = request(`https://${address}${path}`, { ...contentsOf(name), method }).end();
+  return text((await once(asked, 'response'))[0]);
 }
 
 t.test('so it is over HTTP and in the API of etcd', async (t) => {
   t.match(await http('ann', '/v1/keys/app/1'), /"revision":"2"/);
   t.match(await http('ann', '/v1/keys/other'), /NOT_PERMITTED/);
   t.match(await http('nobody', '/v1/keys/app/1'), /LOGIN_NEEDED/);
-  const range = (name: string, key: string): Promise<string> => {
-    const { ca, cert, key: own } = contentsOf(name);
-    const client = new KVClient(address, credentials.createSsl(ca, own, cert));
-    const asked = { ...RangeRequest.decode(noBytes), key: Buffer.from(key) };
-    return new Promise((resolve) =>
-      client.range(asked, (error, answer) => {
-        client.close();
-        resolve(error?.details ?? `${answer.count} found`);
-      }),
-    );
+  const range = async (name: string, key: string): Promise<unknown> => {
+    const client = new EtcdClient(address, credentialsOf(filesOf(lab, name)));
+    t.teardown(() => client.close());
+    const { error, count } = await client.call('Range', { key: Buffer.from(key) });
+    return error ?? `${count} found`;
   };
   t.equal(await range('ann', 'app/1'), '1 found');
-  t.equal(await range('ann', 'other'), 'etcdserver: permission denied');
-  t.equal(await range('nobody', 'app/1'), 'etcdserver: user name is empty');
+  t.equal(await range('ann', 'other'), 'PERMISSION_DENIED: etcdserver: permission denied');
+  t.equal(await range('nobody', 'app/1'), 'INVALID_ARGUMENT: etcdserver: user name is empty');
 });
 
 t.test('a watch ends with the rights of the user, and not with its token', async (t) => {
@@ -166,8 +145,7 @@ t.test('spans do not show the key of a refused write, and the user is audited', 
 
 /** The audit log of a process, as lines `VERB USER REASON`. */
 function auditOf(id: string): string {
-  const log = readFileSync(join(lab.dir, `${id}.log`), 'utf8');
-  const lines = (log.match(/^.*"audit".*}$/gm) ?? []).map((line) => JSON.parse(line));
+  const lines = (lab.log(id).match(/^.*"audit".*}$/gm) ?? []).map((line) => JSON.parse(line));
   return lines.map(({ audit, user, reason }) => `${audit} ${user} ${reason}`.trim()).join('\n');
 }
 
@@ -203,8 +181,8 @@ t.test('forged messages are refused, also with the certificate of another node',
   const attacks = attacksOn({ view: before, coordinator: { id, address: grpc } });
   for (const [name, attacker] of [
     ['a stranger', new Attacker(undefined)],
-    ['a client', new Attacker(filesOf('ann'))],
-    ['another node', new Attacker(filesOf('thief'))],
+    ['a client', new Attacker(filesOf(lab, 'ann'))],
+    ['another node', new Attacker(filesOf(lab, 'thief'))],
   ] as const) {
     const answers = await Promise.all(attacks.map((attack) => attacker.run(attack)));
     attacker.close();

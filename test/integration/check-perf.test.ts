@@ -1,6 +1,6 @@
 import t from 'tap';
 import { checkPerf, judged, perfLoads, WriteTimes } from '../../src/cmd/verbs/check-perf.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import { startLab } from '../support/labs.js';
 
 function timesOf(milliseconds: readonly number[], failed = 0): WriteTimes {
   const times = new WriteTimes();
@@ -50,8 +50,7 @@ t.test("the loads are those of etcd's own check", async (t) => {
 });
 
 t.test('a cluster is checked, told of, and left as it was', async (t) => {
-  const lab = await Lab.start({ nodes: 1, coordinators: 1 });
-  t.teardown(() => lab.stop());
+  const lab = await startLab(t, { nodes: 1, coordinators: 1 });
   const client = lab.client();
   await client.put('mine/kept', 'before');
   const flags = { output: 'json', prefix: 'mine/', load: 'tiny' };

@@ -1,15 +1,16 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import type { StatusReport } from '../../src/api/status/report.js';
 import { readSnapshot, statusOf, writeSnapshot } from '../../src/backup/snapshot-file.js';
 import { connect, KeychainError } from '../../src/client/client.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import type { Lab } from '../../tools/lab/processes/cluster.js';
 import { filesOf, tlsFlags } from '../../tools/lab/processes/command-lines.js';
-import { runVerb } from '../../tools/lab/processes/restored.js';
+import { restoreInto, runVerb } from '../../tools/lab/processes/restored.js';
 import { restartWith } from '../../tools/lab/programs/secure-servers.js';
+import { ask } from '../support/asking.js';
+import { enableUsers, planLab } from '../support/labs.js';
 
 /* --trusted-ca-file without --client-cert-auth (src/rpc/client-auth.ts). */
 
@@ -18,9 +19,8 @@ t.teardown(() => rmSync(dir, { recursive: true }));
 const backup = join(dir, 'new.backup');
 
 async function serverIn(t: Test, name: string): Promise<Lab> {
-  const lab = await Lab.plan({ dir: join(dir, name), count: 1 });
+  const lab = await planLab(t, { dir: join(dir, name), count: 1 });
   await lab.certify();
-  t.teardown(() => lab.stop());
   return lab;
 }
 
@@ -59,15 +59,7 @@ async function problems(lab: Lab): Promise<readonly string[]> {
 
 async function restored(t: Test, name: string, file: string): Promise<Lab> {
   const lab = await serverIn(t, name);
-  const { dataDir, peer } = lab.named('s1');
-  await runVerb(
-    'snapshot',
-    'restore',
-    file,
-    `--data-dir=${dataDir}`,
-    '--id=s1',
-    `--peer-listen=${peer}`,
-  );
+  await restoreInto(lab, 's1', 'snapshot', 'restore', file);
   await restartWith(lab, (id) => tlsFlags(lab, id));
   return lab;
 }
@@ -78,10 +70,7 @@ const lenient = { password: '', certificate: '', both: '' };
 t.test('a new cluster needs a certificate, and takes it for no login', async (t) => {
   const lab = await serverIn(t, 'new');
   await restartWith(lab, (id) => tlsFlags(lab, id));
-  const { auth } = lab.client({ timeoutMs: 30_000 });
-  await auth.addUser('root', 'secret');
-  await auth.grantRole('root', 'root');
-  await auth.enable();
+  await enableUsers(lab.client({ timeoutMs: 30_000 }));
   writeFileSync(join(dir, 'password'), 'secret');
   t.same(await refusals(lab), asEtcd);
   t.same(await problems(lab), []);
@@ -128,14 +117,8 @@ t.test(
 t.test('--host-whitelist names all hosts of a new cluster, for programs too', async (t) => {
   const lab = await serverIn(t, 'hosts');
   await restartWith(lab, () => ['--host-whitelist=db.example.com']);
-  const status = (host: string, path = '/v1/keys') =>
-    new Promise((resolve, reject) => {
-      const url = `http://${lab.named('s1').http}${path}`;
-      get(url, { headers: { host } }, (response) => resolve(response.resume().statusCode)).on(
-        'error',
-        reject,
-      );
-    });
+  const status = async (host: string, path = '/v1/keys') =>
+    (await ask(lab.named('s1').http, path, { headers: { host } })).status;
   t.equal(await status('db.example.com:7400'), 200);
   t.equal(await status('other.example.com'), 403);
   t.equal(await status('other.example.com', '/livez'), 200);

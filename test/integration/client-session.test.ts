@@ -1,8 +1,6 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { messageBytesMax } from '../../src/base/limits.js';
@@ -18,7 +16,9 @@ import type { Channel } from '../../src/wire/channel.js';
 import { errorResult } from '../../src/wire/operation-error.js';
 import { formatTraceparent } from '../../src/wire/trace-context.js';
 import { Relay } from '../../tools/lab/processes/relay.js';
+import { runProgram } from '../support/commands.js';
 import { serveBidi } from '../support/grpc-js.js';
+import { clientFor } from '../support/labs.js';
 import { keyOf } from '../support/operations.js';
 import { refusal } from '../support/refusal.js';
 
@@ -122,9 +122,15 @@ class MemoryServer {
   }
 }
 
-t.test('concurrent operations share one stream, and each gets its own answer', async (t) => {
+/** A server and its client. The server closes last, and only when the client has ended its streams. */
+async function connected(t: Test, options: { readonly timeoutMs?: number } = {}) {
   const server = await MemoryServer.start();
-  const client = connect({ endpoints: [server.address] });
+  t.teardown(() => server.close());
+  return { server, client: clientFor(t, { endpoints: [server.address], ...options }) };
+}
+
+t.test('concurrent operations share one stream, and each gets its own answer', async (t) => {
+  const { server, client } = await connected(t);
   const keys = Array.from({ length: 256 }, (_, i) => `key ${i}`);
   await Promise.all(keys.map((key) => client.put(key, `value of ${key}`)));
   const found = await Promise.all(keys.map((key) => client.get(key)));
@@ -137,13 +143,10 @@ t.test('concurrent operations share one stream, and each gets its own answer', a
   t.equal((await client.delete('key 1')).existed, true);
   t.equal(await client.get('key 1'), undefined);
   await t.rejects(client.put('bad', 'x'), refusal('NO_CHAIN'));
-  client.close();
-  await server.close();
 });
 
 t.test('large values stay under the limit of a message', async (t) => {
-  const server = await MemoryServer.start();
-  const client = connect({ endpoints: [server.address], timeoutMs: 60_000 });
+  const { server, client } = await connected(t, { timeoutMs: 60_000 });
   const value = Buffer.alloc(1 << 20, 'v');
   const keys = Array.from({ length: 20 }, (_, i) => `${i}`);
   await Promise.all(keys.map((key) => client.put(key, value)));
@@ -152,13 +155,10 @@ t.test('large values stay under the limit of a message', async (t) => {
   const tooLarge = client.put('more', Buffer.alloc(messageBytesMax));
   await t.rejects(tooLarge, refusal('VALUE_TOO_LARGE'));
   t.equal(server.streams.size, 1, 'no message was too large for the stream');
-  client.close();
-  await server.close();
 });
 
 t.test('an operation carries its trace and the time that it has', async (t) => {
-  const server = await MemoryServer.start();
-  const client = connect({ endpoints: [server.address] });
+  const { server, client } = await connected(t);
   const traceparent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
   await client.put('a', 'b', { traceparent, timeoutMs: 20_000 });
   await client.get('a');
@@ -166,8 +166,6 @@ t.test('an operation carries its trace and the time that it has', async (t) => {
   t.equal(formatTraceparent(traced?.trace ?? Buffer.alloc(0)), traceparent);
   t.equal(plain?.trace.byteLength, 0);
   t.ok((traced?.timeoutMs ?? 0) > 10_000 && (traced?.timeoutMs ?? 0) < 20_000);
-  client.close();
-  await server.close();
 });
 
 t.test('a proxy that shuts down answers what it has, and the next takes what comes', async (t) => {
@@ -278,18 +276,14 @@ t.test('closing the client beside any call ends that call, and nothing else', as
 });
 
 t.test('a trace context that is no text is none, and costs no write its id', async (t) => {
-  const server = await MemoryServer.start();
-  const client = connect({ endpoints: [server.address] });
+  const { server, client } = await connected(t);
   const traceparent = null as unknown as string;
   await client.put('a', 'b', { traceparent });
   t.equal(server.operations.at(-1)?.trace.byteLength, 0);
-  client.close();
-  await server.close();
 });
 
 t.test('what could not be encoded is refused, and ends nothing', async (t) => {
-  const server = await MemoryServer.start();
-  const client = connect({ endpoints: [server.address] });
+  const { server, client } = await connected(t);
   await client.put('a', 'b');
   const wrong = 7 as unknown as string;
   await t.rejects(client.put('a', wrong), refusal('BAD_REQUEST'));
@@ -298,8 +292,6 @@ t.test('what could not be encoded is refused, and ends nothing', async (t) => {
   await t.rejects(client.get('a', { timeoutMs: Number.NaN }), refusal('BAD_REQUEST'));
   await client.put('a', 'c');
   t.equal(server.streams.size, 1);
-  client.close();
-  await server.close();
 });
 
 t.test('a process ends that leaves its client open and idle', async (t) => {
@@ -307,10 +299,8 @@ t.test('a process ends that leaves its client open and idle', async (t) => {
   const module = fileURLToPath(new URL('../../src/client/client.js', import.meta.url));
   const program = `const { connect } = await import(${JSON.stringify(module)});
     await connect({ endpoints: [${JSON.stringify(server.address)}] }).put('from a script', 'x');`;
-  const child = spawn(process.execPath, ['--input-type=module', '--eval', program], {
-    stdio: 'inherit',
-  });
-  t.strictSame(await once(child, 'exit'), [0, null]);
+  const ran = await runProgram([process.execPath, '--input-type=module', '--eval', program]);
+  t.equal(ran.code, 0, ran.stderr);
   t.ok(server.values.has('from a script'));
   await server.close();
 });

@@ -1,20 +1,15 @@
-import { closeSync, openSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import t from 'tap';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import { until } from '../../tools/lab/base/until.js';
+import { startLab } from '../support/labs.js';
 
 t.test('a coordinator that starts again does not repeat the changes of its log', async (t) => {
-  const lab = await Lab.start({ nodes: 1, coordinators: 1 });
-  t.teardown(() => lab.stop());
+  const lab = await startLab(t, { nodes: 1, coordinators: 1 });
   const id = 'coordinator-1';
   await lab.kill(id);
-  const file = join(lab.dir, 'again.log');
-  const output = openSync(file, 'w');
-  lab.start(id, output);
-  closeSync(output);
-  while (!readFileSync(file, 'utf8').includes('goes on from epoch')) {
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
-  t.notMatch(readFileSync(file, 'utf8'), /epoch 1:/);
-  t.match(readFileSync(join(lab.dir, `${id}.log`), 'utf8'), /epoch 1:/);
+  const before = lab.log(id);
+  const added = (): string => lab.log(id).slice(before.length);
+  lab.start(id);
+  await until('it has read its log', () => added().includes('goes on from epoch'));
+  t.notMatch(added(), /epoch 1:/);
+  t.match(before, /epoch 1:/);
 });

@@ -9,26 +9,14 @@ import t from 'tap';
 import { groupFlags, plan } from '../../src/cmd/demo/plan.js';
 import type { DemoFlags } from '../../src/cmd/flags/role-flags.js';
 import { program } from '../../src/cmd/program.js';
-import { Lab, main } from '../../tools/lab/processes/cluster.js';
+import { until } from '../../tools/lab/base/until.js';
+import { isRunning, Lab } from '../../tools/lab/processes/cluster.js';
+import { runCommand } from '../support/commands.js';
 
 /* The demo recognizes another demo, or another program, by /proc. */
 const hasProc = existsSync('/proc/self/cmdline');
 
-interface Ended {
-  readonly code: number | null;
-  readonly stderr: string;
-}
-
-function demo(...args: readonly string[]): Promise<Ended> {
-  const child = spawn(process.execPath, [main, 'demo', ...args], {
-    stdio: ['ignore', 'ignore', 'pipe'],
-  });
-  let stderr = '';
-  child.stderr.on('data', (chunk: Buffer) => {
-    stderr += chunk.toString();
-  });
-  return new Promise((resolve) => child.once('close', (code) => resolve({ code, stderr })));
-}
+const demo = (...args: readonly string[]) => runCommand(['demo', ...args]);
 
 /** Starts a process without a tie to the demo, as when its printed line is pasted into a shell. */
 function byHand(argv: readonly string[]): ChildProcess {
@@ -39,11 +27,6 @@ function byHand(argv: readonly string[]): ChildProcess {
 /** Resolves when a process answers over HTTP. */
 async function answers(http: string): Promise<void> {
   while (!(await fetch(`http://${http}/livez`).catch(() => undefined))?.ok);
-}
-
-function ended(child: ChildProcess): Promise<void> {
-  if (child.exitCode !== null || child.signalCode !== null) return Promise.resolve();
-  return new Promise((resolve) => child.once('exit', () => resolve()));
 }
 
 function listens(port: number): Promise<Server | undefined> {
@@ -126,7 +109,7 @@ t.test(
       t.teardown(() => back.kill('SIGKILL'));
       await lab.serving(['node-1', 'node-2']);
       await lab.stop();
-      await ended(back);
+      await until('it has exited', () => !isRunning(back.pid ?? 0));
     });
 
     t.test('one that outlives its demo leaves its place to the next one', async (t) => {
@@ -134,7 +117,7 @@ t.test(
       t.teardown(() => left.kill('SIGKILL'));
       await answers(http);
       lab = await Lab.start(shape);
-      await ended(left);
+      await until('it has exited', () => !isRunning(left.pid ?? 0));
       const read = await lab.client().get('greeting');
       t.equal(Buffer.from(read?.value ?? []).toString(), 'hello');
     });

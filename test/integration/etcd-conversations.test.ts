@@ -1,7 +1,6 @@
 import { readFileSync } from 'node:fs';
 import t from 'tap';
 import { EtcdClient } from '../../tools/lab/etcd-api/client.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
 import { Conversation } from '../etcd/conversations/converse.js';
 import { ranges, revisions, writes } from '../etcd/conversations/keys.js';
 import { leases } from '../etcd/conversations/leases.js';
@@ -9,18 +8,16 @@ import { locks } from '../etcd/conversations/locks.js';
 import { others } from '../etcd/conversations/others.js';
 import { transactions } from '../etcd/conversations/transactions.js';
 import { watches } from '../etcd/conversations/watches.js';
+import { startLab } from '../support/labs.js';
 
 /* Clients of etcd get the answers of etcd 3.6.17, which recorded them in the same conversations. */
 
 const file = new URL('../../../test/fixtures/etcd/answers.json', import.meta.url);
 const recorded = JSON.parse(readFileSync(file, 'utf8')) as Record<string, readonly unknown[]>;
-const lab = await Lab.start({ servers: 1 });
+const lab = await startLab(t, { servers: 1 });
 const [server] = lab.of('proxy');
 const client = new EtcdClient(server?.grpc ?? '');
-t.teardown(() => {
-  client.close();
-  return lab.stop();
-});
+t.teardown(() => client.close());
 
 for (const each of [
   ...revisions,

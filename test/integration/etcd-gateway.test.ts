@@ -1,12 +1,10 @@
 import t from 'tap';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import { startLab } from '../support/labs.js';
 
 /* Programs without gRPC use etcd's API over HTTP. */
 
-const lab = await Lab.start({ servers: 1 });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { servers: 1 });
 const base = `http://${lab.of('proxy')[0]?.http}`;
-const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
 async function post(path: string, body: unknown): Promise<readonly [number, unknown]> {
   const response = await fetch(`${base}${path}`, { method: 'POST', body: JSON.stringify(body) });
@@ -19,12 +17,12 @@ async function get(path: string): Promise<readonly [number, unknown]> {
 }
 
 t.test('keys and values are base64, and numbers of 64 bits are text', async (t) => {
-  const key = base64('a');
-  const [, written] = await post('/v3/kv/put', { key, value: base64('1') });
+  const key = btoa('a');
+  const [, written] = await post('/v3/kv/put', { key, value: btoa('1') });
   t.match(written, { header: { revision: /^\d+$/, cluster_id: /^\d+$/ } });
   const { revision } = (written as { header: { revision: string } }).header;
-  const kv = { key, value: base64('1'), version: '1', create_revision: revision };
-  const [status, found] = await post('/v3/kv/range', { key, rangeEnd: base64('b'), limit: '5' });
+  const kv = { key, value: btoa('1'), version: '1', create_revision: revision };
+  const [status, found] = await post('/v3/kv/range', { key, rangeEnd: btoa('b'), limit: '5' });
   t.equal(status, 200);
   t.match(found, { kvs: [{ ...kv, mod_revision: revision }], count: '1' });
   t.notOk('more' in (found as object), 'empty fields are left out');
@@ -35,14 +33,14 @@ t.test('a call joins the trace of its caller', async (t) => {
   const response = await fetch(`${base}/v3/kv/put`, {
     method: 'POST',
     headers: { traceparent: `00-${id}-0123456789abcdef-01`, 'x-keychaindb-trace': '1' },
-    body: JSON.stringify({ key: base64('traced') }),
+    body: JSON.stringify({ key: btoa('traced') }),
   });
   t.equal(response.headers.get('x-keychaindb-trace-id'), id);
   t.match(await get(`/v1/traces/${id}`), [200, { spans: [{ traceId: id }] }]);
 });
 
 t.test('a transaction names its enums', async (t) => {
-  const key = base64('once');
+  const key = btoa('once');
   const request = {
     compare: [{ key, target: 'CREATE', result: 'EQUAL', create_revision: 0 }],
     success: [{ requestPut: { key, value: key } }],
@@ -65,7 +63,7 @@ t.test('the id of a lease keeps all of its digits', async (t) => {
 
 t.test('a watch goes on after the body of its request', async (t) => {
   const aborted = new AbortController();
-  const body = JSON.stringify({ create_request: { key: base64('w') } });
+  const body = JSON.stringify({ create_request: { key: btoa('w') } });
   const { signal } = aborted;
   const response = await fetch(`${base}/v3/watch`, { method: 'POST', body, signal });
   const lines: unknown[] = [];
@@ -75,10 +73,10 @@ t.test('a watch goes on after the body of its request', async (t) => {
     const parts = text.split('\n');
     text = parts.pop() ?? '';
     for (const line of parts) lines.push(JSON.parse(line));
-    if (lines.length === 1) await post('/v3/kv/put', { key: base64('w'), value: base64('1') });
+    if (lines.length === 1) await post('/v3/kv/put', { key: btoa('w'), value: btoa('1') });
     if (lines.length === 2) break;
   }
-  const events = [{ kv: { key: base64('w'), value: base64('1') } }];
+  const events = [{ kv: { key: btoa('w'), value: btoa('1') } }];
   t.match(lines, [{ result: { created: true } }, { result: { events } }]);
 });
 

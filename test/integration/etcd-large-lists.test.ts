@@ -1,3 +1,4 @@
+import { promisify } from 'node:util';
 import { credentials } from '@grpc/grpc-js';
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
@@ -10,17 +11,14 @@ import {
   RangeRequest_SortTarget as Target,
   type TxnResponse,
 } from '../../src/gen/etcdserverpb/kv.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import { startLab } from '../support/labs.js';
 
-const lab = await Lab.start({ servers: 1 });
+const lab = await startLab(t, { servers: 1 });
 const own = lab.client({ timeoutMs: 60_000 });
 const etcd = new KVClient(lab.of('proxy')[0]?.grpc ?? '', credentials.createInsecure(), {
   'grpc.max_receive_message_length': -1,
 });
-t.teardown(() => {
-  etcd.close();
-  return lab.stop();
-});
+t.teardown(() => etcd.close());
 
 const keys = Array.from({ length: 70 }, (_, i) => `big/${String(i).padStart(2, '0')}`);
 const contentOf = (key: string): Buffer => Buffer.alloc(1_000_000, key);
@@ -29,11 +27,8 @@ for (const key of keys) await own.put(key, contentOf(key));
 const all = { key: Buffer.from('big/'), rangeEnd: Buffer.from('big0') };
 
 function range(asked: Partial<RangeRequest>): Promise<RangeResponse> {
-  return new Promise((resolve, reject) => {
-    etcd.range({ ...RangeRequest.decode(noBytes), ...all, ...asked }, (error, response) =>
-      error === null ? resolve(response) : reject(error),
-    );
-  });
+  const request = { ...RangeRequest.decode(noBytes), ...all, ...asked };
+  return promisify<RangeRequest, RangeResponse>(etcd.range).call(etcd, request);
 }
 
 /** The keys of an answer that have their right values, then `more` and the count. */
@@ -151,11 +146,8 @@ t.test('the reads of one transaction may together exceed the memory budget', asy
 
 function txn(...requests: RequestOp['request'][]): Promise<TxnResponse> {
   const success = requests.map((request) => ({ request }));
-  return new Promise((resolve, reject) => {
-    etcd.txn({ compare: [], success, failure: [] }, (error, response) =>
-      error === null ? resolve(response) : reject(error),
-    );
-  });
+  const request = { compare: [], success, failure: [] };
+  return promisify<typeof request, TxnResponse>(etcd.txn).call(etcd, request);
 }
 
 t.test('a transaction shows ranges of any size, before and after its writes', async (t) => {

@@ -1,17 +1,13 @@
 import t from 'tap';
 import { EtcdClient } from '../../tools/lab/etcd-api/client.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import { startLab } from '../support/labs.js';
 
 /* Clients of the services Lock and Election that end before they have their turn. The conversations show the answers to the others. */
 
-const lab = await Lab.start({ servers: 1 });
+const lab = await startLab(t, { servers: 1 });
 const [server] = lab.of('proxy');
 const client = new EtcdClient(server?.grpc ?? '');
-t.teardown(() => {
-  client.close();
-  return lab.stop();
-});
-const base64 = (text: string): string => Buffer.from(text).toString('base64');
+t.teardown(() => client.close());
 
 /** Tells each change of a place. */
 async function follow(name: string) {
@@ -46,10 +42,10 @@ t.test('a client of HTTP that is gone leaves its place', async (t) => {
   const lock = (lease: number, signal?: AbortSignal) =>
     fetch(`http://${server?.grpc}/v3/lock/lock`, {
       method: 'POST',
-      body: JSON.stringify({ name: base64('l'), lease }),
+      body: JSON.stringify({ name: btoa('l'), lease }),
       ...(signal && { signal }),
     });
-  t.match(await (await lock(17)).json(), { key: base64('l/11') });
+  t.match(await (await lock(17)).json(), { key: btoa('l/11') });
   t.same(await places.next(), ['PUT l/11']);
   const leaving = new AbortController();
   const waiting = lock(18, leaving.signal);
@@ -67,12 +63,12 @@ t.test('the leaders of an election are lines of a stream over HTTP', async (t) =
   const leaving = new AbortController();
   const response = await fetch(`http://${server?.grpc}/v3/election/observe`, {
     method: 'POST',
-    body: JSON.stringify({ name: base64('h') }),
+    body: JSON.stringify({ name: btoa('h') }),
     signal: leaving.signal,
   });
   for await (const chunk of response.body ?? []) {
     const line: unknown = JSON.parse(Buffer.from(chunk as Uint8Array).toString());
-    t.match(line, { result: { kv: { key: base64('h/1b'), value: base64('first') } } });
+    t.match(line, { result: { kv: { key: btoa('h/1b'), value: btoa('first') } } });
     break;
   }
 });

@@ -1,25 +1,22 @@
 import t from 'tap';
 import { until } from '../../tools/lab/base/until.js';
 import { EtcdClient, type EtcdStream, type Fields } from '../../tools/lab/etcd-api/client.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import { startLab } from '../support/labs.js';
 
 /* What an operator of etcd expects of a server: its limits, its metrics, and its answers without a majority. */
 
 const args = ['--value-bytes-max', '3MiB', '--max-txn-ops', '200'];
-const lab = await Lab.start({ servers: 3, args });
+const lab = await startLab(t, { servers: 3, args });
 const { grpc, http } = lab.named('server-1');
 const etcd = new EtcdClient(grpc);
-t.teardown(() => {
-  etcd.close();
-  return lab.stop();
-});
+t.teardown(() => etcd.close());
 const bytes = (text: string): Buffer => Buffer.from(text);
 const put = (key: string, value: string) =>
   etcd.call('Put', { key: bytes(key), value: bytes(value) });
 
 /** The sum of the samples of a metric that have all these labels. */
 async function metric(name: string, ...labels: readonly string[]): Promise<number> {
-  const lines = (await (await fetch(`http://${http}/metrics`)).text()).split('\n');
+  const lines = (await lab.metrics('server-1')).split('\n');
   return lines
     .filter((line) => line.startsWith(`${name}{`) && labels.every((each) => line.includes(each)))
     .reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0);

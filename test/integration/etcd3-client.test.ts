@@ -1,16 +1,13 @@
 import { once } from 'node:events';
 import { Etcd3, type Watcher } from 'etcd3';
 import t from 'tap';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import { startLab } from '../support/labs.js';
 
 /* The npm package etcd3 works with three servers. */
 
-const lab = await Lab.start({ servers: 3 });
+const lab = await startLab(t, { servers: 3 });
 const client = new Etcd3({ hosts: lab.of('proxy').map(({ grpc }) => `http://${grpc}`) });
-t.teardown(() => {
-  client.close();
-  return lab.stop();
-});
+t.teardown(() => client.close());
 
 async function nextPut(watcher: Watcher): Promise<string> {
   const [{ value }] = (await once(watcher, 'put')) as [{ value: Buffer }];

@@ -1,20 +1,18 @@
 /* Command lines that people know from etcdctl, and lease ids as the console shows them. */
-import { execFile } from 'node:child_process';
+
 import t from 'tap';
-import { Lab, main } from '../../tools/lab/processes/cluster.js';
+import { main } from '../../tools/lab/processes/cluster.js';
+import { runProgram } from '../support/commands.js';
+import { startLab } from '../support/labs.js';
 import { needs, programPath } from '../support/programs.js';
 
-const lab = await Lab.start({ servers: 1 });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { servers: 1 });
 const client = lab.client();
 const endpoints = `--endpoints=${lab.named('server-1').grpc}`;
 
-function printedBy(program: string, words: readonly string[]): Promise<string> {
-  return new Promise((resolve) => {
-    execFile(program, [...words, endpoints], (error, stdout, stderr) =>
-      resolve(error ? stderr : stdout),
-    );
-  });
+async function printedBy(program: string, words: readonly string[]): Promise<string> {
+  const { code, stdout, stderr } = await runProgram([program, ...words, endpoints]);
+  return code === 0 ? stdout : stderr;
 }
 const printed = (line: string) => printedBy(process.execPath, [main, ...line.split(' ')]);
 

@@ -1,11 +1,8 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import t from 'tap';
-import { connect } from '../../src/client/client.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
-
-const main = fileURLToPath(new URL('../../src/cmd/main.js', import.meta.url));
+import { main } from '../../tools/lab/processes/cluster.js';
+import { clientFor, startLab } from '../support/labs.js';
 
 t.test('a client command starts without the libraries for JSON and YAML', async (t) => {
   const files = new Set([new URL('../../program/program.js', import.meta.url).href]);
@@ -20,13 +17,9 @@ t.test('a client command starts without the libraries for JSON and YAML', async 
 });
 
 t.test('files as users save them mean what they say, or are refused by name', async (t) => {
-  const lab = await Lab.start({ servers: 1 });
+  const lab = await startLab(t, { servers: 1 });
   const address = lab.of('proxy')[0]?.grpc ?? '';
-  const client = connect({ endpoints: [address] });
-  t.teardown(() => {
-    client.close();
-    return lab.stop();
-  });
+  const client = clientFor(t, { endpoints: [address] });
   const utf16 = (text: string): Buffer => Buffer.from(`\ufeff${text}\r\n`, 'utf16le');
   const put = (key: string): string => `"success":[{"put":{"key":"${key}","valueText":"2"}}]`;
   const noLeases = [null, '', '0'].map((lease, i) => ({ key: `n${i}`, value: '3', lease }));

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import t from 'tap';
 import { until } from '../../tools/lab/base/until.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import { startLab } from '../support/labs.js';
 import { metricNames } from '../support/metric-names.js';
 import { findProgram, needs } from '../support/programs.js';
 import { refusal } from '../support/refusal.js';
@@ -10,16 +10,13 @@ import { type CollectedSpan, startCollector } from '../telemetry/collector.js';
 /* Nothing is sampled here: traces are kept because they were slow, failed or forced. Also tests collectors that fail. */
 
 const collector = await startCollector();
-const lab = await Lab.start({
+t.teardown(() => collector.close());
+const lab = await startLab(t, {
   args: [
     ...['--otlp', collector.grpcUrl, '--otlp-protocol', 'grpc', '--trace-ratio', '0'],
     // A node that is stopped for longer than the half second that makes a write slow keeps its place.
     ...['--detection-ms', '3000'],
   ],
-});
-t.teardown(async () => {
-  await lab.stop();
-  await collector.close();
 });
 const client = lab.client();
 const promtool = findProgram('promtool');
@@ -27,18 +24,17 @@ const promtool = findProgram('promtool');
 const isHop = ({ name }: CollectedSpan): boolean =>
   name === 'chain.write' || name === 'chain.apply';
 
-async function metric(http: string, pattern: RegExp): Promise<number> {
-  const text = await (await fetch(`http://${http}/metrics`)).text();
-  return Number(pattern.exec(text)?.[1] ?? Number.NaN);
+/** Reads over HTTP, and forces a trace of that. */
+async function forcedRead(path: string): Promise<Response> {
+  const response = await lab.fetch('proxy-1', path, { headers: { 'x-keychaindb-trace': '1' } });
+  await response.arrayBuffer();
+  return response;
 }
 
 t.test('with a ratio of 0 a fast write leaves nothing behind', async (t) => {
   for (let n = 0; n < 20; n += 1) await client.put('fast', 'v');
-  const forced = await fetch(`http://${lab.of('proxy')[0]?.http}/v1/keys/fast`, {
-    headers: { 'x-keychaindb-trace': '1' },
-  });
+  const forced = await forcedRead('/v1/keys/fast');
   const traceId = forced.headers.get('x-keychaindb-trace-id');
-  await forced.arrayBuffer();
   await collector.until((all) => all.filter((span) => span.traceId === traceId).length === 3);
   // If the machine stood still, a write may have been slow.
   const others = collector.spans.filter(
@@ -93,16 +89,10 @@ t.test('a dirty read shows that it asked the tail', async (t) => {
   const writing = (async () => {
     while (!done) await client.put('hot', 'v');
   })();
-  const [proxy] = lab.of('proxy');
   const asked = (all: readonly CollectedSpan[]): boolean =>
     all.slice(before).some(({ name }) => name === 'chain.tail_query');
   const reading = (async () => {
-    while (!done) {
-      const answer = await fetch(`http://${proxy?.http}/v1/keys/hot?node=node-1`, {
-        headers: { 'x-keychaindb-trace': '1' },
-      });
-      await answer.arrayBuffer();
-    }
+    while (!done) await forcedRead('/v1/keys/hot?node=node-1');
   })();
   await collector.until(asked, 20_000).finally(() => {
     done = true;
@@ -117,18 +107,12 @@ t.test('a dirty read shows that it asked the tail', async (t) => {
 t.test(
   'a collector that refuses, hangs or is gone costs counted spans, and no request',
   async (t) => {
-    const [proxy] = lab.of('proxy');
-    const lost = (): Promise<number> =>
-      metric(proxy?.http ?? '', /^keychaindb_spans_dropped_total\{.*\} (\d+)/m);
+    const dropped = /^keychaindb_spans_dropped_total\{.*\} (\d+)/m;
+    const lost = async (): Promise<number> =>
+      Number(dropped.exec(await lab.metrics('proxy-1'))?.[1]);
     t.equal(await lost(), 0);
     collector.refuse(400);
-    const traced = async (): Promise<void> => {
-      const answer = await fetch(`http://${proxy?.http}/v1/keys/fast`, {
-        headers: { 'x-keychaindb-trace': '1' },
-      });
-      await answer.arrayBuffer();
-      t.equal(answer.status, 200);
-    };
+    const traced = async () => t.equal((await forcedRead('/v1/keys/fast')).status, 200);
     await traced();
     await until('spans are lost', async () => (await lost()) > 0);
     t.ok((await lost()) >= 2);

@@ -2,15 +2,14 @@ import { join } from 'node:path';
 import t from 'tap';
 import type { KeychainClient } from '../../src/client/client.js';
 import { until } from '../../tools/lab/base/until.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
 import { restoredLab, runVerb } from '../../tools/lab/processes/restored.js';
+import { startLab } from '../support/labs.js';
 
 /* A large deletion names only its range in the log. Every reader of the log still finds its keys. */
 
 const dir = t.testdir();
 const file = join(dir, 'backup');
-const lab = await Lab.start({ servers: 1 });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { servers: 1 });
 const { id: server = '', grpc = '', dataDir = '' } = lab.processes[0] ?? {};
 const client = lab.client({ timeoutMs: 60_000 });
 
@@ -61,8 +60,7 @@ t.test('the deletion outlasts a restart', async (t) => {
 });
 
 t.test('the log tools and a restore replay it', async (t) => {
-  lab.signal(server, 'SIGTERM');
-  await lab.gone(server);
+  await lab.kill(server, 'SIGTERM');
   await t.resolves(runVerb('log', 'verify', join(dataDir, 'node')));
   const { stdout } = await runVerb('log', 'history', join(dataDir, 'node'), 'k/0001');
   t.match(stdout.trim().split('\n').slice(1), [/ put /, / txn /]);

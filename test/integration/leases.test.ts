@@ -1,11 +1,10 @@
 import t from 'tap';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import { startLab } from '../support/labs.js';
 import { refusal } from '../support/refusal.js';
 
 /* Leases of clients at real servers: the heads count the time, also while one head follows the other. */
 
-const lab = await Lab.start({ servers: 3 });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { servers: 3 });
 const client = lab.client({ timeoutMs: 10_000 });
 const ttlSeconds = 3;
 

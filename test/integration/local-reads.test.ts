@@ -1,30 +1,30 @@
-import { execFile } from 'node:child_process';
 import { from, lastValueFrom, map, take, toArray } from 'rxjs';
 import t from 'tap';
 import { KeychainError } from '../../src/client/client.js';
-import { Lab, main } from '../../tools/lab/processes/cluster.js';
+import { runCommand } from '../support/commands.js';
+import { startLab } from '../support/labs.js';
 import { refusal } from '../support/refusal.js';
 
 /* Reads in an outage, and the versions of a key. The tests go on where the ones before them end. */
 
-const lab = await Lab.start({ nodes: 3, coordinators: 1 });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { nodes: 3, coordinators: 1 });
 const [{ grpc: address = '' } = {}] = lab.of('proxy');
 const client = lab.client();
 const text = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? []).toString();
 
 /** A verb of the command line: its exit code and its output. */
-function run(...args: readonly string[]): Promise<{ readonly code: number; readonly out: string }> {
-  const argv = [main, ...args, '--endpoints', address, '--timeout', '1s'];
-  return new Promise((resolve) => {
-    execFile(process.execPath, argv, (error, out, err) =>
-      resolve({ code: typeof error?.code === 'number' ? error.code : 0, out: out + err }),
-    );
-  });
+async function run(...args: readonly string[]) {
+  const { code, stdout, stderr } = await runCommand([
+    ...args,
+    '--endpoints',
+    address,
+    '--timeout',
+    '1s',
+  ]);
+  return { code, out: stdout + stderr };
 }
 
-const http = async (path: string): Promise<unknown> =>
-  (await fetch(`http://${address}${path}`)).json();
+const http = (path: string) => lab.json('proxy-1', path);
 
 t.test('the versions of a key are those that can still be read', async (t) => {
   const { revision: first } = await client.put('worn', 'first');
@@ -119,8 +119,7 @@ t.test('when the whole chain is dead, a node that had left it still answers', as
 });
 
 t.test('a server that is started alone answers from its disk', async (t) => {
-  const group = await Lab.start({ servers: 3 });
-  t.teardown(() => group.stop());
+  const group = await startLab(t, { servers: 3 });
   const client = group.client();
   await client.put('key', 'value');
   await client.get('key', { node: 'server-2' });

@@ -5,13 +5,14 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
-import { Lab, main } from '../../tools/lab/processes/cluster.js';
+import { main } from '../../tools/lab/processes/cluster.js';
+import { runProgram } from '../support/commands.js';
+import { startLab } from '../support/labs.js';
 import { needs, programPath } from '../support/programs.js';
 
 /* The verbs of locks and elections, as real processes. */
 
-const lab = await Lab.start({ nodes: 1, coordinators: 1, proxies: 1 });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { nodes: 1, coordinators: 1, proxies: 1 });
 const client = lab.client();
 const endpoint = lab.of('proxy')[0]?.grpc ?? '';
 
@@ -135,10 +136,7 @@ t.test(
     t.teardown(() => rmSync(file, { force: true }));
     const run = async (sample: string): Promise<readonly string[]> => {
       writeFileSync(file, sample.replaceAll('127.0.0.1:7400', endpoint));
-      const child = spawn(process.execPath, [file], { stdio: ['ignore', 'pipe', 'inherit'] });
-      const lines: string[] = [];
-      for await (const line of createInterface({ input: child.stdout })) lines.push(line);
-      return lines;
+      return (await runProgram([process.execPath, file])).stdout.trimEnd().split('\n');
     };
     const [fenced = '', elected = ''] = samples;
     t.same(await run(fenced), ['stored']);

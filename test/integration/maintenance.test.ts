@@ -1,19 +1,14 @@
 import { randomBytes } from 'node:crypto';
 import t from 'tap';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import { startLab } from '../support/labs.js';
 
 const urls = 'HTTPS://db.example:2379/, http://10.1.2.3:2379';
-const lab = await Lab.start({ servers: 1, env: { KEYCHAINDB_ADVERTISE_CLIENT_URLS: urls } });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { servers: 1, env: { KEYCHAINDB_ADVERTISE_CLIENT_URLS: urls } });
 
-async function call(path: string, body = {}) {
-  const url = `http://${lab.named('server-1').grpc}/v3/${path}`;
-  const response = await fetch(url, { method: 'POST', body: JSON.stringify(body) });
-  return JSON.parse(await response.text());
-}
+const call = <Json>(path: string, body = {}) => lab.json<Json>('server-1', `/v3/${path}`, body);
 
 t.test('the member list has the advertised URLs', async (t) => {
-  const { members } = await call('cluster/member/list');
+  const { members } = await call<{ members: [{ clientURLs: string[] }] }>('cluster/member/list');
   t.same(members[0].clientURLs.slice(-2), ['https://db.example:2379', 'http://10.1.2.3:2379']);
 });
 
@@ -23,8 +18,8 @@ t.test('the disk has its space back when Defragment answers', async (t) => {
   await client.put('large', 'small');
   const { revision } = await client.put('other', 'small');
   await call('kv/compaction', { revision });
-  const before = Number((await call('maintenance/status')).dbSize);
+  const before = Number((await call<{ dbSize: string }>('maintenance/status')).dbSize);
   await call('maintenance/defragment');
-  const after = Number((await call('maintenance/status')).dbSize);
+  const after = Number((await call<{ dbSize: string }>('maintenance/status')).dbSize);
   t.ok(before > 10_000_000 && after < 2_000_000, `${before} bytes, then ${after}`);
 });

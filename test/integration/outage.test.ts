@@ -1,16 +1,14 @@
 import { randomBytes } from 'node:crypto';
-import { rm } from 'node:fs/promises';
 import t from 'tap';
 import { KeychainError } from '../../src/client/client.js';
 import { until } from '../../tools/lab/base/until.js';
 import { EtcdClient } from '../../tools/lab/etcd-api/client.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import { startLab } from '../support/labs.js';
 import { refusal } from '../support/refusal.js';
 
 /* The answers of a proxy when the other processes of its cluster are gone. Each test goes on where the one before ends. */
 
-const lab = await Lab.start({ nodes: 1, coordinators: 1 });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { nodes: 1, coordinators: 1 });
 const client = lab.client();
 
 /** The error of a write that can't succeed. */
@@ -48,9 +46,8 @@ t.test('with all nodes dead a write is certain not to be applied', async (t) => 
 });
 
 t.test('a proxy whose coordinators were made anew says what to do', async (t) => {
-  const [{ id = '', dataDir = '' } = {}] = lab.of('coordinator');
-  await lab.kill(id);
-  await rm(dataDir, { recursive: true });
+  const [{ id = '' } = {}] = lab.of('coordinator');
+  await lab.wipe(id);
   lab.start(id);
   await lab.until('the new cluster has begun', () => true);
   const told =

@@ -3,28 +3,19 @@ import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import type { StatusReport } from '../../src/api/status/report.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import { startLab } from '../support/labs.js';
 
 /* A cluster reaches its quota, and recovers as etcd's manual describes it. */
 
 const quotaBytes = 2 << 20;
-const lab = await Lab.start({ servers: 3, args: ['--quota-backend-bytes', `${quotaBytes}`] });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { servers: 3, args: ['--quota-backend-bytes', `${quotaBytes}`] });
 const client = lab.client();
-const { http, dataDir } = lab.named('server-2');
+const { dataDir } = lab.named('server-2');
 const value = (): Uint8Array => randomBytes(256 << 10);
 
-async function etcd<Answer = Record<string, unknown>>(
-  path: string,
-  body: object = {},
-): Promise<Answer> {
-  const request = { method: 'POST', body: JSON.stringify(body) };
-  return (await (await fetch(`http://${http}/v3/${path}`, request)).json()) as Answer;
-}
-
-async function status(): Promise<StatusReport> {
-  return (await (await fetch(`http://${http}/v1/status`)).json()) as StatusReport;
-}
+const etcd = <Json = Record<string, unknown>>(path: string, body = {}) =>
+  lab.json<Json>('server-2', `/v3/${path}`, body);
+const status = () => lab.json<StatusReport>('server-2', '/v1/status');
 
 t.test('status has the vitals of each node, and each has a reserve', async (t) => {
   await client.put('first', 'write');
@@ -57,10 +48,7 @@ t.test('at the quota, puts and grants are refused, and all else goes on', async 
     errors: [/alarm:NOSPACE/],
     dbSizeQuota: `${quotaBytes}`,
   });
-  t.match(
-    await (await fetch(`http://${http}/metrics`)).text(),
-    /^etcd_server_quota_backend_bytes.* 2097152$/m,
-  );
+  t.match(await lab.metrics('server-2'), /^etcd_server_quota_backend_bytes.* 2097152$/m);
   t.match(await etcd('maintenance/alarm', { action: 'ACTIVATE' }), {
     message: /cannot be activated/,
   });

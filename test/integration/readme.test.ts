@@ -1,4 +1,4 @@
-import { execFile, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -6,7 +6,9 @@ import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import ts from 'typescript';
 import { until } from '../../tools/lab/base/until.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import type { Lab } from '../../tools/lab/processes/cluster.js';
+import { runProgram } from '../support/commands.js';
+import { enableUsers, startLab } from '../support/labs.js';
 import { needs } from '../support/programs.js';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
@@ -25,24 +27,13 @@ function samplesOf(document: string): readonly Sample[] {
   );
 }
 
-function shell(command: string, env: NodeJS.ProcessEnv): Promise<{ code: number; output: string }> {
-  return new Promise((resolve) => {
-    execFile(
-      'sh',
-      ['-c', command],
-      { env: { ...process.env, ...env }, cwd: root },
-      (error, out, err) =>
-        resolve({ code: typeof error?.code === 'number' ? error.code : 0, output: out + err }),
-    );
-  });
+async function shell(command: string, env: NodeJS.ProcessEnv) {
+  const { code, stdout, stderr } = await runProgram(['sh', '-c', command], { env, cwd: root });
+  return { code, output: stdout + stderr };
 }
 
 /** A new cluster, in place of `npm start`: each document may kill one server. */
-async function demo(t: Test): Promise<Lab> {
-  const lab = await Lab.start({ servers: 3, hasArchive: true });
-  t.teardown(() => lab.stop());
-  return lab;
-}
+const demo = (t: Test) => startLab(t, { servers: 3, hasArchive: true });
 
 const endpointOf = (lab: Lab): string => lab.of('proxy')[0]?.grpc ?? '';
 // Within the package its own name resolves to its exports.
@@ -70,14 +61,9 @@ interface Reader {
 async function readerAt(lab: Lab, hasUsers: boolean): Promise<Reader> {
   const env = { KEYCHAINDB_ENDPOINTS: endpointOf(lab) };
   if (!hasUsers) return { lab, env, adapt: (text) => here(text, lab) };
-  const { auth } = lab.client();
-  await auth.addUser('root', 'secret');
-  await auth.grantRole('root', 'root');
-  await auth.enable();
+  await enableUsers(lab.client());
   const login = { user: 'root', password: 'secret' };
-  const request = { method: 'POST', body: JSON.stringify(login) };
-  const response = await fetch(`http://${endpointOf(lab)}/v1/login`, request);
-  const { token } = (await response.json()) as { token: string };
+  const { token } = await lab.json('server-1', '/v1/login', login);
   const file = join(lab.dir, 'password');
   writeFileSync(file, login.password);
   const logins = { KEYCHAINDB_USER: 'root', KEYCHAINDB_PASSWORD_FILE: file };
@@ -97,9 +83,7 @@ async function leftOpen(t: Test, command: string, { lab, env }: Reader): Promise
   const lines: string[] = [];
   createInterface({ input: watch.stdout }).on('line', (line) => lines.push(line));
   await until('a node has the watch', async () => {
-    const texts = lab
-      .of('proxy')
-      .map(async ({ http }) => (await fetch(`http://${http}/metrics`)).text());
+    const texts = lab.ids.map((id) => lab.metrics(id));
     return (await Promise.all(texts)).some((text) =>
       /^keychaindb_watches\{.*role="node".* 1$/m.test(text),
     );

@@ -11,7 +11,7 @@ import {
 import t from 'tap';
 import { routes } from '../../src/api/rest/routes.js';
 import { systemClock } from '../../src/base/clock.js';
-import { connect, type KeychainClient } from '../../src/client/client.js';
+import type { KeychainClient } from '../../src/client/client.js';
 import { consoleRoutes } from '../../src/console/routes.js';
 import { etcdHealthRoutes } from '../../src/etcd/http/health.js';
 import { httpRoutes } from '../../src/etcd/http/routes.js';
@@ -27,7 +27,7 @@ import { RecoveryService } from '../../src/gen/keychaindb/v1/recovery.js';
 import { TelemetryService } from '../../src/gen/keychaindb/v1/telemetry.js';
 import { ElectionClient, ElectionService } from '../../src/gen/v3electionpb/election.js';
 import { LockService } from '../../src/gen/v3lockpb/lock.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import { clientFor, enableUsers, startLab } from '../support/labs.js';
 import { refusal } from '../support/refusal.js';
 
 /*
@@ -35,15 +35,12 @@ import { refusal } from '../support/refusal.js';
  * its rights.
  */
 
-const lab = await Lab.start({ servers: 1 });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { servers: 1 });
 const address = lab.of('proxy')[0]?.grpc ?? '';
 const [password, text] = ['secret', (word: string) => Buffer.from(word)];
 
 /** Keys from k up to m are permitted, for reading or for both. */
 const setup = lab.client();
-await setup.auth.addUser('root', password);
-await setup.auth.grantRole('root', 'root');
 for (const [user, access] of [
   ['reader', 'read'],
   ['owner', 'both'],
@@ -66,14 +63,11 @@ async function grantLeases(client: KeychainClient): Promise<void> {
   }
 }
 await grantLeases(setup);
-await setup.auth.enable();
-const operator = connect({ endpoints: [address], user: 'root', password });
-t.teardown(() => operator.close());
+await enableUsers(setup, password);
+const operator = clientFor(t, { endpoints: [address], user: 'root', password });
 
 async function tokenOf(user: string): Promise<string> {
-  const body = JSON.stringify({ user, password });
-  const answer = await fetch(`http://${address}/v1/login`, { method: 'POST', body });
-  return ((await answer.json()) as { token: string }).token;
+  return (await lab.json<{ token: string }>('server-1', '/v1/login', { user, password })).token;
 }
 
 const tokens = {
@@ -96,9 +90,9 @@ type Rule =
   /** The call is always refused, or it would end this test. */
   | 'elsewhere';
 
-const key = (place: Place): Uint8Array => text(place === 'inside' ? 'k/1' : 'x/1');
+const key = (place: Place): Buffer => text(place === 'inside' ? 'k/1' : 'x/1');
 /** The range begins with permitted keys. */
-const end = (place: Place): Uint8Array => text(place === 'inside' ? 'l' : 'n');
+const end = (place: Place): Buffer => text(place === 'inside' ? 'l' : 'n');
 const range = (place: Place) => ({ from: text('k'), to: end(place) });
 const put = (place: Place) => ({ key: key(place), value: text('1') });
 const empty = text('');
@@ -366,23 +360,17 @@ const json = (fields: Fields) => JSON.stringify(fields);
 const ofRoutes: Readonly<
   Record<string, readonly [right: string, (place: Place) => readonly [string, string?]]>
 > = {
-  'GET /v1/keys': ['read', (place) => [`?from=k&to=${Buffer.from(end(place)).toString()}`]],
-  'GET /v1/keys/': ['read', (place) => [Buffer.from(key(place)).toString()]],
-  'GET /v1/history/': ['read', (place) => [Buffer.from(key(place)).toString()]],
-  'POST /v1/keys': [
-    'write',
-    (place) => ['', json({ key: Buffer.from(key(place)).toString(), valueText: '1' })],
-  ],
-  'PUT /v1/keys/': [
-    'write',
-    (place) => [Buffer.from(key(place)).toString(), json({ valueText: '1' })],
-  ],
-  'DELETE /v1/keys/': ['write', (place) => [Buffer.from(key(place)).toString()]],
+  'GET /v1/keys': ['read', (place) => [`?from=k&to=${end(place)}`]],
+  'GET /v1/keys/': ['read', (place) => [`${key(place)}`]],
+  'GET /v1/history/': ['read', (place) => [`${key(place)}`]],
+  'POST /v1/keys': ['write', (place) => ['', json({ key: `${key(place)}`, valueText: '1' })]],
+  'PUT /v1/keys/': ['write', (place) => [`${key(place)}`, json({ valueText: '1' })]],
+  'DELETE /v1/keys/': ['write', (place) => [`${key(place)}`]],
   'POST /v1/txn': [
     'write',
-    (place) => ['', json({ success: [{ delete: { key: Buffer.from(key(place)).toString() } }] })],
+    (place) => ['', json({ success: [{ delete: { key: `${key(place)}` } }] })],
   ],
-  'GET /v1/watch': ['read', (place) => [`?from=k&to=${Buffer.from(end(place)).toString()}`]],
+  'GET /v1/watch': ['read', (place) => [`?from=k&to=${end(place)}`]],
   'POST /v1/compact': ['root', () => ['', json({ revision: 2 })]],
   'GET /v1/leases': ['root', () => ['']],
   'POST /v1/leases': ['login', () => ['', json({ ttlSeconds: 60 })]],
@@ -413,10 +401,7 @@ const ofRoutes: Readonly<
   'GET /v1/openapi.json': ['none', () => ['']],
   'GET /': ['none', () => ['']],
   'GET /console/': ['none', () => ['absent.js']],
-  'POST /v3/': [
-    'write',
-    (place) => ['kv/put', json({ key: Buffer.from(key(place)).toString('base64') })],
-  ],
+  'POST /v3/': ['write', (place) => ['kv/put', json({ key: key(place).toString('base64') })]],
   'GET /v3/': ['none', () => ['kv/put']],
   'GET /version': ['none', () => ['']],
   'POST /v3beta/': ['root', () => ['maintenance/alarm', json({ action: 'DEACTIVATE' })]],
@@ -484,8 +469,7 @@ t.test('the gateway takes a token as metadata, and refuses a hash for a password
 });
 
 t.test('a stream has the rights of its user', async (t) => {
-  const own = connect({ endpoints: [address], user: 'reader', password });
-  t.teardown(() => own.close());
+  const own = clientFor(t, { endpoints: [address], user: 'reader', password });
   await t.rejects(
     own.watch({ from: 'k', to: 'n' })[Symbol.asyncIterator]().next(),
     refusal('NOT_PERMITTED'),

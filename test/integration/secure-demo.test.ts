@@ -1,25 +1,23 @@
-import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
 import { secureLines } from '../../src/cmd/demo/demo.js';
 import { addDemoUsers } from '../../src/cmd/demo/tls.js';
-import { Lab, main } from '../../tools/lab/processes/cluster.js';
+import { main } from '../../tools/lab/processes/cluster.js';
+import { runProgram } from '../support/commands.js';
+import { startLab } from '../support/labs.js';
 import { needs, programPath } from '../support/programs.js';
 
 /* `demo --secure`, used from a shell. */
 
-const lab = await Lab.start({ servers: 1, args: ['--secure'] });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { servers: 1, args: ['--secure'] });
 const { grpc, http } = lab.named('server-1');
 const cwd = join(lab.dir, 'certs');
 const tls = { ca: join(cwd, 'ca.crt'), cert: join(cwd, 'admin.crt'), key: join(cwd, 'admin.key') };
 lab.tls = tls;
 
 /** Resolves with both outputs. */
-function shell(script: string): Promise<string> {
-  return new Promise((resolve) => {
-    execFile('sh', ['-c', `exec 2>&1; ${script}`], { cwd }, (_error, out) => resolve(out));
-  });
+async function shell(script: string): Promise<string> {
+  return (await runProgram(['sh', '-c', `exec 2>&1; ${script}`], { cwd })).stdout;
 }
 
 t.test('in the lines to copy the administrator writes, and the reader only reads', async (t) => {

@@ -1,26 +1,14 @@
-import { execFile } from 'node:child_process';
-import { readFile, rm } from 'node:fs/promises';
-import { join } from 'node:path';
-import { promisify } from 'node:util';
 import t from 'tap';
 import { memberIdOf } from '../../src/etcd/call.js';
-import { Lab, main } from '../../tools/lab/processes/cluster.js';
-import { Load } from '../../tools/lab/processes/load.js';
-import { Recorder } from '../../tools/lab/processes/recorder.js';
-import { endsAllRight } from '../support/all-right.js';
+import { runVerb } from '../../tools/lab/processes/restored.js';
+import { startLoad } from '../support/all-right.js';
+import { startLab } from '../support/labs.js';
 
 /* A cluster of servers grows, loses a leader and a disk, while clients read and write at all servers. */
 
-const lab = await Lab.start({ servers: 3 });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { servers: 3 });
 const first = lab.processes.map(({ peer }) => peer).join();
-const recorder = new Recorder();
-const load = new Load({
-  clients: [lab.client()],
-  ...{ readsPerSecond: 100, writesPerSecond: 40, keys: 40, recorder },
-});
-await load.prepare();
-load.start();
+const endLoad = await startLoad(lab, { readsPerSecond: 100, writesPerSecond: 40, keys: 40 });
 
 t.test('servers join a running cluster; the sixth one runs no coordinator', async (t) => {
   for (const id of ['server-4', 'server-5', 'server-6']) {
@@ -30,7 +18,7 @@ t.test('servers join a running cluster; the sixth one runs no coordinator', asyn
   }
   const { members } = await lab.client().status();
   t.same(Object.keys(members).sort(), ['server-1', 'server-2', 'server-3', 'server-4', 'server-5']);
-  const log = await readFile(join(lab.dir, 'server-1.log'), 'utf8');
+  const log = lab.log('server-1');
   t.same(
     log.match(/(?<="audit":"join".*"change":")\w+ server-[4-6]/g)?.sort(),
     [
@@ -48,10 +36,9 @@ t.test('servers join a running cluster; the sixth one runs no coordinator', asyn
 });
 
 t.test('a server that lost its disk takes its place again', async (t) => {
-  const { dataDir } = lab.named('server-2');
   await lab.kill('server-2');
   await lab.serving(lab.ids.filter((id) => id !== 'server-2'));
-  await rm(dataDir, { recursive: true });
+  await lab.wipe('server-2');
   lab.replaces('server-2');
   lab.start('server-2');
   await lab.serving(lab.ids);
@@ -79,19 +66,14 @@ t.test('the death of the server with the leading coordinator fails no request', 
   await lab.serving(lab.ids.filter((id) => id !== leader));
   lab.start(leader);
   await lab.serving(lab.ids);
-  await endsAllRight(t, lab, load, recorder);
+  await endLoad(t);
 });
 
 t.test('a server is removed for good, unless that costs the majority', async (t) => {
-  const { grpc, http } = lab.named('server-1');
-  const remove = (id: string, at = grpc) =>
-    promisify(execFile)(process.execPath, [main, 'member', 'remove', id, '--endpoints', at]);
-  const post = async (call: string, id: string): Promise<unknown> => {
-    const body = JSON.stringify({ ID: memberIdOf(id) });
-    return (
-      await fetch(`http://${http}/v3/cluster/member/${call}`, { method: 'POST', body })
-    ).json();
-  };
+  const { grpc } = lab.named('server-1');
+  const remove = (id: string, at = grpc) => runVerb('member', 'remove', id, '--endpoints', at);
+  const post = (call: string, id: string) =>
+    lab.json('server-1', `/v3/cluster/member/${call}`, { ID: memberIdOf(id) });
   const client = lab.client({ endpoints: [grpc] });
   const roles = async (): Promise<readonly string[]> => {
     const { members, others } = await client.members();

@@ -1,17 +1,15 @@
 import { spawn } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { quoted } from '../../src/base/shell-command.js';
 import { program } from '../../src/cmd/program.js';
 import { completeLine } from '../../src/cmd/shell/completion.js';
 import { historyFile, readHistory, writeHistory } from '../../src/cmd/shell/shell.js';
 import { wordsOf } from '../../src/cmd/shell/words.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import { main } from '../../tools/lab/processes/cluster.js';
+import { startLab } from '../support/labs.js';
 import { needs } from '../support/programs.js';
-
-const main = fileURLToPath(new URL('../../src/cmd/main.js', import.meta.url));
 
 t.test('a line is split as in a POSIX shell', async (t) => {
   const cases: readonly (readonly [string, ...string[]])[] = [
@@ -89,8 +87,7 @@ function talk(
 }
 
 t.test('a shell', async (t) => {
-  const lab = await Lab.start({ servers: 1 });
-  t.teardown(() => lab.stop());
+  const lab = await startLab(t, { servers: 1 });
   const home = t.testdir();
   const env = {
     ...process.env,

@@ -1,27 +1,22 @@
 import t from 'tap';
-import { connect } from '../../src/client/client.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import { clientFor, enableUsers, startLab } from '../support/labs.js';
 import { readers, readUntilAt, SkippingClock } from '../support/read-until.js';
 
 /* A user with the right to read one key names one server, and reads at all of them. */
 
-const lab = await Lab.start({ servers: 3 });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { servers: 3 });
 const first = lab.named('server-1');
 const root = lab.client();
 await root.put('key', 'value');
-await root.auth.addUser('root', 'the-secret-of-root');
-await root.auth.grantRole('root', 'root');
 await root.auth.addUser('ann', 'the-secret-of-ann');
 await root.auth.addRole('reader');
 await root.auth.grantPermission('reader', 'read', { key: 'key' });
 await root.auth.grantRole('ann', 'reader');
-await root.auth.enable();
+await enableUsers(root);
 
 const clock = new SkippingClock();
 const user = { user: 'ann', password: 'the-secret-of-ann' };
-const client = connect({ endpoints: [first.grpc], clock, ...user });
-t.teardown(() => client.close());
+const client = clientFor(t, { endpoints: [first.grpc], clock, ...user });
 
 t.test('reads reach all servers, also one that joins later', async () => {
   const ids = lab.processes.map(({ id }) => id);

@@ -1,11 +1,11 @@
 import t from 'tap';
 import { KeychainError } from '../../src/client/client.js';
-import { Lab, servingIds } from '../../tools/lab/processes/cluster.js';
+import { servingIds } from '../../tools/lab/processes/cluster.js';
 import { differencesFromReplay } from '../../tools/lab/processes/inspect.js';
+import { startLab } from '../support/labs.js';
 import { refusal } from '../support/refusal.js';
 
-const lab = await Lab.start({ servers: 3 });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { servers: 3 });
 const all = ['server-1', 'server-2', 'server-3'];
 const text = (value: Uint8Array | undefined): string => Buffer.from(value ?? []).toString();
 

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { connect as connectHttp2, type IncomingHttpHeaders } from 'node:http2';
-import { type AddressInfo, connect, createServer } from 'node:net';
+import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
@@ -19,10 +19,12 @@ import { SocketNetwork } from '../../src/net/dial/network.js';
 import type { Endpoint } from '../../src/net/http/endpoint.js';
 import type { Route } from '../../src/net/http/route.js';
 import { noPages } from '../../src/net/http/web-pages.js';
+import { freeAddresses } from '../../src/net/socket/free-ports.js';
 import type { Call, Connection } from '../../src/rpc/call.js';
 import { LocalNetwork } from '../../src/rpc/network.js';
 import { startServer } from '../../src/server/server.js';
 import { traceIdOf } from '../../src/wire/trace-context.js';
+import { grpcFrame } from '../../tools/lab/http2/client-frames.js';
 
 /*
  * A server runs in this process. Every method and route that it offers is called through every transport that carries it. With the header
@@ -87,10 +89,7 @@ function withProbes({ methods, http, operators, ...endpoint }: Endpoint): Endpoi
   };
 }
 
-const free = createServer().listen(0, '127.0.0.1');
-await once(free, 'listening');
-const peer = `127.0.0.1:${(free.address() as AddressInfo).port}`;
-await once(free.close(), 'close');
+const [peer = ''] = await freeAddresses(1);
 const dataDir = await mkdtemp(join(tmpdir(), 'keychaindb-'));
 const limits = { keyBytesMax: 100, valueBytesMax: 1 << 20 };
 const flags = {
@@ -140,12 +139,6 @@ function headersOf(token: string): Record<string, string> {
   };
 }
 
-function framed(message: Uint8Array): Buffer {
-  const head = Buffer.alloc(5);
-  head.writeUInt32BE(message.byteLength, 1);
-  return Buffer.concat([head, message]);
-}
-
 const sessions = new Map(
   endpoints.map(({ at }) => [at, connectHttp2(`http://${at}`, { maxSessionMemory: 1_000 })]),
 );
@@ -173,7 +166,7 @@ function overGrpc(
     code = String(given['grpc-status']);
   };
   const closed = once(stream.on('response', note).on('trailers', note), 'close');
-  if (message !== undefined) stream.end(framed(message));
+  if (message !== undefined) stream.end(grpcFrame(message));
   const status = async (): Promise<string> => {
     stream.resume();
     await closed;
@@ -308,7 +301,9 @@ t.test('a server that stops finishes running calls, and tells streams to move', 
   await overGrpc(address, KVService.listLeases.path, noBytes).status();
   server.stop({ leaves: false });
   t.same([await keepAlive.status(), await session.status()], ['14', '14'], 'UNAVAILABLE');
-  slow.stream.end(framed(KVService.put.requestSerialize({ key, value: key, request: undefined })));
+  slow.stream.end(
+    grpcFrame(KVService.put.requestSerialize({ key, value: key, request: undefined })),
+  );
   t.equal(await slow.status(), '0', 'a write whose request comes after the stop has begun');
   await server.exited;
 });

@@ -1,21 +1,16 @@
-import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import t from 'tap';
-import { Lab, main } from '../../tools/lab/processes/cluster.js';
+import { main } from '../../tools/lab/processes/cluster.js';
+import { runProgram } from '../support/commands.js';
+import { startLab } from '../support/labs.js';
 
-const lab = await Lab.start({ servers: 1, hasArchive: true });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { servers: 1, hasArchive: true });
 const client = lab.client();
 const endpoints = `--endpoints ${lab.named('server-1').grpc} --timeout 60s`;
 
 /** Runs the flags in a shell, as a user who copies them would. */
-function undo(flags: string): Promise<{ code: unknown; stdout: string; stderr: string }> {
-  const line = `echo secret | "$0" "$1" undo ${flags}`;
-  return new Promise((resolve) => {
-    execFile('sh', ['-c', line, process.execPath, main], (error, stdout, stderr) =>
-      resolve({ code: error?.code ?? 0, stdout, stderr }),
-    );
-  });
+function undo(flags: string) {
+  return runProgram(['sh', '-c', `echo secret | "$0" "$1" undo ${flags}`, process.execPath, main]);
 }
 
 const offeredIn = ({ stderr }: { stderr: string }) => / undo (--.*)/.exec(stderr)?.[1] ?? '';

@@ -2,17 +2,14 @@ import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { lstatSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { progressText } from '../../src/base/progress.js';
 import { textFor } from '../../src/base/terminal-text.js';
-import { connect } from '../../src/client/client.js';
 import { passwordFrom } from '../../src/cmd/terminal/input.js';
 import { leaseId } from '../../src/cmd/verbs/lease-verbs.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import { main } from '../../tools/lab/processes/cluster.js';
 import { filled } from '../../tools/log/text.js';
-
-const main = fileURLToPath(new URL('../../src/cmd/main.js', import.meta.url));
+import { clientFor, startLab } from '../support/labs.js';
 
 t.test('a password file means its first line in every encoding, and is never empty', async (t) => {
   const files = {
@@ -43,13 +40,9 @@ t.test('progress has total, rate and time left; lease ids may be hexadecimal', a
 });
 
 t.test('commands against a server', async (t) => {
-  const lab = await Lab.start({ servers: 1 });
+  const lab = await startLab(t, { servers: 1 });
   const url = `http://${lab.of('proxy')[0]?.grpc}/`;
-  const client = connect({ endpoints: [url] });
-  t.teardown(() => {
-    client.close();
-    return lab.stop();
-  });
+  const client = clientFor(t, { endpoints: [url] });
   const cwd = t.testdir({
     'server.json': '{"id": "s1", "listen": "127.0.0.1:1"}',
     old: '',
@@ -97,8 +90,7 @@ t.test('commands against a server', async (t) => {
 });
 
 t.test('what a shell would hand over wrongly is refused by name', async (t) => {
-  const lab = await Lab.start({ servers: 1 });
-  t.teardown(() => lab.stop());
+  const lab = await startLab(t, { servers: 1 });
   const client = lab.client();
   const url = `http://${lab.of('proxy')[0]?.grpc}/`;
   const [cwd, env] = [t.testdir(), { ...process.env, KEYCHAINDB_ENDPOINTS: url }];

@@ -2,15 +2,15 @@ import { spawn } from 'node:child_process';
 import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import type { Changes, KeychainClient, WatchOptions } from '../../src/client/client.js';
-import { Lab, main, servingIds } from '../../tools/lab/processes/cluster.js';
+import { main, servingIds } from '../../tools/lab/processes/cluster.js';
+import { startLab } from '../support/labs.js';
 
 /*
  * R24: while clients write, the head, a middle node and the tail are killed. Watches at each node and at the proxy must tell exactly
  * what the histories of the keys say.
  */
 
-const lab = await Lab.start({ nodes: 3, coordinators: 1, proxies: 1 });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { nodes: 3, coordinators: 1, proxies: 1 });
 const client = lab.client({ timeoutMs: 20_000 });
 const nodes = lab.of('node');
 const keys = Array.from({ length: 10 }, (_, n) => `${n % 2 === 0 ? 'a' : 'b'}/${n}`);
@@ -112,19 +112,18 @@ t.test('a watch over HTTP is one line for each revision', async (t) => {
   const url = `http://${lab.of('proxy')[0]?.http}/v1/watch?key=http&previous=true&revision=${revision}`;
   await client.put('http', 'second');
   const lines = await firstOf(await fetch(url), '\n', 3);
-  const base64 = (value: string) => Buffer.from(value).toString('base64');
   t.match(
     lines.map((line) => JSON.parse(line)),
     [
       { revision: `${revision - 1}`, changes: [] },
-      { revision: `${revision}`, changes: [{ key: base64('http'), value: base64('first') }] },
-      { changes: [{ value: base64('second'), previous: { value: base64('first') } }] },
+      { revision: `${revision}`, changes: [{ key: btoa('http'), value: btoa('first') }] },
+      { changes: [{ value: btoa('second'), previous: { value: btoa('first') } }] },
     ],
   );
   const headers = { accept: 'text/event-stream', 'last-event-id': `${revision}` };
   const events = await firstOf(await fetch(url, { headers }), '\n\n', 2);
   t.equal(events[0], `id: ${revision}`, 'an event without data');
-  t.match(events[1], new RegExp(`^id: ${revision + 1}\ndata: .*${base64('second')}`));
+  t.match(events[1], new RegExp(`^id: ${revision + 1}\ndata: .*${btoa('second')}`));
   await client.compact(revision + 1);
   const refused = await fetch(url);
   t.equal(refused.status, 400);

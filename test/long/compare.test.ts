@@ -1,27 +1,26 @@
-import { spawn } from 'node:child_process';
 import t from 'tap';
 import { type StatusReport, statusReport } from '../../src/api/status/report.js';
 import { systemClock } from '../../src/base/clock.js';
 import type { KeychainError } from '../../src/base/errors.js';
 import { clusterVerbs } from '../../src/client/cluster-verbs.js';
 import type { View } from '../../src/gen/keychaindb/v1/coordinator.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import { until } from '../../tools/lab/base/until.js';
+import type { Lab } from '../../tools/lab/processes/cluster.js';
 import { differencesFromReplay } from '../../tools/lab/processes/inspect.js';
 import { Load } from '../../tools/lab/processes/load.js';
 import { Recorder } from '../../tools/lab/processes/recorder.js';
 import { alter, type Change, change, flip } from '../support/changed-records.js';
+import { startLab } from '../support/labs.js';
 import { refusal } from '../support/refusal.js';
 
 /* R18 with real processes and stores. */
 
 const all = ['node-1', 'node-2'];
 
-async function started(compareInterval: string): Promise<Lab> {
+function started(compareInterval: string): Promise<Lab> {
   process.env['KEYCHAINDB_COMPARE_INTERVAL'] = compareInterval;
   process.env['KEYCHAINDB_COMPARE_SHARE'] = '0.5';
-  const lab = await Lab.start({ nodes: 2, coordinators: 1 });
-  t.teardown(() => lab.stop());
-  return lab;
+  return startLab(t, { nodes: 2, coordinators: 1 });
 }
 
 /** The status that one coordinator shows, whether or not the others answer. */
@@ -35,23 +34,13 @@ async function statusAt(lab: Lab, id: string): Promise<StatusReport> {
   }
 }
 
-async function statusUntil(
-  lab: Lab,
-  isSo: (report: StatusReport) => boolean,
-): Promise<StatusReport> {
-  const deadline = performance.now() + 90_000;
-  for (;;) {
-    let last: unknown;
-    try {
-      const report = await statusAt(lab, 'coordinator-1');
-      if (isSo(report)) return report;
-      last = report;
-    } catch (error) {
-      last = error;
-    }
-    if (performance.now() > deadline) throw new Error(JSON.stringify(last));
-    await new Promise((resolve) => setTimeout(resolve, 50));
-  }
+function statusUntil(lab: Lab, isSo: (report: StatusReport) => boolean): Promise<StatusReport> {
+  const poll = async (): Promise<StatusReport> => {
+    const report = await statusAt(lab, 'coordinator-1');
+    if (isSo(report)) return report;
+    throw new Error(JSON.stringify(report));
+  };
+  return until('the status is as wanted', poll, 90_000);
 }
 
 const often = ['--compare-interval', '500ms'];
@@ -67,8 +56,9 @@ async function restartWith(
   await lab.kill(id);
   await lab.serving(all.filter((other) => other !== id));
   await change(lab.named(id).dataDir, key, by);
-  const [command = '', ...args] = lab.named(id).argv;
-  lab.adopt(id, spawn(command, [...args, ...flags], { stdio: 'ignore' }));
+  lab.named(id).flags = flags;
+  lab.start(id);
+  lab.named(id).flags = [];
   await lab.serving(all);
 }
 

@@ -1,70 +1,57 @@
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
+import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { isDeepStrictEqual } from 'node:util';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { systemClock } from '../../src/base/clock.js';
 import { KeychainError, type Reason } from '../../src/base/errors.js';
 import { clusterVerbs } from '../../src/client/cluster-verbs.js';
+import { freeAddresses } from '../../src/net/socket/free-ports.js';
 import type { ClusterVerbs } from '../../src/retry/cluster-verbs.js';
 import { until } from '../../tools/lab/base/until.js';
-import { Lab, main, servingIds } from '../../tools/lab/processes/cluster.js';
+import {
+  type Lab,
+  type LabProcess,
+  main,
+  type NewServer,
+  servingIds,
+} from '../../tools/lab/processes/cluster.js';
 import { Load } from '../../tools/lab/processes/load.js';
+import { runCommand, runProgram } from '../support/commands.js';
+import { planLab, startLab } from '../support/labs.js';
 import { refusal } from '../support/refusal.js';
 
 const timeoutMs = 15_000;
 
-async function freeAddress(): Promise<string> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as { port: number };
-  server.close();
-  await once(server, 'close');
-  return `127.0.0.1:${port}`;
-}
-
-interface Coordinator {
-  readonly id: string;
-  readonly address: string;
-  readonly args: readonly string[];
-  readonly child: ChildProcess;
-  /** Resolves with the reason in its last message, when it has ended. */
-  readonly ended: Promise<string>;
-}
-
-/** One more coordinator, which asks to be taken in. */
-async function joining(
-  t: { teardown(work: () => unknown): void },
+/** Starts one more coordinator. @param group the flags that name its cluster */
+async function startCoordinator(
+  lab: Lab,
   id: string,
-  at: readonly string[],
-  flags: readonly string[] = [],
-): Promise<Coordinator> {
-  const address = await freeAddress();
-  const dir = await mkdtemp(join(tmpdir(), 'keychaindb-'));
-  const args = ['coordinator', '--id', id, '--listen', address, '--http', '127.0.0.1:0'];
-  args.push('--data-dir', join(dir, id), '--join', at.join(), ...flags);
-  const { child, ended } = running(t, args);
-  t.teardown(() => rm(dir, { recursive: true, force: true }));
-  return { id, address, args, child, ended };
+  group: readonly string[],
+  given: Pick<NewServer, 'grpc'> = {},
+): Promise<LabProcess> {
+  const added = await lab.addRole('coordinator', id, { ...given, group });
+  lab.start(id);
+  return added;
 }
 
-function running(
-  t: { teardown(work: () => unknown): void },
-  args: readonly string[],
-): Pick<Coordinator, 'child' | 'ended'> {
-  const child = spawn(process.execPath, [main, ...args], {
-    stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
-  });
-  let reason = '';
-  createInterface({ input: child.stderr as NodeJS.ReadableStream }).on('line', (line) => {
-    reason = (JSON.parse(line) as { reason?: string }).reason ?? reason;
-  });
-  t.teardown(() => child.kill('SIGKILL'));
-  return { child, ended: once(child, 'exit').then(() => reason) };
+/** Resolves with the reason in the last message of a process, when it has exited. */
+async function exitReason(lab: Lab, id: string): Promise<string | undefined> {
+  await until(`${id} exits`, () => !lab.isRunning(id));
+  return lab
+    .log(id)
+    .match(/(?<="reason":")\w+/g)
+    ?.at(-1);
+}
+
+function emptyDirFlags(lab: Lab): readonly string[] {
+  return ['--data-dir', mkdtempSync(join(lab.dir, 'empty-'))];
+}
+
+function verbsAt(t: Test, addresses: readonly string[]): ClusterVerbs {
+  const verbs = clusterVerbs({ addresses, clock: systemClock });
+  t.teardown(() => verbs.close());
+  return verbs;
 }
 
 /** Asks again if the outcome is unknown, e.g. because the leader died: a change that was made already succeeds. */
@@ -105,21 +92,16 @@ async function servingWithoutNode1(lab: Lab, coordinators: readonly string[]): P
 t.test(
   'the coordinators become five, move to new addresses and folders, and are three again',
   async (t) => {
-    const lab = await Lab.start();
-    t.teardown(() => lab.stop());
+    const lab = await startLab(t);
     const load = new Load({ clients: [lab.client()], readsPerSecond: 200, writesPerSecond: 50 });
     await load.prepare();
     load.start();
     t.teardown(() => load.stop());
-    const first = lab.of('coordinator').map(({ grpc }) => grpc);
-    const verbs = clusterVerbs({
-      addresses: lab.of('proxy').map((p) => p.grpc),
-      clock: systemClock,
-    });
-    t.teardown(() => verbs.close());
+    const first = ['--join', lab.addresses('coordinator').join()];
+    const verbs = verbsAt(t, lab.addresses('proxy'));
     const [fourth, fifth] = [
-      await joining(t, 'coordinator-4', first),
-      await joining(t, 'coordinator-5', first),
+      await startCoordinator(lab, 'coordinator-4', first),
+      await startCoordinator(lab, 'coordinator-5', first),
     ];
     const old = ['coordinator-1', 'coordinator-2', 'coordinator-3'];
     await untilGroup(verbs, [...old, fourth.id, fifth.id]);
@@ -133,29 +115,28 @@ t.test(
     const [second = '', third = ''] = old.filter((id) => id !== named);
     await asked(() => verbs.removeFromCluster(second, timeoutMs));
     await untilGroup(verbs, [third, fourth.id, fifth.id]);
-    const sixth = await joining(t, 'coordinator-6', [fourth.address]);
+    const sixth = await startCoordinator(lab, 'coordinator-6', ['--join', fourth.grpc]);
     await untilGroup(verbs, [third, fourth.id, fifth.id, sixth.id]);
     await asked(() => verbs.removeFromCluster(third, timeoutMs));
     await untilGroup(verbs, [fourth.id, fifth.id, sixth.id]);
 
     const refuses = (change: () => Promise<unknown>, reason: Reason) =>
       t.rejects(asked(change), refusal(reason));
-    const joinAs = async (id: string, address?: string) =>
-      verbs.joinCluster(id, address ?? (await freeAddress()), timeoutMs);
+    const [unused = ''] = await freeAddresses(1);
+    const joinAs = (id: string, address = unused) => verbs.joinCluster(id, address, timeoutMs);
     await refuses(() => joinAs(second), 'MEMBER_REMOVED');
     await refuses(() => joinAs(fifth.id), 'MEMBER_EXISTS');
-    await refuses(() => joinAs('coordinator-7', sixth.address), 'ADDRESS_IN_USE');
+    await refuses(() => joinAs('coordinator-7', sixth.grpc), 'ADDRESS_IN_USE');
     await refuses(() => verbs.removeFromCluster('nobody', timeoutMs), 'MEMBER_NOT_FOUND');
     await refuses(() => verbs.transferLeadership('nobody', timeoutMs), 'MEMBER_NOT_FOUND');
 
     // Nodes and proxies have followed the group: the chain changes without any of the old coordinators.
     await lab.kill('node-1');
-    const present = [fourth.address, fifth.address, sixth.address];
+    const present = [fourth.grpc, fifth.grpc, sixth.grpc];
     t.equal(await servingWithoutNode1(lab, present), 'node-2,node-3');
 
     // One of three may go, not two.
-    sixth.child.kill('SIGKILL');
-    await sixth.ended;
+    await lab.kill(sixth.id);
     await refuses(() => verbs.removeFromCluster(fifth.id, 3_000), 'LAST_MAJORITY');
     await asked(() => verbs.removeFromCluster(sixth.id, timeoutMs));
     await untilGroup(verbs, [fourth.id, fifth.id]);
@@ -167,98 +148,67 @@ t.test(
 );
 
 t.test('a coordinator that is removed while it is down says so when it comes back', async (t) => {
-  const lab = await Lab.start({ nodes: 1 });
-  t.teardown(() => lab.stop());
-  const [{ grpc: proxy = '' } = {}] = lab.of('proxy');
-  const verbs = clusterVerbs({ addresses: [proxy], clock: systemClock });
-  t.teardown(() => verbs.close());
-  const fourth = await joining(t, 'coordinator-4', [proxy]);
-  await untilGroup(verbs, [...lab.of('coordinator').map(({ id }) => id), fourth.id]);
-  fourth.child.kill('SIGSTOP');
+  const lab = await startLab(t, { nodes: 1 });
+  const verbs = verbsAt(t, lab.addresses('proxy'));
+  const fourth = await startCoordinator(lab, 'coordinator-4', ['--join', lab.peer('proxy-1')]);
+  await untilGroup(
+    verbs,
+    lab.of('coordinator').map(({ id }) => id),
+  );
+  lab.signal(fourth.id, 'SIGSTOP');
   await asked(() => verbs.removeFromCluster(fourth.id, timeoutMs));
-  fourth.child.kill('SIGCONT');
-  t.equal(await fourth.ended, 'MEMBER_REMOVED');
+  lab.signal(fourth.id, 'SIGCONT');
+  t.equal(await exitReason(lab, fourth.id), 'MEMBER_REMOVED');
 });
 
 t.test('a coordinator whose folder is gone does not vote again under its old id', async (t) => {
-  const lab = await Lab.start({ nodes: 1 });
-  t.teardown(() => lab.stop());
-  const [{ grpc: proxy = '' } = {}] = lab.of('proxy');
-  const verbs = clusterVerbs({ addresses: [proxy], clock: systemClock });
-  t.teardown(() => verbs.close());
+  const lab = await startLab(t, { nodes: 1 });
+  const verbs = verbsAt(t, lab.addresses('proxy'));
   const ids = lab.of('coordinator').map(({ id }) => id);
-  const fourth = await joining(t, 'coordinator-4', [proxy]);
+  const fourth = await startCoordinator(lab, 'coordinator-4', ['--join', lab.peer('proxy-1')]);
   await untilGroup(verbs, [...ids, fourth.id]);
   // Take the leader: the next leader has nothing from this coordinator, and would feed it as a new one.
   const { leader } = await verbs.status(timeoutMs);
   const lost = lab.named(ids.includes(leader) ? leader : 'coordinator-1');
   await lab.kill(lost.id);
-  fourth.child.kill('SIGKILL');
-  await fourth.ended;
-  for (const [id, args] of [
-    [lost.id, lost.argv.slice(2)],
-    [fourth.id, fourth.args],
-  ] as const) {
-    const empty = await mkdtemp(join(tmpdir(), 'keychaindb-'));
-    t.teardown(() => rm(empty, { recursive: true, force: true }));
-    const again = spawnSync(process.execPath, [main, ...args, '--data-dir', empty], {
-      encoding: 'utf8',
-      timeout: 60_000,
-    });
-    t.equal(again.status, 1, id);
+  await lab.kill(fourth.id);
+  for (const { id, argv, group = [] } of [lost, fourth]) {
+    const again = await runProgram([...argv, ...group, ...emptyDirFlags(lab)]);
+    t.equal(again.code, 1, id);
     t.match(again.stderr, /MEMBER_EXISTS: .*cluster remove/, id);
   }
 });
 
 t.test('a coordinator that lost its folder in a power cut of all takes no part', async (t) => {
-  const lab = await Lab.start({ nodes: 1 });
-  t.teardown(() => lab.stop());
+  const lab = await startLab(t, { nodes: 1 });
   const ids = lab.of('coordinator').map(({ id }) => id);
   for (const id of ids) await lab.kill(id);
   const [lost = '', ...others] = ids;
-  const empty = await mkdtemp(join(tmpdir(), 'keychaindb-'));
-  t.teardown(() => rm(empty, { recursive: true, force: true }));
   // No coordinator answers, so this one waits. The others know it by their logs: they have not heard of it since they started.
-  const args = [...lab.named(lost).argv.slice(2), '--data-dir', empty];
-  const { child, ended } = running(t, args);
-  await once(child, 'message');
+  const flags = emptyDirFlags(lab);
+  lab.named(lost).flags = flags;
+  await once(lab.start(lost), 'message');
   for (const id of others) lab.start(id);
-  await until('the coordinators have caught up', async () => child.exitCode !== null);
-  t.equal(await ended, 'MEMBER_EXISTS');
-  const verbs = clusterVerbs({
-    addresses: lab.of('proxy').map((p) => p.grpc),
-    clock: systemClock,
-  });
-  t.teardown(() => verbs.close());
+  t.equal(await exitReason(lab, lost), 'MEMBER_EXISTS');
+  const verbs = verbsAt(t, lab.addresses('proxy'));
   await until('the coordinators have caught up', async () => {
     const { leader } = await verbs.status(timeoutMs);
     return others.includes(leader);
   });
   // If it is started again while the others run, it does not begin at all.
-  const again = spawnSync(process.execPath, [main, ...args], { encoding: 'utf8', timeout: 60_000 });
-  t.match(again, { status: 1, stderr: /MEMBER_EXISTS: .*cluster remove/ });
+  const again = await runProgram([...lab.named(lost).argv, ...flags]);
+  t.match(again, { code: 1, stderr: /MEMBER_EXISTS: .*cluster remove/ });
 });
 
 t.test('a new group begins without one of its three founders, which comes later', async (t) => {
-  const dir = await mkdtemp(join(tmpdir(), 'keychaindb-'));
-  t.teardown(() => rm(dir, { recursive: true, force: true }));
-  const founders: [string, string][] = [];
-  for (const id of ['c1', 'c2', 'c3']) founders.push([id, await freeAddress()]);
-  const initial = founders.map(([id, address]) => `${id}=${address}`).join();
-  const start = ([id, address]: [string, string]) => {
-    const args = ['coordinator', '--id', id, '--listen', address, '--http', '127.0.0.1:0'];
-    return running(t, [...args, '--data-dir', join(dir, id), '--initial-cluster', initial]);
-  };
-  const [first, second, third] = founders as [[string, string], [string, string], [string, string]];
-  start(first);
-  start(second);
-  const verbs = clusterVerbs({ addresses: [first[1], second[1]], clock: systemClock });
-  t.teardown(() => verbs.close());
-  await until(
-    'the coordinators have caught up',
-    async () => (await verbs.status(timeoutMs)).leader !== '',
-  );
-  const { child } = start(third);
+  const lab = await planLab(t, { count: 0 });
+  for (const id of ['c1', 'c2', 'c3']) await lab.addRole('coordinator', id, {});
+  const group = ['--initial-cluster', lab.ids.map((id) => `${id}=${lab.peer(id)}`).join()];
+  for (const founder of lab.processes) founder.group = group;
+  for (const id of ['c1', 'c2']) lab.start(id);
+  const verbs = verbsAt(t, [lab.peer('c1'), lab.peer('c2')]);
+  await until('a leader', async () => (await verbs.status(timeoutMs)).leader !== '');
+  const child = lab.start('c3');
   await untilGroup(verbs, ['c1', 'c2', 'c3']);
   t.equal(child.exitCode, null);
 });
@@ -266,11 +216,8 @@ t.test('a new group begins without one of its three founders, which comes later'
 t.test('a coordinator that was down past the kept log comes back by a snapshot', async (t) => {
   process.env['KEYCHAINDB_SNAPSHOT_ENTRIES'] = '20';
   process.env['KEYCHAINDB_KEPT_ENTRIES'] = '2';
-  const lab = await Lab.start({ nodes: 1 });
-  t.teardown(() => lab.stop());
-  const [{ grpc: proxy = '' } = {}] = lab.of('proxy');
-  const verbs = clusterVerbs({ addresses: [proxy], clock: systemClock });
-  t.teardown(() => verbs.close());
+  const lab = await startLab(t, { nodes: 1 });
+  const verbs = verbsAt(t, lab.addresses('proxy'));
   const { leader } = await verbs.status(timeoutMs);
   const down = lab.of('coordinator').find(({ id }) => id !== leader);
   t.ok(down);
@@ -301,55 +248,46 @@ t.test('a coordinator that was down past the kept log comes back by a snapshot',
 t.test(
   'after a majority is lost for ever one coordinator begins anew from a snapshot',
   async (t) => {
-    const lab = await Lab.start();
-    t.teardown(() => lab.stop());
-    const dir = await mkdtemp(join(tmpdir(), 'keychaindb-'));
-    t.teardown(() => rm(dir, { recursive: true, force: true }));
+    const lab = await startLab(t);
+    const anew = await planLab(t, { count: 0 });
+    const { dir } = anew;
     const client = lab.client();
     await client.put('key', 'value');
-    const [proxy] = lab.of('proxy');
     const saved = join(dir, 'saved');
-    const run = (...args: readonly string[]) =>
-      spawnSync(process.execPath, [main, 'cluster', ...args], { encoding: 'utf8' });
-    t.equal(run('snapshot', saved, '--endpoints', proxy?.grpc ?? '').status, 0);
-    t.match(run('snapshot', saved, '--endpoints', proxy?.grpc ?? ''), {
-      status: 2,
-      stderr: /exist/,
-    });
-    const [first, ...lost] = lab.of('coordinator');
-    for (const { id } of [first, ...lost].flatMap((c) => (c === undefined ? [] : [c]))) {
-      await lab.kill(id);
-    }
+    const run = (...args: readonly string[]) => runCommand(['cluster', ...args]);
+    const save = () => run('snapshot', saved, '--endpoints', lab.peer('proxy-1'));
+    t.equal((await save()).code, 0);
+    t.match(await save(), { code: 2, stderr: /exist/ });
+    const [first] = lab.of('coordinator');
+    for (const { id } of lab.of('coordinator')) await lab.kill(id);
     const listen = first?.grpc ?? '';
     const restore = (from: string, id: string, ...more: readonly string[]) => {
       const to = ['--id', id, '--listen', listen, '--data-dir', join(dir, id)];
       return run('restore', '--from', from, ...to, ...more);
     };
-    t.match(restore(saved, 'c9'), { status: 2, stderr: /--lossy/ });
-    t.match(restore(saved, 'coordinator-2', '--lossy'), { status: 1, stderr: /MEMBER_REMOVED/ });
-    t.match(restore(main, 'c9', '--lossy'), { status: 2, stderr: /no snapshot of coordinators/ });
-    const [node] = lab.of('node');
-    t.match(restore(node?.dataDir ?? '', 'c7', '--lossy'), { status: 0, stderr: /Start it/ });
-    t.match(restore(dir, 'c9', '--lossy'), { status: 2, stderr: /it has no store/ });
-    // The folder of a remaining coordinator gives the same state as the saved snapshot.
-    t.match(restore(first?.dataDir ?? '', 'c8', '--lossy'), { status: 0, stderr: /Start it/ });
-    t.match(restore(saved, 'c9', '--lossy'), { status: 0, stderr: /Start it/ });
-    t.match(restore(saved, 'c9', '--lossy'), { status: 2, stderr: /not empty/ });
-    const args = ['coordinator', '--id', 'c9', '--listen', listen, '--http', '127.0.0.1:0'];
-    args.push('--data-dir', join(dir, 'c9'), '--initial-cluster', `c9=${listen}`);
-    const child = spawn(process.execPath, [main, ...args], {
-      stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
+    t.match(await restore(saved, 'c9'), { code: 2, stderr: /--lossy/ });
+    t.match(await restore(saved, 'coordinator-2', '--lossy'), {
+      code: 1,
+      stderr: /MEMBER_REMOVED/,
     });
-    t.teardown(() => child.kill('SIGKILL'));
+    t.match(await restore(main, 'c9', '--lossy'), {
+      code: 2,
+      stderr: /no snapshot of coordinators/,
+    });
+    const [node] = lab.of('node');
+    t.match(await restore(node?.dataDir ?? '', 'c7', '--lossy'), { code: 0, stderr: /Start it/ });
+    t.match(await restore(dir, 'c9', '--lossy'), { code: 2, stderr: /it has no store/ });
+    // The folder of a remaining coordinator gives the same state as the saved snapshot.
+    t.match(await restore(first?.dataDir ?? '', 'c8', '--lossy'), { code: 0, stderr: /Start it/ });
+    t.match(await restore(saved, 'c9', '--lossy'), { code: 0, stderr: /Start it/ });
+    t.match(await restore(saved, 'c9', '--lossy'), { code: 2, stderr: /not empty/ });
+    await startCoordinator(anew, 'c9', ['--initial-cluster', `c9=${listen}`], { grpc: listen });
     // Nodes and proxy find the new coordinator at the old address; the chain changes again, and has lost nothing.
     const direct = lab.client({ endpoints: [listen] });
-    await until(
-      'the coordinators have caught up',
-      async () => servingIds(await direct.members()).length === 3,
-    );
+    await until('all nodes serve', async () => servingIds(await direct.members()).length === 3);
     await lab.kill('node-2');
     await until(
-      'the coordinators have caught up',
+      'node-2 is out',
       async () => !servingIds(await direct.members()).includes('node-2'),
     );
     t.equal(Buffer.from((await client.get('key'))?.value ?? []).toString(), 'value');
@@ -360,27 +298,19 @@ t.test(
 t.test(
   'what is asked through a proxy is not done by another cluster that got an address of its own',
   async (t) => {
-    const lab = await Lab.start({ nodes: 1 });
-    t.teardown(() => lab.stop());
+    const lab = await startLab(t, { nodes: 1 });
     const [{ grpc = '', http = '' } = {}] = lab.of('proxy');
-    const own = clusterVerbs({ addresses: [grpc], clock: systemClock });
-    t.teardown(() => own.close());
+    const own = verbsAt(t, [grpc]);
     const { members } = await own.status(timeoutMs);
     const ids = lab.of('coordinator').map(({ id }) => id);
     for (const id of ids) await lab.kill(id);
     // Another cluster gets the address of the last coordinator.
     const [first = '', second = '', last = ''] = ids;
     const { grpc: address } = lab.named(last);
-    const dir = await mkdtemp(join(tmpdir(), 'keychaindb-'));
-    t.teardown(() => rm(dir, { recursive: true, force: true }));
-    const args = ['coordinator', '--id', 'other', '--listen', address, '--http', '127.0.0.1:0'];
-    running(t, [...args, '--data-dir', dir, '--initial-cluster', `other=${address}`]);
-    const theirs = clusterVerbs({ addresses: [address], clock: systemClock });
-    t.teardown(() => theirs.close());
-    await until(
-      'the coordinators have caught up',
-      async () => (await theirs.members(timeoutMs)).epoch >= 0,
-    );
+    const group = ['--initial-cluster', `other=${address}`];
+    await startCoordinator(lab, 'other', group, { grpc: address });
+    const theirs = verbsAt(t, [address]);
+    await until('it answers', async () => (await theirs.members(timeoutMs)).epoch >= 0);
 
     const stray = { id: 'stray', address: '127.0.0.1:1', spare: true, expectedEpoch: 0 };
     const change = (path: string, body: object) =>
@@ -401,10 +331,7 @@ t.test(
 
     // With two of its own coordinators the proxy's cluster obeys the proxy, and no other cluster does.
     for (const id of [first, second]) lab.start(id);
-    await until(
-      'the coordinators have caught up',
-      async () => (await own.status(timeoutMs)).leader !== '',
-    );
+    await until('a leader', async () => (await own.status(timeoutMs)).leader !== '');
     await asked(() => own.addMember(stray, timeoutMs));
     t.match((await own.members(timeoutMs)).others, [{ id: 'stray' }]);
     t.same((await own.status(timeoutMs)).members, members);

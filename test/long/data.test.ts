@@ -1,15 +1,15 @@
-import { request } from 'node:http';
+import { globalAgent } from 'node:http';
 import { ChannelCredentials } from '@grpc/grpc-js';
 import t from 'tap';
 import { valueBytesMaxDefault } from '../../src/base/limits.js';
 import { KVClient } from '../../src/gen/keychaindb/v1/kv.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
 import { differencesFromReplay, inspectNode } from '../../tools/lab/processes/inspect.js';
+import { type Asked, ask } from '../support/asking.js';
+import { startLab } from '../support/labs.js';
 import { refusal } from '../support/refusal.js';
 
 /** One cluster for the whole file. */
-const lab = await Lab.start();
-t.teardown(() => lab.stop());
+const lab = await startLab(t);
 const [proxy] = lab.of('proxy');
 const http = proxy?.http ?? '';
 const client = lab.client();
@@ -26,35 +26,8 @@ async function inParallel(count: number, work: (i: number) => Promise<unknown>):
   );
 }
 
-interface Reply {
-  readonly status: number;
-  readonly headers: NodeJS.Dict<string | string[]>;
-  readonly body: Buffer;
-}
-
-/** Sends the path as it is, without normalising it. */
-function ask(
-  method: string,
-  path: string,
-  options: { readonly body?: Uint8Array | string; readonly headers?: NodeJS.Dict<string> } = {},
-): Promise<Reply> {
-  const [host, port] = http.split(':');
-  return new Promise((resolve, reject) => {
-    const sent = request({ host, port, method, path, headers: options.headers }, (response) => {
-      const chunks: Buffer[] = [];
-      response.on('data', (chunk: Buffer) => chunks.push(chunk));
-      response.on('end', () =>
-        resolve({
-          status: response.statusCode ?? 0,
-          headers: response.headers,
-          body: Buffer.concat(chunks),
-        }),
-      );
-    });
-    sent.on('error', reject);
-    sent.end(options.body);
-  });
-}
+const send = (method: string, path: string, more: Asked = {}) =>
+  ask(http, path, { method, agent: globalAgent, ...more });
 
 const raw = { 'content-type': 'application/octet-stream' };
 
@@ -64,8 +37,8 @@ t.test('ten thousand keys are read back from every node, the tail unasked', asyn
       await client.put(`many/${i}`, bodyOf(i));
       return;
     }
-    const reply = await ask('PUT', `/v1/keys/many/${i}`, { body: bodyOf(i), headers: raw });
-    if (reply.status !== 200) throw new Error(`${reply.status} ${reply.body.toString()}`);
+    const reply = await send('PUT', `/v1/keys/many/${i}`, { body: bodyOf(i), headers: raw });
+    if (reply.status !== 200) throw new Error(`${reply.status} ${reply.text}`);
   });
   const tail = lab.of('node').at(-1)?.grpc ?? '';
   const before = await inspectNode(tail, false);
@@ -98,22 +71,20 @@ for (const [name, key, path] of oddKeys) {
     const base64 = key.toString('base64');
     await client.put(key, 'by gRPC');
     t.equal(
-      (
-        await ask('GET', `/v1/keys/${path}`, { headers: { accept: raw['content-type'] } })
-      ).body.toString(),
+      (await send('GET', `/v1/keys/${path}`, { headers: { accept: raw['content-type'] } })).text,
       'by gRPC',
     );
-    t.equal((await ask('PUT', `/v1/keys/${path}`, { body: 'raw', headers: raw })).status, 200);
+    t.equal((await send('PUT', `/v1/keys/${path}`, { body: 'raw', headers: raw })).status, 200);
     t.equal(Buffer.from((await client.get(key))?.value ?? []).toString(), 'raw');
     const json = JSON.stringify({
       keyBase64: base64,
       value: Buffer.from('json').toString('base64'),
     });
-    t.equal((await ask('POST', '/v1/keys', { body: json })).status, 200);
-    const read = await ask('GET', `/v1/keys/${path}`);
-    const { value } = JSON.parse(read.body.toString()) as { value: string };
+    t.equal((await send('POST', '/v1/keys', { body: json })).status, 200);
+    const read = await send('GET', `/v1/keys/${path}`);
+    const { value } = JSON.parse(read.text) as { value: string };
     t.equal(Buffer.from(value, 'base64').toString(), 'json');
-    t.equal((await ask('DELETE', `/v1/keys/${path}`)).status, 200);
+    t.equal((await send('DELETE', `/v1/keys/${path}`)).status, 200);
     t.equal(await client.get(key), undefined);
   });
 }
@@ -125,16 +96,16 @@ t.test(
     await client.put('largest', largest);
     const read = await client.get('largest');
     t.ok(largest.equals(read?.value ?? Buffer.alloc(0)), 'over gRPC');
-    t.equal((await ask('PUT', '/v1/keys/largest', { body: largest, headers: raw })).status, 200);
+    t.equal((await send('PUT', '/v1/keys/largest', { body: largest, headers: raw })).status, 200);
     const json = JSON.stringify({ key: 'largest', value: largest.toString('base64') });
-    t.equal((await ask('POST', '/v1/keys', { body: json })).status, 200);
+    t.equal((await send('POST', '/v1/keys', { body: json })).status, 200);
     const more = Buffer.alloc(largest.byteLength + 1, 7);
     const [most, actual] = [largest, more].map(({ byteLength }) => String(byteLength));
     const limit = { limit: `${most}`, actual: `${actual}`, flag: '--value-bytes-max' };
     await t.rejects(client.put('largest', more), refusal('VALUE_TOO_LARGE', limit));
-    const reply = await ask('PUT', '/v1/keys/largest', { body: more, headers: raw });
+    const reply = await send('PUT', '/v1/keys/largest', { body: more, headers: raw });
     t.equal(reply.status, 400);
-    t.match(JSON.parse(reply.body.toString()), {
+    t.match(JSON.parse(reply.text), {
       code: 3,
       details: [{ reason: 'VALUE_TOO_LARGE', metadata: limit }],
     });
@@ -169,9 +140,9 @@ t.test('malformed bodies and unknown routes are told apart', async (t) => {
     ],
   ];
   for (const [method, path, body, status, reason] of cases) {
-    const reply = await ask(method, path, { body });
+    const reply = await send(method, path, { body });
     t.equal(reply.status, status, `${method} ${path}`);
-    t.match(JSON.parse(reply.body.toString()), { details: [{ reason, domain: 'keychaindb' }] });
+    t.match(JSON.parse(reply.text), { details: [{ reason, domain: 'keychaindb' }] });
   }
 });
 
@@ -201,12 +172,12 @@ t.test('the bare generated stub reads, writes and deletes', async (t) => {
 
 t.test('a write sent again with its request id is applied once', async (t) => {
   const headers = { ...raw, 'x-keychaindb-request-id': `${'ab'.repeat(16)}:1` };
-  const first = await ask('PUT', '/v1/keys/once', { body: 'first', headers });
-  const second = await ask('PUT', '/v1/keys/once', { body: 'first', headers });
+  const first = await send('PUT', '/v1/keys/once', { body: 'first', headers });
+  const second = await send('PUT', '/v1/keys/once', { body: 'first', headers });
   t.equal(first.status, 200);
   t.equal(
-    (JSON.parse(first.body.toString()) as { revision: string }).revision,
-    (JSON.parse(second.body.toString()) as { revision: string }).revision,
+    (JSON.parse(first.text) as { revision: string }).revision,
+    (JSON.parse(second.text) as { revision: string }).revision,
   );
 });
 

@@ -2,40 +2,29 @@ import { openSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { chmod, mkdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
+import type { Problem } from '../../src/api/status/problems.js';
 import { metaKey } from '../../src/log/keys.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import type { Lab } from '../../tools/lab/processes/cluster.js';
 import { newestRecordOf } from '../log-tools/support.js';
-
-interface Problem {
-  readonly kind: string;
-  readonly id: string;
-  readonly message: string;
-}
+import { startLab } from '../support/labs.js';
 
 /** The first problem of `status` that is as wanted. */
-async function problem(lab: Lab, isWanted: (problem: Problem) => boolean): Promise<Problem> {
-  const [proxy] = lab.of('proxy');
-  for (;;) {
-    const response = await fetch(`http://${proxy?.http}/v1/status`);
-    const { problems = [] } = (await response.json()) as { problems?: readonly Problem[] };
-    const found = problems.find(isWanted);
-    if (found !== undefined) return found;
-    await new Promise((resolve) => setTimeout(resolve, 50));
-  }
+async function problem(lab: Lab, isWanted: (problem: Problem) => boolean) {
+  const report = await lab.status('proxy-1', ({ problems }) => problems.some(isWanted));
+  return report.problems.find(isWanted);
 }
 
 t.test('a node whose disk is not mounted says so, and serves when it is', async (t) => {
-  const lab = await Lab.start({ nodes: 1, coordinators: 1 });
-  t.teardown(() => lab.stop());
+  const lab = await startLab(t, { nodes: 1, coordinators: 1 });
   const client = lab.client();
   await client.put('greeting', 'hello');
   const { dataDir } = lab.named('node-1');
   await lab.kill('node-1');
   await rename(dataDir, `${dataDir}-unmounted`);
   lab.start('node-1');
-  const { message } = await problem(lab, ({ message }) => message.includes('mounted'));
-  t.match(message, /node-1 runs with an empty --data-dir/);
+  const found = await problem(lab, ({ message }) => message.includes('mounted'));
+  t.match(found?.message, /node-1 runs with an empty --data-dir/);
   await lab.kill('node-1');
   await rm(dataDir, { recursive: true });
   await rename(`${dataDir}-unmounted`, dataDir);
@@ -46,13 +35,12 @@ t.test('a node whose disk is not mounted says so, and serves when it is', async 
 });
 
 t.test('a node whose files are deleted leaves the chain, and is synced anew', async (t) => {
-  const lab = await Lab.start({ nodes: 2, coordinators: 1 });
-  t.teardown(() => lab.stop());
+  const lab = await startLab(t, { nodes: 2, coordinators: 1 });
   await lab.client().put('greeting', 'hello');
   const { dataDir } = lab.named('node-2');
   await rm(dataDir, { recursive: true });
   await lab.gone('node-2');
-  t.match(readFileSync(join(lab.dir, 'node-2.log'), 'utf8'), /are deleted.*start node-2 again/);
+  t.match(lab.log('node-2'), /are deleted.*start node-2 again/);
   lab.start('node-2');
   await lab.serving(['node-1', 'node-2']);
   const read = await lab.client().get('greeting', { node: 'node-2' });
@@ -69,8 +57,7 @@ t.test('a node whose files are deleted leaves the chain, and is synced anew', as
 });
 
 t.test('a node stops before it gives up a second store without having served', async (t) => {
-  const lab = await Lab.start({ nodes: 2, coordinators: 1 });
-  t.teardown(() => lab.stop());
+  const lab = await startLab(t, { nodes: 2, coordinators: 1 });
   const client = lab.client({ timeoutMs: 30_000 });
   await client.put('greeting', 'hello');
   const { dataDir } = lab.named('node-2');
@@ -106,12 +93,10 @@ t.test('a node stops before it gives up a second store without having served', a
 });
 
 t.test('a store that lacks a record is set aside before it is emptied', async (t) => {
-  const lab = await Lab.start({ nodes: 2, coordinators: 1 });
-  t.teardown(() => lab.stop());
+  const lab = await startLab(t, { nodes: 2, coordinators: 1 });
   await lab.client().put('greeting', 'hello');
   // A clean stop stores the commit, so the next start misses the record.
-  lab.signal('node-2', 'SIGTERM');
-  await lab.gone('node-2');
+  await lab.kill('node-2', 'SIGTERM');
   const { dataDir } = lab.named('node-2');
   const record = await newestRecordOf(dataDir, 'greeting');
   const engine = await RocksEngine.open(dataDir);

@@ -1,41 +1,25 @@
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import t from 'tap';
 import { blockKey } from '../../src/log/keys.js';
-import { Lab, main } from '../../tools/lab/processes/cluster.js';
+import { main } from '../../tools/lab/processes/cluster.js';
 import { Load } from '../../tools/lab/processes/load.js';
 import { writeSampleLog } from '../../tools/lab/samples/sample-log.js';
 import { flipByte } from '../log-tools/support.js';
+import { runCommand } from '../support/commands.js';
+import { startLab } from '../support/labs.js';
 import { writeFor } from '../support/writers.js';
 
 /* `keychaindb log …` beside a running cluster, and as a program: exit codes, pipes, streams. */
 
 const root = t.testdir();
 
-interface Ended {
-  readonly code: number;
-  readonly stdout: string;
-  readonly stderr: string;
-}
-
-function run(...args: readonly string[]): Promise<Ended> {
-  return new Promise((resolve) => {
-    execFile(
-      process.execPath,
-      [main, 'log', ...args],
-      { maxBuffer: 64 << 20 },
-      (error, stdout, stderr) => {
-        resolve({ code: error === null ? 0 : Number(error.code ?? -1), stdout, stderr });
-      },
-    );
-  });
-}
+const run = (...args: readonly string[]) => runCommand(['log', ...args]);
 
 t.test('under load', async (t) => {
-  const lab = await Lab.start({ nodes: 3 });
-  t.teardown(() => lab.stop());
+  const lab = await startLab(t, { nodes: 3 });
   const client = lab.client();
   const load = new Load({ clients: [client], readsPerSecond: 0, writesPerSecond: 200 });
   load.start();
@@ -91,8 +75,7 @@ t.test('under load', async (t) => {
 });
 
 t.test('the trace of one write, from the logs alone', async (t) => {
-  const lab = await Lab.start({ nodes: 3 });
-  t.teardown(() => lab.stop());
+  const lab = await startLab(t, { nodes: 3 });
   const client = lab.client();
   await writeFor(client, 200, 16);
   const nodes = lab.of('node');
@@ -152,8 +135,7 @@ t.test('the trace of one write, from the logs alone', async (t) => {
 });
 
 t.test('a log that begins later: its base stands for what was before', async (t) => {
-  const lab = await Lab.start({ nodes: 2, args: ['--log-entries-max', '200'] });
-  t.teardown(() => lab.stop());
+  const lab = await startLab(t, { nodes: 2, args: ['--log-entries-max', '200'] });
   const client = lab.client();
   const dirs = lab.of('node').map(({ dataDir }) => dataDir);
   const beginning =

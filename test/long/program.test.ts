@@ -1,43 +1,12 @@
-import { spawn } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import { until } from '../../tools/lab/base/until.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
-
-const main = fileURLToPath(new URL('../../src/cmd/main.js', import.meta.url));
-
-interface Ended {
-  readonly code: number | null;
-  readonly stdout: string;
-  readonly stderr: string;
-}
-
-function run(
-  args: readonly string[],
-  input = '',
-  env: Readonly<Record<string, string>> = {},
-): Promise<Ended> {
-  return new Promise((resolve) => {
-    const child = spawn(process.execPath, [main, ...args], {
-      stdio: ['pipe', 'pipe', 'pipe'],
-      env: { ...process.env, ...env },
-    });
-    let stdout = '';
-    let stderr = '';
-    child.stdout.on('data', (chunk: Buffer) => {
-      stdout += chunk.toString();
-    });
-    child.stderr.on('data', (chunk: Buffer) => {
-      stderr += chunk.toString();
-    });
-    child.on('close', (code) => resolve({ code, stdout, stderr }));
-    child.stdin.end(input);
-  });
-}
+import { type Lab, main } from '../../tools/lab/processes/cluster.js';
+import { runCommand as run } from '../support/commands.js';
+import { startLab } from '../support/labs.js';
 
 /** The arguments of a process of the lab, with some of them changed. */
 function argsOf(lab: Lab, id: string, changes: Readonly<Record<string, string>> = {}): string[] {
@@ -88,10 +57,10 @@ t.test('variables that Kubernetes sets for a Service are no flags', async (t) =>
     KEYCHAINDB_HTTP_PORT: 'tcp://10.0.0.1:7480',
     KEYCHAINDB_BASE_PORT: 'tcp://10.0.0.1:7100',
   };
-  const ended = await run(['demo', '--nodes', 'many'], '', variables);
+  const ended = await run(['demo', '--nodes', 'many'], { env: variables });
   t.match(ended.stderr, /--nodes/);
   t.notMatch(ended.stderr, /tcp:/);
-  const wrong = await run(['demo'], '', { KEYCHAINDB_HTTP_PORT: 'http' });
+  const wrong = await run(['demo'], { env: { KEYCHAINDB_HTTP_PORT: 'http' } });
   t.match(wrong, { code: 2, stderr: /KEYCHAINDB_HTTP_PORT/ });
 });
 
@@ -120,7 +89,7 @@ async function transactions(t: Test, at: readonly string[]): Promise<void> {
   const refused = { code: 3, stdout: '', stderr: /CONDITION_FAILED: the key exists/ };
   t.match(await run(['cas', 'lock', '0', 'yours', ...at]), refused);
   const [revision = ''] = created.stdout.match(/\d+/) ?? [];
-  t.match(await run(['cas', 'lock', revision, '-', ...at], 'still mine'), { code: 0 });
+  t.match(await run(['cas', 'lock', revision, '-', ...at], { input: 'still mine' }), { code: 0 });
   t.match(await run(['incr', 'n', ...at]), { code: 0, stdout: '1\n' });
   t.match(await run(['incr', 'n', '-5', ...at]), { code: 0, stdout: '-4\n' });
   t.match(await run(['incr', 'n', 'x', ...at]), { code: 2, stderr: /an integer of 64 bits/ });
@@ -135,15 +104,15 @@ async function transactions(t: Test, at: readonly string[]): Promise<void> {
     ],
   };
   const input = JSON.stringify(body);
-  const ran = await run(['txn', ...at], input);
+  const ran = await run(['txn', ...at], { input });
   t.match(ran, {
     code: 0,
     stdout: /^success, revision \d+\n1: still mine!\n2: deleted\n3: -\n$/,
   });
-  t.match(await run(['txn', ...at], input), { code: 0, stdout: /^failure, revision \d+\n$/ });
-  const json = await run(['txn', ...at, '-o', 'json'], input);
+  t.match(await run(['txn', ...at], { input }), { code: 0, stdout: /^failure, revision \d+\n$/ });
+  const json = await run(['txn', ...at, '-o', 'json'], { input });
   t.match(JSON.parse(json.stdout), { succeeded: false, results: [] });
-  t.match(await run(['txn', ...at], 'compare'), {
+  t.match(await run(['txn', ...at], { input: 'compare' }), {
     code: 2,
     stderr: /BAD_REQUEST: stdin: it is not JSON: .* line 1, column 1/,
   });
@@ -174,8 +143,7 @@ async function leases(t: Test, at: readonly string[]): Promise<void> {
 }
 
 t.test('a cluster by its verbs', async (t) => {
-  const lab = await Lab.start();
-  t.teardown(() => lab.stop());
+  const lab = await startLab(t);
   const [proxy] = lab.of('proxy');
   const at = ['--endpoints', proxy?.grpc ?? ''];
 
@@ -184,7 +152,7 @@ t.test('a cluster by its verbs', async (t) => {
       code: 0,
       stdout: /^revision \d+\n$/,
     });
-    t.match(await run(['put', 'piped', '-', ...at], 'from stdin'), { code: 0 });
+    t.match(await run(['put', 'piped', '-', ...at], { input: 'from stdin' }), { code: 0 });
     t.match(await run(['get', 'greeting', ...at]), { code: 0, stdout: /^hello$/ });
     t.match(await run(['get', 'piped', ...at]), { code: 0, stdout: /^from stdin$/ });
     const json = await run(['get', 'greeting', ...at, '-o', 'json']);
@@ -238,8 +206,7 @@ t.test('a cluster by its verbs', async (t) => {
 });
 
 t.test('a process that cannot take its place says why, and ends', async (t) => {
-  const lab = await Lab.start();
-  t.teardown(() => lab.stop());
+  const lab = await startLab(t);
 
   t.test('a port in use names its flag', async (t) => {
     const server = createServer();
@@ -279,17 +246,14 @@ t.test('a process that cannot take its place says why, and ends', async (t) => {
   });
 
   t.test('a node ignores the coordinators of another cluster, and names them', async (t) => {
-    const strange = await Lab.start({ nodes: 1, coordinators: 1 });
-    t.teardown(() => strange.stop());
+    const strange = await startLab(t, { nodes: 1, coordinators: 1 });
     await lab.kill('node-3');
     const [coordinator] = strange.of('coordinator');
     const args = argsOf(lab, 'node-3', { '--coordinators': coordinator?.grpc ?? '' });
-    const child = spawn(process.execPath, [main, ...args], { stdio: ['ignore', 'ignore', 'pipe'] });
-    lab.adopt('node-3', child);
+    lab.named('node-3').argv = [process.execPath, main, ...args];
+    const child = lab.start('node-3');
     const named = new RegExp(`at ${coordinator?.grpc} belongs to cluster [0-9a-f]{32}`);
-    await new Promise<void>((resolve) =>
-      child.stderr.on('data', (chunk: Buffer) => named.test(chunk.toString()) && resolve()),
-    );
+    await lab.logs('node-3', named);
     // Its data directory names the coordinators of its own cluster.
     await lab.until(
       'node-3 is heard',
@@ -307,8 +271,7 @@ function newestWal(dataDir: string): string {
 }
 
 t.test('damage on the disk is noticed, named, and never served', async (t) => {
-  const lab = await Lab.start();
-  t.teardown(() => lab.stop());
+  const lab = await startLab(t);
   const client = lab.client();
   for (let i = 0; i < 200; i += 1) await client.put(`key-${i}`, `value-${i}`);
 
@@ -320,17 +283,8 @@ t.test('damage on the disk is noticed, named, and never served', async (t) => {
     const middle = Math.floor(bytes.byteLength / 2);
     bytes[middle] = (bytes[middle] ?? 0) ^ 0xff;
     writeFileSync(wal, bytes);
-    const begun = new Promise<string>((resolve) => {
-      const [command = '', ...args] = lab.named('node-2').argv;
-      const child = spawn(command, args, { stdio: ['ignore', 'ignore', 'pipe'] });
-      lab.adopt('node-2', child);
-      let text = '';
-      child.stderr.on('data', (chunk: Buffer) => {
-        text += chunk.toString();
-        if (text.includes('damaged')) resolve(text);
-      });
-    });
-    t.match(await begun, /the store in .* is damaged .*resyncs/);
+    lab.start('node-2');
+    t.match(await lab.logs('node-2', /damaged/), /the store in .* is damaged .*resyncs/);
     await lab.serving(['node-1', 'node-2', 'node-3']);
     let right = 0;
     for (let i = 0; i < 200; i += 1) {

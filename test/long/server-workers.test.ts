@@ -1,19 +1,15 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import t from 'tap';
 import type { StatusReport } from '../../src/api/status/report.js';
 import { until } from '../../tools/lab/base/until.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
-import { Load } from '../../tools/lab/processes/load.js';
-import { Recorder } from '../../tools/lab/processes/recorder.js';
+import { isRunning } from '../../tools/lab/processes/cluster.js';
 import { childrenOf } from '../../tools/lab/processes/usage.js';
-import { endsAllRight } from '../support/all-right.js';
-import { ask, isRunning, traced } from '../support/asking.js';
+import { startLoad } from '../support/all-right.js';
+import { ask, traced } from '../support/asking.js';
+import { startLab } from '../support/labs.js';
 
 /* Servers with two workers each: clients are served by the workers, and see one server. */
 
-const lab = await Lab.start({ servers: 3, workers: 2 });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { servers: 3, workers: 2 });
 const server = lab.named('server-1');
 const ids = lab.processes.map(({ id }) => id);
 const client = lab.client({ endpoints: [server.grpc] });
@@ -68,7 +64,7 @@ t.test('status is that of the cluster, and a log level that of the whole server'
   const other = lab.client({ endpoints: [lab.named('server-3').grpc] });
   t.match(await other.setLogLevel('debug', 'server-1'), { before: 'info' });
   for (let n = 0; n < 4; n += 1) await ask(server.grpc, '/v1/keys/key');
-  const lines = readFileSync(join(lab.dir, 'server-1.log'), 'utf8').split('\n');
+  const lines = lab.log('server-1').split('\n');
   for (const instance of ['server-1/1', 'server-1/2']) {
     const isOf = (line: string): boolean => line.includes(`"instance":"${instance}"`);
     t.ok(lines.some((line) => isOf(line) && line.includes('"msg":"answered"')));
@@ -91,13 +87,7 @@ t.test('a worker that dies is replaced, and its server stays in the chain', asyn
 });
 
 t.test('servers restart one after the other, and no request fails', async (t) => {
-  const recorder = new Recorder();
-  const load = new Load({
-    clients: [lab.client()],
-    ...{ readsPerSecond: 100, writesPerSecond: 40, keys: 40, recorder },
-  });
-  await load.prepare();
-  load.start();
+  const endLoad = await startLoad(lab, { readsPerSecond: 100, writesPerSecond: 40, keys: 40 });
   for (const id of ['server-1', 'server-2']) {
     const workers = workersOf(id);
     t.equal(workers.length, 2);
@@ -109,7 +99,7 @@ t.test('servers restart one after the other, and no request fails', async (t) =>
     lab.start(id);
     await lab.serving(ids);
   }
-  await endsAllRight(t, lab, load, recorder);
+  await endLoad(t);
 });
 
 t.test('workers end when their server is gone', async () => {

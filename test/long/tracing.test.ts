@@ -1,17 +1,17 @@
-import { execFile, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { chmod } from 'node:fs/promises';
 import t from 'tap';
-import { Lab, main } from '../../tools/lab/processes/cluster.js';
+import { until } from '../../tools/lab/base/until.js';
+import { main } from '../../tools/lab/processes/cluster.js';
+import { runCommand as run } from '../support/commands.js';
+import { startLab } from '../support/labs.js';
 import { type CollectedSpan, startCollector } from '../telemetry/collector.js';
 
 /* The spans that the processes of a real demo export, as a collector with OpenTelemetry's own definitions reads them. */
 
 const collector = await startCollector();
-const lab = await Lab.start({ nodes: 5, args: ['--otlp', collector.httpUrl] });
-t.teardown(async () => {
-  await lab.stop();
-  await collector.close();
-});
+t.teardown(() => collector.close());
+const lab = await startLab(t, { nodes: 5, args: ['--otlp', collector.httpUrl] });
 const [proxy] = lab.of('proxy');
 const http = proxy?.http ?? '';
 const client = lab.client();
@@ -274,28 +274,16 @@ t.test('views, joins and elections are traces of their own', async (t) => {
   t.ok(collector.spans.some(({ parentId }) => parentId === join?.spanId));
 });
 
-/** Runs a verb. Resolves with its output and its exit code. */
-function run(
-  args: readonly string[],
-  env: NodeJS.ProcessEnv = process.env,
-): Promise<{ readonly code: number; readonly out: string; readonly err: string }> {
-  return new Promise((resolve) => {
-    execFile(process.execPath, [main, ...args], { env }, (error, out, err) => {
-      resolve({ code: typeof error?.code === 'number' ? error.code : 0, out, err });
-    });
-  });
-}
-
 const endpoints = ['--endpoints', proxy?.grpc ?? ''];
 
 t.test('put --trace draws the whole way', async (t) => {
-  const { code, out } = await run(['put', ...endpoints, '--trace', 'drawn', 'v']);
+  const { code, stdout: out } = await run(['put', ...endpoints, '--trace', 'drawn', 'v']);
   t.equal(code, 0);
   for (const node of nodes) t.match(out, new RegExp(`chain\\.(write|apply) +${node} `));
   t.match(out, /^revision \d+\ntrace [0-9a-f]{32} /);
   const traceId = /trace ([0-9a-f]{32})/.exec(out)?.[1] ?? '';
   const drawn = await run(['trace', ...endpoints, traceId, '-o', 'json']);
-  const { data } = JSON.parse(drawn.out) as { data: { traceID: string; spans: unknown[] }[] };
+  const { data } = JSON.parse(drawn.stdout) as { data: { traceID: string; spans: unknown[] }[] };
   t.equal(data[0]?.traceID, traceId);
   t.ok((data[0]?.spans.length ?? 0) >= 26);
 });
@@ -313,14 +301,14 @@ t.test('what can’t be shown or set is said, with its exit code', async (t) => 
   for (const [args, code, message] of cases) {
     const ran = await run(args);
     t.equal(ran.code, code, args.join(' '));
-    t.match(ran.err, message);
+    t.match(ran.stderr, message);
   }
 });
 
 t.test('the log level of every process changes while it runs', async (t) => {
   for (const id of ['proxy-1', 'node-3', 'coordinator-2']) {
     const there = await run(['log-level', ...endpoints, 'debug', '--process', id]);
-    t.equal(there.out, `${id}: info → debug\n`);
+    t.equal(there.stdout, `${id}: info → debug\n`);
     await run(['log-level', ...endpoints, 'info', '--process', id]);
   }
 });
@@ -372,10 +360,7 @@ t.test(
     const page = link.slice(0, link.indexOf('/trace/'));
     t.match(said, `Jaeger runs: ${page}`);
     const came = async (): Promise<number> => Number(await (await fetch(page)).text());
-    const until = performance.now() + 10_000;
-    while ((await came()) === 0 && performance.now() < until) {
-      await new Promise((resolve) => setTimeout(resolve, 50));
-    }
+    await until('spans come', async () => (await came()) > 0, 10_000);
     t.ok((await came()) > 0, 'spans came to its collector');
     demo.kill('SIGTERM');
     await ended;
@@ -384,7 +369,8 @@ t.test(
 );
 
 t.test('demo --jaeger says what is missing', async (t) => {
-  const none = await run(['demo', '--jaeger', '--data-dir', t.testdir()], { PATH: '/nowhere' });
+  const env = { PATH: '/nowhere', JAEGER_BIN: undefined };
+  const none = await run(['demo', '--jaeger', '--data-dir', t.testdir()], { env });
   t.equal(none.code, 2);
-  t.match(none.err, /there is no `jaeger`.*JAEGER_BIN/);
+  t.match(none.stderr, /there is no `jaeger`.*JAEGER_BIN/);
 });

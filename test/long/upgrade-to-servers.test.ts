@@ -1,19 +1,17 @@
 import { mkdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { Lab, type LabProcess, main } from '../../tools/lab/processes/cluster.js';
+import { type LabProcess, main } from '../../tools/lab/processes/cluster.js';
 import { formerRelease } from '../../tools/lab/processes/former-release.js';
-import { Load } from '../../tools/lab/processes/load.js';
-import { Recorder } from '../../tools/lab/processes/recorder.js';
-import { endsAllRight } from '../support/all-right.js';
+import { startLoad } from '../support/all-right.js';
+import { startLab } from '../support/labs.js';
 
 /*
  * Three machines run a coordinator, a node and a proxy each, all of the former release. One machine after the other gets a
  * server in their place, while clients read and write.
  */
 
-const lab = await Lab.start({ from: formerRelease('0.1.0'), proxies: 3 });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { from: formerRelease('0.1.0'), proxies: 3 });
 const group = lab
   .of('coordinator')
   .map(({ id, grpc }) => `${id}=${grpc}`)
@@ -36,21 +34,14 @@ async function serverOf(machine: number): Promise<LabProcess> {
 }
 
 t.test('servers replace separate processes, and no request fails', async (t) => {
-  const recorder = new Recorder();
-  const load = new Load({
-    clients: [lab.client()],
-    ...{ readsPerSecond: 70, writesPerSecond: 30, keys: 40, recorder },
-  });
-  await load.prepare();
-  load.start();
+  const endLoad = await startLoad(lab, { readsPerSecond: 70, writesPerSecond: 30, keys: 40 });
   for (const machine of [1, 2, 3]) {
     const node = `node-${machine}`;
     const ids = [node, `proxy-${machine}`, `coordinator-${machine}`];
     const before = (await lab.serving(['node-1', 'node-2', 'node-3'])).members;
     const { incarnation = 0 } = before.find(({ id }) => id === node) ?? {};
     for (const id of ids) {
-      lab.signal(id, 'SIGTERM');
-      await lab.gone(id);
+      await lab.kill(id, 'SIGTERM');
     }
     const server = await serverOf(machine);
     lab.add(server, ids);
@@ -60,5 +51,5 @@ t.test('servers replace separate processes, and no request fails', async (t) => 
       return isBack && members.length === 3 && members.every((m) => m.state === 1);
     });
   }
-  await endsAllRight(t, lab, load, recorder);
+  await endLoad(t);
 });

@@ -1,41 +1,29 @@
 import { spawnSync } from 'node:child_process';
-import { openSync } from 'node:fs';
-import { join } from 'node:path';
 import t from 'tap';
 import { recordLevelKnown } from '../../src/base/record-level.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
 import { formerRelease } from '../../tools/lab/processes/former-release.js';
-import { Load } from '../../tools/lab/processes/load.js';
-import { Recorder } from '../../tools/lab/processes/recorder.js';
-import { endsAllRight } from '../support/all-right.js';
+import { startLoad } from '../support/all-right.js';
+import { startLab } from '../support/labs.js';
 
 /* A cluster of the former release gets this program, one process after the other, while clients read and write. */
 
 const former = formerRelease('0.1.0');
-const lab = await Lab.start({ from: former, proxies: 2 });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { from: former, proxies: 2 });
 const nodes = lab.of('node').map(({ id }) => id);
 
 t.test('an upgrade step by step loses no write and fails no request', async (t) => {
-  const recorder = new Recorder();
-  const load = new Load({
-    clients: [lab.client()],
-    ...{ readsPerSecond: 100, writesPerSecond: 40, keys: 40, recorder },
-  });
-  await load.prepare();
-  load.start();
+  const endLoad = await startLoad(lab, { readsPerSecond: 100, writesPerSecond: 40, keys: 40 });
   for (const { id } of [...lab.of('coordinator'), ...lab.of('node'), ...lab.of('proxy')]) {
     const before = (await lab.serving(nodes)).members.find((m) => m.id === id)?.incarnation ?? 0;
-    lab.signal(id, 'SIGTERM');
-    await lab.gone(id);
-    lab.start(id, openSync(join(lab.dir, `${id}.new.log`), 'a'));
+    await lab.kill(id, 'SIGTERM');
+    lab.start(id);
     // A node that has just ended stays a member for a moment.
     await lab.until(`${id} is back`, ({ members }) => {
       const isBack = members.every((m) => m.id !== id || m.incarnation > before);
       return isBack && members.length === nodes.length && members.every((m) => m.state === 1);
     });
   }
-  await endsAllRight(t, lab, load, recorder);
+  await endLoad(t);
 });
 
 t.test('records of the new release are written once every process reads them', async (t) => {

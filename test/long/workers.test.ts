@@ -1,26 +1,22 @@
-import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { Agent } from 'node:http';
-import { join } from 'node:path';
 import { ChannelCredentials, Metadata } from '@grpc/grpc-js';
 import t from 'tap';
 import type { ReadyNotice } from '../../src/cmd/terminal/process.js';
 import { KVClient } from '../../src/gen/keychaindb/v1/kv.js';
 import { until } from '../../tools/lab/base/until.js';
-import { Lab, main } from '../../tools/lab/processes/cluster.js';
+import { isRunning } from '../../tools/lab/processes/cluster.js';
 import { childrenOf } from '../../tools/lab/processes/usage.js';
-import { ask, isRunning, traced } from '../support/asking.js';
+import { ask, traced } from '../support/asking.js';
+import { runCommand } from '../support/commands.js';
+import { startLab } from '../support/labs.js';
 
 /* Several processes are one proxy: on one address, with one count, one end. */
 
-const lab = await Lab.start({ nodes: 1, coordinators: 1, workers: 2 });
-t.teardown(() => lab.stop());
+const lab = await startLab(t, { nodes: 1, coordinators: 1, workers: 2 });
 const proxy = lab.named('proxy-1');
-const coordinators = lab
-  .of('coordinator')
-  .map(({ grpc }) => grpc)
-  .join();
+const group = ['--coordinators', lab.addresses('coordinator').join()];
 const asker = lab.client();
 await asker.put('key', 'value');
 
@@ -45,38 +41,26 @@ function overOwnConnection(traceparent: string): Promise<unknown> {
   });
 }
 
-/** A separate proxy for the cluster, and its output. */
-interface OwnProxy {
-  readonly child: ChildProcess;
-  readonly said: () => string;
-  readonly ended: Promise<number | null>;
-}
-
-function start(args: readonly string[], detached = false): OwnProxy {
-  const line = [main, 'proxy', '--id', 'own', '--coordinators', coordinators, ...args];
-  const child = spawn(process.execPath, line, {
-    stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
-    detached,
-  });
-  let said = '';
-  child.stderr?.on('data', (chunk: Buffer) => {
-    said += chunk.toString();
-  });
-  const ended = once(child, 'close').then(([code]) => code as number | null);
-  t.teardown(async () => {
-    if (child.exitCode === null && child.signalCode === null) child.kill('SIGKILL');
-    await ended;
-  });
-  return { child, said: () => said, ended };
-}
-
-const anywhere = ['--listen', '127.0.0.1:0', '--http', '127.0.0.1:0'];
-
-async function ready({ child, ended, said }: OwnProxy): Promise<ReadyNotice> {
-  const gone = ended.then(() => Promise.reject(new Error(said())));
+/** Starts one more proxy with two workers, on ports that the system chooses. Resolves when it serves. */
+async function start(id: string, detached = false) {
+  const flags = ['--http', '127.0.0.1:0', '--workers', '2'];
+  await lab.addRole('proxy', id, { grpc: '127.0.0.1:0', group, flags, detached });
+  const child = lab.start(id);
+  const ended = once(child, 'exit').then(([code]) => code as number | null);
+  const gone = ended.then(() => Promise.reject(new Error(lab.log(id))));
   const [notice] = (await Promise.race([once(child, 'message'), gone])) as [ReadyNotice];
   await until('it serves', async () => (await ask(notice.http, '/readyz')).status === 200);
-  return notice;
+  const pid = child.pid ?? Number.NaN;
+  return { ...notice, child, pid, workers: childrenOf(pid), ended, said: () => lab.log(id) };
+}
+
+function refusesConnections(http: string): Promise<boolean> {
+  return until('nothing is taken any more', () =>
+    ask(http, '/livez').then(
+      () => false,
+      () => true,
+    ),
+  );
 }
 
 t.test('connections go to one worker after the other, over gRPC and HTTP', async (t) => {
@@ -112,7 +96,7 @@ t.test('metrics are the sum over all workers, whichever is asked', async (t) => 
 t.test('a log level is that of every worker', async (t) => {
   t.match(await asker.setLogLevel('debug', 'proxy-1'), { before: 'info' });
   for (let n = 0; n < 4; n += 1) await ask(proxy.http, '/v1/keys/key');
-  const lines = readFileSync(join(lab.dir, 'proxy-1.log'), 'utf8').split('\n');
+  const lines = lab.log('proxy-1').split('\n');
   for (const instance of ['proxy-1/1', 'proxy-1/2']) {
     const isOf = (line: string): boolean => line.includes(`"instance":"${instance}"`);
     t.ok(
@@ -124,11 +108,10 @@ t.test('a log level is that of every worker', async (t) => {
 });
 
 t.test('a worker that dies is replaced, and the others fail no request', async (t) => {
-  const own = start([...anywhere, '--workers', '2']);
-  const { grpc, http } = await ready(own);
+  const own = await start('own');
+  const { grpc, http, pid } = own;
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
   t.teardown(() => agent.destroy());
-  const pid = own.child.pid ?? 0;
   const gets = async (): Promise<number> => {
     const { text } = await ask(http, '/metrics', { agent });
     return Number(/^keychaindb_requests_total\{verb="get",code="OK".* (\d+)$/m.exec(text)?.[1]);
@@ -171,10 +154,9 @@ for (const [signal, isGroup] of [
   t.test(
     `${signal}${isGroup ? ' to the whole group' : ''}: what was taken is finished`,
     async (t) => {
-      const own = start([...anywhere, '--workers', '2'], true);
-      const { http } = await ready(own);
+      const own = await start(signal, true);
+      const { http, workers } = own;
       t.equal((own.said().match(/gRPC on/g) ?? []).length, 1, 'it says once that it is ready');
-      const workers = childrenOf(own.child.pid ?? 0);
       lab.signal('node-1', 'SIGSTOP');
       const writes = Array.from({ length: 4 }, (_, n) =>
         ask(http, `/v1/keys/${signal}-${n}`, { method: 'PUT', body: '{"value":"dg=="}' }),
@@ -184,13 +166,8 @@ for (const [signal, isGroup] of [
         const { text } = await ask(http, '/metrics');
         return /^keychaindb_node_in_flight\{.* 4$/m.test(text);
       });
-      process.kill((isGroup ? -1 : 1) * (own.child.pid ?? 0), signal);
-      await until('nothing is taken any more', () =>
-        ask(http, '/livez').then(
-          () => false,
-          () => true,
-        ),
-      );
+      process.kill((isGroup ? -1 : 1) * own.pid, signal);
+      await refusesConnections(http);
       lab.signal('node-1', 'SIGCONT');
       t.same(
         (await Promise.all(writes)).map(({ status }) => status),
@@ -203,9 +180,8 @@ for (const [signal, isGroup] of [
 }
 
 t.test('connections that wait for a worker at the end are served', async (t) => {
-  const own = start([...anywhere, '--workers', '2']);
-  const { http } = await ready(own);
-  const workers = childrenOf(own.child.pid ?? 0);
+  const own = await start('backlog');
+  const { http, workers } = own;
   for (const pid of workers) process.kill(pid, 'SIGSTOP');
   const reads = Array.from({ length: 12 }, () => ask(http, '/v1/keys/key'));
   const sockets = `:${Number(http.split(':')[1]).toString(16).toUpperCase().padStart(4, '0')}`;
@@ -230,9 +206,8 @@ t.test('connections that wait for a worker at the end are served', async (t) => 
 });
 
 t.test('a second SIGTERM ends all of them at once', async (t) => {
-  const own = start([...anywhere, '--workers', '2']);
-  const { http } = await ready(own);
-  const workers = childrenOf(own.child.pid ?? 0);
+  const own = await start('hasty');
+  const { http, workers } = own;
   lab.signal('node-1', 'SIGSTOP');
   t.teardown(() => lab.signal('node-1', 'SIGCONT'));
   const write = ask(http, '/v1/keys/second', { method: 'PUT', body: '{"value":"dg=="}' });
@@ -245,12 +220,7 @@ t.test('a second SIGTERM ends all of them at once', async (t) => {
     return /^keychaindb_node_in_flight\{.* 1$/m.test(text);
   });
   own.child.kill('SIGTERM');
-  await until('nothing is taken any more', () =>
-    ask(http, '/livez').then(
-      () => false,
-      () => true,
-    ),
-  );
+  await refusesConnections(http);
   own.child.kill('SIGTERM');
   t.equal(await own.ended, null);
   t.equal(own.child.signalCode, 'SIGTERM');
@@ -259,11 +229,9 @@ t.test('a second SIGTERM ends all of them at once', async (t) => {
 });
 
 t.test('workers end when the primary is gone', async () => {
-  const own = start([...anywhere, '--workers', '2']);
-  await ready(own);
-  const workers = childrenOf(own.child.pid ?? 0);
+  const own = await start('killed');
   own.child.kill('SIGKILL');
-  await until('they are gone', () => !workers.some(isRunning));
+  await until('they are gone', () => !own.workers.some(isRunning));
 });
 
 t.test('what keeps one from starting keeps all, and is said once', async (t) => {
@@ -271,9 +239,17 @@ t.test('what keeps one from starting keeps all, and is said once', async (t) => 
     ['--http', ['--listen', '127.0.0.1:0', '--http', proxy.http]],
     ['--listen', ['--listen', proxy.grpc, '--http', '127.0.0.1:0']],
   ] as const) {
-    const own = start([...args, '--workers', '3']);
-    t.equal(await own.ended, 1);
-    t.equal((own.said().match(/ADDRESS_IN_USE/g) ?? []).length, 1, own.said());
-    t.match(own.said(), flag);
+    const { code, stderr } = await runCommand([
+      'proxy',
+      '--id',
+      'own',
+      ...group,
+      ...args,
+      '--workers',
+      '3',
+    ]);
+    t.equal(code, 1);
+    t.equal((stderr.match(/ADDRESS_IN_USE/g) ?? []).length, 1, stderr);
+    t.match(stderr, flag);
   }
 });

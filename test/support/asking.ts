@@ -1,5 +1,7 @@
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { type Agent, request } from 'node:http';
+import { text } from 'node:stream/consumers';
 
 /** A traceparent that says "recorded", and its trace. */
 export function traced(): { readonly traceId: string; readonly traceparent: string } {
@@ -9,40 +11,23 @@ export function traced(): { readonly traceId: string; readonly traceparent: stri
 
 export interface Asked {
   readonly method?: string;
-  readonly body?: string;
+  readonly body?: Uint8Array | string;
   readonly headers?: Readonly<Record<string, string>>;
   /** Without an agent the request has a connection of its own. */
   readonly agent?: Agent;
 }
 
-/** One HTTP request. */
-export function ask(
+/** One HTTP request. The path is sent as it is, without normalizing it. */
+export async function ask(
   address: string,
   path: string,
   { method = 'GET', body, headers = {}, agent }: Asked = {},
 ): Promise<{ readonly status: number; readonly text: string }> {
   const [host, port] = address.split(':');
-  return new Promise((resolve, reject) => {
-    const options = { host, port, method, path, headers, agent: agent ?? (false as const) };
-    const sent = request(options, (response) => {
-      let text = '';
-      response.setEncoding('utf8');
-      response.on('data', (chunk: string) => {
-        text += chunk;
-      });
-      response.on('end', () => resolve({ status: response.statusCode ?? 0, text }));
-      response.on('error', reject);
-    });
-    sent.on('error', reject);
-    sent.end(body);
-  });
-}
-
-export function isRunning(pid: number): boolean {
-  try {
-    process.kill(pid, 0);
-    return true;
-  } catch {
-    return false;
-  }
+  const sent = request({ host, port, method, path, headers, agent: agent ?? false }).end(body);
+  const [response] = await once(
+    sent.on('error', () => undefined),
+    'response',
+  );
+  return { status: response.statusCode, text: await text(response) };
 }

@@ -1,15 +1,10 @@
-import { execFile } from 'node:child_process';
 import { setTimeout } from 'node:timers/promises';
 import type { Test } from 'tap';
 import { connect, type KeychainClient } from '../../src/client/client.js';
 import { until } from '../../tools/lab/base/until.js';
-import { type Lab, main } from '../../tools/lab/processes/cluster.js';
-
-export interface Ran {
-  readonly code: number;
-  readonly stdout: string;
-  readonly stderr: string;
-}
+import type { Lab } from '../../tools/lab/processes/cluster.js';
+import { type Ran, runCommand } from './commands.js';
+import { enableUsers } from './labs.js';
 
 const password = 'secret-pw';
 /** Milliseconds between two writes. */
@@ -55,10 +50,7 @@ export class Operated {
   }
 
   async enableUsers(id: string): Promise<void> {
-    const { auth } = this.client(id);
-    await auth.addUser('root', password);
-    await auth.grantRole('root', 'root');
-    await auth.enable();
+    await enableUsers(this.client(id), password);
     this.#hasUsers = true;
   }
 
@@ -66,21 +58,11 @@ export class Operated {
   run(at: readonly string[], ...words: readonly string[]): Promise<Ran> {
     const { tls, dir: cwd } = this.lab;
     const env = {
-      ...process.env,
       KEYCHAINDB_ENDPOINTS: at.map((id) => this.lab.named(id).grpc).join(),
       ...(tls && { KEYCHAINDB_CACERT: tls.ca, KEYCHAINDB_CERT: tls.cert, KEYCHAINDB_KEY: tls.key }),
       ...(this.#hasUsers && { KEYCHAINDB_USER: 'root', KEYCHAINDB_PASSWORD_FILE: '-' }),
     };
-    return new Promise((resolve) => {
-      const { stdin } = execFile(
-        process.execPath,
-        [main, ...words],
-        { cwd, env },
-        (error, stdout, stderr) =>
-          resolve({ code: error === null ? 0 : Number(error.code ?? 1), stdout, stderr }),
-      );
-      stdin?.on('error', () => undefined).end(`${password}\n`);
-    });
+    return runCommand(words, { cwd, env, input: `${password}\n` });
   }
 
   /** `member remove`, then the server is stopped and its disk deleted. */

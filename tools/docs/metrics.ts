@@ -1,10 +1,5 @@
-import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
-import type { IncomingMessage } from 'node:http';
-import { get, request } from 'node:https';
-import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
 import { Lab } from '../lab/processes/cluster.js';
+import { filesOf } from '../lab/processes/command-lines.js';
 import { code, page, prose } from './markdown.js';
 
 /** Labels that every value has, and the one of a histogram's buckets. */
@@ -15,23 +10,11 @@ export async function metricsPage(): Promise<string> {
   const calm = ['--detection-ms', '30000'];
   const lab = await Lab.start({ servers: 1, args: ['--secure', '--no-users', ...calm] });
   try {
-    const certs = join(lab.dir, 'certs');
-    const [ca, cert, key] = ['ca.crt', 'admin.crt', 'admin.key'].map((name) => join(certs, name));
-    lab.tls = { ca, cert, key };
+    lab.tls = filesOf(lab, 'admin');
     // Metrics of requests show their labels after the first one.
     await lab.client({ timeoutMs: 60_000 }).put('key', 'value');
-    const [caPem, certPem, keyPem] = [ca, cert, key].map((file = '') => readFileSync(file));
-    const tls = { ca: caPem, cert: certPem, key: keyPem };
-    const asked = request(`https://${lab.processes[0]?.grpc}/v3/maintenance/status`, {
-      ...tls,
-      method: 'POST',
-    });
-    await text((await once(asked.end('{}'), 'response'))[0]);
-    const url = `https://${lab.processes[0]?.grpc}/metrics`;
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      get(url, tls, resolve).on('error', reject);
-    });
-    return pageOf(await text(response));
+    await lab.json('server-1', '/v3/maintenance/status', {});
+    return pageOf(await lab.metrics('server-1'));
   } finally {
     await lab.stop();
   }

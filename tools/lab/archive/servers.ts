@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Lab, type ServersOptions } from '../processes/cluster.js';
-import { runVerb } from '../processes/restored.js';
+import { restoreInto } from '../processes/restored.js';
 
 /** Makes a key file, which all later child processes use. Returns its path. */
 export function useArchiveKey(dir: string): string {
@@ -26,20 +26,8 @@ export async function loseAll(lab: Lab): Promise<void> {
 }
 
 /** Runs `archive restore` for the server s1. */
-export function restoreFirst(
-  lab: Lab,
-  url: string,
-  ...flags: readonly string[]
-): ReturnType<typeof runVerb> {
-  const place = [
-    '--data-dir',
-    lab.named('s1').dataDir,
-    '--id',
-    's1',
-    '--peer-listen',
-    lab.peer('s1'),
-  ];
-  return runVerb('archive', 'restore', url, ...place, ...flags);
+export function restoreFirst(lab: Lab, url: string, ...flags: readonly string[]) {
+  return restoreInto(lab, 's1', 'archive', 'restore', url, ...flags);
 }
 
 /** Resolves when `status` says that the archive has this revision, and all other commits. */

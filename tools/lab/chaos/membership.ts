@@ -2,9 +2,8 @@
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type KeychainClient, KeychainError, type View } from '../../../src/client/client.js';
-import { freeAddresses } from '../../../src/net/socket/free-ports.js';
 import type { SeededRandom } from '../base/seeded-random.js';
-import { type Lab, main, servingIds } from '../processes/cluster.js';
+import { type Lab, servingIds } from '../processes/cluster.js';
 import { memberAt, places } from '../processes/kill-in-turn.js';
 import { usage } from '../processes/usage.js';
 import { flags } from './flags.js';
@@ -120,12 +119,8 @@ class Operator {
     const lab = this.#lab;
     this.#added += 1;
     const id = `n${this.#added}`;
-    const [grpc = ''] = await freeAddresses(1);
-    const dataDir = join(lab.dir, id);
-    const argv = [process.execPath, main, 'node', '--id', id, '--listen', grpc];
-    const coordinators = lab.of('coordinator').map((each) => each.grpc);
-    argv.push('--data-dir', dataDir, '--coordinators', coordinators.join());
-    lab.add({ role: 'node', id, grpc, http: grpc, dataDir, argv, pid: 0 });
+    const group = ['--coordinators', lab.addresses('coordinator').join()];
+    const { grpc } = await lab.addRole('node', id, { group });
     lab.start(id);
     await this.#client.addMember(id, grpc);
     return id;

@@ -41,6 +41,8 @@ export interface Extras {
   env?: NodeJS.ProcessEnv;
   /** The words before its command. */
   wrapper?: readonly string[];
+  /** It leads a process group of its own. */
+  detached?: boolean;
 }
 
 /** A process of the cluster, as cluster.json names it. */
@@ -284,6 +286,20 @@ export class Lab {
     return this.named(id);
   }
 
+  /** Adds a separate coordinator, node or proxy without starting it. It listens on a free port, unless `grpc` is given. */
+  async addRole(
+    role: Exclude<LabProcess['role'], 'server'>,
+    id: string,
+    given: Extras & Pick<NewServer, 'grpc'>,
+  ): Promise<LabProcess> {
+    const { grpc = await unusedAddress() } = given;
+    const dataDir = join(this.dir, id);
+    const argv = [process.execPath, main, role, '--id', id, '--listen', grpc];
+    if (role !== 'proxy') argv.push('--data-dir', dataDir);
+    this.add({ ...given, role, id, grpc, http: grpc, dataDir, argv, pid: 0 }, [id]);
+    return this.named(id);
+  }
+
   /** Adds a process, which runs once `start` was called for it, in the place of those that it replaces. */
   add(process_: LabProcess, replaced: readonly string[] = []): void {
     for (const id of replaced) this.forget(id);
@@ -315,6 +331,11 @@ export class Lab {
     ];
   }
 
+  /** The gRPC addresses of the processes with a role. */
+  addresses(role: LabProcess['role']): string[] {
+    return this.of(role).map(({ grpc }) => grpc);
+  }
+
   named(id: string): LabProcess {
     const found = this.processes.find((process_) => process_.id === id);
     if (found === undefined) throw new Error(`there is no process ${id}`);
@@ -335,7 +356,7 @@ export class Lab {
   client(
     options: { readonly endpoints?: readonly string[]; readonly timeoutMs?: number } = {},
   ): KeychainClient {
-    const endpoints = options.endpoints ?? this.of('proxy').map(({ grpc }) => grpc);
+    const endpoints = options.endpoints ?? this.addresses('proxy');
     const { timeoutMs } = options;
     const { tls } = this;
     const client = connect({
@@ -363,6 +384,20 @@ export class Lab {
     const sent = request(url, { ...options, ca, cert, key, agent: false }).end(init.body);
     const [response] = await once(sent, 'response');
     return new Response((await text(response)) || null, { status: response.statusCode });
+  }
+
+  /** The JSON of a response with any status. With a body the request is a POST. */
+  async json<Json = Record<string, unknown>>(
+    id: string,
+    path: string,
+    body?: object,
+  ): Promise<Json> {
+    const init = body && { method: 'POST', body: JSON.stringify(body) };
+    return (await (await this.fetch(id, path, init)).json()) as Json;
+  }
+
+  async metrics(id: string): Promise<string> {
+    return (await this.fetch(id, '/metrics')).text();
   }
 
   /** Resolves with the first status report of this process that is as wanted. */
@@ -396,7 +431,7 @@ export class Lab {
   }
 
   isRunning(id: string): boolean {
-    return exists(this.named(id).pid);
+    return isRunning(this.named(id).pid);
   }
 
   /** The ids of the processes that do not run. */
@@ -426,16 +461,18 @@ export class Lab {
   }
 
   /** Starts a process. Its output is appended to its log, or goes to the file descriptor `output`. */
-  start(id: string, output?: number): void {
-    const { wrapper = [], argv, group = [], flags = [], env } = this.named(id);
+  start(id: string, output?: number): ChildProcess {
+    const { wrapper = [], argv, group = [], flags = [], env, detached = false } = this.named(id);
     const [command = '', ...args] = [...wrapper, ...argv, ...group, ...flags];
     const log = output ?? openSync(join(this.dir, `${id}.log`), 'a');
     const child = spawn(command, args, {
       stdio: ['ignore', log, log, 'ipc'],
       env: { ...process.env, ...this.#options.env, ...env },
+      detached,
     });
     if (output === undefined) closeSync(log);
     this.adopt(id, child);
+    return child;
   }
 
   /** Starts these processes, or all, and waits until they are ready. */
@@ -477,10 +514,7 @@ export class Lab {
     isSo: (view: View) => boolean | Promise<boolean>,
     timeoutMs = 30_000,
   ): Promise<View> {
-    const client = this.client({
-      endpoints: this.of('coordinator').map(({ grpc }) => grpc),
-      timeoutMs: 2_000,
-    });
+    const client = this.client({ endpoints: this.addresses('coordinator'), timeoutMs: 2_000 });
     const poll = async (): Promise<View> => {
       const view = await client.members();
       if (await isSo(view)) return view;
@@ -542,7 +576,7 @@ async function unusedAddress(host?: string): Promise<string> {
 }
 
 /** A process that never ran has the pid 0, which `kill` takes for our own process group. */
-function exists(pid: number): boolean {
+export function isRunning(pid: number): boolean {
   try {
     return pid !== 0 && process.kill(pid, 0);
   } catch {
@@ -551,5 +585,5 @@ function exists(pid: number): boolean {
 }
 
 async function gone(pid: number): Promise<void> {
-  while (exists(pid)) await setTimeout(5);
+  while (isRunning(pid)) await setTimeout(5);
 }
