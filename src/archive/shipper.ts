@@ -1,5 +1,5 @@
 import { readShareDefault } from '../backup/copy.js';
-import type { Clock } from '../base/clock.js';
+import { type Clock, nextTurn } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { encoded } from '../base/message-writer.js';
 import { Pace } from '../base/pace.js';
@@ -393,7 +393,7 @@ export class Shipper {
       const writes = this.#committed - restedAt;
       restedAt = this.#committed;
       // Cached values are read without I/O, so the event loop needs a turn even if nobody has written.
-      return writes > 0 ? this.#pace.rest(writes) : new Promise((resolve) => clock.soon(resolve));
+      return writes > 0 ? this.#pace.rest(writes) : nextTurn(clock);
     };
     this.#snapshotRevision = revision;
     try {

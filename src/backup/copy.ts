@@ -1,6 +1,6 @@
 import { noBytes } from '../base/bytes.js';
 import { type Clock, pause } from '../base/clock.js';
-import { KeychainError } from '../base/errors.js';
+import { isUnanswered, KeychainError } from '../base/errors.js';
 import { restMsAfter } from '../base/pace.js';
 import { version } from '../base/version.js';
 import type { KeychainClient } from '../client/keychain-client.js';
@@ -155,10 +155,8 @@ async function readPage(
       return { ...answer, node, tookMs: clock.monotonic() - began };
     } catch (thrown) {
       node = undefined;
-      const { status, reason } = KeychainError.from(thrown);
-      const isPassing = status === 'UNAVAILABLE' || status === 'DEADLINE_EXCEEDED';
-      const isGone = reason === 'MEMBER_NOT_FOUND';
-      if (!(isPassing || isGone) || clock.monotonic() > until) throw thrown;
+      const isGone = KeychainError.from(thrown).reason === 'MEMBER_NOT_FOUND';
+      if (!(isUnanswered(thrown) || isGone) || clock.monotonic() > until) throw thrown;
     }
   }
 }

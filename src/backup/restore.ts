@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import type { Clock } from '../base/clock.js';
 import { recordLevelKnown } from '../base/record-level.js';
-import { foundLoneGroup } from '../coordinator/lone-group.js';
+import { foundLoneGroup, registryOf } from '../coordinator/lone-group.js';
 import { checkMember } from '../coordinator/registry/member-name.js';
 import { emptyRegistry } from '../coordinator/registry/registry-state.js';
 import type { SnapshotEnd } from '../gen/keychaindb/v1/backup.js';
@@ -73,11 +73,8 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
         },
       ],
     };
-    await foundLoneGroup({
-      ...{ dir: join(place, 'coordinator'), id, address, time: clock.wall() },
-      registry: { ...emptyRegistry, clusterId, view, incarnations: new Map([[id, 1]]) },
-      ...{ at: { generation: 1, index: 1 }, removed: [], term: 1 },
-    });
+    const group = { id, address, time: clock.wall(), registry: registryOf(view), removed: [] };
+    await foundLoneGroup({ ...group, dir: join(place, 'coordinator') });
     return { ...end, newRevision: revision, clusterId };
   });
 }

@@ -152,3 +152,9 @@ export function overloaded(message: string, actual: number, limit: number): Keyc
   const metadata = { limit: String(limit), actual: String(actual), flag: '' };
   return new KeychainError('OVERLOADED', message, metadata);
 }
+
+/** The cluster was unavailable, or did not answer in time: another try may succeed. */
+export function isUnanswered(thrown: unknown): boolean {
+  const { status } = KeychainError.from(thrown);
+  return status === 'UNAVAILABLE' || status === 'DEADLINE_EXCEEDED';
+}

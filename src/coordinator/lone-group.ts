@@ -1,25 +1,32 @@
 import { systemRandom } from '../base/random.js';
+import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import type { RaftSnapshot } from '../gen/keychaindb/v1/log.js';
 import { DataFolder, formatOfRecords, makeFolder } from '../log/data-folder.js';
 import { openLog } from '../log/open-log.js';
 import { RocksEngine } from '../log/rocks-engine.js';
 import { persist } from '../raft/durable-record.js';
 import { emptyDurable, evolve } from '../raft/state.js';
-import { encodeRegistry, type RegistryState } from './registry/registry-state.js';
+import { emptyRegistry, encodeRegistry, type RegistryState } from './registry/registry-state.js';
 
 export interface LoneGroup {
   readonly dir: string;
   readonly id: string;
   /** host:port at which the others reach this coordinator. */
   readonly address: string;
-  /** The registry that the group begins with, and the entry that it stands for. */
+  /** The registry that the group begins with, and the entry that it stands for: by default the first. */
   readonly registry: RegistryState;
-  readonly at: NonNullable<RaftSnapshot['at']>;
+  readonly at?: NonNullable<RaftSnapshot['at']>;
   readonly time: number;
   /** Ids that no coordinator may have any more. */
   readonly removed: readonly string[];
-  /** Higher than every term in which a member of this id has voted. */
-  readonly term: number;
+  /** Higher than every term in which a member of this id has voted; by default 1. */
+  readonly term?: number;
+}
+
+/** The registry of a group that knows nothing but this view. */
+export function registryOf(view: View): RegistryState {
+  const incarnations = new Map([...view.members, ...view.others].map((m) => [m.id, m.incarnation]));
+  return { ...emptyRegistry, clusterId: view.clusterId, view, incarnations };
 }
 
 /** Makes the data folder of a coordinator that forms a group alone, and knows a registry from the beginning. */
@@ -38,7 +45,15 @@ export async function storeLoneGroup(
   folder: DataFolder,
   group: Omit<LoneGroup, 'dir'>,
 ): Promise<void> {
-  const { id, address, registry, at, time, removed, term } = group;
+  const {
+    id,
+    address,
+    registry,
+    at = { generation: 1, index: 1 },
+    time,
+    removed,
+    term = 1,
+  } = group;
   const { clusterId, view } = registry;
   await folder.bindCluster(clusterId);
   if (view.records > 0) await folder.raiseFormat(formatOfRecords(view.records));
@@ -56,6 +71,6 @@ export async function storeLoneGroup(
   await log.close();
 }
 
-function rethrow(error: unknown): never {
+export function rethrow(error: unknown): never {
   throw error;
 }

@@ -6,7 +6,7 @@ import { type Network, TransportError } from '../rpc/network.js';
 
 /**
  * Asks a coordinator, also this one, to mark its folder for records of this level; resolves when the folder is marked. Rejects if the
- * coordinator runs an older program, or does not answer in time.
+ * coordinator can't read them, lacks the method, or does not answer in time.
  */
 export type PrepareRecords = (address: string, records: number, timeoutMs: number) => Promise<void>;
 

@@ -54,15 +54,14 @@ export interface Applied {
   readonly state: RegistryState;
   readonly reason: string;
   readonly message: string;
-  readonly view: View;
 }
 
 /** Applies one entry: for the state machine, and for tools that replay a log. */
-export function applyCommand(state: RegistryState, payload: Uint8Array, at: number): Applied {
+function applyCommand(state: RegistryState, payload: Uint8Array, at: number): Applied {
   const { events, reason, message } = decide(state, RegistryCommand.decode(payload));
   const next = events.reduce((before, event) => evolve(before, event, at), state);
   if (next !== state) assertView(state.view, next.view);
-  return { state: next, reason, message, view: next.view };
+  return { state: next, reason, message };
 }
 
 /** Applies one entry of a coordinator's log to the registry; undefined for a leader's own entry. */

@@ -66,10 +66,6 @@ const commandTimeoutMs = 2_000;
 /** Milliseconds that another coordinator may take to prepare for records of a new level. */
 const prepareMs = 1_000;
 
-export function startCoordinator(options: CoordinatorOptions): CoordinatorHandle {
-  return new CoordinatorHandle(options);
-}
-
 /** One coordinator: the loop of its detector, the streams of the nodes, and the views that proxies watch. */
 export class CoordinatorHandle {
   /** Emits the present view first, if there is one; epochs only grow. */

@@ -14,6 +14,7 @@ import { isBlank, readDurable } from '../raft/durable-record.js';
 import type { ClusterVerbs } from '../retry/cluster-verbs.js';
 import { clusterHeader } from '../rpc/guard.js';
 import type { Network } from '../rpc/network.js';
+import { askAll } from './ask-all.js';
 
 export interface FreshCoordinator {
   readonly id: string;
@@ -43,10 +44,7 @@ export async function refuseLostFolder(
   own: FreshCoordinator,
 ): Promise<readonly ClusterStatusResponse[]> {
   const { id, dataDir, remedy, ask } = own;
-  const asked = await Promise.all(
-    addressesOf(own).map((address) => ask(address, askMs).catch(() => undefined)),
-  );
-  const answers = asked.flatMap((answer) => (answer === undefined ? [] : [answer]));
+  const { answers } = await askAll(addressesOf(own), (address) => ask(address, askMs));
   if (answers.some((answer) => hasVoted(answer, own))) {
     for (const address of new Set(answers.map(({ members }) => members[id] ?? ''))) {
       await refuseTwin(own, address);

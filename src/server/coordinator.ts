@@ -1,7 +1,7 @@
 import { distinctUntilChanged, map, type Observable } from 'rxjs';
 import { toHex } from '../base/bytes.js';
 import { type Cancel, pause } from '../base/clock.js';
-import { KeychainError } from '../base/errors.js';
+import { isUnanswered, KeychainError } from '../base/errors.js';
 import { recordLevelKnown } from '../base/record-level.js';
 import { commandLine } from '../base/shell-command.js';
 import { version } from '../base/version.js';
@@ -13,7 +13,7 @@ import {
   prepareMethod,
 } from '../coordinator/prepare-records.js';
 import { RegistryMachine } from '../coordinator/registry-machine.js';
-import { type CoordinatorHandle, startCoordinator } from '../coordinator/runtime.js';
+import { CoordinatorHandle } from '../coordinator/runtime.js';
 import { coordinatorMethods } from '../coordinator/service.js';
 import { auditMembers, coordinatorMetrics, traceCoordinator } from '../coordinator/telemetry.js';
 import type { RaftGroup } from '../gen/keychaindb/v1/log.js';
@@ -26,7 +26,6 @@ import { isBlank, readDurable } from '../raft/durable-record.js';
 import { isVoter } from '../raft/group.js';
 import { type RaftHandle, type RaftOptions, startRaft } from '../raft/runtime.js';
 import { currentGroup } from '../raft/state.js';
-import { retriedVerbs } from '../retry/cluster-verbs.js';
 import { type Method, stream } from '../rpc/method.js';
 import { storageMetrics } from '../telemetry/metrics.js';
 import { RequestMeter } from '../telemetry/request-meter.js';
@@ -40,6 +39,7 @@ import {
 import type { ServerConfig } from './config.js';
 import { watchCoordinatorStore } from './damaged-stores.js';
 import type { Host } from './host.js';
+import { verbsOf } from './host.js';
 import { probeMethod } from './reachable.js';
 import { recentMethod, recordChanges } from './recent.js';
 import { adoptStored } from './stored-cluster.js';
@@ -109,7 +109,7 @@ export class CoordinatorRole {
     // A machine may not reach its own address from inside.
     const prepareRecords: PrepareRecords = (address, records, timeoutMs) =>
       address === own.address ? raise(records) : askOther(address, records, timeoutMs);
-    const coordinator = startCoordinator({
+    const coordinator = new CoordinatorHandle({
       raft,
       registry,
       clock,
@@ -249,12 +249,7 @@ async function openVote(
   { engine, dir }: DataFolder,
   fatal: Host['fatal'],
 ): Promise<EventLog> {
-  const { log, durable } = await readVoterStore(engine, dir, fatal).catch(
-    async (error: unknown) => {
-      await engine.close();
-      throw error;
-    },
-  );
+  const { log, durable } = await readVoterStore(engine, dir, fatal);
   const known = currentGroup(durable).group.members.find((m) => m.id === own.id)?.address ?? '';
   try {
     const mayBeLost = isBlank(durable) && own.listed === undefined;
@@ -266,6 +261,7 @@ async function openVote(
   }
 }
 
+/** Closes the store if it rejects. */
 async function readVoterStore(engine: StorageEngine, dir: string, fatal: Host['fatal']) {
   try {
     await engine.verify?.(everything);
@@ -273,6 +269,7 @@ async function readVoterStore(engine: StorageEngine, dir: string, fatal: Host['f
     if (damage !== undefined) throw new KeychainError('CORRUPT', damage.message);
     return { log, durable: await readDurable(log) };
   } catch (error) {
+    await engine.close();
     const { message } = damageOf(error);
     throw new KeychainError(
       'CORRUPT',
@@ -285,12 +282,12 @@ async function readVoterStore(engine: StorageEngine, dir: string, fatal: Host['f
 async function joinGroup(
   { own, raft }: Voter,
   addresses: readonly string[],
-  { clock, network, handshake, telemetry }: Host,
+  host: Host,
 ): Promise<void> {
   const { id, address } = own;
-  const { log } = telemetry;
-  const cluster = () => handshake.cluster.id;
-  const verbs = retriedVerbs({ addresses, clock, network, cluster });
+  const { clock } = host;
+  const { log } = host.telemetry;
+  const verbs = verbsOf(addresses, host);
   const isMember = ({ members }: RaftGroup): boolean => members.some((m) => m.id === id);
   for (let waits = 0; !isMember(raft.appliedEntry.group); waits += 1) {
     // The log names this coordinator as a member, but that entry may still be cut: the next leader soon decides.
@@ -304,10 +301,9 @@ async function joinGroup(
       return;
     } catch (thrown) {
       const error = KeychainError.from(thrown);
-      const isPassing = error.status === 'UNAVAILABLE' || error.status === 'DEADLINE_EXCEEDED';
       // A voter with a new address: the leader learns the address when this voter stands for election.
       const isIn = isVoter(raft.status.group, id) && error.reason !== 'MEMBER_REMOVED';
-      if (!isPassing && !isIn && error.reason !== 'MEMBER_BEHIND') throw error;
+      if (!isUnanswered(error) && !isIn && error.reason !== 'MEMBER_BEHIND') throw error;
       log.warn({ reason: error.reason }, `not admitted yet: ${error.message}`);
       await pause(clock, joinPauseMs);
     }

@@ -9,9 +9,9 @@ import { everything, type Put } from '../log/engine.js';
 import { recordSponsor } from '../raft/durable-record.js';
 import { isVoter } from '../raft/group.js';
 import type { RaftHandle } from '../raft/runtime.js';
-import { type ClusterVerbs, retriedVerbs } from '../retry/cluster-verbs.js';
 import { askStatus, joinUnderFreeName } from './admission.js';
 import type { Host } from './host.js';
+import { verbsOf } from './host.js';
 import { dropCopiesWhenWhole } from './old-copies.js';
 
 /*
@@ -53,10 +53,6 @@ function isRepairable(error: unknown): error is KeychainError {
 export function repairable(error: unknown): KeychainError {
   if (isRepairable(error)) return error;
   throw error;
-}
-
-function verbsOf(addresses: readonly string[], { clock, network, handshake }: Host): ClusterVerbs {
-  return retriedVerbs({ addresses, clock, network, cluster: () => handshake.cluster.id });
 }
 
 /** Asks the leader for the other serving members, from which the node `id` could be resynced. Never rejects. */

@@ -11,6 +11,7 @@ import type { EventLog } from '../log/event-log.js';
 import type { Endpoint, Listener } from '../net/http/endpoint.js';
 import type { NodePlace } from '../proxy/routing/state.js';
 import type { RaftHandle } from '../raft/runtime.js';
+import { type ClusterVerbs, retriedVerbs } from '../retry/cluster-verbs.js';
 import type { ClientAuth } from '../rpc/client-auth.js';
 import type { CallMemory } from '../rpc/guard.js';
 import type { Handshake } from '../rpc/handshake.js';
@@ -126,4 +127,12 @@ export function hostOfRole(host: Host, role: 'coordinator' | 'node' | 'proxy', i
   const own = { service: `keychaindb-${role}`, instance: id };
   const metrics = host.telemetry.metrics.ofRole(own);
   return { ...host, telemetry: { ...host.telemetry, own, metrics } };
+}
+
+/** Asks these coordinators, or servers that know them. Those of another cluster refuse (R34). */
+export function verbsOf(
+  addresses: readonly string[],
+  { clock, network, handshake }: Host,
+): ClusterVerbs {
+  return retriedVerbs({ addresses, clock, network, cluster: () => handshake.cluster.id });
 }

@@ -3,9 +3,10 @@ import { pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { decodeRegistry } from '../coordinator/registry/registry-state.js';
 import { isVoter } from '../raft/group.js';
-import { type ClusterVerbs, retriedVerbs } from '../retry/cluster-verbs.js';
+import type { ClusterVerbs } from '../retry/cluster-verbs.js';
 import type { CoordinatorRole } from './coordinator.js';
 import type { ServerList } from './founding.js';
+import { verbsOf } from './host.js';
 import { type ClusterFacts, type JoiningStep, joiningStep } from './joining.js';
 import type { NodeRole } from './node.js';
 import type { PlaceOptions } from './place.js';
@@ -100,10 +101,10 @@ export async function completePlace(
   roles: RunningRoles,
 ): Promise<(() => Promise<void>) | undefined> {
   const { id, address, dataDir, host } = server;
-  const { clock, network, directories, handshake, telemetry } = host;
+  const { clock, directories, handshake, telemetry } = host;
   const others = [...server.cluster.values(), ...roles.coordinators].filter((at) => at !== address);
   const addresses = [...new Set(others), ...(roles.coordinator === undefined ? [] : [address])];
-  const verbs = retriedVerbs({ addresses, clock, network, cluster: () => handshake.cluster.id });
+  const verbs = verbsOf(addresses, host);
   const reason = new WaitReason(id, host);
   const wasPlaced = watchPlace(roles);
   const isOver = (): boolean => roles.isStopping() || wasPlaced();

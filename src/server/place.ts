@@ -1,16 +1,18 @@
 import { join as joinPath } from 'node:path';
 import { toHex } from '../base/bytes.js';
 import { pause } from '../base/clock.js';
-import { KeychainError } from '../base/errors.js';
+import { isUnanswered, KeychainError } from '../base/errors.js';
 import { commandLine } from '../base/shell-command.js';
 import { isChainFull } from '../coordinator/registry/member-name.js';
 import { CoordinatorService, type Member, type View } from '../gen/keychaindb/v1/coordinator.js';
 import type { DataFolder, FolderKind } from '../log/data-folder.js';
-import { type ClusterVerbs, retriedVerbs } from '../retry/cluster-verbs.js';
+import type { ClusterVerbs } from '../retry/cluster-verbs.js';
 import { askStatus, joinUnderFreeName } from './admission.js';
+import { askAll } from './ask-all.js';
 import type { CoordinatorConfig } from './config.js';
 import type { CoordinatorPlan } from './coordinator.js';
 import type { Directories, Host } from './host.js';
+import { verbsOf } from './host.js';
 import { checkReachable } from './reachable.js';
 import type { StoredCluster } from './stored-cluster.js';
 
@@ -142,14 +144,18 @@ export async function placeOfServer(options: PlaceOptions): Promise<Place> {
   return placed(await directories.open('coordinator', dataDir, name, false), false, coordinators);
 }
 
-/** host:port of the coordinators that the flags name, or that the node has stored. */
-export function knownCoordinators({
+/** host:port of the servers in the flags. */
+export function namedIn({
   cluster,
-  initialCluster = cluster,
+  initialCluster,
   join = [],
-  stored,
-}: PlaceOptions): readonly string[] {
-  return [...new Set([...(initialCluster?.values() ?? []), ...join, ...storedAddresses(stored)])];
+}: CoordinatorConfig): readonly string[] {
+  return [...((cluster ?? initialCluster)?.values() ?? []), ...join];
+}
+
+/** host:port of the coordinators that the flags name, or that the node has stored. */
+export function knownCoordinators(options: PlaceOptions): readonly string[] {
+  return [...new Set([...namedIn(options), ...storedAddresses(options.stored)])];
 }
 
 export function storedAddresses(stored: StoredCluster | undefined): readonly string[] {
@@ -166,8 +172,8 @@ interface Joined {
 
 /** Asks until the running cluster has given this server its place. */
 async function joined(options: PlaceOptions, addresses: readonly string[]): Promise<Joined> {
-  const { clock, network, handshake, telemetry } = options.host;
-  const verbs = retriedVerbs({ addresses, clock, network, cluster: () => handshake.cluster.id });
+  const { clock, handshake, telemetry } = options.host;
+  const verbs = verbsOf(addresses, options.host);
   for (;;) {
     try {
       if (handshake.cluster.hex === '')
@@ -184,7 +190,7 @@ async function joined(options: PlaceOptions, addresses: readonly string[]): Prom
       return await takePlace(options, verbs, isSpare);
     } catch (thrown) {
       const error = KeychainError.from(thrown);
-      if (!isPassing(error) && !['MEMBER_BEHIND', 'STALE_EPOCH'].includes(error.reason))
+      if (!isUnanswered(error) && !['MEMBER_BEHIND', 'STALE_EPOCH'].includes(error.reason))
         throw error;
       telemetry.log.warn({ reason: error.reason }, `not admitted yet: ${error.message}`);
       await pause(clock, pauseMs);
@@ -205,16 +211,12 @@ async function clusterAt(addresses: readonly string[], { network }: Host): Promi
       throw new KeychainError('NO_LEADER', `${address} knows no cluster yet`);
     return { address, clusterId: view.clusterId };
   };
-  const asked = await Promise.allSettled(addresses.map(ask));
-  const found = asked.flatMap((each) => (each.status === 'fulfilled' ? each.value : []));
+  const { answers: found, errors } = await askAll(addresses, ask);
   const [first] = found;
   if (first === undefined) {
-    const errors = asked.flatMap((each) =>
-      each.status === 'rejected' ? KeychainError.from(each.reason) : [],
-    );
     // A refusal that lasts, such as that of a certificate, says more than a server that is down.
     throw (
-      errors.find((error) => !isPassing(error)) ??
+      errors.find((error) => !isUnanswered(error)) ??
       new KeychainError(
         'NO_LEADER',
         errors.map(({ message }) => message).join('; ') || 'no other server is named',
@@ -230,10 +232,6 @@ async function clusterAt(addresses: readonly string[], { network }: Host): Promi
     'NO_LEADER',
     `the named servers belong to different clusters (${list}): name only those of one cluster`,
   );
-}
-
-function isPassing({ status }: KeychainError): boolean {
-  return status === 'UNAVAILABLE' || status === 'DEADLINE_EXCEEDED';
 }
 
 function nodeIn({ members, others }: View, id: string): Member | undefined {
@@ -281,7 +279,7 @@ async function addSpare({ id, address }: PlaceOptions, verbs: ClusterVerbs): Pro
     await verbs.addMember({ id, address, spare: true, expectedEpoch: 0 }, tryMs);
   } catch (thrown) {
     // At an address for clients a spare is no operator. Its heartbeats still ask, and get the reason of any other refusal.
-    if (isPassing(KeychainError.from(thrown))) throw thrown;
+    if (isUnanswered(thrown)) throw thrown;
   }
 }
 
@@ -299,11 +297,10 @@ async function giveUp(
     // This succeeds if an earlier try has removed the coordinator.
     await verbs.removeFromCluster(lost, tryMs);
   }
+  const ask = askStatus(host.network, host.handshake.cluster.hex);
   for (const [id, at] of votes) {
-    const answer = await askStatus(host.network, host.handshake.cluster.hex)(at, askMs).catch(
-      () => undefined,
-    );
-    if (answer?.coordinators.some((c) => c.id === id && c.answered) === true) {
+    const answer = await ask(at, askMs).catch(() => undefined);
+    if (answer?.coordinators.some((c) => c.id === id && c.answered)) {
       const message = `${lost} runs at ${at}: end it before another server takes its place`;
       throw new KeychainError('MEMBER_EXISTS', message);
     }

@@ -35,7 +35,7 @@ import type { NodePlace } from '../proxy/routing/state.js';
 import { type ProxyHandle, startProxy, strangerNotice } from '../proxy/runtime.js';
 import type { ProxyTelemetry } from '../proxy/tracing.js';
 import { ProxyWatches, type WatchesOptions } from '../proxy/watches.js';
-import { type ClusterVerbs, retriedVerbs } from '../retry/cluster-verbs.js';
+import type { ClusterVerbs } from '../retry/cluster-verbs.js';
 import {
   certificateNamesUser,
   lenientRemedies,
@@ -58,6 +58,7 @@ import type { ProxyConfig, ServerConfig } from './config.js';
 import type { CoordinatorRole } from './coordinator.js';
 import { etcdBackup } from './etcd-backup.js';
 import type { Host, ProcessTelemetry } from './host.js';
+import { verbsOf } from './host.js';
 import type { NodeRole } from './node.js';
 import { askRecent, sampleTraffic } from './recent.js';
 import { relayedRecover } from './recovery.js';
@@ -111,12 +112,7 @@ export class ProxyRole {
     this.#host = host;
     this.#near = near;
     this.#nearReady$ = here?.node.serving$ ?? plan.nearReady$;
-    this.cluster = retriedVerbs({
-      addresses: coordinators,
-      clock,
-      network,
-      cluster: this.clusterId,
-    });
+    this.cluster = verbsOf(coordinators, host);
     this.#peers = new TelemetryPeers(network, () => this.#processes());
 
     const addresses$ = new BehaviorSubject(coordinators);
@@ -225,7 +221,7 @@ export class ProxyRole {
     this.cluster.close();
   }
 
-  /** Strict flags stay strict: a coordinator of an older release sends views without the field. */
+  /** Strict flags stay strict: a view may lack the field (base/legacy.ts). */
   #learnStrictFlags(isStrict: StrictFlags): void {
     const known = this.#strictFlags$.value;
     if (isStrict === undefined || known === true || known === isStrict) return;

@@ -2,6 +2,7 @@ import { KeychainError } from '../base/errors.js';
 import { RaftService } from '../gen/keychaindb/v1/raft.js';
 import { type Method, unary } from '../rpc/method.js';
 import type { Prober } from '../wire/probe.js';
+import { askAll } from './ask-all.js';
 import type { Host } from './host.js';
 
 /*
@@ -40,18 +41,15 @@ export async function probeOwnAddress(
   { listen, address, host }: JoiningServer,
   coordinators: readonly string[],
 ): Promise<void> {
-  const answers = await Promise.all(
-    coordinators.map((coordinator) =>
-      host.network
-        .call(coordinator, RaftService.probeAddress, { address }, { timeoutMs: 2 * probeMs })
-        .then(
-          ({ isReachable }) => [isReachable],
-          () => [],
-        ),
+  const { answers } = await askAll(coordinators, (coordinator) =>
+    host.network.call(
+      coordinator,
+      RaftService.probeAddress,
+      { address },
+      { timeoutMs: 2 * probeMs },
     ),
   );
-  const tried = answers.flat();
-  if (tried.length === 0 || tried.includes(true)) return;
+  if (answers.length === 0 || answers.some(({ isReachable }) => isReachable)) return;
   const message = `this server listens on ${listen}, and no coordinator can connect to it at ${address}: correct --advertise or its entry in --cluster, or open the firewall`;
   throw new KeychainError('NOT_SERVING', message);
 }

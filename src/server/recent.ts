@@ -7,9 +7,10 @@ import type { RaftMember } from '../raft/raft.js';
 import { type Method, unary } from '../rpc/method.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
 import { slotMs } from '../telemetry/traffic.js';
+import { askAll } from './ask-all.js';
 import type { Host } from './host.js';
 
-/** A coordinator that is down, or of an older release, adds nothing. */
+/** A coordinator that does not answer in this time, or lacks the method, adds nothing. */
 const timeoutMs = 1_000;
 
 /** The last hour: views and elections from the coordinators at these addresses, and the traffic of this server. */
@@ -18,13 +19,11 @@ export async function askRecent(
   coordinators: readonly string[],
 ): Promise<RecentReport> {
   const { network, clock, siblings, telemetry } = host;
-  const changes = await Promise.all(
-    coordinators.map((address) =>
-      network.call(address, ServerService.recentChanges, {}, { timeoutMs }).catch(() => []),
-    ),
+  const { answers } = await askAll(coordinators, (address) =>
+    network.call(address, ServerService.recentChanges, {}, { timeoutMs }),
   );
   const traffic = (await siblings?.traffic()) ?? telemetry.traffic.slots;
-  return recentReport(changes.flat(), traffic, clock.wall());
+  return recentReport(answers, traffic, clock.wall());
 }
 
 /** Samples by the wall clock, which all workers of a server share. A timer may fire early, so it waits at least half a slot. */

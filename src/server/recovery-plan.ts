@@ -83,7 +83,7 @@ export function planRecovery(survey: Survey, planner: string): RecoveryPlan {
     const message = `no server that answers has a whole copy of the data: start one that has, or restore a backup`;
     throw new KeychainError('NO_CHAIN', message);
   }
-  // A process without a name is of an older release, or a separate coordinator.
+  // A process without a name has answered only as a coordinator (recovery-survey.ts).
   const answering = new Set(survivors.flatMap(({ id }) => id || []));
   const nodes = everyoneIn(newest);
   const separate = survivors

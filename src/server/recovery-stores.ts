@@ -1,9 +1,7 @@
 import { assert } from '../base/assert.js';
 import { equalBytes, noBytes, toHex } from '../base/bytes.js';
-import { everyoneIn } from '../chain/protocol/views.js';
 import { readLeaseMaxKey, seenKey } from '../chain/store/node-store.js';
-import { storeLoneGroup } from '../coordinator/lone-group.js';
-import { emptyRegistry } from '../coordinator/registry/registry-state.js';
+import { registryOf, storeLoneGroup } from '../coordinator/lone-group.js';
 import { View } from '../gen/keychaindb/v1/coordinator.js';
 import type { RaftGroup } from '../gen/keychaindb/v1/log.js';
 import { Succession, Survivor } from '../gen/keychaindb/v1/recovery.js';
@@ -11,6 +9,7 @@ import type { DataFolder } from '../log/data-folder.js';
 import { putSealed } from '../log/record.js';
 import type { CoordinatorConfig } from './config.js';
 import type { Host } from './host.js';
+import { namedIn } from './place.js';
 import { successorIn } from './recovery-plan.js';
 import { takeSurvey } from './recovery-survey.js';
 import { storedCluster } from './stored-cluster.js';
@@ -42,15 +41,6 @@ export async function followRecovery(
     flags.initialCluster !== undefined && flags.join === undefined && flags.replace === undefined;
   if (!isFounder || !(await returnsAsFounder(server, host))) return flags;
   return { ...flags, initialCluster: undefined, join: server.named };
-}
-
-/** host:port of the servers in the flags. */
-export function namedIn({
-  cluster,
-  initialCluster,
-  join = [],
-}: CoordinatorConfig): readonly string[] {
-  return [...((cluster ?? initialCluster)?.values() ?? []), ...join];
 }
 
 /** Finishes a move that was decided before, or makes one if the cluster was recovered while this server was down. */
@@ -141,14 +131,11 @@ async function foundGroup(
   { directories, clock }: Host,
 ): Promise<void> {
   assert(own !== undefined, 'the founder is in its group');
-  const incarnations = new Map(everyoneIn(view).map(({ id, incarnation }) => [id, incarnation]));
   await storeLoneGroup(await directories.open('coordinator', dir, own.id, false), {
     id: own.id,
     address: own.address,
-    registry: { ...emptyRegistry, clusterId: view.clusterId, view, incarnations },
-    at: { generation: 1, index: 1 },
+    registry: registryOf(view),
     time: clock.wall(),
     removed,
-    term: 1,
   });
 }

@@ -28,6 +28,7 @@ import { placeInList } from './listed-place.js';
 import { type NodePlan, NodeRole } from './node.js';
 import {
   knownCoordinators,
+  namedIn,
   type Place,
   type PlaceOptions,
   placeOfCoordinator,
@@ -36,7 +37,7 @@ import {
 } from './place.js';
 import { ProxyRole, type RolesHere } from './proxy.js';
 import { Recovery } from './recovery.js';
-import { followRecovery, namedIn } from './recovery-stores.js';
+import { followRecovery } from './recovery-stores.js';
 import { adoptStored, storedCluster } from './stored-cluster.js';
 import { listenForProbes } from './waiting.js';
 

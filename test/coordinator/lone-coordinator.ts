@@ -4,7 +4,7 @@ import { systemRandom } from '../../src/base/random.js';
 import { timingDefault } from '../../src/base/timing.js';
 import { encodeRegistry } from '../../src/coordinator/registry/registry-state.js';
 import { RegistryMachine } from '../../src/coordinator/registry-machine.js';
-import { type CoordinatorOptions, startCoordinator } from '../../src/coordinator/runtime.js';
+import { CoordinatorHandle, type CoordinatorOptions } from '../../src/coordinator/runtime.js';
 import type { CoordinatorPush, NodeHeartbeat } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type { RaftMember, RaftStatus } from '../../src/raft/raft.js';
 import type { Channel } from '../../src/wire/channel.js';
@@ -43,7 +43,7 @@ export function coordinatorOf(
   const registry = machineOf(ids);
   const { raft, status$, onRead } = followerOf(registry, applied);
   let aheadMs = 0;
-  const coordinator = startCoordinator({
+  const coordinator = new CoordinatorHandle({
     raft,
     registry,
     clock: { ...systemClock, monotonic: () => systemClock.monotonic() + aheadMs },

@@ -315,7 +315,7 @@ function register(state: RegistryState, command: RegisterIncarnation): RegistryD
   }
   const process: Member = {
     ...{ id, incarnation, storeId, address, state: MemberState.WAITING, since: 0 },
-    // 0: a node of an earlier version, which does not name its process.
+    // 0: the node does not name its process (base/legacy.ts).
     drained: known.drained && command.process > 0 && command.process <= known.incarnation,
     spare: known.spare,
     ...(command.zone !== undefined && { zone: command.zone }),
