@@ -10,10 +10,10 @@ import type { RangeEntry } from '../gen/keychaindb/v1/kv.js';
 export function lineOf(entry: RangeEntry): string {
   const { key, value, revision, createRevision, version, lease } = entry;
   const rest = { revision, createRevision, version, ...(lease !== undefined && { lease }) };
-  return JSON.stringify({ ...shown('key', key), ...shown('value', value), ...rest });
+  return JSON.stringify({ ...jsonOf('key', key), ...jsonOf('value', value), ...rest });
 }
 
-function shown(name: string, bytes: Uint8Array): Readonly<Record<string, string>> {
+export function jsonOf(name: string, bytes: Uint8Array): Readonly<Record<string, string>> {
   const buffer = asBuffer(bytes);
   if (isUtf8(buffer)) return { [name]: buffer.toString('utf8') };
   return { [`${name}Base64`]: buffer.toString('base64') };

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { KeychainError } from '../../src/base/errors.js';
 import { exitCodes } from '../../src/base/exit-codes.js';
 import type { Envelope } from '../../src/gen/keychaindb/v1/log.js';
-import { entryHeader, entryObject, entryRow, nobody, viewOf } from './entry.js';
+import { entryHeader, entryObject, entryRow, viewOf } from './entry.js';
 import { badFlag, filterOf } from './filter.js';
 import { LogFolder } from './folder.js';
 import { fold, missing, watermarkOf } from './replay.js';
@@ -29,47 +29,46 @@ export interface BisectFlags {
 export async function bisect(dir: string, flags: BisectFlags, io: LogIo): Promise<number> {
   const folder = await LogFolder.open(dir);
   const { kind } = folder.identity;
-  const filter = filterOf(kind, { ...flags, from: 1, until: Number.MAX_SAFE_INTEGER });
-  const isWanted = (name: Uint8Array): boolean => filter.view({ ...nobody, name });
+  const filter = filterOf(kind, flags);
   let checks = 0;
   const passes = async (state: LogState): Promise<boolean> => {
     checks += 1;
-    const passed = await check(flags, state.json(isWanted));
+    const passed = await check(flags, state.json(filter.name));
     io.say(`entry ${state.at.index}: the check ${passed ? 'passes' : 'fails'}`);
     return passed;
   };
   const committed = (await watermarkOf(folder))?.index ?? (await folder.lastIndex());
   const until = flags.until ?? committed;
   if (flags.from > until) throw badFlag('--from', `${flags.from} lies behind --until, ${until}`);
-  const good = { state: await stateOf(folder, { keepsValues: true }) };
+  let good = await stateOf(folder, { keepsValues: true });
   // Without --from: the first state that is known.
-  const from = flags.from === 0 ? good.state.at.index : flags.from;
-  await fold(folder, good.state, { until: from }, io);
-  if (good.state.at.index < from) throw missing(folder, good.state, from);
-  if (!(await passes(good.state))) {
+  const from = flags.from === 0 ? good.at.index : flags.from;
+  await fold(folder, good, from, io);
+  if (good.at.index < from) throw missing(folder, good, from);
+  if (!(await passes(good))) {
     const what = `the check fails at entry ${from} already`;
     throw nothingToFind(`${what}${flags.from === 0 ? '' : ': name an earlier --from'}`);
   }
-  const bad = { state: good.state.copy() };
-  await fold(folder, bad.state, { until }, io);
-  if (bad.state.at.index < until) throw missing(folder, bad.state, until);
-  if (await passes(bad.state)) {
+  let bad = good.copy();
+  await fold(folder, bad, until, io);
+  if (bad.at.index < until) throw missing(folder, bad, until);
+  if (await passes(bad)) {
     throw nothingToFind(`the check passes at entry ${until} too: there is nothing to find`);
   }
   let last: { readonly entry: Envelope; readonly change: StateChange } | undefined;
-  while (bad.state.at.index - good.state.at.index > 1) {
-    const middle = Math.floor((good.state.at.index + bad.state.at.index) / 2);
-    const state = good.state.copy();
-    await fold(folder, state, { until: middle }, io);
-    if (await passes(state)) good.state = state;
-    else bad.state = state;
+  while (bad.at.index - good.at.index > 1) {
+    const middle = Math.floor((good.at.index + bad.at.index) / 2);
+    const state = good.copy();
+    await fold(folder, state, middle, io);
+    if (await passes(state)) good = state;
+    else bad = state;
   }
-  const { index } = bad.state.at;
-  await fold(folder, good.state, { until: index }, io, (entry, change) => {
+  const { index } = bad.at;
+  await fold(folder, good, index, io, (entry, change) => {
     last = { entry, change };
   });
   await folder.close();
-  if (last === undefined) throw missing(folder, good.state, index);
+  if (last === undefined) throw missing(folder, good, index);
   const view = viewOf(kind, last.entry);
   const { before, after } = last.change;
   if (flags.output === 'json') {

@@ -1,6 +1,7 @@
 import { equalBytes, toMapKey } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { exitCodes } from '../../src/base/exit-codes.js';
+import { compareKeys } from '../../src/base/key-order.js';
 import { objectDigest } from '../../src/chain/store/state-hash.js';
 import { isIn, type NameRange } from '../../src/data/key-range.js';
 import type { KeyValue } from '../../src/data/key-value.js';
@@ -213,18 +214,12 @@ async function* merged(
   let one: IteratorResult<Stored> = await left.next();
   let other: IteratorResult<Stored> = await right.next();
   while (one.done !== true || other.done !== true) {
-    const order = compared(one, other);
+    const order = compareKeys(one.value?.[0], other.value?.[0]);
     const key = (order <= 0 ? one.value : other.value)[0] as Uint8Array;
     yield [key, order <= 0 ? one.value[1] : undefined, order >= 0 ? other.value[1] : undefined];
     if (order <= 0) one = await left.next();
     if (order >= 0) other = await right.next();
   }
-}
-
-function compared(one: IteratorResult<Stored>, other: IteratorResult<Stored>): number {
-  if (one.done === true) return 1;
-  if (other.done === true) return -1;
-  return Buffer.compare(one.value[0], other.value[0]);
 }
 
 function objectText(object: KeyValue | undefined): string {

@@ -1,4 +1,5 @@
-import { noBytes, toHex } from '../../src/base/bytes.js';
+import { jsonOf } from '../../src/backup/key-line.js';
+import { toHex } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { revisionOf } from '../../src/chain/ledger/fold.js';
 import { type NameRange, namesOf } from '../../src/data/key-range.js';
@@ -20,7 +21,7 @@ import {
 } from '../../src/gen/keychaindb/v1/log.js';
 import type { FolderKind } from '../../src/log/data-folder.js';
 import { traceIdOf } from '../../src/wire/trace-context.js';
-import { filled, jsonOf, shown, timeOf } from './text.js';
+import { filled, shown, timeOf } from './text.js';
 
 /** The content of an entry, for people and filters. */
 export interface EntryView {
@@ -36,24 +37,6 @@ export interface EntryView {
   /** Large deletions, which name no keys. */
   readonly deleted?: readonly NameRange[];
 }
-
-/** The view of an entry that names nothing and was never written: to ask a filter about a name alone. */
-export const nobody: EntryView = {
-  entry: {
-    generation: 0,
-    index: 0,
-    at: 0,
-    request: undefined,
-    trace: noBytes,
-    payload: noBytes,
-    checksum: 0,
-    isGroup: false,
-  },
-  type: '',
-  name: undefined,
-  value: undefined,
-  rest: {},
-};
 
 export const coordinatorTypes = [
   ...['create-cluster', 'add-member', 'remove-member', 'register', 'evict', 'start-sync'],

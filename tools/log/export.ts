@@ -10,7 +10,7 @@ import { jaegerJson } from '../../src/telemetry/jaeger-json.js';
 import { otlpJson } from '../../src/telemetry/otlp.js';
 import type { Span } from '../../src/telemetry/span.js';
 import { writeNamed } from '../../src/telemetry/span-ids.js';
-import { type WriteSpanOptions, writeSpans } from '../../src/telemetry/write-spans.js';
+import { writeSpans } from '../../src/telemetry/write-spans.js';
 import { traceIdOf } from '../../src/wire/trace-context.js';
 import { badFlag } from './filter.js';
 import { LogFolder } from './folder.js';
@@ -65,8 +65,9 @@ async function spansOf(folder: LogFolder, flags: ExportFlags): Promise<readonly 
       ? await byTrace(folder, flags.trace ?? '')
       : await byRevision(folder, flags.revision);
   if (typeof found === 'string') return found;
+  const clusterId = fromHex(folder.clusterId) ?? noBytes;
   return found.flatMap(({ hop, entry, chainId }) =>
-    writeSpans(hop, entry, optionsOf(folder, chainId, flags.traceContent)),
+    writeSpans(hop, entry, { chainId, clusterId, contentBytes: flags.traceContent }),
   );
 }
 
@@ -135,9 +136,4 @@ async function byTrace(folder: LogFolder, traceId: string): Promise<readonly Pas
     }
   }
   return passed.length > 0 ? passed : `no kept write belongs to trace ${traceId}`;
-}
-
-function optionsOf(folder: LogFolder, chainId: number, contentBytes: number): WriteSpanOptions {
-  const clusterId = fromHex(folder.clusterId) ?? noBytes;
-  return { chainId, clusterId, contentBytes };
 }

@@ -27,6 +27,8 @@ export interface FilterFlags {
 export interface EntryFilter {
   readonly envelope: (entry: Envelope) => boolean;
   readonly view: (view: EntryView) => boolean;
+  /** Of a key or a member. */
+  readonly name: (name: Uint8Array) => boolean;
 }
 
 /** Throws BAD_REQUEST if a flag doesn't fit the kind of log. */
@@ -36,7 +38,11 @@ export function filterOf(kind: FolderKind, flags: FilterFlags): EntryFilter {
   const types = wantedTypes(kind, flags.type);
   const since = flags.since ?? Number.NEGATIVE_INFINITY;
   const before = flags.before ?? Number.POSITIVE_INFINITY;
+  const isNamed = (name: Uint8Array | undefined): boolean =>
+    (key === undefined || (name !== undefined && equalBytes(name, key))) &&
+    (prefix === undefined || (name !== undefined && startsWith(name, prefix)));
   return {
+    name: isNamed,
     envelope: (entry) =>
       entry.index >= from &&
       entry.index <= until &&
@@ -48,11 +54,7 @@ export function filterOf(kind: FolderKind, flags: FilterFlags): EntryFilter {
     view: (view) =>
       (types === undefined || types.has(view.type)) &&
       (view.deleted?.some((range) => covers(range, key, prefix)) === true ||
-        partsOf(view).some(
-          ({ name }) =>
-            (key === undefined || (name !== undefined && equalBytes(name, key))) &&
-            (prefix === undefined || (name !== undefined && startsWith(name, prefix))),
-        )),
+        partsOf(view).some(({ name }) => isNamed(name))),
   };
 }
 

@@ -9,7 +9,7 @@ import { origin } from '../../src/log/event-log.js';
 import { credentialsOf } from '../../src/net/tls/grpc-credentials.js';
 import { clientConnector } from '../../src/net/tls/secure-connector.js';
 import { ArchiveLog, type ArchiveLogFlags } from './archive-log.js';
-import { entryHeader, entryObject, entryRow, nobody, viewOf } from './entry.js';
+import { entryHeader, entryObject, entryRow, viewOf } from './entry.js';
 import { badFlag, filterOf } from './filter.js';
 import { LogFolder, type LogSource } from './folder.js';
 import { type LogState, type StateChange, stateOf } from './state.js';
@@ -57,7 +57,7 @@ export async function replay(dir: string, flags: ReplayFlags, io: LogIo): Promis
   const from = state.at.index;
   const progress = io.progress(until);
   if (flags.step && flags.output === 'table') await io.out.line(entryHeader(kind));
-  await fold(folder, state, { until }, io, async (entry, change) => {
+  await fold(folder, state, until, io, async (entry, change) => {
     if (!flags.step) return;
     const view = viewOf(kind, entry);
     if (!filter.view(view)) return;
@@ -82,8 +82,7 @@ export async function replay(dir: string, flags: ReplayFlags, io: LogIo): Promis
     io.say(`entries after ${committed.index} are not known to be committed here`);
   }
   if (flags.state) {
-    const isWanted = (key: Uint8Array): boolean => filter.view({ ...nobody, name: key });
-    for (const piece of state.json(isWanted)) await io.out.piece(piece);
+    for (const piece of state.json(filter.name)) await io.out.piece(piece);
     return exitCodes.ok;
   }
   await summary(folder, state, flags, io);
@@ -94,7 +93,7 @@ export async function replay(dir: string, flags: ReplayFlags, io: LogIo): Promis
 export async function fold(
   folder: LogSource,
   state: LogState,
-  { until }: { readonly until: number },
+  until: number,
   io: LogIo,
   each: (entry: Envelope, change: StateChange) => void | Promise<void> = () => undefined,
 ): Promise<void> {

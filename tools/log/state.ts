@@ -1,3 +1,4 @@
+import { jsonOf } from '../../src/backup/key-line.js';
 import { fromMapKey, toHex, toMapKey } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { Replay, type ReplayedObject } from '../../src/chain/store/replay.js';
@@ -15,7 +16,7 @@ import { snapshotId } from '../../src/raft/state.js';
 import { stateName } from '../../src/telemetry/view-spans.js';
 import type { LogSource } from './folder.js';
 import { some } from './progress.js';
-import { jsonOf, shown } from './text.js';
+import { shown } from './text.js';
 
 /** The effect of one entry: the object or view that it changes, before and after, for people and as JSON. */
 export interface StateChange {

@@ -7,9 +7,14 @@ export function textOrNot(bytes: Uint8Array): string | undefined {
   return isUtf8(bytes) ? asBuffer(bytes).toString('utf8') : undefined;
 }
 
-/** A key or value in a line: text if the bytes are UTF-8, else hexadecimal after 0x. Only a terminal gets it escaped, and cut to `columns`. */
+/** The text if the bytes are UTF-8, else hexadecimal after 0x. */
+export function textOrHex(bytes: Uint8Array): string {
+  return textOrNot(bytes) ?? `0x${toHex(bytes)}`;
+}
+
+/** A key or value in a line. Only a terminal gets it escaped, and cut to `columns`. */
 export function shown(bytes: Uint8Array, columns: number): string {
-  return fitted(textOrNot(bytes) ?? `0x${toHex(bytes)}`, columns);
+  return fitted(textOrHex(bytes), columns);
 }
 
 /**
@@ -24,14 +29,6 @@ export function filled(text: string, columns: number): string {
 
 function fitted(text: string, columns: number): string {
   return process.stdout.isTTY ? cut(escaped(text.slice(0, 4 * columns + 4)), columns) : text;
-}
-
-/** For JSON: `name` if the bytes are text, else `nameBase64`. */
-export function jsonOf(name: string, bytes: Uint8Array): Readonly<Record<string, string>> {
-  const text = textOrNot(bytes);
-  return text === undefined
-    ? { [`${name}Base64`]: asBuffer(bytes).toString('base64') }
-    : { [name]: text };
 }
 
 /** UTC, to the millisecond: the same on every machine. */

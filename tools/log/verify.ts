@@ -237,20 +237,13 @@ function reportJson({ folder, walked, hash, found }: Report): string {
   const { kind, id, format } = folder.identity;
   const { blocks, entries, last, generations } = walked;
   const { index, generation } = last;
-  const faults = found.faults.map(({ check, index: at, message }) => ({
-    check,
-    index: at,
-    message,
-  }));
   return JSON.stringify({
     ...{ kind, id, clusterId, format, blocks, entries, generations },
-    ...{
-      start: folder.start.index,
-      last: { index, generation },
-      hash,
-      faultCount: found.count,
-      faults,
-    },
+    start: folder.start.index,
+    last: { index, generation },
+    hash,
+    faultCount: found.count,
+    faults: found.faults,
   });
 }
 
