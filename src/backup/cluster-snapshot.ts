@@ -1,6 +1,7 @@
-import { open, rm } from 'node:fs/promises';
+import { readFile, rm, writeFile } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import { KeychainError } from '../base/errors.js';
+import { unreadableFile } from '../base/text-file.js';
 import { SnapshotClusterResponse } from '../gen/keychaindb/v1/coordinator.js';
 
 /** First line of a saved snapshot: the kind of file, its format, and the CRC-32 of the rest in hex. */
@@ -13,23 +14,22 @@ export function encodeSnapshot(snapshot: SnapshotClusterResponse): Uint8Array {
 
 /** Writes a new file and syncs it. If that fails, the file is removed. Rejects with BAD_REQUEST. */
 export async function saveNew(file: string, bytes: Uint8Array): Promise<void> {
-  const handle = await open(file, 'wx', 0o600).catch((error: unknown) => {
-    throw new KeychainError('BAD_REQUEST', `${file} can't be made: ${String(error)}`, {}, error);
-  });
   try {
-    await handle.writeFile(bytes);
-    await handle.sync();
-    await handle.close();
+    await writeFile(file, bytes, { flag: 'wx', mode: 0o600, flush: true });
   } catch (error) {
-    await handle.close().catch(() => undefined);
+    if ((error as NodeJS.ErrnoException).syscall === 'open')
+      throw new KeychainError('BAD_REQUEST', `${file} can't be made: ${String(error)}`, {}, error);
     await rm(file, { force: true });
     const message = `${file} can't be written and was removed: ${String(error)}; choose another place`;
     throw new KeychainError('BAD_REQUEST', message, {}, error);
   }
 }
 
-/** Throws KeychainError: BAD_REQUEST if the file is no snapshot of ours, CORRUPT if it was changed. */
-export function decodeSnapshot(file: Uint8Array, name: string): SnapshotClusterResponse {
+/** Rejects with BAD_REQUEST if the file is no snapshot of ours, and with CORRUPT if it was changed. */
+export async function readClusterSnapshot(name: string): Promise<SnapshotClusterResponse> {
+  const file = await readFile(name).catch((error: unknown) => {
+    throw unreadableFile(`--from ${name}`, error);
+  });
   const end = file.indexOf(10);
   const line = Buffer.from(file.subarray(0, Math.max(0, end))).toString();
   if (!line.startsWith('keychaindb-cluster-snapshot ')) {

@@ -1,17 +1,13 @@
+import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { toHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import { commandLine, option } from '../base/shell-command.js';
-import { everyoneIn } from '../chain/protocol/views.js';
 import { rememberSeen } from '../chain/store/node-store.js';
-import { foundLoneGroup } from '../coordinator/lone-group.js';
+import { foundLoneGroup, registryOf, rethrow } from '../coordinator/lone-group.js';
 import { checkMember } from '../coordinator/registry/member-name.js';
-import {
-  decodeRegistry,
-  emptyRegistry,
-  encodeRegistry,
-} from '../coordinator/registry/registry-state.js';
+import { decodeRegistry, encodeRegistry } from '../coordinator/registry/registry-state.js';
 import { replayEntries } from '../coordinator/registry-machine.js';
 import type { SnapshotClusterResponse } from '../gen/keychaindb/v1/coordinator.js';
 import { readIdentity, refuseNewer } from '../log/data-folder.js';
@@ -22,6 +18,7 @@ import { getChecked } from '../log/record.js';
 import { RocksEngine } from '../log/rocks-engine.js';
 import { readDurable } from '../raft/durable-record.js';
 import { currentGroup, snapshotId } from '../raft/state.js';
+import { readClusterSnapshot } from './cluster-snapshot.js';
 import { restoreInto } from './restore-mark.js';
 
 export interface RestoreFlags {
@@ -41,10 +38,7 @@ const termsAhead = 1_000;
  * Makes the data folder of a coordinator that forms a new group alone, with the knowledge of a lost group. Decisions that
  * aren't in `from` are lost. Returns what to do next.
  */
-export async function restoreCluster(
-  flags: RestoreFlags,
-  readFile: (file: string) => Promise<SnapshotClusterResponse>,
-): Promise<string> {
+export async function restoreCluster(flags: RestoreFlags): Promise<string> {
   const { from, dataDir, id, listen } = flags;
   checkMember(id, listen);
   if (!flags.lossy) {
@@ -54,7 +48,7 @@ export async function restoreCluster(
     );
   }
   const isFolder = (await stat(from).catch(() => undefined))?.isDirectory() === true;
-  const { snapshot, clusterId } = isFolder ? await ofFolder(from) : await readFile(from);
+  const { snapshot, clusterId } = await (isFolder ? ofFolder : readClusterSnapshot)(from);
   const registry = decodeRegistry(snapshot?.state ?? new Uint8Array());
   const group = snapshot?.group ?? { members: [], removed: [] };
   if (snapshot === undefined || clusterId.byteLength === 0) {
@@ -87,14 +81,9 @@ export async function restoreCluster(
   return `${id} knows cluster ${toHex(clusterId)} as of entry ${index}, at epoch ${epoch}. Start it: ${start} …; then point nodes and proxies at it, and add more coordinators with --join`;
 }
 
-function rethrow(error: unknown): never {
-  throw error;
-}
-
 /** Reads the state of a remaining coordinator, including uncommitted entries: they may have been committed. */
 async function ofFolder(dir: string): Promise<SnapshotClusterResponse> {
-  const hasStore = await stat(join(dir, 'store', 'CURRENT')).catch(() => undefined);
-  if (hasStore === undefined) throw foreign(dir, 'it has no store');
+  if (!existsSync(join(dir, 'store', 'CURRENT'))) throw foreign(dir, 'it has no store');
   const engine = await RocksEngine.open(dir, { readOnly: true });
   try {
     const identity = await readIdentity(engine);
@@ -127,9 +116,8 @@ async function ofFolder(dir: string): Promise<SnapshotClusterResponse> {
 async function ofNode(engine: StorageEngine, dir: string): Promise<SnapshotClusterResponse> {
   const view = await rememberSeen({ get: (key) => getChecked(engine, key) });
   if (view === undefined) throw foreign(dir, 'its node has never seen a view');
-  const incarnations = new Map(everyoneIn(view).map(({ id, incarnation }) => [id, incarnation]));
   const { clusterId } = view;
-  const state = encodeRegistry({ ...emptyRegistry, clusterId, view, incarnations });
+  const state = encodeRegistry(registryOf(view));
   const group = { members: [], removed: [] };
   return { snapshot: { at: { generation: 1, index: 1 }, time: 0, group, state }, clusterId };
 }

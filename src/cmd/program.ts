@@ -26,6 +26,7 @@ import { failed, keepDebuggerShut } from './terminal/process.js';
 import { archive } from './verbs/archive-verbs.js';
 import { auth, role, user } from './verbs/auth-verbs.js';
 import { check } from './verbs/check-perf.js';
+import { connectionFlags } from './verbs/client-command.js';
 import { chain, cluster, member } from './verbs/cluster-verbs.js';
 import { exportVerb, importVerb } from './verbs/import-verb.js';
 import { lease } from './verbs/lease-verbs.js';
@@ -159,67 +160,25 @@ const certs = command('certs', {
   },
 });
 
-const commands: readonly CommandSpec[] = [
-  server,
-  coordinator,
-  node,
-  proxy,
-  demo,
-  get,
-  ls,
-  history,
-  watch,
-  put,
-  del,
-  cas,
-  incr,
-  append,
-  txn,
-  lease,
-  user,
-  role,
-  auth,
-  lock,
-  elect,
-  undo,
-  compact,
-  importVerb,
-  exportVerb,
-  snapshot,
-  archive,
-  status,
-  wait,
-  recover,
-  chain,
-  cluster,
-  member,
-  endpoint,
-  trace,
-  logLevel,
-  log,
-  check,
-  certs,
-  shell(program),
-  command('version', { help: 'print the version', run: async () => print(version()) }),
-  command('completion', {
-    help: 'print a completion script for a shell',
-    args: { '<shell>': { choices: shellNames } },
-    run: async ({ shell }) => print(completion(program(), shell)),
-  }),
-];
-
-/** The commands of `keychaindb --help`, by heading. */
-const groups: Readonly<Record<string, string>> = {
-  'Servers:': 'server coordinator node proxy demo',
-  'Keys:': 'get ls history watch put del cas incr append txn',
-  'Leases and locks:': 'lease lock elect',
-  'Users and certificates:': 'user role auth certs',
-  'Backups and data:': 'undo compact import export snapshot archive',
-  'Cluster:': 'status wait recover chain cluster member endpoint',
-  'Diagnosis:': 'trace log-level log check',
+/** The commands, by their heading in `keychaindb --help`. */
+const commands: Readonly<Record<string, readonly CommandSpec[]>> = {
+  'Servers:': [server, coordinator, node, proxy, demo],
+  'Keys:': [get, ls, history, watch, put, del, cas, incr, append, txn],
+  'Leases and locks:': [lease, lock, elect],
+  'Users and certificates:': [user, role, auth, certs],
+  'Backups and data:': [undo, compact, importVerb, exportVerb, snapshot, archive],
+  'Cluster:': [status, wait, recover, chain, cluster, member, endpoint],
+  'Diagnosis:': [trace, logLevel, log, check],
+  'Other:': [
+    shell(program),
+    command('version', { help: 'print the version', run: async () => print(version()) }),
+    command('completion', {
+      help: 'print a completion script for a shell',
+      args: { '<shell>': { choices: shellNames } },
+      run: async ({ shell }) => print(completion(program(), shell)),
+    }),
+  ],
 };
-
-const connectionFlags = /^--(endpoints|cacert|cert|key|timeout|user|password-file)$/;
 
 const examples = ['demo', 'put app/color blue', 'get app/ --prefix', 'status', 'get --help'];
 
@@ -235,11 +194,8 @@ export function program(): Command {
       outputError: (text, write) => write(textFor(process.stderr, withoutWildGuess(text))),
     })
     .exitOverride();
-  for (const spec of commands) {
-    const heading = Object.keys(groups).find((each) =>
-      groups[each]?.split(' ').includes(spec.name),
-    );
-    groupFlags(addCommand(root, spec).helpGroup(heading ?? 'Other:'));
+  for (const [heading, specs] of Object.entries(commands)) {
+    for (const spec of specs) groupFlags(addCommand(root, spec).helpGroup(heading));
   }
   return root.commandsGroup('Other:').helpCommand(true);
 }
@@ -248,6 +204,6 @@ function groupFlags({ options, commands }: Command): void {
   commands.forEach(groupFlags);
   if (!options.some(({ long }) => long === '--endpoints')) return;
   for (const option of options) {
-    if (connectionFlags.test(option.long ?? '')) option.helpGroup('Connection:');
+    if (option.flags in connectionFlags) option.helpGroup('Connection:');
   }
 }

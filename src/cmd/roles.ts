@@ -254,13 +254,9 @@ function limitsOf(flags: FlagsOf<typeof limitFlags>): OperationLimits {
  * BAD_REQUEST if nobody can dial it.
  */
 function dialableAddress(
-  flags: {
-    readonly listen: string;
-    readonly advertise?: string | undefined;
-  },
+  { listen, advertise }: { readonly listen: string; readonly advertise?: string | undefined },
   listenFlag = '--listen',
 ): string {
-  const { listen, advertise } = flags;
   const address = advertise ?? listen;
   if (!isWildcard(address)) return address;
   const message =

@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path';
 import { text as textOfStream } from 'node:stream/consumers';
 import { isReplica } from '../../api/status/participants.js';
 import { type Cancel, pause, systemClock } from '../../base/clock.js';
-import { isReason, KeychainError } from '../../base/errors.js';
+import { isReason, isUnanswered, KeychainError } from '../../base/errors.js';
 import { recordLevelKnown } from '../../base/record-level.js';
 import { quoted } from '../../base/shell-command.js';
 import { say } from '../../base/terminal-text.js';
@@ -128,9 +128,7 @@ function progress(text: string): void {
 class Demo {
   readonly #processes: readonly DemoProcess[];
   readonly #dir: string;
-  readonly #startTimeoutMs: number;
-  /** The user has asked for a port for HTTP alone. */
-  readonly #hasHttpPort: boolean;
+  readonly #flags: DemoFlags;
   readonly #tls: DemoTls | undefined;
   readonly #children: ChildProcess[] = [];
   /** Processes that have reported that they listen. */
@@ -144,14 +142,13 @@ class Demo {
   constructor(
     processes: readonly DemoProcess[],
     dir: string,
-    { startTimeout, httpPort }: DemoFlags,
+    flags: DemoFlags,
     tls: DemoTls | undefined,
   ) {
     this.#tls = tls;
     this.#processes = processes;
     this.#dir = dir;
-    this.#startTimeoutMs = startTimeout;
-    this.#hasHttpPort = httpPort !== undefined;
+    this.#flags = flags;
   }
 
   /**
@@ -169,7 +166,7 @@ class Demo {
   /** The start has made progress: its time-out begins again. */
   #moved(): void {
     this.#cancelTimeout();
-    const milliseconds = this.#startTimeoutMs;
+    const milliseconds = this.#flags.startTimeout;
     this.#cancelTimeout = systemClock.after(milliseconds, () => {
       const message = `the start made no progress for ${milliseconds / 1_000} s, waiting until ${this.#awaited}: look into ${this.#dir}/*.log, or give it more time with --start-timeout`;
       this.#failed(new KeychainError('DEADLINE', message));
@@ -195,7 +192,7 @@ class Demo {
       const view = await this.#allServe(addresses, connections);
       if (view.length === 0 && view.others.some(isReplica)) {
         const request = { length: view.members.length, expectedEpoch: 0 };
-        await verbs.setChainLength(request, this.#startTimeoutMs);
+        await verbs.setChainLength(request, this.#flags.startTimeout);
       }
       this.#awaited = 'the proxies answer';
       await this.#proxiesAnswer();
@@ -215,8 +212,8 @@ class Demo {
         const error = KeychainError.from(thrown);
         // The node is a member at another address: its process has not yet reported the new one.
         if (error.reason === 'MEMBER_EXISTS') break;
-        const isPassing = error.status === 'UNAVAILABLE' || error.status === 'DEADLINE_EXCEEDED';
-        if (!isPassing || error.reason === 'SHUTTING_DOWN' || this.#isStopping) throw error;
+        if (!isUnanswered(error) || error.reason === 'SHUTTING_DOWN' || this.#isStopping)
+          throw error;
       }
     }
     this.#moved();
@@ -292,7 +289,8 @@ class Demo {
     child.on('exit', async (code, signal) => {
       if (this.#isStopping) return;
       const how = `${id} ${howItEnded(code, signal)}`;
-      const again = this.#hasHttpPort && isForClients(process_) ? argv : withoutHttp(argv);
+      const wantsHttp = this.#flags.httpPort !== undefined && isForClients(process_);
+      const again = wantsHttp ? argv : withoutHttp(argv);
       if (this.#up.has(id))
         return say(`${how}; it comes back with:\n  ${again.map(quoted).join(' ')}`);
       const why = await lastWords(file, size).catch(() => undefined);
@@ -333,8 +331,8 @@ async function lastWords(file: string, from: number): Promise<KeychainError | un
 
 /** A line is `REASON: message`, or a JSON object of the log. */
 function errorIn(line: string): KeychainError {
-  const said = /^([A-Z_]+): (.+)$/.exec(line);
-  if (said !== null && isReason(said[1] ?? '')) return errorOf(said[1] ?? '', said[2] ?? '');
+  const [, reason = '', message = ''] = /^([A-Z_]+): (.+)$/.exec(line) ?? [];
+  if (isReason(reason)) return new KeychainError(reason, message);
   try {
     const { reason, msg } = JSON.parse(line) as { reason?: unknown; msg?: unknown };
     if (typeof msg === 'string') return errorOf(String(reason), msg);

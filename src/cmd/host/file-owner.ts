@@ -37,10 +37,7 @@ export function sayOwner(dir: string, id: string): void {
 
 /** A server never writes into the directory above `node` and `coordinator` once they exist. Other errors are left to the store. */
 async function isUsable(path: string): Promise<boolean> {
-  const hasRoles = await access(join(path, 'node')).then(
-    () => true,
-    () => false,
-  );
+  const hasRoles = existsSync(join(path, 'node'));
   return access(path, hasRoles ? constants.X_OK : constants.R_OK | constants.W_OK).then(
     () => true,
     ({ code }: NodeJS.ErrnoException) => code !== 'EACCES',

@@ -8,12 +8,13 @@ import { plain, say } from '../../base/terminal-text.js';
 import { decodeLines } from '../../base/text-file.js';
 import type { KeychainClient } from '../../client/client.js';
 import type { CommandSpec } from '../flags/command.js';
-import { command, commandAt } from '../flags/command.js';
+import { command, commandAt, optionsOf } from '../flags/command.js';
 import { runAsShellCall, type ShellCall } from '../terminal/input.js';
 import { failed } from '../terminal/process.js';
 import {
   type ClientFlags,
   clientFlags,
+  connectionFlags,
   connectorAs,
   exitIfUnreachable,
 } from '../verbs/client-command.js';
@@ -22,17 +23,11 @@ import { wordsOf } from './words.js';
 
 /** These need signals, or go on for long: they have a process of their own. */
 const outside = new Set(['shell', 'lock', 'elect', 'import', 'check']);
-/** Flags that choose the connection. */
-const connectionFlags = [
-  'endpoints',
-  'cacert',
-  'cert',
-  'key',
-  'user',
-  'passwordFile',
-  'timeout',
+/** The values that choose the connection. */
+const connectionNames = [
+  ...optionsOf(connectionFlags).map((option) => option.attributeName()),
   'https',
-] as const satisfies readonly (keyof ClientFlags)[];
+] as readonly (keyof ClientFlags)[];
 /** Keys that are offered at a time. */
 const keysMax = 1_000;
 /** Milliseconds after which a line is completed without keys. */
@@ -189,7 +184,7 @@ function commandsOf(all: Command, flags: ClientFlags): Command {
     command.options.some(({ long }) => long === '--endpoints') || command.commands.some(asks);
   const preset = (command: Command): void => {
     for (const option of command.options) {
-      const name = connectionFlags.find((each) => each === option.attributeName());
+      const name = connectionNames.find((each) => each === option.attributeName());
       // As if it had been typed: a variable of the environment must not replace it.
       if (name !== undefined) command.setOptionValueWithSource(name, flags[name], 'cli');
     }
@@ -205,7 +200,7 @@ function commandsOf(all: Command, flags: ClientFlags): Command {
 }
 
 function isSameConnection(one: ClientFlags, other: Partial<ClientFlags>): boolean {
-  return connectionFlags.every((name) => String(one[name]) === String(other[name]));
+  return connectionNames.every((name) => String(one[name]) === String(other[name]));
 }
 
 /** Undefined at the end of the input, and at `exit`. Empty lines and lines that begin with # are no commands. */

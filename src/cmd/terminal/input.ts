@@ -2,6 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { readFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import { KeychainError } from '../../base/errors.js';
 import { say } from '../../base/terminal-text.js';
 import { decodeFirstLine, unreadableFile } from '../../base/text-file.js';
@@ -50,11 +51,7 @@ export function claimStdin(what: string): NodeJS.ReadStream {
 
 /** All of standard input; in `keychaindb shell`, the lines that follow the command. */
 export async function readStdin(what: string): Promise<Uint8Array> {
-  const call = shellCall();
-  if (call !== undefined) return call.input();
-  const chunks: Buffer[] = [];
-  for await (const chunk of claimStdin(what)) chunks.push(chunk as Buffer);
-  return Buffer.concat(chunks);
+  return shellCall()?.input() ?? buffer(claimStdin(what));
 }
 
 /**

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import textTable from 'text-table';
 import { exitCodes } from '../../base/exit-codes.js';
 import { columnsIn, escaped, textFor } from '../../base/terminal-text.js';
@@ -15,6 +16,11 @@ export function output(): NodeJS.WriteStream {
 
 export function print(text: string): void {
   output().write(textFor(output(), text.endsWith('\n') ? text : `${text}\n`));
+}
+
+/** Prints one of many lines. A slow reader of the pipe must not fill the memory. */
+export async function printPaced(line: string): Promise<void> {
+  if (!output().write(textFor(output(), `${line}\n`))) await once(output(), 'drain');
 }
 
 export function terminalWidth(): number {

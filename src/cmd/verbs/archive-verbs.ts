@@ -6,19 +6,22 @@ import { restoreArchive } from '../../archive/restore.js';
 import { readSnapshotLink } from '../../archive/snapshots.js';
 import type { Timeline } from '../../archive/timeline.js';
 import { Verification } from '../../archive/verify.js';
-import { systemClock } from '../../base/clock.js';
 import { exitCodes } from '../../base/exit-codes.js';
-import { Progress } from '../../base/progress.js';
-import { systemRandom } from '../../base/random.js';
 import { plain, say } from '../../base/terminal-text.js';
-import { isDamage, leaveDamage } from '../../log/event-log.js';
+import { leaveDamage } from '../../log/event-log.js';
 import { archiveReadFlags } from '../flags/archive-flags.js';
-import { type CommandSpec, command, type FlagsOf, group } from '../flags/command.js';
+import { type CommandSpec, command, type Exit, type FlagsOf, group } from '../flags/command.js';
 import { wholeNumber, zonedTime } from '../flags/parsers.js';
 import { print, table } from '../terminal/output.js';
-import { failed, stopSignal } from '../terminal/process.js';
 import { outputFlags } from './client-command.js';
-import { newServerFlags, sayRestored } from './snapshot-verbs.js';
+import {
+  type Bar,
+  failedCheck,
+  interruptible,
+  newServerFlags,
+  restoreOptionsOf,
+  sayRestored,
+} from './snapshot-verbs.js';
 
 /* `keychaindb archive …`: reads the continuous backup, without a server (docs/backup.md). */
 
@@ -29,13 +32,12 @@ const status = command('status', {
   args,
   flags: { ...archiveReadFlags, ...outputFlags },
   run: ({ url }, flags) =>
-    reading(url, flags, async ({ archive }) => {
+    reading(url, flags, async (archive) => {
       const timelines = timelinesNamed(await listTimelines(archive), flags.timeline);
       // Names need no key, but a wrong one should not wait for the day of the restore.
       if (flags.archiveKeyFile !== undefined) await checkKey(timelines);
       const json = { url: archive.url, timelines: timelines.map(timelineJson) };
       print(flags.output === 'json' ? JSON.stringify(json) : statusTable(timelines));
-      return exitCodes.ok;
     }),
 });
 
@@ -44,7 +46,7 @@ const verify = command('verify', {
   args,
   flags: { ...archiveReadFlags, ...outputFlags },
   run: ({ url }, flags) =>
-    reading(url, flags, async ({ archive, bar }) => {
+    reading(url, flags, async (archive, bar) => {
       const timelines = timelinesNamed(await listTimelines(archive), flags.timeline);
       await checkKey(timelines);
       const checks = timelines.map((timeline) => new Verification(timeline));
@@ -76,23 +78,15 @@ const restore = command('restore', {
     ...archiveReadFlags,
   },
   run: ({ url }, flags) =>
-    reading(url, flags, async ({ archive, bar }) => {
-      const { dataDir, id, peerListen, bumpRevision, toRevision, toTime, timeline } = flags;
-      const target = { revision: toRevision, time: toTime, timeline };
+    reading(url, flags, async (archive, bar) => {
+      const target = { revision: flags.toRevision, time: flags.toTime, timeline: flags.timeline };
       const restored = await restoreArchive(archive, target, {
-        dataDir,
-        id,
-        address: peerListen,
-        bumpRevision,
-        clock: systemClock,
-        random: systemRandom,
-        fatal: (error) => process.exit(failed(error)),
+        ...restoreOptionsOf(flags),
         pieces: bar('snapshot pieces restored'),
         entries: bar('log entries restored'),
         notice: say,
       });
       sayRestored(restored, flags);
-      return exitCodes.ok;
     }),
 });
 
@@ -101,42 +95,18 @@ export const archive: CommandSpec = {
   examples: ['archive status s3://bucket/prod --archive-key-file key'],
 };
 
-interface Reading {
-  readonly archive: Archive;
-  /** A progress bar, which replaces the one before at its first step. */
-  bar(unit: string): (count: number, total: number) => void;
-}
-
 /** Returns the exit code. An interrupt ends the calls to the archive, so that the work tidies up. */
 async function reading(
   url: string,
   { archiveKeyFile }: FlagsOf<typeof archiveReadFlags>,
-  work: (reading: Reading) => Promise<number>,
+  work: (archive: Archive, bar: Bar) => Exit,
 ): Promise<number> {
-  const signal = stopSignal();
-  const archive = (await openArchive({ archive: url, archiveKeyFile })).with({ signal });
-  let shown: Progress | undefined;
-  const bar: Reading['bar'] = (unit) => {
-    let own: Progress | undefined;
-    return (count, total) => {
-      signal.throwIfAborted();
-      own ??= new Progress({ unit });
-      if (shown !== own) shown?.clear();
-      shown = own;
-      own.at(count, total);
-    };
-  };
-  try {
-    return await work({ archive, bar });
-  } catch (error) {
-    if (signal.aborted) say('interrupted: nothing is left of it');
-    const code = signal.aborted ? exitCodes.interrupted : failed(error);
-    // A call into a hung mount would keep the process alive.
-    return process.exit(isDamage(error) ? exitCodes.unhealthy : code);
-  } finally {
-    shown?.clear();
-    archive.close();
-  }
+  const code = await interruptible(async (bar, signal) => {
+    const archive = (await openArchive({ archive: url, archiveKeyFile })).with({ signal });
+    return (await work(archive, bar).finally(() => archive.close())) ?? exitCodes.ok;
+  }).catch((error: unknown) => process.exit(failedCheck(error)));
+  // After a failure or an interrupt, a call into a hung mount would keep the process alive.
+  return code === exitCodes.interrupted ? process.exit(code) : code;
 }
 
 /** Rejects with BAD_REQUEST if the key does not open the newest snapshot. */

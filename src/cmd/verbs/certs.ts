@@ -233,12 +233,11 @@ export class Authority {
       this.#certificate.getExtension(SubjectKeyIdentifierExtension) ??
       (await SubjectKeyIdentifierExtension.create(this.#certificate.publicKey));
     const certificate = await X509CertificateGenerator.create({
-      ...{
-        subject: [{ CN: [commonName] }],
-        issuer: this.#certificate.subjectName,
-        publicKey: keys.publicKey,
-      },
-      ...{ signingKey: this.#key, signingAlgorithm: this.#algorithm },
+      subject: [{ CN: [commonName] }],
+      issuer: this.#certificate.subjectName,
+      publicKey: keys.publicKey,
+      signingKey: this.#key,
+      signingAlgorithm: this.#algorithm,
       notBefore: lifetime.from,
       notAfter: lifetime.until,
       extensions: [

@@ -1,6 +1,6 @@
 import { addressOf } from '../../base/address.js';
 import { type Cancel, type Clock, systemClock } from '../../base/clock.js';
-import { KeychainError } from '../../base/errors.js';
+import { isUnanswered, KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { say } from '../../base/terminal-text.js';
 import type { ClientTls, KeychainClient } from '../../client/client.js';
@@ -27,8 +27,8 @@ export const outputFlags = {
   '-o, --output <format>': { help: 'table or json', choices: ['table', 'json'], default: 'table' },
 } as const;
 
-/** Where to ask, for how long, and how to print. */
-export const clientFlags = {
+/** Where to ask, as whom, and for how long. */
+export const connectionFlags = {
   '--endpoints <host:port,…>': {
     help: 'addresses of servers or proxies',
     parse: hostPorts,
@@ -46,10 +46,24 @@ export const clientFlags = {
   },
   '--user <name>': { help: 'log in as this user' },
   '--password-file <file>': { help: 'its first line is the password; -: stdin' },
-  ...outputFlags,
 } as const;
 
+export const clientFlags = { ...connectionFlags, ...outputFlags } as const;
+
 export type ClientFlags = FlagsOf<typeof clientFlags>;
+
+/** The flags that lead to this cluster, for a command that a message offers. */
+export function flagsToReach(flags: ClientFlags) {
+  const scheme = flags.https?.includes('--endpoints') ? 'https://' : '';
+  return {
+    '--endpoints': flags.endpoints.map((address) => scheme + address).join(),
+    '--cacert': flags.cacert,
+    '--cert': flags.cert,
+    '--key': flags.key,
+    '--user': flags.user,
+    '--password-file': flags.passwordFile,
+  };
+}
 
 /** A command that connects to a cluster, runs, and closes the connection. It has the flags of a client before its own. */
 export function clientCommand<
@@ -110,8 +124,8 @@ function localCheck(client: KeychainClient): Check {
 export function explainSilence(check: Check, clock: Clock, tell: (text: string) => void): Cancel {
   let isOver = false;
   const explain = (thrown: unknown): void => {
-    const { status, message } = KeychainError.from(thrown);
-    if (isOver || (status !== 'UNAVAILABLE' && status !== 'DEADLINE_EXCEEDED')) return;
+    if (isOver || !isUnanswered(thrown)) return;
+    const { message } = KeychainError.from(thrown);
     tell(
       `still waiting: ${message}. \`${ownName()} status\` says more; reads and backups with --local need no quorum`,
     );

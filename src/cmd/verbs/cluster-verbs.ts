@@ -1,9 +1,7 @@
-import { readFile } from 'node:fs/promises';
 import { membersJson, statusJson } from '../../api/json/json.js';
-import { decodeSnapshot, encodeSnapshot, saveNew } from '../../backup/cluster-snapshot.js';
+import { encodeSnapshot, saveNew } from '../../backup/cluster-snapshot.js';
 import { systemClock } from '../../base/clock.js';
 import { say } from '../../base/terminal-text.js';
-import { unreadableFile } from '../../base/text-file.js';
 import type { ChangeOptions, KeychainClient } from '../../client/client.js';
 import { clusterVerbs } from '../../client/cluster-verbs.js';
 import type { CoordinatorStatus, View } from '../../gen/keychaindb/v1/coordinator.js';
@@ -192,12 +190,8 @@ export const cluster = group('cluster', 'the coordinators', [
     },
     async run(_, flags) {
       const { restoreCluster } = await import('../../backup/restore-coordinator.js');
-      const read = (file: string): Promise<Uint8Array> =>
-        readFile(file).catch((error: unknown) => {
-          throw unreadableFile(`--from ${file}`, error);
-        });
       await checkOwner(flags.dataDir);
-      say(await restoreCluster(flags, async (file) => decodeSnapshot(await read(file), file)));
+      say(await restoreCluster(flags));
       sayOwner(flags.dataDir, flags.id);
     },
   }),

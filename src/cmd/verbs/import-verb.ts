@@ -1,4 +1,3 @@
-import { once } from 'node:events';
 import { statSync } from 'node:fs';
 import { shown } from '../../../tools/log/text.js';
 import type { Imported } from '../../backup/import-lines.js';
@@ -7,7 +6,7 @@ import { systemClock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { Progress as ProgressBar } from '../../base/progress.js';
-import { say, textFor } from '../../base/terminal-text.js';
+import { say } from '../../base/terminal-text.js';
 import { decodeLines, openToRead } from '../../base/text-file.js';
 import type { KeychainClient } from '../../client/client.js';
 import type { CopiedAccounts } from '../../import/accounts.js';
@@ -18,7 +17,7 @@ import { Certificates } from '../../net/tls/certificates.js';
 import type { FlagsOf } from '../flags/command.js';
 import { hostPort } from '../flags/parsers.js';
 import { claimStdin, isStdin } from '../terminal/input.js';
-import { output, print, terminalWidth } from '../terminal/output.js';
+import { print, printPaced, terminalWidth } from '../terminal/output.js';
 import { stopSignal } from '../terminal/process.js';
 import type { ClientFlags } from './client-command.js';
 import { clientCommand } from './client-command.js';
@@ -38,8 +37,7 @@ export const exportVerb = clientCommand('export', {
     for await (const entry of client.entries({ ...page, prefix })) {
       count += 1;
       progress.at(count);
-      // A slow reader of the pipe must not fill the memory.
-      if (!output().write(textFor(output(), `${lineOf(entry)}\n`))) await once(output(), 'drain');
+      await printPaced(lineOf(entry));
     }
     say(`${count} keys`);
   },

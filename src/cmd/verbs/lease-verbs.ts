@@ -129,8 +129,8 @@ function ttlOf(text: string): number {
 function tableOf(leases: readonly LeaseStatus[]): string {
   return table(
     ['LEASE', 'SECONDS', 'LEFT', 'KEYS'],
-    leases.map(({ id, ttlSeconds, leftMs, keyCount }) => [
-      ...[id, `${ttlSeconds}`, `${Math.ceil(leftMs / 1_000)}`, `${keyCount}`],
-    ]),
+    leases.map(({ id, ttlSeconds, leftMs, keyCount }) =>
+      [id, ttlSeconds, Math.ceil(leftMs / 1_000), keyCount].map(String),
+    ),
   );
 }

@@ -201,10 +201,11 @@ export function onlyKey(key: string): KeysInOrder {
   return { from: key, to: `${key}\0` };
 }
 
+const onlyCount = { keysOnly: true, limit: 1, count: true } as const;
+
 /** The total of a progress bar. */
 export async function countKeys(client: KeychainClient, prefix: string): Promise<number> {
-  const options = { prefix, limit: 1, keysOnly: true, count: true, timeoutMs: 60_000 };
-  return (await client.range(options)).count;
+  return (await client.range({ prefix, ...onlyCount, timeoutMs: 60_000 })).count;
 }
 
 function readOptionsOf({
@@ -235,7 +236,7 @@ async function printCount(
   options: RangeOptions,
   { output: format }: ListFlags,
 ): Promise<void> {
-  const { count } = await client.range({ ...options, keysOnly: true, limit: 1, count: true });
+  const { count } = await client.range({ ...options, ...onlyCount });
   print(format === 'json' ? `{"count":"${count}"}` : `${count}`);
 }
 
@@ -268,12 +269,7 @@ async function printAsEtcdctl(
   options: RangeOptions,
   { limit, countOnly }: { readonly limit: number; readonly countOnly: boolean },
 ): Promise<void> {
-  const { revision, count } = await client.range({
-    ...options,
-    keysOnly: true,
-    limit: 1,
-    count: true,
-  });
+  const { revision, count } = await client.range({ ...options, ...onlyCount });
   const entries: RangeEntry[] = [];
   for await (const entry of countOnly ? [] : client.entries({ ...options, revision })) {
     if (entries.push(entry) === limit) break;

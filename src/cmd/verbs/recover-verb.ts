@@ -1,7 +1,7 @@
 import { copyLocalState } from '../../backup/local-copy.js';
 import { equalBytes, toHex } from '../../base/bytes.js';
 import { every, pause, systemClock } from '../../base/clock.js';
-import { KeychainError } from '../../base/errors.js';
+import { isUnanswered, KeychainError } from '../../base/errors.js';
 import { firstReleaseWith } from '../../base/legacy.js';
 import { Progress } from '../../base/progress.js';
 import { say } from '../../base/terminal-text.js';
@@ -241,7 +241,7 @@ class Survivors {
     const [first, ...more] = (await Promise.all(asking)).flat();
     if (first !== undefined) return [first, ...more];
     // An empty server that waits for its cluster refuses gRPC in the handshake.
-    const refusal = errors.find((error) => !isPassing(error) && error.reason !== 'TLS_FAILED');
+    const refusal = errors.find((error) => !isUnanswered(error) && error.reason !== 'TLS_FAILED');
     const why = errors.map(({ message }) => message).join('; ');
     throw (
       refusal ??
@@ -271,15 +271,11 @@ class Survivors {
       for (; ; await pause(systemClock, pauseMs)) {
         const result = await attempt().catch(KeychainError.from);
         if (!(result instanceof KeychainError)) return result;
-        if (!isPassing(result) || systemClock.monotonic() > deadline) throw result;
+        if (!isUnanswered(result) || systemClock.monotonic() > deadline) throw result;
         last = `: ${result.message}`;
       }
     } finally {
       stopNotices();
     }
   }
-}
-
-function isPassing({ status }: KeychainError): boolean {
-  return status === 'UNAVAILABLE' || status === 'DEADLINE_EXCEEDED';
 }

@@ -13,7 +13,7 @@ import { continuationOf } from '../../backup/continuation.js';
 import type { CopyOptions } from '../../backup/copy.js';
 import { copyState, readShareDefault } from '../../backup/copy.js';
 import { copyLocalState } from '../../backup/local-copy.js';
-import { type Restored, restoreSnapshot } from '../../backup/restore.js';
+import { type Restored, type RestoreOptions, restoreSnapshot } from '../../backup/restore.js';
 import {
   isStream,
   sendSnapshot,
@@ -30,8 +30,9 @@ import { systemRandom } from '../../base/random.js';
 import { commandLine, option, quoted } from '../../base/shell-command.js';
 import { say } from '../../base/terminal-text.js';
 import type { SnapshotBegin, SnapshotEnd } from '../../gen/keychaindb/v1/backup.js';
+import { isDamage } from '../../log/event-log.js';
 import type { CommandSpec, FlagsOf } from '../flags/command.js';
-import { command, group } from '../flags/command.js';
+import { command, type Exit, group } from '../flags/command.js';
 import { hostPort, part, processId, wholeNumber } from '../flags/parsers.js';
 import { checkOwner, sayOwner } from '../host/file-owner.js';
 import { claimStdin, isStdin } from '../terminal/input.js';
@@ -55,13 +56,14 @@ const save = clientCommand('save', {
     '--local': { help: 'copy the data of one server, which needs no quorum and may be behind' },
   },
   run: (client, { file }, { readShare: share, local, output }) =>
-    inSteps('keys read', async (step) => {
+    interruptible(async (bar) => {
       const isStdout = ['-', '/dev/stdout', '/dev/fd/1'].includes(file);
       if (isStdout && process.stdout.isTTY) {
         throw new KeychainError('BAD_REQUEST', 'a backup is binary: redirect it, or name a file');
       }
       // The copy itself reports a missing permission, with its remedy.
       const total = local ? undefined : await countKeys(client, '').catch(() => undefined);
+      const step = bar('keys read');
       const progress = (keys: number): void => step(keys, total);
       const copy: Copy = (write) =>
         (local ? copyLocalState : copyState)({
@@ -95,8 +97,7 @@ const status = command('status', {
       if (found.mayBeBehind === true && output !== 'json') say(behindNote);
       return exitCodes.ok;
     } catch (thrown) {
-      const code = failed(thrown);
-      return KeychainError.from(thrown).reason === 'CORRUPT' ? exitCodes.unhealthy : code;
+      return failedCheck(thrown);
     }
   },
 });
@@ -214,16 +215,20 @@ function makeServerFolder(
   flags: RestoreFlags,
   continuation?: Continuation,
 ): Promise<number> {
-  const { dataDir, id, peerListen: address, bumpRevision } = flags;
-  return inSteps('keys restored', async (progress) => {
+  return interruptible(async (bar) => {
     await checkOwner(flags.dataDir);
-    const restored = await restoreSnapshot({
-      ...{ file, dataDir, id, address, bumpRevision, continuation },
-      ...{ clock: systemClock, random: systemRandom, progress },
-      fatal: (error) => process.exit(failed(error)),
-    });
+    const options = { ...restoreOptionsOf(flags), file, continuation };
+    const restored = await restoreSnapshot({ ...options, progress: bar('keys restored') });
     sayRestored(restored, flags);
   });
+}
+
+export function restoreOptionsOf(
+  flags: FlagsOf<typeof newServerFlags>,
+): Omit<RestoreOptions, 'file'> {
+  const { dataDir, id, peerListen: address, bumpRevision } = flags;
+  const fatal = (error: unknown): never => process.exit(failed(error));
+  return { dataDir, id, address, bumpRevision, clock: systemClock, random: systemRandom, fatal };
 }
 
 /** Says what a restore has made, and what to do next. */
@@ -251,24 +256,38 @@ export function sayRestored(
   );
 }
 
-/** Shows the progress of long work, and returns its exit code. After an interrupt `step` throws, so that the work tidies up. */
-async function inSteps(
-  unit: string,
-  work: (step: (count: number, total?: number) => void) => Promise<void>,
+/** As `failed`, but damage means that a check has found a fault. */
+export function failedCheck(error: unknown): number {
+  const code = failed(error);
+  return isDamage(error) ? exitCodes.unhealthy : code;
+}
+
+/** Makes a progress bar, which replaces the one before at its first step. */
+export type Bar = (unit: string) => (count: number, total?: number) => void;
+
+/** Runs long work, and returns its exit code. After an interrupt the next step of a bar throws, so that the work tidies up. */
+export async function interruptible(
+  work: (bar: Bar, signal: AbortSignal) => Exit,
 ): Promise<number> {
-  const progress = new Progress({ unit });
   const signal = stopSignal();
+  let visible: Progress | undefined;
+  const bar: Bar = (unit) => {
+    let own: Progress | undefined;
+    return (count, total) => {
+      signal.throwIfAborted();
+      own ??= new Progress({ unit });
+      if (visible !== own) visible?.clear();
+      visible = own;
+      own.at(count, total);
+    };
+  };
   try {
-    await work((count, total) => {
-      if (signal.aborted) throw new KeychainError('SHUTTING_DOWN', 'this was interrupted');
-      progress.at(count, total);
-    });
-    return exitCodes.ok;
+    return (await work(bar, signal)) ?? exitCodes.ok;
   } catch (thrown) {
     if (!signal.aborted) throw thrown;
     say('interrupted: nothing is left of it');
     return exitCodes.interrupted;
   } finally {
-    progress.clear();
+    visible?.clear();
   }
 }

@@ -13,7 +13,7 @@ import { shellCall } from '../terminal/input.js';
 import { table } from '../terminal/output.js';
 import { failed } from '../terminal/process.js';
 import type { ClientFlags } from './client-command.js';
-import { clientFlags, connectorOf, exitIfUnreachable } from './client-command.js';
+import { clientFlags, connectorOf, exitIfUnreachable, flagsToReach } from './client-command.js';
 import { coordinatorsTable } from './cluster-verbs.js';
 import { statusScreen } from './status-screen.js';
 
@@ -122,8 +122,12 @@ async function looking(
   timeoutMs: number,
   work: (look: Look) => Promise<number>,
 ): Promise<number> {
+  const toReach = Object.entries(flagsToReach(flags)).flatMap(([name, value]) =>
+    value ? `${name}=${value}` : [],
+  );
   const verbs = clusterVerbs({
-    ...{ addresses: flags.endpoints, clock: systemClock },
+    addresses: flags.endpoints,
+    clock: systemClock,
     connector: connectorOf(flags),
   });
   try {
@@ -134,7 +138,7 @@ async function looking(
       ]).finally(
         every(systemClock, silentMs, () => say(`still waiting for ${flags.endpoints.join(', ')}`)),
       );
-      const report = statusReport(chain, cluster, connectionFlags(flags));
+      const report = statusReport(chain, cluster, toReach);
       return { report, table: `${nodesTable(report)}\n${coordinatorsTable(cluster.coordinators)}` };
     });
   } catch (error) {
@@ -142,21 +146,6 @@ async function looking(
   } finally {
     verbs.close();
   }
-}
-
-/** The flags that lead to this cluster, so that a command from the advice reaches it too. */
-function connectionFlags(flags: ClientFlags): readonly string[] {
-  const { endpoints, cacert, cert, key, user, passwordFile } = flags;
-  const scheme = flags.https?.includes('--endpoints') ? 'https://' : '';
-  const all = {
-    endpoints: endpoints.map((each) => scheme + each).join(),
-    cacert,
-    cert,
-    key,
-    user,
-    'password-file': passwordFile,
-  };
-  return Object.entries(all).flatMap(([name, value]) => (value ? [`--${name}=${value}`] : []));
 }
 
 /** Exit code 6 if there is a problem. */

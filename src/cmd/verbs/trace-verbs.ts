@@ -67,12 +67,10 @@ export async function drawPut(
     {
       traceId: id,
       spanId,
-      parentId: '',
       name: 'keychaindb put',
       kind: SpanKind.CLIENT,
       startUs: from * 1_000,
       endUs: (performance.timeOrigin + performance.now()) * 1_000,
-      attributes: {},
     },
   );
   const { members } = await client.members();

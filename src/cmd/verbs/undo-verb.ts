@@ -1,5 +1,4 @@
-import { once } from 'node:events';
-import { textOrNot } from '../../../tools/log/text.js';
+import { textOrHex } from '../../../tools/log/text.js';
 import { fromBase64 } from '../../api/json/json.js';
 import { toBase64, toHex } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
@@ -23,8 +22,8 @@ import { archiveReadFlags } from '../flags/archive-flags.js';
 import type { FlagsOf } from '../flags/command.js';
 import { wholeNumber, zonedTime } from '../flags/parsers.js';
 import { ownName } from '../terminal/local-processes.js';
-import { output } from '../terminal/output.js';
-import { type ClientFlags, clientCommand, clientFlags } from './client-command.js';
+import { output, printPaced } from '../terminal/output.js';
+import { type ClientFlags, clientCommand, clientFlags, flagsToReach } from './client-command.js';
 
 const undoFlags = {
   '--prefix <prefix>': { help: "'': all keys", required: true, variable: false },
@@ -69,7 +68,7 @@ export const undo = clientCommand('undo', {
       present: present.entries,
       onlyMissing: flags.onlyMissing === true,
     };
-    const show = (step: Step) => flags.apply || printLine(step.action, step.key, flags);
+    const show = (step: Step) => flags.apply || printPaced(lineOf(step.action, step.key, flags));
     const stored = new StoredBatches();
     try {
       for await (const batch of plan.batches(comparison, show)) {
@@ -182,27 +181,18 @@ async function write(
 
 function lineOf(action: string, key: Uint8Array, flags: Flags): string {
   if (flags.output === 'json') return JSON.stringify({ action, key: toBase64(key) });
-  return `${action.padEnd(6)}  ${escaped(textOrNot(key) ?? `0x${toHex(key)}`)}`;
-}
-
-async function printLine(action: string, key: Uint8Array, flags: Flags): Promise<void> {
-  if (!output().write(`${lineOf(action, key, flags)}\n`)) await once(output(), 'drain');
+  return `${action.padEnd(6)}  ${escaped(textOrHex(key))}`;
 }
 
 /** A preview of the same keys in the same cluster. It names a revision, since "10m ago" moves. */
 function commandTo(revision: number, flags: Flags): string {
-  const scheme = flags.https?.includes('--endpoints') ? 'https://' : '';
-  const endpoints = flags.endpoints.map((address) => scheme + address).join();
+  const { '--endpoints': endpoints, ...login } = flagsToReach(flags);
   const isDefault =
     endpoints ===
     (process.env['KEYCHAINDB_ENDPOINTS'] || clientFlags['--endpoints <host:port,…>'].defaultText);
   const given = {
     '--endpoints': !isDefault && endpoints,
-    '--cacert': flags.cacert,
-    '--cert': flags.cert,
-    '--key': flags.key,
-    '--user': flags.user,
-    '--password-file': flags.passwordFile,
+    ...login,
     '--archive': flags.archive,
     '--archive-key-file': flags.archiveKeyFile,
     '--timeline': flags.timeline,

@@ -1,8 +1,7 @@
-import { isUtf8 } from 'node:buffer';
 import { InvalidArgumentError } from 'commander';
+import { textOrHex } from '../../../tools/log/text.js';
 import { compactJson, deleteJson, putJson, rangeEntryJson } from '../../api/json/json.js';
 import { transactionOf, txnJson } from '../../api/json/txn-json.js';
-import { toHex } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { decodeText } from '../../base/text-file.js';
 import type {
@@ -235,18 +234,16 @@ function resultText(result: TxnResult, place: string): readonly string[] {
     return [`${place}: ${branch}`, ...resultTexts(txn.results, `${place}.`)];
   }
   if (range !== undefined) {
-    const entries = range.entries.map(({ key, value }) => `  ${textIn(key)}  ${textIn(value)}`);
+    const entries = range.entries.map(
+      ({ key, value }) => `  ${textOrHex(key)}  ${textOrHex(value)}`,
+    );
     return [`${place}: ${range.count} keys`, ...entries];
   }
-  if (object !== undefined) return [`${place}: ${textIn(object.value)}`];
+  if (object !== undefined) return [`${place}: ${textOrHex(object.value)}`];
   if (deleted > 0) return [`${place}: ${deleted} keys deleted`];
   return [`${place}: ${existed ? 'deleted' : '-'}`];
 }
 
 function resultTexts(results: readonly TxnResult[], before = ''): readonly string[] {
   return results.flatMap((result, i) => resultText(result, `${before}${i + 1}`));
-}
-
-function textIn(bytes: Uint8Array): string {
-  return isUtf8(bytes) ? Buffer.from(bytes).toString() : `0x${toHex(bytes)}`;
 }
