@@ -18,7 +18,6 @@ import {
   type WatchRequest,
   type WatchResponse,
 } from '../gen/keychaindb/v1/kv.js';
-import { openGrpc } from '../net/dial/connections.js';
 import {
   clientOptions,
   failureOf,
@@ -26,6 +25,7 @@ import {
   metadataOf,
   newConnection,
   noMetadata,
+  openGrpc,
 } from '../net/dial/grpc-call.js';
 import { credentialsOf } from '../net/tls/grpc-credentials.js';
 import type { SecureConnector } from '../net/tls/secure-connector.js';
@@ -185,11 +185,11 @@ export class ProxyConnection implements Connection {
   }
 
   dial(handler: ChannelHandler<SessionResponse>): Channel<SessionRequest> {
-    return openGrpc(this.#calls, KVService.session, handler, this.address);
+    return openGrpc(this.#calls, KVService.session, handler).channel;
   }
 
   watch(handler: ChannelHandler<WatchResponse>): Channel<WatchRequest> {
-    return openGrpc(this.#calls, KVService.watch, handler, this.address);
+    return openGrpc(this.#calls, KVService.watch, handler).channel;
   }
 
   /** Asks on a separate stream, where no large message delays the answer. */

@@ -11,7 +11,7 @@ import { OwnCluster } from './own-cluster.js';
 
 export const versionHeader = 'x-keychaindb-protocol';
 const processHeader = 'x-keychaindb-process';
-/** The cluster of the sender. Older releases ignore it. */
+/** The cluster of the sender. */
 export const ownClusterHeader = 'x-keychaindb-own-cluster';
 const addressHeader = 'x-keychaindb-address';
 

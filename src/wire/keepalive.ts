@@ -45,7 +45,7 @@ const accepted = '';
  * Notices streams that are open and dead: an open connection may carry nothing any more. Both ends send a ping on
  * an idle stream, and close a stream on which nothing arrives. The owner of the stream dials again.
  *
- * The accepting end begins. An end that has received a ping sends its own, and expects more. So an older program
+ * The accepting end begins. An end that has received a ping sends its own, and expects more. So a peer without pings
  * gets no message that it would misunderstand, and is not blamed for its silence.
  */
 export class Keepalive {

@@ -26,6 +26,11 @@ export function versionText({ major, minor }: ProtocolVersion): string {
   return `${major}.${minor}`;
 }
 
+/** A spare of a release before 0.3.0 follows nobody. @param release as its heartbeat names it */
+export function hasReplicas(release = ''): boolean {
+  return !/^0\.[12]\./.test(release);
+}
+
 /** NaN if the text is no version. */
 function majorOf(text: string): number {
   return Number(/^(\d{1,9})\.\d{1,9}$/.exec(text)?.[1] ?? 'NaN');

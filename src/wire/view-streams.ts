@@ -14,7 +14,7 @@ export interface RepeatOptions {
 
 /**
  * For the coordinator: sends the present view again and again, so that silence means a dead connection. A ping would
- * not do: clients and older proxies would take it for a view without members.
+ * not do: a reader that knows no pings would take it for a view without members.
  */
 export function repeatingViews(
   accept: Acceptor<View, WatchViewsRequest>,

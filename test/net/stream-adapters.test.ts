@@ -8,8 +8,9 @@ import t, { type Test } from 'tap';
 import { systemClock } from '../../src/base/clock.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { RaftMessage, RaftService } from '../../src/gen/keychaindb/v1/raft.js';
-import { Connections, dialGrpc } from '../../src/net/dial/connections.js';
+import { Connections } from '../../src/net/dial/connections.js';
 import { dialStream } from '../../src/net/dial/framed-dialer.js';
+import { dialGrpc } from '../../src/net/dial/legacy.js';
 import { stream } from '../../src/rpc/method.js';
 import {
   type Acceptor,

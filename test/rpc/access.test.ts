@@ -10,8 +10,8 @@ import {
 } from '../../src/gen/keychaindb/v1/chain.js';
 import { CoordinatorService, NodeHeartbeat } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { RaftMessage, RaftService } from '../../src/gen/keychaindb/v1/raft.js';
-import { dialGrpc } from '../../src/net/dial/connections.js';
 import { dialStream } from '../../src/net/dial/framed-dialer.js';
+import { dialGrpc } from '../../src/net/dial/legacy.js';
 import { SocketNetwork } from '../../src/net/dial/network.js';
 import { Certificates } from '../../src/net/tls/certificates.js';
 import { Access, type AccessOptions } from '../../src/rpc/access.js';

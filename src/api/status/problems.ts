@@ -1,3 +1,4 @@
+import { firstReleaseWith } from '../../base/legacy.js';
 import { commandLine, option } from '../../base/shell-command.js';
 import {
   type ChainStatusResponse,
@@ -8,6 +9,7 @@ import {
   type NodeStatus,
   type Slowness,
 } from '../../gen/keychaindb/v1/coordinator.js';
+import { hasReplicas } from '../../wire/protocol-version.js';
 import { isReplica, isServing, noSpaceOf, type Participant } from './participants.js';
 
 /*
@@ -284,9 +286,7 @@ function progressOf(heard: NodeStatus | undefined): string {
 function replicaProblem({ member, heard }: Participant, situation: Situation): Problem | undefined {
   const { id } = member;
   const hasSource = situation.participants.some((p) => isServing(p.member) && p.heard);
-  // A spare of a release before 0.3.0 follows nobody.
-  if (!hasSource || heard?.replica?.current || /^0\.[12]\./.test(heard?.version ?? ''))
-    return undefined;
+  if (!hasSource || heard?.replica?.current || !hasReplicas(heard?.version)) return undefined;
   const source = heard?.replica?.source;
   const how = source ? `${source} feeds it, and ${progressOf(heard)}` : 'nobody feeds it';
   const text = `wait; if this lasts, check the disk of ${id} and its network to the members`;
@@ -410,7 +410,7 @@ function damageProblem(
 ): Problem {
   const serving = situation.participants.filter((p) => isServing(p.member));
   if (outlier !== '' && store === undefined && serving.length === 2) {
-    const text = 'upgrade both nodes: a release before 0.4.0 can not check which is right';
+    const text = `upgrade both nodes: a release before ${firstReleaseWith.chosenCopies} can not check which is right`;
     return lasting('state-differs', outlier, `${id} found: ${damage}`, [step(text)]);
   }
   if (outlier !== '') {

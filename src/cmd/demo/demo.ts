@@ -17,7 +17,8 @@ import {
   MemberState,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { Connections, dialGrpc } from '../../net/dial/connections.js';
+import { Connections } from '../../net/dial/connections.js';
+import { dialGrpc } from '../../net/dial/legacy.js';
 import { freePorts } from '../../net/socket/free-ports.js';
 import { clientConnector } from '../../net/tls/secure-connector.js';
 import type { ClusterVerbs } from '../../retry/cluster-verbs.js';

@@ -22,7 +22,7 @@ export interface Level {
 export interface KeysPage {
   /** In the order of the store. */
   readonly keys: readonly Uint8Array[];
-  /** Of their values. An older node reports none. */
+  /** Of their values. Absent: the node reports none. */
   readonly sizes?: readonly (number | undefined)[];
   /** There are further keys after these. */
   readonly isCut: boolean;

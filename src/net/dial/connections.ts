@@ -1,25 +1,6 @@
-import {
-  Client,
-  connectivityState,
-  type Metadata,
-  type MethodDefinition,
-  type ServiceError,
-} from '@grpc/grpc-js';
 import type { Handshake } from '../../rpc/handshake.js';
-import { type Channel, type ChannelHandler, connectMs } from '../../wire/channel.js';
-import { type MessageStream, StreamChannel } from '../../wire/stream-channel.js';
-import { fromServiceError } from '../grpc/errors.js';
-import { credentialsOf } from '../tls/grpc-credentials.js';
+import type { Channel } from '../../wire/channel.js';
 import type { SecureConnector } from '../tls/secure-connector.js';
-import { clientOptions, headersIn, metadataOf, newConnection } from './grpc-call.js';
-
-/** Options of a stream over gRPC between our own processes. They repeat lost messages themselves, and soon. */
-const streamOptions = {
-  ...clientOptions,
-  ...newConnection,
-  'grpc.enable_channelz': 0,
-  'grpc.service_config_disable_resolution': 1,
-} as const;
 
 /**
  * The connections of the streams of one process. Every stream has its own:
@@ -31,7 +12,7 @@ export class Connections {
   readonly handshake: Handshake | undefined;
   /** Undefined: the connections have no TLS. */
   readonly connector: SecureConnector | undefined;
-  readonly #held = new Set<() => void>();
+  readonly #held = new Set<Pick<Channel<never>, 'close'>>();
   readonly #dialed = new Map<string, string>();
   #closed = false;
 
@@ -54,100 +35,16 @@ export class Connections {
     return this.#closed;
   }
 
-  /** Remembers how to end a stream. Returns a function that forgets the stream. */
-  hold(end: () => void): () => void {
-    this.#held.add(end);
-    return () => this.#held.delete(end);
+  /** Closes the channel when the process shuts down, or at once if it does already. Returns a function that forgets the channel. */
+  hold(channel: Pick<Channel<never>, 'close'>): () => void {
+    this.#held.add(channel);
+    if (this.#closed) this.close();
+    return () => this.#held.delete(channel);
   }
 
   close(): void {
     this.#closed = true;
-    for (const end of this.#held) end();
+    for (const channel of this.#held) channel.close('this process is shutting down');
     this.#held.clear();
   }
-}
-
-/** Dials over gRPC. Its `dial` also takes a channel that the owner has already, and that has carried nothing. */
-export function dialGrpc<Out, In>(connections: Connections, method: MethodDefinition<Out, In>) {
-  return {
-    dial(
-      address: string,
-      handler: ChannelHandler<In>,
-      channel = new StreamChannel<Out, In>(),
-    ): Channel<Out> {
-      const { handshake, connector, isClosed } = connections;
-      if (isClosed) {
-        channel.attach(
-          { hasRoom: () => false, write: () => undefined, end: () => undefined },
-          handler,
-        );
-        channel.ended('the process is shutting down');
-        return channel;
-      }
-      const client = new Client(
-        connections.dialedFor(address),
-        credentialsOf(connector),
-        streamOptions,
-      );
-      const forget = connections.hold(() => channel.close('this process is shutting down'));
-      const over = (): void => {
-        forget();
-        client.close();
-      };
-      return openGrpc(client, method, handler, address, { handshake, channel, over });
-    },
-  };
-}
-
-/** What only a stream between our own processes has. */
-interface OfProcess<Out, In> {
-  readonly handshake?: Handshake | undefined;
-  readonly channel?: StreamChannel<Out, In>;
-  /** The call has ended. */
-  over?(): void;
-}
-
-/** A channel on a new call. If the method takes one request, that is the first message sent. */
-export function openGrpc<Out, In>(
-  client: Client,
-  { path, requestStream, requestSerialize, responseDeserialize }: MethodDefinition<Out, In>,
-  handler: ChannelHandler<In>,
-  address: string,
-  { handshake, channel = new StreamChannel(), over }: OfProcess<Out, In> = {},
-): Channel<Out> {
-  const metadata = metadataOf(handshake?.headers);
-  const call = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata);
-  const timer = setTimeout(() => {
-    const state = client.getChannel().getConnectivityState(false);
-    if (state !== connectivityState.READY) channel.close('no connection in time');
-  }, connectMs).unref();
-  // Metadata comes before the first message.
-  call.on('metadata', (answered: Metadata) => {
-    clearTimeout(timer);
-    const refusal = handshake?.meet(headersIn(answered), address);
-    if (refusal !== undefined) channel.close(refusal.message);
-  });
-  call.on('data', (message: In) => channel.arrived(message));
-  call.on('error', (error: ServiceError) => {
-    const refusal = fromServiceError(error);
-    if (refusal !== undefined) handshake?.refusedBy(refusal, address);
-    channel.ended(error.message, refusal);
-  });
-  call.on('end', () => channel.close('ended by the server'));
-  call.on('status', () => {
-    clearTimeout(timer);
-    over?.();
-  });
-  const stream: MessageStream<Out> = {
-    // One message is in grpc-js at a time: grpc-js itself would buffer without bound.
-    hasRoom: (underway) => underway === 0,
-    write: (message, taken) => {
-      if (call.writableEnded) return;
-      call.write(message, taken);
-      if (!requestStream) call.end();
-    },
-    end: () => call.end().cancel(),
-  };
-  channel.attach(stream, handler);
-  return channel;
 }

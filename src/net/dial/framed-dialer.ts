@@ -19,13 +19,11 @@ import {
 } from '../frames/connection.js';
 import { connected } from '../socket/sockets.js';
 import { peerOf } from '../tls/peer.js';
-import { type Connections, dialGrpc } from './connections.js';
+import type { Connections } from './connections.js';
+import { dialGrpc } from './legacy.js';
 import { sharedLookup } from './shared-lookup.js';
 
-/**
- * Dials a stream between our own processes. It is carried by frames, or by gRPC if the other end is a former release
- * (docs/design.md).
- */
+/** Dials a stream between our own processes. It is carried by frames if the other end speaks them (legacy.ts). */
 export function dialStream<Out, In>(
   connections: Connections,
   method: MethodDefinition<Out, In>,
@@ -33,7 +31,6 @@ export function dialStream<Out, In>(
   const viaGrpc = dialGrpc(connections, method);
   return {
     dial(address, handler) {
-      if (connections.isClosed) return viaGrpc.dial(address, handler);
       const channel = new StreamChannel<Out, In>();
       const fallBack = (): void => void viaGrpc.dial(address, handler, channel);
       const dialing = new Dialing({ address, method, connections, channel, fallBack });
@@ -66,7 +63,7 @@ class Dialing<Out, In> implements FrameHandler, MessageStream<Out> {
   constructor(options: DialOptions<Out, In>) {
     const { connections, channel } = options;
     this.#options = options;
-    this.#forget = connections.hold(() => channel.close('this process is shutting down'));
+    this.#forget = connections.hold(channel);
     // If this process was late itself, the answer may have come already: it is read first.
     const late = (): void => void (this.#stream ?? channel.close('no connection in time'));
     this.#timer = setTimeout(() => setImmediate(late), connectMs).unref();
@@ -87,6 +84,7 @@ class Dialing<Out, In> implements FrameHandler, MessageStream<Out> {
 
   async begin(): Promise<void> {
     const { address, method, connections, channel } = this.#options;
+    if (channel.isClosed) return;
     const { connector, handshake } = connections;
     const dialed = connections.dialedFor(address);
     this.#connecting = connect({ ...addressOf(dialed), lookup: sharedLookup });
@@ -125,7 +123,6 @@ class Dialing<Out, In> implements FrameHandler, MessageStream<Out> {
 
   lost(why: string): void {
     clearTimeout(this.#timer);
-    // A former release answers with HTTP/2, or just ends the connection. A process that speaks TLS speaks frames, too.
     if (this.#stream === undefined && !this.#opening?.peer.hasTls) this.#options.fallBack();
     else this.#options.channel.ended(why);
   }

@@ -1,6 +1,14 @@
-import { type Client, connectivityState, Metadata, type ServiceError } from '@grpc/grpc-js';
-import { KeychainError } from '../../base/errors.js';
+import {
+  type Client,
+  connectivityState,
+  Metadata,
+  type MethodDefinition,
+  type ServiceError,
+} from '@grpc/grpc-js';
+import type { KeychainError } from '../../base/errors.js';
 import { messageBytesMax } from '../../base/limits.js';
+import { type ChannelHandler, connectMs } from '../../wire/channel.js';
+import { type MessageStream, StreamChannel } from '../../wire/stream-channel.js';
 import { fromServiceError } from '../grpc/errors.js';
 
 /** Options of a client with our own retries: it reconnects soon, and takes the largest message. */
@@ -54,6 +62,38 @@ export function isReady(client: Client, deadline: Date): Promise<boolean> {
   });
 }
 
+/** A channel on a new call. If the method takes one request, that is the first message sent. */
+export function openGrpc<Out, In>(
+  client: Client,
+  { path, requestStream, requestSerialize, responseDeserialize }: MethodDefinition<Out, In>,
+  handler: ChannelHandler<In>,
+  channel = new StreamChannel<Out, In>(),
+  metadata = noMetadata,
+) {
+  const call = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata);
+  const timer = setTimeout(() => {
+    const state = client.getChannel().getConnectivityState(false);
+    if (state !== connectivityState.READY) channel.close('no connection in time');
+  }, connectMs).unref();
+  call.on('metadata', () => clearTimeout(timer));
+  call.on('data', (message: In) => channel.arrived(message));
+  call.on('error', (error: ServiceError) => channel.ended(error.message, fromServiceError(error)));
+  call.on('end', () => channel.close('ended by the server'));
+  call.on('status', () => clearTimeout(timer));
+  const stream: MessageStream<Out> = {
+    // One message is in grpc-js at a time: grpc-js itself would buffer without bound.
+    hasRoom: (underway) => underway === 0,
+    write: (message, taken) => {
+      if (call.writableEnded) return;
+      call.write(message, taken);
+      if (!requestStream) call.end();
+    },
+    end: () => call.end().cancel(),
+  };
+  channel.attach(stream, handler);
+  return { channel, call };
+}
+
 /** How a call failed. */
 export type CallFailure =
   /** The server itself refused the call. */
@@ -66,7 +106,7 @@ const deadlineExceeded = 4;
 
 export function failureOf(error: ServiceError): CallFailure {
   const known = fromServiceError(error);
-  if (known instanceof KeychainError) return { type: 'refused', error: known };
+  if (known !== undefined) return { type: 'refused', error: known };
   return { type: error.code === deadlineExceeded ? 'timedOut' : 'lost' };
 }
 
