@@ -1,9 +1,10 @@
 import { KeychainError } from '../base/errors.js';
+import { memoryBounds } from '../base/memory-bounds.js';
 import type { Changes } from '../client/keychain-client.js';
 import type { KeyChange } from '../gen/keychaindb/v1/kv.js';
 
 /** Bytes of changes that wait here; further ones wait at the cluster. */
-const bytesMax = 16 << 20;
+const bytesMax = memoryBounds.backupChanges.each;
 /** Bytes that a change takes besides its key and value, about. */
 const overheadBytes = 200;
 

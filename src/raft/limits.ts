@@ -1,12 +1,14 @@
+import { memoryBounds } from '../base/memory-bounds.js';
+
 /** Entries and bytes that a leader holds uncommitted before it answers OVERLOADED. */
 export const uncommittedEntriesMax = 1_024;
-export const uncommittedBytesMax = 4 << 20;
+export const uncommittedBytesMax = memoryBounds.raftUncommitted.all;
 /** Entries and bytes of one append message; one entry may be larger. */
 export const appendEntriesMax = 128;
 export const appendBytesMax = 1 << 20;
 /** Append messages to one follower that wait for their answer, and their bytes. */
 export const inFlightMax = 16;
-export const inFlightBytesMax = 4 << 20;
+export const inFlightBytesMax = memoryBounds.raftLink.each;
 /** Milliseconds before a lost link to a peer is dialed again. */
 export const redialMs = 100;
 /** Milliseconds that the kernel at a leader's address may take to answer, and the pause before it is asked again. */

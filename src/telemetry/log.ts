@@ -1,11 +1,12 @@
 import pino, { type Logger } from 'pino';
+import { memoryBounds } from '../base/memory-bounds.js';
 import type { LogLevel } from './log-levels.js';
 import type { Instance } from './span.js';
 
 export type { Logger } from 'pino';
 
 /** Bytes that may wait while the file takes nothing; newer lines are lost. */
-const waitingBytesMax = 1 << 20;
+const waitingBytesMax = memoryBounds.logLines.all;
 
 /**
  * Logs one JSON object per line to stderr. Lines are written at once, so that the last words of a dying process are kept.

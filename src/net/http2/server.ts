@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { getHeapStatistics } from 'node:v8';
+import { memoryBounds, streamPoolBytes } from '../../base/memory-bounds.js';
 import { endGently, OpenConnections, takeOver, write } from '../socket/sockets.js';
 import type { StreamPool } from './call-slots.js';
 import { type ConnectionPort, Http2Connection } from './connection.js';
@@ -9,12 +10,12 @@ import type { Http2Stream, StreamOwner } from './stream.js';
 
 /** Like etcd, the server names no limit of streams: memory bounds them (call-slots.ts). */
 const limits = { slots: 4_096, headerBytesMax: 64 << 10, headersMax: 128 };
-/** All connections of the process share a quarter of its heap, and at most 1 GiB: about 250,000 streams. */
-const pool: StreamPool = { freeBytes: Math.min(getHeapStatistics().heap_size_limit / 4, 2 ** 30) };
+/** All connections of the process share it. */
+const pool: StreamPool = { freeBytes: streamPoolBytes(getHeapStatistics().heap_size_limit) };
 /** While more bytes wait in a socket, messages wait in their streams. */
 const unsentBytesMax = 64 << 10;
 /** A client that takes nothing is not read any more when so many bytes wait for it. */
-const ignoredBytesMax = 1 << 20;
+const ignoredBytesMax = memoryBounds.unsentFrames.each;
 /** Idle connections are checked at this interval. One gets a ping after `askedAfter` checks, and is closed after `endedAfter`. */
 const lookMs = 10_000;
 const askedAfter = 6;
