@@ -13,7 +13,7 @@ import {
 } from '../gen/v3electionpb/election.js';
 import { type LockRequest, LockService } from '../gen/v3lockpb/lock.js';
 import { leaderOf, leadersOf } from '../locks/contenders.js';
-import { enter, leave, type Place, proclaim as proclaimAt, untilTurn } from '../locks/place.js';
+import { enter, type LockPlace, leave, proclaim as proclaimAt, untilTurn } from '../locks/place.js';
 import type { KeysToRead, KeysToWatch, LockStore } from '../locks/store.js';
 import { type WatchedChanges, watchedChanges } from '../retry/watched-changes.js';
 import type { Watching } from '../retry/watches.js';
@@ -88,7 +88,7 @@ function withoutCode(thrown: unknown): never {
   throw error.code === status.UNAVAILABLE ? error : new EtcdError(status.UNKNOWN, error.message);
 }
 
-function placeOf(leader: LeaderKey | undefined): Place {
+function placeOf(leader: LeaderKey | undefined): LockPlace {
   if (leader === undefined) throw noPlace;
   const { name, key, rev: revision, lease } = leader;
   checkKey(key);
@@ -119,7 +119,7 @@ export function acceptObservers(
 }
 
 interface Turn {
-  readonly place: Place;
+  readonly place: LockPlace;
   /** The newest revision when the place was taken, and now. */
   readonly enteredAt: number;
   readonly revision: number;

@@ -15,7 +15,7 @@ import type {
 import {
   enter,
   isThere,
-  type Place,
+  type LockPlace,
   proclaim,
   untilAbsent,
   untilComplete,
@@ -39,7 +39,7 @@ export interface LocksOptions {
 
 /** A place with a lease of its own. The end of the lease is the only sure way out of the queue: a late copy of a put is refused then. */
 interface Entered {
-  readonly place: Place;
+  readonly place: LockPlace;
   readonly session: Session;
 }
 
@@ -125,7 +125,7 @@ export class Locks implements LockClient {
     value: Key,
     of: string,
     options: EnterLockOptions,
-    wait: (place: Place, signal: AbortSignal) => Promise<Result>,
+    wait: (place: LockPlace, signal: AbortSignal) => Promise<Result>,
   ): Promise<Entered & { readonly result: Result }> {
     const { store, leases, clock } = this.#options;
     const ttlSeconds = wholeOf(

@@ -9,7 +9,7 @@ import type { LockStore } from './store.js';
  * A place in the queue for a lock or an election: the key `NAME/LEASE`, the id of the lease in hexadecimal digits. The older create
  * revision comes first. etcd's recipes and its Lock and Election services do the same, so both exclude each other.
  */
-export interface Place {
+export interface LockPlace {
   readonly name: Key;
   readonly key: Uint8Array;
   /** The create revision of the key: it grows from holder to holder. */
@@ -30,7 +30,7 @@ export interface EnterOptions {
 export async function enter(
   store: LockStore,
   { name, lease, value }: EnterOptions,
-): Promise<Place> {
+): Promise<LockPlace> {
   const key = keyOf(name, leaseIdOf(lease));
   const { succeeded, revision, results } = await store.txn({
     compare: [{ key, createRevision: 0 }],
@@ -59,7 +59,7 @@ export interface TurnOptions {
  */
 export async function untilTurn(
   store: LockStore,
-  place: Place,
+  place: LockPlace,
   { holders = 1, signal }: TurnOptions,
 ): Promise<void> {
   for (;;) {
@@ -76,20 +76,20 @@ export async function untilTurn(
 }
 
 /** Gives a place up, also before its turn. False: it was gone already. */
-export async function leave(store: LockStore, place: Place): Promise<boolean> {
+export async function leave(store: LockStore, place: LockPlace): Promise<boolean> {
   const { key } = place;
   return (await store.txn({ compare: [isThere(place)], success: [{ delete: key }] })).succeeded;
 }
 
 /** Changes the value of a place. False: the place is gone. */
-export async function proclaim(store: LockStore, place: Place, value: Key): Promise<boolean> {
+export async function proclaim(store: LockStore, place: LockPlace, value: Key): Promise<boolean> {
   const { key, lease } = place;
   const success = [{ put: key, value, lease }];
   return (await store.txn({ compare: [isThere(place)], success })).succeeded;
 }
 
 /** Holds as long as the place exists: a write that depends on the lock compares it. */
-export function isThere({ key, revision }: Pick<Place, 'key' | 'revision'>): Comparison {
+export function isThere({ key, revision }: Pick<LockPlace, 'key' | 'revision'>): Comparison {
   return { key, createRevision: revision };
 }
 
@@ -102,7 +102,7 @@ export type Round = ReadonlyMap<string, number>;
  */
 export async function untilComplete(
   store: LockStore,
-  { name, revision: from }: Place,
+  { name, revision: from }: LockPlace,
   count: number,
   signal: AbortSignal,
 ): Promise<Round> {

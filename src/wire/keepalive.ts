@@ -35,8 +35,8 @@ export const beatsPerSilence = 3;
 /** How late a tick may be, as a part of `everyMs`, before the delay counts as a pause of this process. */
 const lateness = 0.1;
 /** A peer gets at most this many times `silenceMs`, after its streams fell silent again and again. */
-const patienceMax = 8;
-/** Milliseconds without a dead stream after which the patience with a peer is halved. */
+const factorMax = 8;
+/** Milliseconds without a dead stream after which the timeout for a peer is halved. */
 const calmMs = 5_000;
 /** Stands for the address of processes that have dialed this one. */
 const accepted = '';
@@ -60,7 +60,7 @@ export class Keepalive {
   readonly #streams = new Set<Watched>();
   #isClosed = false;
   /** Addresses of peers with streams that fell silent. */
-  readonly #lost = new Map<string, { readonly at: number; readonly patience: number }>();
+  readonly #lost = new Map<string, { readonly at: number; readonly factor: number }>();
 
   constructor(options: KeepaliveOptions) {
     const { clock, everyMs } = options;
@@ -102,7 +102,7 @@ export class Keepalive {
   #watched<Out, In>(address: string, own: Ping<Out>, theirs: Ping<In>): WatchedStream<Out, In> {
     return new WatchedStream({
       address,
-      patience: this.#patience(address),
+      factor: this.#factorOf(address),
       beatMs: this.#options.silenceMs / beatsPerSilence,
       own,
       theirs,
@@ -142,9 +142,9 @@ export class Keepalive {
       // The last message may have come just after the previous tick.
       if (silentMs < patientMs - everyMs) continue;
       // If another stream died after this one was opened, this one gets no more time: both may have used one connection.
-      const patience = Math.min(stream.patience, this.#patience(stream.address));
-      if (silentMs < this.#patient(patientMs * patience) - everyMs) continue;
-      this.#noteLost(stream.address, patience);
+      const factor = Math.min(stream.factor, this.#factorOf(stream.address));
+      if (silentMs < this.#timeoutMs(patientMs * factor) - everyMs) continue;
+      this.#noteLost(stream.address, factor);
       stream.close(`open and dead: nothing has arrived for ${Math.round(silentMs)} ms`);
     }
     if (this.#streams.size > 0) return;
@@ -153,40 +153,40 @@ export class Keepalive {
   }
 
   /** The limit for silence: longer while this process is late, and never more than 10 s of real time because of that. */
-  #patient(silenceMs: number): number {
+  #timeoutMs(silenceMs: number): number {
     const mostMs = patienceMsMax * this.#lateness.awakeShare(this.#tickMs);
     return patienceMs(silenceMs, this.#lateness.ms, mostMs);
   }
 
-  #patience(address: string): number {
+  #factorOf(address: string): number {
     const lost = this.#lost.get(address);
     if (lost === undefined) return 1;
     const calmFor = this.#options.clock.monotonic() - lost.at;
-    return Math.max(1, lost.patience / 2 ** Math.floor(calmFor / calmMs));
+    return Math.max(1, lost.factor / 2 ** Math.floor(calmFor / calmMs));
   }
 
   /**
-   * Doubles the patience with a peer: if the peer is late on a starved machine, new streams again and again would be more
+   * Doubles the timeout for a peer: if the peer is late on a starved machine, new streams again and again would be more
    * work for it.
-   * @param had the patience that the lost stream was given
+   * @param had the factor that the lost stream was given
    */
   #noteLost(address: string, had: number): void {
-    const patience = Math.max(this.#patience(address), Math.min(2 * had, patienceMax));
+    const factor = Math.max(this.#factorOf(address), Math.min(2 * had, factorMax));
     for (const old of [...this.#lost.keys()]) {
-      if (this.#patience(old) === 1) this.#lost.delete(old);
+      if (this.#factorOf(old) === 1) this.#lost.delete(old);
     }
-    this.#lost.set(address, { at: this.#options.clock.monotonic(), patience });
+    this.#lost.set(address, { at: this.#options.clock.monotonic(), factor });
   }
 }
 
 type Watched = Pick<
   WatchedStream<never, never>,
-  'address' | 'patience' | 'isClosed' | 'tick' | 'close'
+  'address' | 'factor' | 'isClosed' | 'tick' | 'close'
 >;
 
 interface WatchedStreamOptions<Out, In> {
   readonly address: string;
-  readonly patience: number;
+  readonly factor: number;
   /** Milliseconds after which an idle stream carries a ping. */
   readonly beatMs: number;
   readonly own: Ping<Out>;
@@ -197,8 +197,8 @@ interface WatchedStreamOptions<Out, In> {
 
 class WatchedStream<Out, In> implements Channel<Out>, ChannelHandler<In> {
   readonly address: string;
-  /** Patience with the peer when the stream was opened: a multiple of `silenceMs`. */
-  readonly patience: number;
+  /** The timeout for the peer when the stream was opened: a multiple of `silenceMs`. */
+  readonly factor: number;
   readonly #beatMs: number;
   readonly #own: Ping<Out>;
   readonly #theirs: Ping<In>;
@@ -217,7 +217,7 @@ class WatchedStream<Out, In> implements Channel<Out>, ChannelHandler<In> {
 
   constructor(options: WatchedStreamOptions<Out, In>) {
     this.address = options.address;
-    this.patience = options.patience;
+    this.factor = options.factor;
     this.#beatMs = options.beatMs;
     this.#own = options.own;
     this.#theirs = options.theirs;

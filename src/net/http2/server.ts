@@ -16,10 +16,10 @@ const pool: StreamPool = { freeBytes: streamPoolBytes(getHeapStatistics().heap_s
 const unsentBytesMax = 64 << 10;
 /** A client that takes nothing is not read any more when so many bytes wait for it. */
 const ignoredBytesMax = memoryBounds.unsentFrames.each;
-/** Idle connections are checked at this interval. One gets a ping after `askedAfter` checks, and is closed after `endedAfter`. */
-const lookMs = 10_000;
-const askedAfter = 6;
-const endedAfter = 8;
+/** Idle connections are checked at this interval. One gets a ping after `pingTicks` checks, and is closed after `closeTicks`. */
+const tickMs = 10_000;
+const pingTicks = 6;
+const closeTicks = 8;
 const sign = Buffer.from('are you?');
 
 /** Serves a new stream. */
@@ -35,8 +35,8 @@ export class Http2Server {
     this.#open = open;
     // If a peer's machine is gone, no reset arrives, and this process may never send anything that would fail.
     this.#timer = setInterval(() => {
-      for (const served of this.#connections.values()) served.look();
-    }, lookMs).unref();
+      for (const served of this.#connections.values()) served.tick();
+    }, tickMs).unref();
   }
 
   /** Takes a connection; its first bytes can still be read. */
@@ -61,7 +61,7 @@ class ServedSocket implements ConnectionPort {
   readonly socket: Socket;
   readonly #connection: Http2Connection;
   readonly #open: OpenStream;
-  #silentLooks = 0;
+  #silentTicks = 0;
   #isWaiting = false;
   #isEnding = false;
   #isIgnored = false;
@@ -124,14 +124,14 @@ class ServedSocket implements ConnectionPort {
   }
 
   /** Called again and again: notices a client that is gone. */
-  look(): void {
-    this.#silentLooks += 1;
-    if (this.#silentLooks === askedAfter) this.#connection.ping(sign);
-    else if (this.#silentLooks >= endedAfter) this.socket.destroy();
+  tick(): void {
+    this.#silentTicks += 1;
+    if (this.#silentTicks === pingTicks) this.#connection.ping(sign);
+    else if (this.#silentTicks >= closeTicks) this.socket.destroy();
   }
 
   #arrived(chunk: Buffer): void {
-    this.#silentLooks = 0;
+    this.#silentTicks = 0;
     this.#connection.receive(chunk, performance.now());
     // Short requests may have large answers: more of them must not be read before the socket has taken these.
     if (this.#connection.sender.output.byteLength > ignoredBytesMax) this.#flush();
@@ -141,7 +141,7 @@ class ServedSocket implements ConnectionPort {
     const { sender } = this.#connection;
     if (!sender.isBlocked) return;
     // The client takes its answers.
-    this.#silentLooks = 0;
+    this.#silentTicks = 0;
     if (this.socket.writableLength > unsentBytesMax) return;
     this.#ignore(false);
     sender.isBlocked = false;
