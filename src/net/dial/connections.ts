@@ -12,7 +12,7 @@ export class Connections {
   readonly handshake: Handshake | undefined;
   /** Undefined: the connections have no TLS. */
   readonly connector: SecureConnector | undefined;
-  readonly #held = new Set<Pick<Channel<never>, 'close'>>();
+  readonly #held = new Set<() => void>();
   readonly #dialed = new Map<string, string>();
   #closed = false;
 
@@ -37,14 +37,16 @@ export class Connections {
 
   /** Closes the channel when the process shuts down, or at once if it does already. Returns a function that forgets the channel. */
   hold(channel: Pick<Channel<never>, 'close'>): () => void {
-    this.#held.add(channel);
+    // A channel is held twice while another transport takes it over.
+    const end = (): void => channel.close('this process is shutting down');
+    this.#held.add(end);
     if (this.#closed) this.close();
-    return () => this.#held.delete(channel);
+    return () => this.#held.delete(end);
   }
 
   close(): void {
     this.#closed = true;
-    for (const channel of this.#held) channel.close('this process is shutting down');
+    for (const end of this.#held) end();
     this.#held.clear();
   }
 }
