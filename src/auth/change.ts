@@ -8,12 +8,12 @@ import { afterChange, noSuchRole, noSuchUser, rootName, toState, type Users } fr
 /** Bytes of all users and roles: a commit stores them as one record. About 10,000 users fit in. */
 export const usersBytesMax = 1 << 20;
 
-type Change = NonNullable<AuthChange['change']>;
+export type UsersChange = NonNullable<AuthChange['change']>;
 /** The parts of a record that differ from "nothing changed". */
 type Changed = Partial<Omit<AuthChanged, 'fingerprint' | 'revision'>>;
 
 /** Decides a change on the users as they are: the content of its record, or the reason to refuse it. */
-export function decideChange(users: Users, change: Change): Changed | KeychainError {
+export function decideChange(users: Users, change: UsersChange): Changed | KeychainError {
   const changed = decide(users, change);
   if (changed instanceof KeychainError) return changed;
   const grows = changed.users !== undefined || changed.roles !== undefined;
@@ -32,7 +32,7 @@ export function recordOf(users: Users, changed: Changed, fingerprint: number): A
   return { enabled, tokenKey, ...same, ...changed, revision, fingerprint };
 }
 
-function decide(state: Users, change: Change): Changed | KeychainError {
+function decide(state: Users, change: UsersChange): Changed | KeychainError {
   const { enabled, users, roles, revision } = state;
   const since = revision + 1;
   switch (change.$case) {

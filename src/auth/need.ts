@@ -1,3 +1,6 @@
+import { keyAfter } from '../base/key-order.js';
+import { Access } from '../gen/keychaindb/v1/auth.js';
+
 /** Keys from the first one up to, and without, the second; no second key: through the last one. */
 export interface Range {
   readonly from: Uint8Array;
@@ -5,6 +8,9 @@ export interface Range {
 }
 
 export const everyKey: Range = { from: new Uint8Array(0), to: undefined };
+
+/** What a permission allows, by the names that users write. */
+export const accesses = { read: Access.READ, write: Access.WRITE, both: Access.READ_WRITE };
 
 /** One right that a request needs. */
 export type Need =
@@ -28,7 +34,5 @@ export function toKey(to: 'read' | 'write', key: Uint8Array): Need {
 
 /** The range that has only this key. */
 export function keyAlone(key: Uint8Array): Range {
-  const end = new Uint8Array(key.byteLength + 1);
-  end.set(key);
-  return { from: key, to: end };
+  return { from: key, to: keyAfter(key) };
 }

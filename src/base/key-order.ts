@@ -6,3 +6,10 @@ export function compareKeys(a: Uint8Array | undefined, b: Uint8Array | undefined
   while (at < common && a[at] === b[at]) at += 1;
   return (a[at] ?? -1) - (b[at] ?? -1);
 }
+
+/** The next key in the order of all keys. */
+export function keyAfter(key: Uint8Array): Uint8Array {
+  const next = new Uint8Array(key.byteLength + 1);
+  next.set(key);
+  return next;
+}

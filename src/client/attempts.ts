@@ -1,5 +1,5 @@
 import type { Cancel, Clock } from '../base/clock.js';
-import { KeychainError, type Reason, reasonStatus } from '../base/errors.js';
+import { KeychainError, type Reason } from '../base/errors.js';
 import type { CallFailure } from '../net/dial/grpc-call.js';
 import {
   type AttemptHistory,
@@ -15,19 +15,10 @@ import {
 } from '../retry/retry.js';
 import { answerWithinMs } from '../rpc/call.js';
 
-/** The refusal of a proxy; becomes an error object only if the caller is told of it. */
-export interface Refusal {
-  readonly reason: Reason;
-  readonly message: string;
-  readonly metadata: Readonly<Record<string, string>>;
-}
-
 /** How one attempt went. */
 export type AttemptResult<Response> =
   | { readonly type: 'answered'; readonly response: Response }
-  /** The proxy refused the operation. */
-  | { readonly type: 'refused'; readonly error: Refusal }
-  | Exclude<CallFailure, { readonly type: 'refused' }>
+  | CallFailure
   /** No connection: the attempt never left. */
   | { readonly type: 'unsent' }
   /** The client was closed, before the attempt left or after. */
@@ -36,8 +27,7 @@ export type AttemptResult<Response> =
 /** Is the result a reason to leave the endpoint? */
 export function isFailed(result: AttemptResult<unknown>): boolean {
   if (result.type === 'refused') {
-    const { reason } = result.error;
-    return reason === 'TLS_FAILED' || reasonStatus(reason) === 'UNAVAILABLE';
+    return result.error.reason === 'TLS_FAILED' || result.error.status === 'UNAVAILABLE';
   }
   return result.type !== 'answered' && result.type !== 'closed';
 }
@@ -93,7 +83,7 @@ class RunningOperation<Response> {
   /** In the last milliseconds before the deadline, this many, the answer to another attempt would come too late. */
   readonly #lateMs: number;
   /** The newest refusal: its message says more than this client could. */
-  #refusal: Refusal | undefined;
+  #refusal: KeychainError | undefined;
   /** One for each attempt. */
   readonly #abandons: Abandon[] = [];
   /** True while the operation waits for the newest attempt; false during a pause before the next. */
@@ -164,7 +154,7 @@ class RunningOperation<Response> {
     const remainingMs = this.#deadline - this.#clock.monotonic();
     const verdict = judge(history, outcome, remainingMs);
     if (verdict.type === 'settle') {
-      this.#fail(result.type === 'refused' ? errorOf(result.error) : failure(history, 'INTERNAL'));
+      this.#fail(result.type === 'refused' ? result.error : failure(history, 'INTERNAL'));
       return;
     }
     if (verdict.type === 'giveUp' && isNewest) {
@@ -172,9 +162,7 @@ class RunningOperation<Response> {
       return;
     }
     if (verdict.type === 'renew' && !this.#plan.renew?.()) {
-      this.#fail(
-        result.type === 'refused' ? errorOf(result.error) : failure(history, 'SESSION_EXPIRED'),
-      );
+      this.#fail(result.type === 'refused' ? result.error : failure(history, 'SESSION_EXPIRED'));
       return;
     }
     if (!isNewest) return;
@@ -193,7 +181,7 @@ class RunningOperation<Response> {
 
   #giveUp(reason: Reason): void {
     const refusal = this.#refusal;
-    this.#fail(refusal?.reason === reason ? errorOf(refusal) : failure(this.#history, reason));
+    this.#fail(refusal?.reason === reason ? refusal : failure(this.#history, reason));
   }
 
   #fail(error: KeychainError): void {
@@ -212,11 +200,6 @@ class RunningOperation<Response> {
     this.#cancelTimer();
     this.#cancelTimer = this.#clock.after(milliseconds, () => this.next());
   }
-}
-
-function errorOf(refusal: Refusal): KeychainError {
-  if (refusal instanceof KeychainError) return refusal;
-  return new KeychainError(refusal.reason, refusal.message, refusal.metadata);
 }
 
 function closedFailure(history: AttemptHistory): KeychainError {

@@ -1,11 +1,11 @@
-import { keyAlone, type Range } from '../auth/need.js';
+import { accesses, keyAlone, type Range } from '../auth/need.js';
 import { noBytes } from '../base/bytes.js';
 import { pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { keyRangeOf } from '../data/key-range.js';
 import { leaseIdOf } from '../data/lease.js';
 import { bytesOf, keysOf, txnRequestOf, wholeOf } from '../data/transaction.js';
-import { Access, type AuthChange, type Permission } from '../gen/keychaindb/v1/auth.js';
+import type { AuthChange, Permission } from '../gen/keychaindb/v1/auth.js';
 import { CoordinatorService as service } from '../gen/keychaindb/v1/coordinator.js';
 import type { HistoryResponse } from '../gen/keychaindb/v1/kv.js';
 import type { ClusterVerbs } from '../retry/cluster-verbs.js';
@@ -152,12 +152,6 @@ export function leaseMethods(operations: Operations): LeaseClient {
     list: async (options) => operations.run('listLeases', {}, options),
   };
 }
-
-const accesses: Readonly<Record<AccessName, Access>> = {
-  read: Access.READ,
-  write: Access.WRITE,
-  both: Access.READ_WRITE,
-};
 
 export function authMethods(operations: Operations): AuthClient {
   const all = { local: false, summary: false };

@@ -1,7 +1,7 @@
 import type { MethodDefinition } from '@grpc/grpc-js';
 import { noBytes } from '../base/bytes.js';
 import type { Clock } from '../base/clock.js';
-import { isReason, KeychainError, overloaded } from '../base/errors.js';
+import { KeychainError, overloaded } from '../base/errors.js';
 import { deadlineMsDefault, deadlineMsMax, messageBytesMax } from '../base/limits.js';
 import type { Random } from '../base/random.js';
 import {
@@ -251,12 +251,8 @@ function owned(response: GetResponse): GetResponse {
 }
 
 function refusedBy(result: Result): AttemptResult<never> {
-  if (result?.$case !== 'error') {
-    const message = 'the proxy answered another operation than was asked';
-    return { type: 'refused', error: { reason: 'INTERNAL', message, metadata: {} } };
-  }
-  const { reason, message, metadata } = result.value;
-  const isKnown = isReason(reason);
-  const error = isKnown ? { reason, message, metadata } : fromOperationError(result.value);
-  return { type: 'refused', error };
+  if (result?.$case === 'error')
+    return { type: 'refused', error: fromOperationError(result.value) };
+  const message = 'the proxy answered another operation than was asked';
+  return { type: 'refused', error: new KeychainError('INTERNAL', message) };
 }

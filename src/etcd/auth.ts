@@ -11,8 +11,9 @@ import {
 import { Access, type AuthChange, type Permission } from '../gen/keychaindb/v1/auth.js';
 import type { GetAuthResponse } from '../gen/keychaindb/v1/kv.js';
 import type { Definition } from '../rpc/method.js';
+import { isUnanswered } from '../rpc/operations.js';
 import { type EtcdCall, type Translation, translation } from './call.js';
-import { EtcdError, etcdError, isUnanswered } from './errors.js';
+import { EtcdError, etcdError } from './errors.js';
 import { type AskedKeys, isEmptyRange, rangeOf } from './keys.js';
 import { type ReadOptions, serializable } from './revision.js';
 

@@ -122,12 +122,6 @@ export function reasonOf(thrown: unknown): Reason {
   return KeychainError.from(thrown).reason;
 }
 
-/** The chain has given no answer. Another server may do better. */
-export function isUnanswered(thrown: unknown): boolean {
-  const kind = KeychainError.from(thrown).status;
-  return kind === 'UNAVAILABLE' || kind === 'DEADLINE_EXCEEDED';
-}
-
 export function isAboutUser(thrown: unknown): boolean {
   const kind = KeychainError.from(thrown).status;
   return kind === 'PERMISSION_DENIED' || kind === 'UNAUTHENTICATED';

@@ -1,4 +1,5 @@
 import { noBytes } from '../base/bytes.js';
+import { keyAfter } from '../base/key-order.js';
 import type {
   Keys,
   RangeRequest as PageRequest,
@@ -37,20 +38,13 @@ function isToLast({ rangeEnd }: AskedKeys): boolean {
 /** The same keys as one of our ranges. */
 export function rangeOf(asked: AskedKeys): Keys {
   const { key, rangeEnd } = asked;
-  if (isOneKey(asked)) return range(key, after(key));
+  if (isOneKey(asked)) return range(key, keyAfter(key));
   if (isToLast(asked)) return range(key, noBytes);
   return range(key, isEmptyRange(asked) ? key : rangeEnd);
 }
 
 function range(from: Uint8Array, to: Uint8Array): Keys {
   return { from, to, prefix: noBytes };
-}
-
-/** The next key in the order of all keys. */
-function after(key: Uint8Array): Uint8Array {
-  const next = new Uint8Array(key.byteLength + 1);
-  next.set(key);
-  return next;
 }
 
 /** A key with its object, as clients of etcd see it. */

@@ -187,9 +187,7 @@ class CallStore implements LockStore {
   }
 
   range(keys: KeysToRead): Promise<RangeResponse> {
-    const { from = noBytes, to = noBytes, prefix = noBytes, page = noBytes } = keys;
-    const { limit = 0, revision = 0, keysOnly = false } = keys;
-    return this.#run('range', { ...plainPage, from, to, prefix, page, limit, revision, keysOnly });
+    return this.#run('range', { ...plainPage, ...keys });
   }
 
   async *watch({ key, prefix = noBytes, ...options }: KeysToWatch): AsyncGenerator<WatchedChanges> {

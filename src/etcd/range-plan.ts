@@ -111,11 +111,6 @@ export function withoutValue(entry: RangeEntry): RangeEntry {
     : { ...entry, value: noBytes, valueBytes: undefined };
 }
 
-export function entryOf(key: Uint8Array, object: TxnObject): RangeEntry {
-  const { value, revision, createRevision, version, lease } = object;
-  return { key, value, revision, createRevision, version, lease };
-}
-
 interface PagePlan extends RangePlan {
   readonly isEncoded?: boolean;
   /** The first encoded page names the bytes of the whole list. */

@@ -20,7 +20,6 @@ import { fieldBytes, numberBytes, type Piece } from './encoded.js';
 import { type AskedKeys, isOneKey, keyValueOf, rangeOf } from './keys.js';
 import {
   checkRange,
-  entryOf,
   hasFilters,
   hasMore,
   Pages,
@@ -261,7 +260,7 @@ const none: ReadEntries = { entries: [], count: 0 };
 /** The objects that such an operation has found. */
 export function entriesIn({ key }: AskedKeys, result: TxnResult | undefined): ReadEntries {
   if (result?.object === undefined) return result?.range ?? none;
-  return { entries: [entryOf(key, result.object)], count: 1 };
+  return { entries: [{ key, ...result.object }], count: 1 };
 }
 
 /** Does a read that a transaction has deferred to a revision. @param isApplied the transaction has changed keys */

@@ -1,7 +1,7 @@
 import { KeychainError } from '../base/errors.js';
 import type { GetResponse, GetRevisionResponse } from '../gen/keychaindb/v1/kv.js';
+import { isUnanswered } from '../rpc/operations.js';
 import type { EtcdCall } from './call.js';
-import { isUnanswered } from './errors.js';
 
 export interface FoundKey {
   /** Undefined: there is no such key. */

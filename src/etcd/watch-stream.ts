@@ -8,16 +8,10 @@ import {
 } from '../gen/etcdserverpb/watch.js';
 import type { Keys, WatchStart } from '../gen/keychaindb/v1/kv.js';
 import type { ClientWatches } from '../retry/watches.js';
+import { isUnanswered } from '../rpc/operations.js';
 import type { Acceptor, Channel, ChannelHandler } from '../wire/channel.js';
 import type { EtcdCall } from './call.js';
-import {
-  etcdError,
-  failStream,
-  isAboutUser,
-  isUnanswered,
-  reasonOf,
-  refusalText,
-} from './errors.js';
+import { etcdError, failStream, isAboutUser, reasonOf, refusalText } from './errors.js';
 import { type AskedKeys, isEmptyRange, isOneKey, rangeOf } from './keys.js';
 import { lacksLeader, newestRevision } from './revision.js';
 import { StreamProgress } from './stream-progress.js';

@@ -5,7 +5,7 @@ import type { WatchCreateRequest, WatchResponse } from '../gen/etcdserverpb/watc
 import type { KeyChange, WatchStart } from '../gen/keychaindb/v1/kv.js';
 import { type Event, Event_EventType as Type } from '../gen/mvccpb/kv.js';
 import type { OpenWatch, Watching, WatchReader } from '../retry/watches.js';
-import { byRevision, bytesOfChange, bytesOfChanges } from '../wire/watch-parts.js';
+import { byRevision, bytesOfChanges, partsOf } from '../wire/watch-parts.js';
 import { isAboutUser, refusalText, toEtcdError } from './errors.js';
 import { keyValueOf } from './keys.js';
 import type { Positioned } from './stream-progress.js';
@@ -256,17 +256,10 @@ export function fragmentsOf(
   answer: Omit<WatchResponse, 'events'>,
   changes: readonly KeyChange[],
 ): readonly WatchResponse[] {
-  const fragments: WatchResponse[] = [];
-  let events: Event[] = [];
-  let bytes = 0;
-  for (const change of changes) {
-    const size = bytesOfChange(change);
-    if (events.length > 0 && bytes + size > fragmentBytesMax) {
-      fragments.push({ ...answer, events, fragment: true });
-      [events, bytes] = [[], 0];
-    }
-    events.push(eventOf(change));
-    bytes += size;
-  }
-  return [...fragments, { ...answer, events }];
+  const parts = partsOf({ changes, revision: 0 }, fragmentBytesMax);
+  return parts.map((part, at) => ({
+    ...answer,
+    events: part.changes.map(eventOf),
+    fragment: at < parts.length - 1,
+  }));
 }

@@ -2,6 +2,7 @@ import { type ClientDuplexStream, type ServiceError, status } from '@grpc/grpc-j
 import { rootName } from '../auth/users.js';
 import { noBytes } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
+import { keyAfter } from '../base/key-order.js';
 import { permissionOf } from '../etcd/auth.js';
 import { etcdLease, isEmptyRange, ownLease } from '../etcd/keys.js';
 import { AuthService } from '../gen/etcdserverpb/auth.js';
@@ -51,7 +52,7 @@ export class EtcdSource implements Source {
       yield* kvs;
       const last = kvs.at(-1);
       if (!more || last === undefined) return;
-      key = Buffer.concat([last.key, firstKey]);
+      key = keyAfter(last.key);
       const bytes = kvs.reduce((sum, kv) => sum + kv.key.byteLength + kv.value.byteLength, 0);
       const fitting = Math.floor((limit * pageBytes) / Math.max(1, bytes));
       limit = Math.max(1, Math.min(fitting, 4 * limit, pageKeysMax));

@@ -1,4 +1,4 @@
-import { noBytes } from '../base/bytes.js';
+import { noBytes, toMapKey } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import { bytesOf, type Key } from '../data/transaction.js';
 import type { KeyChange, RangeEntry } from '../gen/keychaindb/v1/kv.js';
@@ -75,7 +75,7 @@ export async function* followContenders(
   while (!signal.aborted) {
     const state = from === undefined ? {} : { revision: from };
     const { entries, revision } = await contendersFor(store, name, state);
-    const present = new Map(entries.map((entry) => [textOf(entry.key), entry]));
+    const present = new Map(entries.map((entry) => [toMapKey(entry.key), entry]));
     yield present;
     try {
       for await (const { changes } of store.watch({ prefix, revision: revision + 1, signal })) {
@@ -90,17 +90,13 @@ export async function* followContenders(
 
 /** Takes a change over. False: it changes no contender. */
 function take(present: Map<string, RangeEntry>, name: Key, change: KeyChange): boolean {
-  const key = textOf(change.key);
+  const key = toMapKey(change.key);
   const isOurs = !change.deleted && isContender(name, change);
   // Only a key that is new to the map goes to its end.
   const isKnown = isOurs && present.get(key)?.createRevision === change.createRevision;
   const wasThere = !isKnown && present.delete(key);
   if (isOurs) present.set(key, change);
   return isOurs || wasThere;
-}
-
-function textOf(key: Uint8Array): string {
-  return Buffer.from(key).toString('latin1');
 }
 
 /** The leader of an election now, or the holder of a lock. */

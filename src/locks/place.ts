@@ -1,5 +1,6 @@
 import { noBytes } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
+import { keyAfter } from '../base/key-order.js';
 import { leaseIdOf, noSuchLease } from '../data/lease.js';
 import { bytesOf, type Comparison, type Key } from '../data/transaction.js';
 import { contendersFor, followContenders, keyOf } from './contenders.js';
@@ -133,7 +134,7 @@ export async function untilEmpty(
 /** Resolves when there is no such key. Rejects with the reason of the signal. */
 export async function untilAbsent(store: LockStore, key: Key, signal: AbortSignal): Promise<void> {
   const from = bytesOf(key, 'key');
-  const to = Buffer.concat([from, Buffer.of(0)]);
+  const to = keyAfter(from);
   for (;;) {
     const { entries, revision } = await store.range({ from, to, keysOnly: true });
     if (entries.length === 0) return;

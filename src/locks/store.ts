@@ -7,7 +7,6 @@ export interface KeysToRead {
   readonly to?: Uint8Array;
   /** By default the newest state. */
   readonly revision?: number;
-  readonly limit?: number;
   readonly keysOnly?: boolean;
   readonly page?: Uint8Array;
 }

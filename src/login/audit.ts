@@ -1,14 +1,12 @@
+import type { UsersChange } from '../auth/change.js';
 import { userIn } from '../auth/token.js';
 import { reasonStatus } from '../base/errors.js';
 import { keysOf } from '../data/lookup.js';
 import type { Asked } from '../data/operation.js';
-import type { AuthChange } from '../gen/keychaindb/v1/auth.js';
 import type { Operation } from '../gen/keychaindb/v1/kv.js';
 import { certifiedUser } from '../rpc/certified-user.js';
 import type { AuditLog } from '../telemetry/audit-log.js';
 import { keysText } from '../telemetry/write-spans.js';
-
-type Change = NonNullable<AuthChange['change']>;
 
 /** Picks the answers that belong into the audit log: logins, refused calls, and the work of operators. */
 export class Audit {
@@ -60,7 +58,7 @@ function isForRevision(asked: Asked): boolean {
 }
 
 /** The change and the names in it, never a password. */
-function textOf(change: Change | undefined): string {
+function textOf(change: UsersChange | undefined): string {
   if (change === undefined) return '';
   const { value } = change;
   const names = ['name', 'user', 'role'].flatMap((field) => {

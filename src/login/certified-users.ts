@@ -5,7 +5,7 @@ import { KeychainError } from '../base/errors.js';
 import { askedOf, responseTo } from '../data/lookup.js';
 import type { Operation, OperationResult } from '../gen/keychaindb/v1/kv.js';
 import { callerWaits } from '../rpc/call.js';
-import { failureOf } from '../rpc/operations.js';
+import { failureOf, isUnanswered } from '../rpc/operations.js';
 import { errorResult } from '../wire/operation-error.js';
 
 /** Tokens that are kept. */
@@ -87,8 +87,7 @@ export class CertifiedUsers {
     try {
       return await this.#ask(user, false, withinMs * strongShare);
     } catch (thrown) {
-      const { status } = KeychainError.from(thrown);
-      if (status !== 'UNAVAILABLE' && status !== 'DEADLINE_EXCEEDED') throw thrown;
+      if (!isUnanswered(thrown)) throw thrown;
       return this.#ask(user, true, until - clock.monotonic());
     }
   }

@@ -1,3 +1,4 @@
+import type { UsersChange } from '../auth/change.js';
 import { whyNoOperator } from '../auth/claim.js';
 import { hashOf, keyOf, saltBytes } from '../auth/password.js';
 import type { Clock } from '../base/clock.js';
@@ -6,14 +7,14 @@ import type { Random } from '../base/random.js';
 import { nameFault } from '../data/change-auth.js';
 import { askedOf, responseTo } from '../data/lookup.js';
 import type { Asked, RequestOf, ResponseOf, Verb } from '../data/operation.js';
-import type { AuthChange, NewPassword } from '../gen/keychaindb/v1/auth.js';
+import type { NewPassword } from '../gen/keychaindb/v1/auth.js';
 import type {
   ChangeAuthRequest,
   LoginRequest,
   Operation,
   OperationResult,
 } from '../gen/keychaindb/v1/kv.js';
-import { failureOf } from '../rpc/operations.js';
+import { failureOf, isUnanswered } from '../rpc/operations.js';
 import { errorResult } from '../wire/operation-error.js';
 import type { Audit } from './audit.js';
 import { LoginThrottle, newPasswords } from './throttle.js';
@@ -28,8 +29,6 @@ export interface SecretsOptions {
   ask(operation: Operation): Promise<OperationResult>;
 }
 
-type Change = NonNullable<AuthChange['change']>;
-
 /** Does the request carry a secret? A login with a key counts, too: a client can make the key of a guessed password. */
 export function hasSecret(asked: Asked | undefined): boolean {
   if (asked?.$case === 'login') return asked.value.certified !== true;
@@ -39,7 +38,7 @@ export function hasSecret(asked: Asked | undefined): boolean {
   return newPasswordIn(change) !== undefined;
 }
 
-function newPasswordIn(change: Change | undefined): NewPassword | undefined {
+function newPasswordIn(change: UsersChange | undefined): NewPassword | undefined {
   const isOne = change?.$case === 'addUser' || change?.$case === 'setPassword';
   const password = isOne ? change.value.password : undefined;
   return password?.hash === undefined ? password : undefined;
@@ -50,10 +49,6 @@ interface Given {
   readonly operation: Operation;
   /** Monotonic milliseconds. */
   readonly until: number;
-}
-
-function errorIn({ result }: OperationResult): KeychainError | undefined {
-  return result?.$case === 'error' ? failureOf(result) : undefined;
 }
 
 /** Passwords never leave the proxy: nodes get the key that scrypt makes of them, and the log a hash of the key. */
@@ -89,14 +84,11 @@ export class Secrets {
     const { clock } = this.#options;
     const now = clock.monotonic();
     const until = now + (given.until - now) / 2;
-    const strong = await this.#loginWith({ ...given, until }, request, false).catch(
-      KeychainError.from,
+    const strong = await this.#loginWith({ ...given, until }, request, false).catch((thrown) =>
+      errorResult(given.operation.id, KeychainError.from(thrown)),
     );
-    const error = strong instanceof KeychainError ? strong : errorIn(strong);
-    const isAway = error?.status === 'UNAVAILABLE' || error?.status === 'DEADLINE_EXCEEDED';
-    if (isAway) return this.#loginWith(given, request, true);
-    if (strong instanceof KeychainError) throw strong;
-    return strong;
+    const isAway = strong.result?.$case === 'error' && isUnanswered(failureOf(strong.result));
+    return isAway ? this.#loginWith(given, request, true) : strong;
   }
 
   #loginWith(
@@ -131,7 +123,7 @@ export class Secrets {
     return this.#send(given, askedOf('changeAuth', hidden));
   }
 
-  async #hidden(change: Change): Promise<Change> {
+  async #hidden(change: UsersChange): Promise<UsersChange> {
     const { random } = this.#options;
     if (change.$case === 'enable') {
       return { $case: 'enable', value: { tokenKey: random.bytes(tokenKeyBytes) } };

@@ -87,7 +87,6 @@ export abstract class Call {
 export class PlainCall extends Call {
   readonly authority: string = '';
   readonly leftMs: number | undefined;
-  readonly responseHeaders: Record<string, string> = {};
   readonly #headers: Readonly<Record<string, string>>;
 
   constructor(
@@ -105,9 +104,8 @@ export class PlainCall extends Call {
     return this.#headers[name];
   }
 
-  setHeader(name: string, value: string): void {
-    this.responseHeaders[name] = value;
-  }
+  /** Its response has no headers. */
+  setHeader(): void {}
 }
 
 /**

@@ -73,6 +73,11 @@ const forOperators = {
   callers: ['coordinator', 'proxy', 'operator'],
   isForOperators: true,
 } as const;
+const betweenCoordinators = {
+  callers: ['coordinator'],
+  answerers: ['coordinator'],
+  isInternal: true,
+} as const;
 const betweenNodes = {
   callers: ['node'],
   answerers: ['node'],
@@ -90,29 +95,10 @@ const rules: ReadonlyMap<string, Rule> = new Map([
   rule(ServerService.reclaim, { callers: ['proxy', 'operator'], answerers: ['node'] }),
   rule(ServerService.describe, { callers: ['proxy', 'operator'], answerers: ['node'] }),
 
-  rule(RaftService.messages, {
-    callers: ['coordinator'],
-    answerers: ['coordinator'],
-    isInternal: true,
-    callerIn: voterOf,
-    answererIn: voterOf,
-  }),
-  rule(RaftService.prepareRecords, {
-    callers: ['coordinator'],
-    answerers: ['coordinator'],
-    isInternal: true,
-  }),
-
-  rule(RaftService.meet, {
-    callers: ['coordinator'],
-    answerers: ['coordinator'],
-    isInternal: true,
-  }),
-  rule(RaftService.probeAddress, {
-    callers: ['coordinator'],
-    answerers: ['coordinator'],
-    isInternal: true,
-  }),
+  rule(RaftService.messages, { ...betweenCoordinators, callerIn: voterOf, answererIn: voterOf }),
+  rule(RaftService.prepareRecords, betweenCoordinators),
+  rule(RaftService.meet, betweenCoordinators),
+  rule(RaftService.probeAddress, betweenCoordinators),
 
   rule(CoordinatorService.heartbeat, {
     callers: ['node'],

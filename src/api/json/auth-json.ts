@@ -1,24 +1,17 @@
-import { keyAlone, type Range } from '../../auth/need.js';
+import type { UsersChange } from '../../auth/change.js';
+import { accesses, keyAlone, type Range } from '../../auth/need.js';
 import { toBase64 } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { keyRangeOf } from '../../data/key-range.js';
-import { Access, type AuthChange, type Permission } from '../../gen/keychaindb/v1/auth.js';
+import type { Permission } from '../../gen/keychaindb/v1/auth.js';
 import type { GetAuthResponse } from '../../gen/keychaindb/v1/kv.js';
 import { badRequest, type KeyJson, keyField } from './fields.js';
 import { servedJson } from './json.js';
 import type { AuthChangeJson, KeysJson } from './schemas.js';
 import { namedKeysField } from './txn-json.js';
 
-type Change = NonNullable<AuthChange['change']>;
-
-const accesses = {
-  read: Access.READ,
-  write: Access.WRITE,
-  both: Access.READ_WRITE,
-};
-
 /** The schema lets the body have exactly one field: `{"addUser":{"name":"ann","password":"…"}}`. */
-export function authChangeOf(body: AuthChangeJson): Change {
+export function authChangeOf(body: AuthChangeJson): UsersChange {
   if (body.addUser) return { $case: 'addUser', value: withPassword(body.addUser) };
   if (body.removeUser) return { $case: 'removeUser', value: body.removeUser };
   if (body.setPassword) return { $case: 'setPassword', value: withPassword(body.setPassword) };

@@ -1,10 +1,5 @@
 import { toBase64 } from '../../base/bytes.js';
-import {
-  type ClusterStatusResponse,
-  type Member,
-  MemberState,
-  type View,
-} from '../../gen/keychaindb/v1/coordinator.js';
+import type { ClusterStatusResponse, Member, View } from '../../gen/keychaindb/v1/coordinator.js';
 import type {
   CompactResponse,
   DeleteResponse,
@@ -23,6 +18,8 @@ import type {
   Served,
   TxnObject,
 } from '../../gen/keychaindb/v1/kv.js';
+import { stateName } from '../../telemetry/view-spans.js';
+import { isServing } from '../status/participants.js';
 import { coordinatorRow } from '../status/report.js';
 
 /**
@@ -127,16 +124,6 @@ export function fromBase64(text: string): Uint8Array | undefined {
   return bytes.byteLength === Math.floor((end * 3) / 4) ? bytes : undefined;
 }
 
-const stateNames: Readonly<Record<MemberState, string>> = {
-  [MemberState.UNSPECIFIED]: 'UNSPECIFIED',
-  [MemberState.SERVING]: 'SERVING',
-  [MemberState.JOINING]: 'JOINING',
-  [MemberState.SYNCING]: 'SYNCING',
-  [MemberState.WAITING]: 'WAITING',
-  [MemberState.OFFLINE]: 'OFFLINE',
-  [MemberState.LASTSRV]: 'LASTSRV',
-};
-
 /** `members`: the serving ones, silent or not, head to tail; `others`: all other nodes that were added. */
 export function membersJson(view: View): string {
   const members = view.members.filter(isServing);
@@ -151,13 +138,9 @@ export function membersJson(view: View): string {
   });
 }
 
-function isServing({ state }: Member): boolean {
-  return state === MemberState.SERVING || state === MemberState.LASTSRV;
-}
-
 function memberOf(member: Member): object {
   const { id, address, state, incarnation, drained, spare, note } = member;
-  const inState = { id, address, state: stateNames[state], incarnation: String(incarnation) };
+  const inState = { id, address, state: stateName(state), incarnation: String(incarnation) };
   return { ...inState, drained, spare, note };
 }
 

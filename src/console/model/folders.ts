@@ -1,3 +1,4 @@
+import { keyAfter } from '../../base/key-order.js';
 import { keyOf, keyText } from './key-text.js';
 
 /* Keys have no folders. The console shows one for each part of a key that ends in a slash, as file managers do. */
@@ -46,7 +47,7 @@ export function levelOf(prefix: string, { keys, sizes, isCut }: KeysPage): Level
   }
   const last = rows.at(-1);
   if (!isCut || last === undefined) return { rows, next: undefined };
-  return { rows, next: last.isFolder ? afterFolder(last.path) : afterKey(keyOf(last.path)) };
+  return { rows, next: last.isFolder ? afterFolder(last.path) : keyAfter(keyOf(last.path)) };
 }
 
 /** The first key that is none of the folder: a slash is followed by `0`. */
@@ -54,10 +55,6 @@ function afterFolder(path: string): Uint8Array {
   const bytes = keyOf(path);
   bytes[bytes.length - 1] = 0x30;
   return bytes;
-}
-
-export function afterKey(key: Uint8Array): Uint8Array {
-  return Uint8Array.from([...key, 0]);
 }
 
 /** The first key after all keys that begin so; undefined: there is none. */

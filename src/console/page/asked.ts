@@ -72,7 +72,7 @@ export function useAction(): Action {
   return { ...state, run };
 }
 
-export function refusalOf(error: unknown): Refusal {
+function refusalOf(error: unknown): Refusal {
   if (error instanceof Refusal) return error;
   return new Refusal(0, '', error instanceof Error ? error.message : String(error));
 }

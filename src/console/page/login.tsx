@@ -1,7 +1,7 @@
 import type { ComponentChild } from 'preact';
-import { useRef, useState } from 'preact/hooks';
+import { useRef } from 'preact/hooks';
 import { type AuthAnswer, type KeyRange, readableRanges } from '../model/rights.js';
-import { refusalOf, useAsked } from './asked.js';
+import { useAction, useAsked } from './asked.js';
 import { tick } from './live.js';
 import { Alert, Message } from './parts.js';
 import { ask, type Refusal, setUser } from './request.js';
@@ -41,21 +41,17 @@ export function ErrorNote({ error }: { readonly error: Refusal | undefined }) {
 
 /** Shown in place of what needs a user. */
 function Login({ why }: { readonly why: string }) {
-  const [error, setError] = useState(why);
-  const [isWaiting, setWaiting] = useState(false);
-  const submit = async (event: SubmitEvent): Promise<void> => {
+  const action = useAction();
+  const error = action.error?.message ?? why;
+  const submit = (event: SubmitEvent): void => {
     event.preventDefault();
     const fields = new FormData(event.target as HTMLFormElement);
     const [name, password] = [String(fields.get('user')), String(fields.get('password'))];
-    setWaiting(true);
-    await ask<{ readonly token: string }>('/v1/login', {
-      method: 'POST',
-      body: { user: name, password },
-    }).then(
-      ({ token }) => setUser({ name, token }),
-      (reason: unknown) => setError(refusalOf(reason).message),
-    );
-    setWaiting(false);
+    action.run(async () => {
+      const sent = { method: 'POST', body: { user: name, password } } as const;
+      const { token } = await ask<{ readonly token: string }>('/v1/login', sent);
+      setUser({ name, token });
+    });
   };
   return (
     <form class="login panel" onSubmit={submit}>
@@ -70,7 +66,7 @@ function Login({ why }: { readonly why: string }) {
         <input name="password" type="password" autocomplete="current-password" required />
       </label>
       {error !== '' && <Alert text={error} />}
-      <button type="submit" class="main" disabled={isWaiting}>
+      <button type="submit" class="main" disabled={action.isWaiting}>
         Log in
       </button>
     </form>

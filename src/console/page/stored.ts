@@ -1,5 +1,6 @@
+import { keyAfter } from '../../base/key-order.js';
 import type { KeyEntry, Target } from '../../undo/undo.js';
-import { afterKey, endOfPrefix, type KeysPage, levelOf, type Row } from '../model/folders.js';
+import { endOfPrefix, type KeysPage, levelOf, type Row } from '../model/folders.js';
 import { fromBase64, keyOf, keyText, percentEncoded, toBase64 } from '../model/key-text.js';
 import { type KeyRange, rangesWithin } from '../model/rights.js';
 import { ask, askTraced, query } from './request.js';
@@ -142,7 +143,7 @@ async function* pagesOf(
       at = Number(revision);
       const last = entries.at(-1);
       // The server reads the next page while this one is decoded. The caller may stop before it.
-      next = page !== '' && last ? pageFrom(afterKey(fromBase64(last.key))) : undefined;
+      next = page !== '' && last ? pageFrom(keyAfter(fromBase64(last.key))) : undefined;
       next?.catch(() => undefined);
       yield entries;
     }
@@ -225,7 +226,7 @@ export async function search(
     }
     searched += page.keys.length;
     const last = page.keys.at(-1);
-    from = page.isCut && last !== undefined ? afterKey(last) : undefined;
+    from = page.isCut && last !== undefined ? keyAfter(last) : undefined;
   }
   const rows = [...paths].map(([path, bytes]) => ({
     bytes,
@@ -246,7 +247,7 @@ export async function read(
   known: Stored | undefined,
   wanted: Wanted,
 ): Promise<Stored | undefined> {
-  const range = { from: keyOf(key), to: afterKey(keyOf(key)) };
+  const range = { from: keyOf(key), to: keyAfter(keyOf(key)) };
   if (known !== undefined) {
     const [entry] = (await readRange(range, { limit: 1, keysOnly: true }, wanted)).entries;
     if (Number(entry?.revision) === known.revision) return known;

@@ -13,6 +13,7 @@ import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { status } from '@grpc/grpc-js';
 import { assert } from '../../base/assert.js';
 import { noBytes, toBase64 } from '../../base/bytes.js';
+import { KeychainError } from '../../base/errors.js';
 import { parseJson } from '../../base/json-input.js';
 import { descriptors } from '../../gen/etcdserverpb/descriptors.js';
 import { EtcdError } from '../errors.js';
@@ -47,8 +48,7 @@ export function encodeRequest(path: string, json: string): Uint8Array {
     const value = (quoted === json ? parsed : JSON.parse(quoted)) as JsonValue;
     return toBinary(input, fromJson(input, value, { ignoreUnknownFields: true }));
   } catch (thrown) {
-    const reason = thrown instanceof Error ? thrown.message : String(thrown);
-    throw new EtcdError(status.INVALID_ARGUMENT, reason);
+    throw new EtcdError(status.INVALID_ARGUMENT, KeychainError.from(thrown).message);
   }
 }
 

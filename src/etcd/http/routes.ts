@@ -1,9 +1,10 @@
 import { status } from '@grpc/grpc-js';
 import type { Clock } from '../../base/clock.js';
+import { httpNumber, type Status, statusNumber } from '../../base/errors.js';
 import { type OperationLimits, pageBytesMax } from '../../data/limits.js';
 import { readJsonBody, txnSlackBytes } from '../../net/http/body.js';
 import type { HttpResponse } from '../../net/http/exchange.js';
-import type { HttpCall, HttpReply, Route } from '../../net/http/route.js';
+import { type HttpCall, type HttpReply, json, type Route } from '../../net/http/route.js';
 import { beginStream, isProxied, sendHeartbeats } from '../../net/http/streamed-answer.js';
 import { bytesOf, EncodedMessage, type StreamMethod, type UnaryMethod } from '../../rpc/method.js';
 import { StreamChannel } from '../../wire/stream-channel.js';
@@ -44,7 +45,7 @@ export function httpRoutes(clock: Clock, limits: OperationLimits): readonly Rout
       { method: 'POST', path, run },
       { method: 'GET', path, run: (_context, { rest }) => notAllowed(rest) },
     ]),
-    { method: 'GET', path: '/version', run: () => json(version) },
+    { method: 'GET', path: '/version', run: () => json(JSON.stringify(version)) },
   ];
 }
 
@@ -64,10 +65,10 @@ async function answer(
       const { bytes, parts } = response;
       if (bytes > pageBytesMax && !(parts instanceof Uint8Array)) {
         const rest = responseInParts(definition.path, bytes, fetchedBy(call, parts));
-        return { ...reply(200, '{'), rest };
+        return { ...json('{'), rest };
       }
     }
-    return reply(200, decodeResponse(definition.path, await bytesOf(definition, response)));
+    return json(decodeResponse(definition.path, await bytesOf(definition, response)));
   } catch (thrown) {
     return refused(toEtcdError(thrown));
   }
@@ -90,15 +91,7 @@ function notAllowed(rest: string): HttpReply {
 }
 
 function refused(error: EtcdError): HttpReply {
-  return reply(httpStatusOf(error), errorJson(error));
-}
-
-function json(value: unknown): HttpReply {
-  return reply(200, JSON.stringify(value));
-}
-
-function reply(status: number, body: string): HttpReply {
-  return { status, contentType: 'application/json', body };
+  return { ...json(errorJson(error)), status: httpStatusOf(error) };
 }
 
 /**
@@ -161,22 +154,16 @@ function requestsIn(body: string): readonly string[] {
   }
 }
 
-/** The HTTP status of each gRPC status, as in etcd's gateway. Those that are absent are 500. */
-const httpStatuses: Readonly<Record<number, number>> = {
-  [status.INVALID_ARGUMENT]: 400,
-  [status.FAILED_PRECONDITION]: 400,
-  [status.OUT_OF_RANGE]: 400,
-  [status.UNAUTHENTICATED]: 401,
-  [status.PERMISSION_DENIED]: 403,
-  [status.NOT_FOUND]: 404,
-  [status.RESOURCE_EXHAUSTED]: 429,
-  [status.UNIMPLEMENTED]: 501,
-  [status.UNAVAILABLE]: 503,
-  [status.DEADLINE_EXCEEDED]: 504,
-};
+/** The HTTP status of each gRPC status. etcd's gateway maps them as we do. */
+const httpStatuses = new Map<number, number>([
+  ...Object.entries(statusNumber).map(
+    ([name, code]) => [code, httpNumber[name as Status]] as const,
+  ),
+  [status.UNIMPLEMENTED, 501],
+]);
 
 function httpStatusOf({ code }: EtcdError): number {
-  return httpStatuses[code] ?? 500;
+  return httpStatuses.get(code) ?? 500;
 }
 
 /** Some clients read `error`, others `message`. */

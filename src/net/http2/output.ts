@@ -1,3 +1,4 @@
+import { setUint32 } from '../../base/bytes.js';
 import { flag, frameBytesDefault, frameHeadBytes, frameType } from './frames.js';
 
 const firstBytes = 1 << 10;
@@ -72,13 +73,8 @@ export class Output {
   }
 
   add32(value: number): void {
-    const room = this.#room;
-    const at = this.#filled;
-    room[at] = value >>> 24;
-    room[at + 1] = value >>> 16;
-    room[at + 2] = value >>> 8;
-    room[at + 3] = value;
-    this.#filled = at + 4;
+    setUint32(this.#room, this.#filled, value);
+    this.#filled += 4;
   }
 
   setting(id: number, value: number): void {

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { writevSync } from 'node:fs';
-import { type OnReadOpts, Socket, type SocketConstructorOpts } from 'node:net';
+import { Socket, type SocketConstructorOpts } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { copyOf } from '../../base/bytes.js';
 
@@ -18,15 +18,6 @@ export function owned(part: Buffer): Buffer {
   return part.buffer === memory.buffer ? copyOf(part) : part;
 }
 
-/** An option for a new socket. */
-export function readsTo(take: TakeChunk): { readonly onread: OnReadOpts } {
-  const callback = (bytes: number): boolean => {
-    take(memory.subarray(0, bytes));
-    return true;
-  };
-  return { onread: { buffer: memory, callback } };
-}
-
 /**
  * The same connection with such reads; the given socket is of no use any more. Only a new socket can have them, so this needs
  * the handle, which is not a public part of Node. Without a handle, and with TLS, the given socket is returned, and reads as usual.
@@ -41,7 +32,12 @@ export function takeOver(socket: Socket, take: TakeChunk): Socket {
   const begin: Buffer | null = socket.read();
   internal._handle = null;
   socket.destroy();
-  const options = { handle, allowHalfOpen: socket.allowHalfOpen, ...readsTo(take) };
+  const callback = (bytes: number): boolean => {
+    take(memory.subarray(0, bytes));
+    return true;
+  };
+  const onread = { buffer: memory, callback };
+  const options = { handle, allowHalfOpen: socket.allowHalfOpen, onread };
   const same = new Socket(options as SocketConstructorOpts);
   successors.set(socket, same);
   if (begin !== null) process.nextTick(take, begin);
