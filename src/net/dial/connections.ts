@@ -37,10 +37,10 @@ export class Connections {
 
   /** Closes the channel when the process shuts down, or at once if it does already. Returns a function that forgets the channel. */
   hold(channel: Pick<Channel<never>, 'close'>): () => void {
+    if (this.#closed) channel.close('the process is shutting down');
     // A channel is held twice while another transport takes it over.
     const end = (): void => channel.close('this process is shutting down');
     this.#held.add(end);
-    if (this.#closed) this.close();
     return () => this.#held.delete(end);
   }
 
