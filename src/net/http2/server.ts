@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { getHeapStatistics } from 'node:v8';
+import { memoryBounds, streamPoolBytes } from '../../base/memory-bounds.js';
 import { endGently, OpenConnections, takeOver, write } from '../socket/sockets.js';
 import type { StreamPool } from './call-slots.js';
 import { type ConnectionPort, Http2Connection } from './connection.js';
@@ -9,16 +10,16 @@ import type { Http2Stream, StreamOwner } from './stream.js';
 
 /** Like etcd, the server names no limit of streams: memory bounds them (call-slots.ts). */
 const limits = { slots: 4_096, headerBytesMax: 64 << 10, headersMax: 128 };
-/** All connections of the process share a quarter of its heap, and at most 1 GiB: about 250,000 streams. */
-const pool: StreamPool = { freeBytes: Math.min(getHeapStatistics().heap_size_limit / 4, 2 ** 30) };
+/** All connections of the process share it. */
+const pool: StreamPool = { freeBytes: streamPoolBytes(getHeapStatistics().heap_size_limit) };
 /** While more bytes wait in a socket, messages wait in their streams. */
 const unsentBytesMax = 64 << 10;
 /** A client that takes nothing is not read any more when so many bytes wait for it. */
-const ignoredBytesMax = 1 << 20;
-/** Idle connections are checked at this interval. One gets a ping after `askedAfter` checks, and is closed after `endedAfter`. */
-const lookMs = 10_000;
-const askedAfter = 6;
-const endedAfter = 8;
+const ignoredBytesMax = memoryBounds.unsentFrames.each;
+/** Idle connections are checked at this interval. One gets a ping after `pingTicks` checks, and is closed after `closeTicks`. */
+const tickMs = 10_000;
+const pingTicks = 6;
+const closeTicks = 8;
 const sign = Buffer.from('are you?');
 
 /** Serves a new stream. */
@@ -34,8 +35,8 @@ export class Http2Server {
     this.#open = open;
     // If a peer's machine is gone, no reset arrives, and this process may never send anything that would fail.
     this.#timer = setInterval(() => {
-      for (const served of this.#connections.values()) served.look();
-    }, lookMs).unref();
+      for (const served of this.#connections.values()) served.tick();
+    }, tickMs).unref();
   }
 
   /** Takes a connection; its first bytes can still be read. */
@@ -60,7 +61,7 @@ class ServedSocket implements ConnectionPort {
   readonly socket: Socket;
   readonly #connection: Http2Connection;
   readonly #open: OpenStream;
-  #silentLooks = 0;
+  #silentTicks = 0;
   #isWaiting = false;
   #isEnding = false;
   #isIgnored = false;
@@ -123,14 +124,14 @@ class ServedSocket implements ConnectionPort {
   }
 
   /** Called again and again: notices a client that is gone. */
-  look(): void {
-    this.#silentLooks += 1;
-    if (this.#silentLooks === askedAfter) this.#connection.ping(sign);
-    else if (this.#silentLooks >= endedAfter) this.socket.destroy();
+  tick(): void {
+    this.#silentTicks += 1;
+    if (this.#silentTicks === pingTicks) this.#connection.ping(sign);
+    else if (this.#silentTicks >= closeTicks) this.socket.destroy();
   }
 
   #arrived(chunk: Buffer): void {
-    this.#silentLooks = 0;
+    this.#silentTicks = 0;
     this.#connection.receive(chunk, performance.now());
     // Short requests may have large answers: more of them must not be read before the socket has taken these.
     if (this.#connection.sender.output.byteLength > ignoredBytesMax) this.#flush();
@@ -140,7 +141,7 @@ class ServedSocket implements ConnectionPort {
     const { sender } = this.#connection;
     if (!sender.isBlocked) return;
     // The client takes its answers.
-    this.#silentLooks = 0;
+    this.#silentTicks = 0;
     if (this.socket.writableLength > unsentBytesMax) return;
     this.#ignore(false);
     sender.isBlocked = false;
