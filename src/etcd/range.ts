@@ -38,11 +38,12 @@ import { sortedByValue } from './value-sort.js';
  * In key order: a node's records are the bytes of etcd's response, and its index knows their total length, which gRPC needs first. So
  * the pages are passed on without being decoded, each when the client has taken the one before.
  *
- * In any other order, or with a filter: the list is selected from keys, revisions and the sizes of values. The values of the selection
- * are read afterwards, a group at a time.
+ * In any other order, or with a filter: the list is selected from keys, revisions and the sizes of values. Missing values are read one by
+ * one afterwards. That costs an operation for each key, so pages bring their values along while most are shown and memory lasts.
+ * Without that, a sort of 50,000 small keys takes two to five times as long.
  */
 
-/** Bytes of values that all lists of one call keep before they are sent, about. */
+/** Bytes of values that all lists of one call keep from their first pass, about. */
 const keptBytesMax = 16 << 20;
 /** Bytes that a selected key takes besides its value, about. */
 const entryBytes = 256;
@@ -146,33 +147,54 @@ function reserve({ memory, kept }: EtcdCall, bytes: number): void {
 async function selection(call: EtcdCall, request: RangeRequest, how: ReadOptions): Promise<List> {
   const { keysOnly, countOnly, sortTarget, sortOrder } = request;
   const limit = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
-  const pages = new Pages(call, request, how);
   const plan = planOf(request);
-  const keysPlan = { ...plan, keysOnly: true, needsSizes: !plan.keysOnly };
-  const first = await pages.next(keysPlan, firstKeysMax);
+  const pages = new Pages(call, request, how);
+  const isByValue = sortTarget === Target.VALUE && !countOnly;
+  const showsMost = sortTarget === Target.KEY || plan.limit > 0 || request.limit <= 0;
+  let [withValues, isSorted] = [showsMost && !hasFilters(request), true];
+  let bytes = call.kept.valueBytes;
+  let first: Page | undefined;
+  const kept: RangeEntry[] = [];
+  do {
+    const keepsValues = (isByValue || withValues) && bytes < keptBytesMax;
+    const skipsValues = plan.keysOnly || !keepsValues;
+    const keysMax = first ? undefined : firstKeysMax;
+    const page = await pages.next(
+      { ...plan, keysOnly: skipsValues, needsSizes: !plan.keysOnly },
+      keysMax,
+    );
+    let passing = page.entries.filter((entry) => passes(request, entry));
+    if (isByValue && !skipsValues) passing = passing.map(copyOfEntry);
+    first ??= page;
+    // If all pages are like this one, the selection keeps so many times the entries that pass here.
+    const times = Math.min(first.count / page.entries.length, (limit + 1) / passing.length);
+    const pageBytes = passing.length * entryBytes + valueBytesOf(passing);
+    reserve(call, pageBytes > 0 ? Math.ceil(times * pageBytes) : 0);
+    for (const entry of passing) kept.push(entry);
+    withValues = showsMost && passing.length > page.entries.length / 4;
+    isSorted &&= keepsValues || !isByValue;
+    if (!isSorted) continue;
+    // The entries before this page are in order already, so the sort only merges.
+    sort(request, kept);
+    bytes += valueBytesOf(passing) - valueBytesOf(kept.splice(limit + 1));
+  } while (!pages.isDone && !(sortTarget === Target.KEY && kept.length > limit));
   const { revision, count } = first;
   if (countOnly) return { revision, count, more: false, kvs: noBytes };
-  const isByValue = sortTarget === Target.VALUE;
-  // One more than the limit shows that there are more. Values are compared only after the last page.
-  const selectedMax = isByValue ? Number.POSITIVE_INFINITY : limit + 1;
-  const selected: RangeEntry[] = [];
-  for (let page = first; ; page = await pages.next(keysPlan)) {
-    const passing = page.entries.filter((entry) => passes(request, entry));
-    // The selection has so many keys if all pages are like this one.
-    const keys = Math.min(selectedMax, (count * passing.length) / (page.entries.length || 1));
-    reserve(call, Math.ceil(keys) * entryBytes + (isByValue ? pageBytesMax : 0));
-    selected.push(...passing);
-    // The entries before this page are in order already, so the sort only merges.
-    if (!isByValue) sort(request, selected);
-    selected.splice(selectedMax);
-    if (pages.isDone || (sortTarget === Target.KEY && selected.length > limit)) break;
-  }
   const descending = sortOrder === Order.DESCEND;
-  const entries = isByValue
-    ? await sortedByValue(selected, limit, { descending, values: (some) => valuesOf(some, pages) })
-    : selected.slice(0, limit);
+  const entries = isSorted
+    ? kept.slice(0, limit)
+    : await sortedByValue(kept, limit, { descending, values: (some) => valuesOf(some, pages) });
   const kvs = await pieceOf(call, keysOnly ? entries.map(withoutValue) : entries, pages);
-  return { revision, count, more: hasMore(request, selected.length, count), kvs };
+  return { revision, count, more: hasMore(request, kept.length, count), kvs };
+}
+
+/** A decoded entry points into its page, and would keep all of that in memory. */
+function copyOfEntry(entry: RangeEntry): RangeEntry {
+  return { ...entry, key: Buffer.from(entry.key), value: Buffer.from(entry.value) };
+}
+
+function valueBytesOf(entries: readonly RangeEntry[]): number {
+  return entries.reduce((sum, { value }) => sum + value.length, 0);
 }
 
 async function pieceOf(
@@ -184,8 +206,8 @@ async function pieceOf(
   const groups = [...groupsOf(entries)];
   const length = entries.reduce((sum, entry) => sum + encodedBytes(entry), 0);
   const isAtOnce = groups.length === 1 && kept.valueBytes < keptBytesMax;
-  if (isAtOnce) kept.valueBytes += length;
-  else kept.keys += entries.length;
+  kept.valueBytes += isAtOnce ? length : valueBytesOf(entries);
+  kept.keys += isAtOnce ? 0 : entries.length;
   reserve(call, 0);
   async function* parts(): AsyncIterable<Uint8Array> {
     for (const group of groups) yield kvsOf(await pages.withValues(group));
@@ -216,7 +238,7 @@ function* groupsOf(entries: readonly RangeEntry[]): Iterable<readonly RangeEntry
 }
 
 function encodedBytes(entry: RangeEntry): number {
-  const { key, valueBytes = 0, revision, createRevision, version, lease } = entry;
+  const { key, value, valueBytes = value.length, revision, createRevision, version, lease } = entry;
   const ofLease = lease === undefined ? 0 : 1 + Math.ceil(BigInt(lease).toString(2).length / 7);
   const ofNumbers = numberBytes(revision) + numberBytes(createRevision) + numberBytes(version);
   return fieldBytes(fieldBytes(key.length) + fieldBytes(valueBytes) + ofNumbers + ofLease);
