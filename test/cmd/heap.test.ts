@@ -40,3 +40,29 @@ t.test('V8 obeys in a running process', async (t) => {
   t.ok(calm <= 4, `${calm} MB while calm`);
   t.ok(busy > calm, `${busy} MB while busy`);
 });
+
+t.test(
+  'large buffers that die young do not cause one full collection after the other',
+  async (t) => {
+    const script = `
+    import { constants, PerformanceObserver } from 'node:perf_hooks';
+    import { setTimeout } from 'node:timers/promises';
+    import { collect, sizeHeapByWork } from '${new URL('../../src/cmd/terminal/heap.js', import.meta.url)}';
+    const seen = { young: 0, full: 0 };
+    sizeHeapByWork();
+    collect('all');
+    new PerformanceObserver((list) => {
+      for (const { detail: { kind } } of list.getEntries()) {
+        if (kind === constants.NODE_PERFORMANCE_GC_MAJOR) seen.full += 1;
+        else if (kind === constants.NODE_PERFORMANCE_GC_MINOR) seen.young += 1;
+      }
+    }).observe({ entryTypes: ['gc'] });
+    for (let mb = 0; mb < 250; mb += 1) await setTimeout(8, Buffer.allocUnsafe(1 << 20));
+    console.log(seen.young, seen.full);`;
+    const output = execFileSync(process.execPath, ['--input-type=module', '-e', script]);
+    const [young = 0, full = 0] = String(output).split(' ').map(Number);
+    // By itself Node 20 collects the young generation every 32 MB, and Node 24 the whole heap every 64 MB.
+    t.ok(young > 250 / 28, `${young} collections of the young generation`);
+    t.ok(full <= 2, `${full} full collections`);
+  },
+);

@@ -1,4 +1,6 @@
 import { constants, PerformanceObserver } from 'node:perf_hooks';
+import { getHeapStatistics } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { setV8Flags } from './process.js';
 
 /*
@@ -6,6 +8,10 @@ import { setV8Flags } from './process.js';
  * however long that took: a server with a few writes a second can reach 32 MB of it on Node 20, and 128 MB on Node 24. A fixed small
  * heap would cost a busy server a third of its throughput. So each generation may grow only while its collections are frequent. V8
  * reads both flags at each collection.
+ *
+ * Large buffers, such as the pages of a list, die young but hardly fill the young generation. Node 24 lets 64 MB of them pile up, and then
+ * collects the whole heap: that would take a third of the CPU of a list. So after a full collection we poll the memory of buffers for as
+ * long as it keeps growing, and collect only the young generation, earlier.
  */
 
 /** The young generation may grow while it is collected more than so often within so many milliseconds. */
@@ -20,6 +26,10 @@ const busyPercent = 200;
 /** Milliseconds between two full collections below which a process becomes busy, and above which it is calm again. */
 const busyGapMs = 10_000;
 const calmGapMs = 60_000;
+/** Bytes of new buffers that are worth a collection. They are polled at this interval, until so many polls have found too few. */
+const newBufferBytesMax = 12 << 20;
+const pollMs = 20;
+const quietPollsMax = 50;
 
 export class HeapPolicy {
   readonly #youngAt: number[] = [];
@@ -47,8 +57,46 @@ export class HeapPolicy {
   }
 }
 
+let gc: ((isYoung?: true) => void) | undefined;
+
+/** Collects garbage now. */
+export function collect(generations: 'young' | 'all'): void {
+  if (gc === undefined) {
+    // Only a context that is made after the flag has the function.
+    setV8Flags(['--expose-gc']);
+    gc = runInNewContext('gc') as (isYoung?: true) => void;
+  }
+  if (generations === 'young') gc(true);
+  else gc();
+}
+
+/** Returns a function that starts the polls, unless they are running. */
+function bufferCollector(): () => void {
+  let timer: NodeJS.Timeout | undefined;
+  let leastBytes = Number.POSITIVE_INFINITY;
+  let quietPolls = 0;
+  const poll = (): void => {
+    const bytes = getHeapStatistics().external_memory;
+    // V8 frees the buffers in another thread, so the result of a collection shows only at a later poll.
+    leastBytes = Math.min(leastBytes, bytes);
+    quietPolls += 1;
+    if (bytes - leastBytes > newBufferBytesMax) {
+      collect('young');
+      [leastBytes, quietPolls] = [bytes, 0];
+    } else if (quietPolls >= quietPollsMax) {
+      clearInterval(timer);
+      timer = undefined;
+    }
+  };
+  return () => {
+    quietPolls = 0;
+    timer ??= setInterval(poll, pollMs).unref();
+  };
+}
+
 export function sizeHeapByWork(): void {
   const policy = new HeapPolicy();
+  const pollBuffers = bufferCollector();
   let applied: readonly string[] = [];
   const apply = (): void => {
     const { flags } = policy;
@@ -60,7 +108,9 @@ export function sizeHeapByWork(): void {
     for (const entry of list.getEntries()) {
       const kind = (entry as { detail?: { kind: number } }).detail?.kind;
       if (kind === constants.NODE_PERFORMANCE_GC_MINOR) policy.collectedYoung(entry.startTime);
-      if (kind === constants.NODE_PERFORMANCE_GC_MAJOR) policy.collectedAll(entry.startTime);
+      if (kind !== constants.NODE_PERFORMANCE_GC_MAJOR) continue;
+      policy.collectedAll(entry.startTime);
+      pollBuffers();
     }
     apply();
   }).observe({ entryTypes: ['gc'] });
