@@ -1,5 +1,11 @@
 import 'reflect-metadata';
-import { createPrivateKey, generateKeyPairSync, KeyObject, webcrypto } from 'node:crypto';
+import {
+  createPrivateKey,
+  generateKeyPairSync,
+  KeyObject,
+  webcrypto,
+  X509Certificate,
+} from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
@@ -7,6 +13,9 @@ import { join } from 'node:path';
 import { createServer } from 'node:tls';
 import { BasicConstraintsExtension, X509CertificateGenerator } from '@peculiar/x509';
 import t, { type Test } from 'tap';
+import { systemClock } from '../../src/base/clock.js';
+import type { ConnectionLimit } from '../../src/cmd/host/connection-limit.js';
+import { processHealth } from '../../src/cmd/host/process-health.js';
 import { Authority, lifetimeOf } from '../../src/cmd/verbs/certs.js';
 import { Certificates } from '../../src/net/tls/certificates.js';
 import { Certified, connectorOf, type Files } from '../support/certified.js';
@@ -55,6 +64,14 @@ t.test('an intermediate CA is trusted without its root, and its siblings are not
   t.equal(await handshake(t, server, await ours.holder('app')), true);
   t.equal(await handshake(t, server, stranger), false);
   await t.rejects(handshake(t, stranger, server), { message: /signed by another CA/ });
+});
+
+t.test('a process reports when its intermediate CA expires', async (t) => {
+  const { ca } = await Certified.make(t, await intermediate('ours'));
+  const connections = { open: 0, clientsMax: 1 } as ConnectionLimit;
+  const certificates = [new Certificates({ ca })];
+  const { certificateTo } = processHealth({ clock: systemClock, connections, certificates })();
+  t.equal(certificateTo, Date.parse(new X509Certificate(readFileSync(ca)).validTo));
 });
 
 t.test('files work as editors and other programs save them', async (t) => {

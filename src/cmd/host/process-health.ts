@@ -1,12 +1,12 @@
 import { X509Certificate } from 'node:crypto';
 import { constants, PerformanceObserver } from 'node:perf_hooks';
-import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+import { getHeapSpaceStatistics } from 'node:v8';
 import type { Clock } from '../../base/clock.js';
 import { heapFullShare } from '../../base/process-usage.js';
 import type { ProcessHealth } from '../../gen/keychaindb/v1/coordinator.js';
 import type { Certificates } from '../../net/tls/certificates.js';
 import type { MetricTable } from '../../telemetry/metrics.js';
+import { collect } from '../terminal/heap.js';
 import type { ConnectionLimit } from './connection-limit.js';
 import { heapBytesMax } from './heap-limit.js';
 
@@ -63,7 +63,6 @@ class LiveHeap {
   readonly bytesMax = heapBytesMax();
   #bytes = 0;
   #collectedAt = 0;
-  #collect: (() => void) | undefined;
 
   constructor() {
     new PerformanceObserver((list) => {
@@ -80,9 +79,7 @@ class LiveHeap {
     if (this.#bytes < heapFullShare * this.bytesMax) this.#collectedAt = now;
     else if (now - this.#collectedAt >= collectMs) {
       this.#collectedAt = now;
-      setFlagsFromString('--expose-gc');
-      this.#collect ??= runInNewContext('gc') as () => void;
-      this.#collect();
+      collect('all');
     }
     return this.#bytes;
   }
@@ -113,7 +110,8 @@ function validitiesOf({ contents }: Certificates): readonly Validity[] {
 }
 
 function validitiesIn(pem = ''): Validity[] {
-  const blocks = pem.match(/-----BEGIN CERTIFICATE-----[\s\S]+?-----END CERTIFICATE-----/g) ?? [];
+  // An intermediate CA is a TRUSTED CERTIFICATE here (net/tls/certificates.ts).
+  const blocks = pem.match(/-----BEGIN [\s\S]+?-----END [A-Z ]+-----/g) ?? [];
   return blocks.map((block) => {
     const { validFrom, validTo } = new X509Certificate(block);
     return { from: Date.parse(validFrom), to: Date.parse(validTo) };
