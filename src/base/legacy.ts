@@ -4,7 +4,7 @@
  *
  * 0.1.0 (records of level 0, protocol 1.0):
  * - Calls name no protocol version, and a heartbeat may name no process. Streams between processes use gRPC, not frames.
- * - A coordinator founds no group, names no voters, reports nothing about its log, and repeats no view.
+ * - A coordinator founds no group, names no voters, reports nothing about its log, repeats no view, and prepares no record level.
  * - A store notes neither the epoch in which it served, nor when a session expired.
  * - Entries and bases name no revision, and the epoch ranges have another key.
  * - Its demo has HTTP at port 7480.
@@ -14,7 +14,7 @@
  * Before 0.4.0:
  * - The handshake names no cluster. Servers lack the methods for founding, for recovery, and for probing an address.
  * - Heartbeats have no wall time and no `store`; votes on a difference have no `selfCheck`.
- * - Coordinators remember no recent changes, ranges report no sizes, and spans name no server.
+ * - Coordinators remember no recent changes, ranges report no sizes, and spans name no server. Views have no `strictFlags`.
  * - Stores have no receipts, and do not note the addresses of coordinators.
  */
 

@@ -5,7 +5,7 @@ export const limitsPage = new URL('../../../docs/limits.md', import.meta.url);
 const mebibytes = (bytes?: number): string => (bytes === undefined ? '' : `${bytes / 2 ** 20} `);
 
 export const memoryTable: string = [
-  '| MiB for | a server | a connection or stream |',
+  '| buffer | MiB per server | MiB per connection or stream |',
   '|-|-|-|',
   ...[...Object.values(memoryBounds), { what: 'sum', all: memoryBoundsSum }].map(
     ({ what, all, each }: MemoryBound) => `| ${what} | ${mebibytes(all)}| ${mebibytes(each)}|`,
@@ -13,5 +13,5 @@ export const memoryTable: string = [
 ].join('\n');
 
 export function withMemoryTable(page: string): string {
-  return page.replace(/^\| MiB for .*(\n\|.*)*/m, memoryTable);
+  return page.replace(/^\| buffer .*(\n\|.*)*/m, memoryTable);
 }

@@ -25,7 +25,7 @@ function levelHeard(
       equalBytes(beat.storeId, storeId);
     return beat.incarnation === incarnation || hasMoved ? beat.records : 0;
   });
-  // Silent nodes outside the chain don't count: with an older program they are refused when they return.
+  // Silent nodes outside the chain don't count: if they can't read the level, they are refused when they return.
   const ofHeard = [...heard.values()].flatMap(({ beat, at }) =>
     now - at < detectionMs ? [beat.records] : [],
   );
@@ -55,7 +55,7 @@ export interface PrepareLevel {
 
 /**
  * Raises the level of records when every process can read the new level. Nodes name their level in heartbeats. Coordinators are
- * asked to mark their folders: from then on no older program opens these, so none finds a command that only it refuses.
+ * asked to mark their folders: from then on only a program that knows the level opens these, so none finds a command that only it refuses.
  */
 export function dueLevel(
   level: LevelState,
@@ -79,7 +79,7 @@ export function dueLevel(
   return { type: 'prepareRecords', group, records, addresses };
 }
 
-/** Every coordinator has answered, or one of them runs an older program or is down: then it is asked again later. */
+/** Every coordinator has answered, or one of them does not know the level or is down: then it is asked again later. */
 export function levelAnswered(
   level: LevelState,
   group: string,
