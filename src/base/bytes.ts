@@ -1,12 +1,6 @@
-const hexOf: readonly string[] = Array.from({ length: 256 }, (_, i) =>
-  i.toString(16).padStart(2, '0'),
-);
-
 /** Lower-case hex of the bytes. */
 export function toHex(bytes: Uint8Array): string {
-  let text = '';
-  for (const byte of bytes) text += hexOf[byte];
-  return text;
+  return asBuffer(bytes).toString('hex');
 }
 
 /** The bytes of a hex text; undefined if the text is not hex. */

@@ -147,6 +147,11 @@ export class KeychainError extends Error {
   }
 }
 
+/** One field of a request is wrong. */
+export function badRequest(field: string, message: string): KeychainError {
+  return new KeychainError('BAD_REQUEST', message, { field });
+}
+
 /** A queue is full; no flag raises its limit. @param message names cause, limit and remedy */
 export function overloaded(message: string, actual: number, limit: number): KeychainError {
   const metadata = { limit: String(limit), actual: String(actual), flag: '' };

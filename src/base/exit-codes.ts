@@ -1,4 +1,4 @@
-import type { KeychainError } from './errors.js';
+import type { KeychainError, Status } from './errors.js';
 
 /** Their meanings: docs/reference/errors.md. */
 export const exitCodes = {
@@ -12,21 +12,17 @@ export const exitCodes = {
   interrupted: 130,
 } as const;
 
+const codeOfStatus: Partial<Record<Status, number>> = {
+  INVALID_ARGUMENT: exitCodes.usage,
+  NOT_FOUND: exitCodes.notFound,
+  UNAVAILABLE: exitCodes.unavailable,
+  DEADLINE_EXCEEDED: exitCodes.unavailable,
+  RESOURCE_EXHAUSTED: exitCodes.unavailable,
+  INTERNAL: exitCodes.unknown,
+};
+
 export function exitCodeOf(error: KeychainError): number {
   if (error.reason === 'OUTCOME_UNKNOWN') return exitCodes.unknown;
   if (error.reason === 'CONDITION_FAILED') return exitCodes.notFound;
-  switch (error.status) {
-    case 'INVALID_ARGUMENT':
-      return exitCodes.usage;
-    case 'NOT_FOUND':
-      return exitCodes.notFound;
-    case 'UNAVAILABLE':
-    case 'DEADLINE_EXCEEDED':
-    case 'RESOURCE_EXHAUSTED':
-      return exitCodes.unavailable;
-    case 'INTERNAL':
-      return exitCodes.unknown;
-    default:
-      return exitCodes.failed;
-  }
+  return codeOfStatus[error.status] ?? exitCodes.failed;
 }

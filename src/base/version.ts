@@ -4,11 +4,7 @@ let known: string | undefined;
 
 /** The version of the package. Read only once, so that a process without free file handles still knows its version. */
 export function version(): string {
-  known ??= read();
-  return known;
-}
-
-function read(): string {
   const file = new URL('../../../package.json', import.meta.url);
-  return (JSON.parse(readFileSync(file, 'utf8')) as { version: string }).version;
+  known ??= (JSON.parse(readFileSync(file, 'utf8')) as { version: string }).version;
+  return known;
 }

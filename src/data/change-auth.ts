@@ -2,7 +2,8 @@ import { decideChange, recordOf } from '../auth/change.js';
 import { administer } from '../auth/need.js';
 import { hashFault, passwordLengthMax } from '../auth/password.js';
 import { assert } from '../base/assert.js';
-import { KeychainError } from '../base/errors.js';
+import { noBytes } from '../base/bytes.js';
+import { badRequest, KeychainError } from '../base/errors.js';
 import { Access, type AuthChange, type NewPassword } from '../gen/keychaindb/v1/auth.js';
 import { ChangeAuthRequest } from '../gen/keychaindb/v1/kv.js';
 import { refusedRecord } from './lease.js';
@@ -60,7 +61,7 @@ function withoutChance(change: Change | undefined): Change | undefined {
     case 'setPassword':
       return { $case: change.$case, value: { ...change.value, password: undefined } };
     case 'enable':
-      return { $case: 'enable', value: { tokenKey: new Uint8Array(0) } };
+      return { $case: 'enable', value: { tokenKey: noBytes } };
     default:
       return change;
   }
@@ -69,7 +70,6 @@ function withoutChance(change: Change | undefined): Change | undefined {
 function faultIn(change: Change | undefined, limits: OperationLimits): KeychainError | undefined {
   switch (change?.$case) {
     case 'addUser':
-      return nameFault(change.value.name, 'user') ?? passwordFault(change.value.password);
     case 'setPassword':
       return nameFault(change.value.name, 'user') ?? passwordFault(change.value.password);
     case 'removeUser':
@@ -83,7 +83,7 @@ function faultIn(change: Change | undefined, limits: OperationLimits): KeychainE
     case 'grantPermission': {
       const { role, permission } = change.value;
       if (permission === undefined || !accesses.has(permission.access)) {
-        return wrong('permission', 'a permission is one to read, to write, or to do both');
+        return badRequest('permission', 'a permission is one to read, to write, or to do both');
       }
       return nameFault(role, 'role') ?? rangeFault(permission, limits);
     }
@@ -91,11 +91,11 @@ function faultIn(change: Change | undefined, limits: OperationLimits): KeychainE
       return nameFault(change.value.role, 'role') ?? rangeFault(change.value, limits);
     case 'enable':
       if (change.value.tokenKey.byteLength === tokenKeyBytes) return undefined;
-      return wrong('token_key', `a proxy adds ${tokenKeyBytes} random bytes: ask a proxy`);
+      return badRequest('token_key', `a proxy adds ${tokenKeyBytes} random bytes: ask a proxy`);
     case 'disable':
       return undefined;
     case undefined:
-      return wrong('change', 'the change is none that this program knows');
+      return badRequest('change', 'the change is none that this program knows');
   }
 }
 
@@ -103,19 +103,19 @@ const accesses: ReadonlySet<Access> = new Set([Access.READ, Access.WRITE, Access
 
 /** The error in the name of a user or role. */
 export function nameFault(name: string, field: 'user' | 'role'): KeychainError | undefined {
-  if (name === '') return wrong(field, `the name of the ${field} is empty`);
+  if (name === '') return badRequest(field, `the name of the ${field} is empty`);
   if (name.length > nameLengthMax) {
-    return wrong(field, `a name has at most ${nameLengthMax} characters`);
+    return badRequest(field, `a name has at most ${nameLengthMax} characters`);
   }
   // A name stands in messages and logs.
-  return /\p{Cc}/u.test(name) ? wrong(field, 'a name has no control characters') : undefined;
+  return /\p{Cc}/u.test(name) ? badRequest(field, 'a name has no control characters') : undefined;
 }
 
 function passwordFault(password: NewPassword | undefined): KeychainError | undefined {
   if (password === undefined) return undefined;
   if (password.hash !== undefined) return hashFault(password.hash);
   if (password.text.length <= passwordLengthMax) return undefined;
-  return wrong('password', `a password has at most ${passwordLengthMax} characters`);
+  return badRequest('password', `a password has at most ${passwordLengthMax} characters`);
 }
 
 function rangeFault(
@@ -123,12 +123,7 @@ function rangeFault(
   limits: OperationLimits,
 ): KeychainError | undefined {
   if (to !== undefined && Buffer.compare(from, to) >= 0) {
-    return wrong('to', 'the range has no key: its end comes after its beginning');
+    return badRequest('to', 'the range has no key: its end comes after its beginning');
   }
-  const none = new Uint8Array(0);
-  return validateKeys({ from, to: to ?? none, prefix: none }, limits);
-}
-
-function wrong(field: string, message: string): KeychainError {
-  return new KeychainError('BAD_REQUEST', message, { field });
+  return validateKeys({ from, to: to ?? noBytes, prefix: noBytes }, limits);
 }

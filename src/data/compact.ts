@@ -1,5 +1,5 @@
 import { administer } from '../auth/need.js';
-import { KeychainError } from '../base/errors.js';
+import { badRequest, KeychainError } from '../base/errors.js';
 import type { CompactRequest } from '../gen/keychaindb/v1/kv.js';
 import { refusedRecord } from './lease.js';
 import type { WriteOperation } from './operation.js';
@@ -15,14 +15,11 @@ export const compact: WriteOperation<'compact'> = {
   isRead: false,
   needs: () => administer,
   check: ({ revision, leap }) => {
-    const field = { field: 'revision' };
     if (revision === 0) {
-      const message = 'revision: name the one at which history is to begin';
-      return new KeychainError('BAD_REQUEST', message, field);
+      return badRequest('revision', 'revision: name the one at which history is to begin');
     }
     if (leap !== true || revision <= leapFromMax) return undefined;
-    const message = `revision: new revisions can begin above ${leapFromMax} at most`;
-    return new KeychainError('BAD_REQUEST', message, field);
+    return badRequest('revision', `revision: new revisions can begin above ${leapFromMax} at most`);
   },
   hasResults: true,
   decide: (request, next, { historyFrom = () => 0 }) => {

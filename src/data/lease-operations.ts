@@ -1,6 +1,6 @@
 import { everyKey } from '../auth/need.js';
 import { assert } from '../base/assert.js';
-import { KeychainError } from '../base/errors.js';
+import { badRequest, KeychainError } from '../base/errors.js';
 import { GrantLeaseRequest, RevokeLeaseRequest } from '../gen/keychaindb/v1/kv.js';
 import { leaseIdFault, noSuchLease, refusedRecord, ttlSecondsMax } from './lease.js';
 import type { ReadOperation, WriteOperation } from './operation.js';
@@ -28,7 +28,7 @@ export const grantLease: WriteOperation<'grantLease'> = {
 function ttlFault(ttlSeconds: number): KeychainError | undefined {
   if (ttlSeconds >= 1 && ttlSeconds <= ttlSecondsMax) return undefined;
   const message = `ttl_seconds: a lease lasts from 1 second to ${ttlSecondsMax} seconds`;
-  return new KeychainError('BAD_REQUEST', message, { field: 'ttl_seconds' });
+  return badRequest('ttl_seconds', message);
 }
 
 function fingerprintOfGrant(request: GrantLeaseRequest): number {

@@ -1,4 +1,4 @@
-import { KeychainError } from '../base/errors.js';
+import { badRequest, KeychainError } from '../base/errors.js';
 import type { LogRecord } from './records.js';
 
 /**
@@ -15,7 +15,7 @@ export function leaseIdFault(id: string | undefined, field = 'lease'): KeychainE
   const isNumber = typeof id === 'string' && /^[1-9]\d{0,19}$/.test(id);
   if (isNumber && (id.length < 20 || BigInt(id) <= idMax)) return undefined;
   const message = `${field}: the id of a lease is a whole number from 1 to ${idMax}`;
-  return new KeychainError('BAD_REQUEST', message, { field });
+  return badRequest(field, message);
 }
 
 /** In a comparison: a key with this lease belongs to none. */

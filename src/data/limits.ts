@@ -1,4 +1,4 @@
-import { KeychainError } from '../base/errors.js';
+import { badRequest, KeychainError } from '../base/errors.js';
 import { idBytesMax, keyBytesMaxDefault, valueBytesMaxDefault } from '../base/limits.js';
 import type { Keys } from '../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../gen/keychaindb/v1/log.js';
@@ -46,8 +46,7 @@ export function validateKeys(
   field = 'prefix',
 ): KeychainError | undefined {
   if (prefix.byteLength > 0 && from.byteLength + to.byteLength > 0) {
-    const message = 'a range has a prefix, or its first and last key, not both';
-    return new KeychainError('BAD_REQUEST', message, { field });
+    return badRequest(field, 'a range has a prefix, or its first and last key, not both');
   }
   // The next key after the longest one has one byte more.
   const ofEnds = Math.max(from.byteLength, to.byteLength) - 1;
@@ -80,10 +79,9 @@ function tooLarge(
 /** Of the node that a read names; none is fine. */
 export function validateMember(node: string): KeychainError | undefined {
   if (node.length <= idBytesMax) return undefined;
-  return new KeychainError(
-    'BAD_REQUEST',
+  return badRequest(
+    'node',
     `the node's id has ${node.length} characters and the limit is ${idBytesMax}`,
-    { field: 'node' },
   );
 }
 
@@ -92,23 +90,19 @@ export function validateRequestId(request: RequestId | undefined): KeychainError
   if (request === undefined) return undefined;
   const { clientId, seq, answeredBelow } = request;
   if (clientId.byteLength !== clientIdBytes) {
-    return badRequestId(
-      'client_id',
+    return badRequest(
+      'request.client_id',
       `client_id has ${clientId.byteLength} bytes: it has exactly ${clientIdBytes}`,
     );
   }
   if (!Number.isSafeInteger(seq) || seq < 1) {
-    return badRequestId('seq', `seq is ${seq}: it counts 1, 2, 3 … for each client_id`);
+    return badRequest('request.seq', `seq is ${seq}: it counts 1, 2, 3 … for each client_id`);
   }
   if (!Number.isSafeInteger(answeredBelow) || answeredBelow < 1 || answeredBelow > seq) {
-    return badRequestId(
-      'answered_below',
+    return badRequest(
+      'request.answered_below',
       `answered_below is ${answeredBelow}: it is at least 1 and at most seq, ${seq}`,
     );
   }
   return undefined;
-}
-
-function badRequestId(field: string, message: string): KeychainError {
-  return new KeychainError('BAD_REQUEST', message, { field: `request.${field}` });
 }

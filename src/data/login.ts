@@ -1,7 +1,7 @@
 import { saltOf, whyNoLogin } from '../auth/password.js';
 import { tokenOf } from '../auth/token.js';
 import { authIsOff } from '../auth/users.js';
-import { KeychainError } from '../base/errors.js';
+import { badRequest, KeychainError } from '../base/errors.js';
 import type { Operation } from '../gen/keychaindb/v1/kv.js';
 import { nameFault } from './change-auth.js';
 import type { ReadOperation } from './operation.js';
@@ -33,7 +33,9 @@ export const login: ReadOperation<'login'> = {
     revision: 0,
     answer: async ({ revision, auth: { users, wall, tokenTtlMs } }, served) => {
       if (!users.enabled) return authIsOff();
-      if (password !== '') return onlyAtProxies();
+      // scrypt would take the time of the node.
+      if (password !== '')
+        return badRequest('password', 'nodes take no passwords: log in at a proxy');
       const user = users.users.get(name);
       const error = certified === true ? undefined : whyNoLogin(users, name, key);
       if (error !== undefined || user === undefined) return error ?? noSuchLogin(name);
@@ -55,11 +57,4 @@ export function whyNotCertified({ operation: asked }: Operation): KeychainError 
   const message =
     'only a proxy can say which user a certificate names: send your requests without a token, with the certificate';
   return new KeychainError('LOGIN_FAILED', message);
-}
-
-/** scrypt would take the time of the node. */
-function onlyAtProxies(): KeychainError {
-  return new KeychainError('BAD_REQUEST', 'nodes take no passwords: log in at a proxy', {
-    field: 'password',
-  });
 }

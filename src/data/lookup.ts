@@ -1,6 +1,6 @@
 import type { Needs } from '../auth/need.js';
 import { toMapKey } from '../base/bytes.js';
-import { KeychainError } from '../base/errors.js';
+import { badRequest, type KeychainError } from '../base/errors.js';
 import { KVService, type Operation, type OperationResult } from '../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../gen/keychaindb/v1/log.js';
 import { changeAuth } from './change-auth.js';
@@ -203,6 +203,5 @@ export function validateOperation(
 
 function notOffered(): KeychainError {
   const offered = new Intl.ListFormat('en-GB').format(unaryCalls.map(({ verb }) => verb));
-  const message = `the operation is none of ${offered}`;
-  return new KeychainError('BAD_REQUEST', message, { field: 'operation' });
+  return badRequest('operation', `the operation is none of ${offered}`);
 }

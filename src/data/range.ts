@@ -1,5 +1,5 @@
 import { equalBytes, noBytes, toMapKey } from '../base/bytes.js';
-import { KeychainError } from '../base/errors.js';
+import { badRequest } from '../base/errors.js';
 import { uint32Max } from '../base/limits.js';
 import {
   PageToken,
@@ -30,13 +30,16 @@ export const range: ReadOperation<'range'> = {
     const { page, node } = request;
     const token = tokenOf(page);
     if (page.byteLength > 0 && token === undefined) {
-      return wrong('page', 'the page is none that an answer has named: begin again without it');
+      return badRequest(
+        'page',
+        'the page is none that an answer has named: begin again without it',
+      );
     }
     // Rights are checked for the range, and a client can write any key into a page token.
     if (token !== undefined && !isIn(namesOf(keyRangeOf(request)), toMapKey(token.next))) {
-      return wrong('page', 'the page is of another range: begin again without it');
+      return badRequest('page', 'the page is of another range: begin again without it');
     }
-    if (request.limit > uint32Max) return wrong('limit', `a limit is at most ${uint32Max}`);
+    if (request.limit > uint32Max) return badRequest('limit', `a limit is at most ${uint32Max}`);
     return validateKeys(request, limits) ?? validateMember(node);
   },
   plan: (request) => ({
@@ -46,7 +49,7 @@ export const range: ReadOperation<'range'> = {
     answer: async (state, served) => {
       const token = tokenOf(request.page);
       if (token !== undefined && !equalBytes(token.cluster, clusterOf(state))) {
-        return wrong('page', 'the page is of another cluster: begin again without it');
+        return badRequest('page', 'the page is of another cluster: begin again without it');
       }
       const value = await pageAt(request, state, token);
       // A selection reads the values of its keys later, and that may take longer than one hold lasts.
@@ -113,8 +116,4 @@ function tokenOf(page: Uint8Array): PageToken | undefined {
 
 function clusterOf({ clusterId }: StateView): Uint8Array {
   return clusterId.subarray(0, clusterBytes);
-}
-
-function wrong(field: string, message: string): KeychainError {
-  return new KeychainError('BAD_REQUEST', message, { field });
 }

@@ -31,21 +31,20 @@ interface RecordKind<Content> {
   readonly type: string;
   /** The head writes it only in a view that allows this level (src/base/record-level.ts). */
   readonly level: number;
-  writes(content: Content): readonly Write[];
+  writes?(content: Content): readonly Write[];
   /** Its fields for people, except those of its writes. */
-  details(content: Content): Readonly<Record<string, unknown>>;
+  details?(content: Content): Readonly<Record<string, unknown>>;
 }
 
 const noWrites: readonly Write[] = [];
-const noDetails = {};
 
 const kinds: {
   readonly [Case in LogRecord['$case']]: RecordKind<
     Extract<LogRecord, { readonly $case: Case }>['value']
   >;
 } = {
-  put: { type: 'put', level: 0, writes: (put) => [put], details: () => noDetails },
-  delete: { type: 'delete', level: 0, writes: (deletion) => [deletion], details: () => noDetails },
+  put: { type: 'put', level: 0, writes: (put) => [put] },
+  delete: { type: 'delete', level: 0, writes: (deletion) => [deletion] },
   txn: {
     type: 'txn',
     level: 1,
@@ -62,20 +61,17 @@ const kinds: {
   sessionsExpired: {
     type: 'sessions-expired',
     level: 0,
-    writes: () => noWrites,
     details: ({ clientIds }) => ({ clients: clientIds.map(toHex) }),
   },
   compacted: {
     type: 'compacted',
     level: 1,
-    writes: () => noWrites,
     details: ({ revision: historyFrom, isLeap }) =>
       isLeap === true ? { historyFrom, isLeap } : { historyFrom },
   },
   leaseGranted: {
     type: 'lease-granted',
     level: 1,
-    writes: () => noWrites,
     details: ({ id: lease, ttlSeconds }) => ({ lease, ttlSeconds }),
   },
   leaseEnded: {
@@ -87,7 +83,6 @@ const kinds: {
   leasesCheckpointed: {
     type: 'leases-checkpointed',
     level: 2,
-    writes: () => noWrites,
     details: ({ leases }) => ({
       leases: leases.map(({ id, leftMs }) => `${id}:${leftMs ?? 'cleared'}`),
     }),
@@ -95,13 +90,11 @@ const kinds: {
   tokensProlonged: {
     type: 'tokens-prolonged',
     level: 2,
-    writes: () => noWrites,
     details: ({ tokens, expired }) => ({ prolonged: tokens.length, expired: expired.length }),
   },
   authChanged: {
     type: 'auth-changed',
     level: 1,
-    writes: () => noWrites,
     details: ({ enabled, users, removedUsers, roles, removedRoles }) => ({
       enabled,
       users: users.map(({ name }) => name),
@@ -110,8 +103,8 @@ const kinds: {
       removedRoles,
     }),
   },
-  refused: { type: 'refused', level: 1, writes: () => noWrites, details: () => noDetails },
-  nothing: { type: 'nothing', level: 0, writes: () => noWrites, details: () => noDetails },
+  refused: { type: 'refused', level: 1 },
+  nothing: { type: 'nothing', level: 0 },
 };
 
 export const recordTypes: readonly string[] = Object.values(kinds).map(({ type }) => type);
@@ -122,7 +115,7 @@ function kindOf(record: LogRecord): RecordKind<LogRecord['value']> {
 
 /** The writes of a record, in order. */
 export function writesOf(record: LogRecord): readonly Write[] {
-  return kindOf(record).writes(record.value);
+  return kindOf(record).writes?.(record.value) ?? noWrites;
 }
 
 const noRanges: readonly DeletedRange[] = [];
@@ -241,7 +234,7 @@ export function typeOf(record: LogRecord): string {
 }
 
 export function detailsOf(record: LogRecord): Readonly<Record<string, unknown>> {
-  return kindOf(record).details(record.value);
+  return kindOf(record).details?.(record.value) ?? {};
 }
 
 export function writeType({ value }: Write): string {

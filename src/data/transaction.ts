@@ -1,5 +1,5 @@
 import { noBytes } from '../base/bytes.js';
-import { KeychainError } from '../base/errors.js';
+import { badRequest } from '../base/errors.js';
 import { uint32Max } from '../base/limits.js';
 import {
   type Compare,
@@ -104,10 +104,10 @@ export function bytesOf(key: Key, field: string): Uint8Array {
     if (key.isWellFormed()) return Buffer.from(key);
     // UTF-8 has one replacement for all of them, so different keys would become one.
     const message = `${field} has a lone surrogate: pass bytes, or call toWellFormed() on it`;
-    throw new KeychainError('BAD_REQUEST', message, { field });
+    throw badRequest(field, message);
   }
   if (key instanceof Uint8Array) return key;
-  throw new KeychainError('BAD_REQUEST', `${field} is neither text nor bytes`, { field });
+  throw badRequest(field, `${field} is neither text nor bytes`);
 }
 
 /** The request for a transaction, without an id. Throws BAD_REQUEST. */
@@ -126,8 +126,7 @@ function nestedOf({ compare = [], success = [], failure = [] }: Transaction): Tx
 function compareOf(comparison: Comparison): Compare {
   const { is = '=' } = comparison;
   if (!isRelation(is)) {
-    const message = `is: it is none of ${relations.join(' ')}`;
-    throw new KeychainError('BAD_REQUEST', message, { field: 'is' });
+    throw badRequest('is', `is: it is none of ${relations.join(' ')}`);
   }
   const side =
     'keys' in comparison
@@ -163,7 +162,7 @@ function targetOf(comparison: Comparison): Compare['target'] {
 /** @param max the largest number that the field of a message takes */
 export function wholeOf(value: number, field: string, max = Number.MAX_SAFE_INTEGER): number {
   if (Number.isInteger(value) && value >= 0 && value <= max) return value;
-  throw new KeychainError('BAD_REQUEST', `${field} is no whole number from 0 to ${max}`, { field });
+  throw badRequest(field, `${field} is no whole number from 0 to ${max}`);
 }
 
 function operationOf(step: TxnStep): TxnOperation {

@@ -1,5 +1,5 @@
 import { toMapKey } from '../base/bytes.js';
-import { KeychainError } from '../base/errors.js';
+import { badRequest, KeychainError } from '../base/errors.js';
 import {
   type Compare,
   type Keys,
@@ -194,5 +194,5 @@ function checkSize(actual: number, limits: OperationLimits): KeychainError | und
 }
 
 function refusal(field: string, message: string): KeychainError {
-  return new KeychainError('BAD_REQUEST', `${field}: ${message}`, { field });
+  return badRequest(field, `${field}: ${message}`);
 }
