@@ -3,6 +3,7 @@ import type { InspectResponse } from '../gen/keychaindb/v1/chain.js';
 import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
 import type { StorageEngine } from '../log/engine.js';
 import type { EventLog } from '../log/event-log.js';
+import type { Queue } from '../telemetry/metrics.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
 import { leasesMax, parkedReadsMax, stagedBytesMax, stagedEntriesMax } from './protocol/limits.js';
 import { hasReadLease } from './protocol/read-lease.js';
@@ -73,13 +74,6 @@ export function describeNode(facts: NodeFacts): Omit<DescribeResponse, 'clientUr
     // LevelDB has no such estimate.
     liveBytes: Number.isNaN(estimate) ? storeBytes : Math.min(estimate, storeBytes),
   };
-}
-
-/** A queue and its bound. */
-export interface Queue {
-  readonly name: string;
-  readonly length: number;
-  readonly limit: number;
 }
 
 export function queuesOf(

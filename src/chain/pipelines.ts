@@ -79,8 +79,8 @@ function ofChain(events: NodeEvents, parts: Followers): readonly Observable<unkn
       tap(() => links.forward()),
     ),
     events.eventsOf('Activated').pipe(
-      map(({ view }) => new Set(everyoneIn(view).map(({ address }) => address))),
-      tap((addresses) => peers.keepOnly(addresses)),
+      map(({ view }) => everyoneIn(view).map(({ address }) => address)),
+      tap((addresses) => peers.keepOnly(addresses, 'not in the view')),
     ),
   ];
 }

@@ -37,10 +37,11 @@ import type {
 } from '../gen/keychaindb/v1/kv.js';
 import type { DurableBatch, EventLog } from '../log/event-log.js';
 import { nodePolicy, OperationStream } from '../rpc/operation-stream.js';
+import type { Queue } from '../telemetry/metrics.js';
 import type { Acceptor, Channel, ChannelHandler, Dialer } from '../wire/channel.js';
 import { Keepalive } from '../wire/keepalive.js';
 import { pings } from '../wire/pings.js';
-import { inspect, type Queue, queuesOf } from './inspect.js';
+import { inspect, queuesOf } from './inspect.js';
 import { nodePipelines } from './pipelines.js';
 import { type ComparePace, comparePaceDefault } from './protocol/comparison.js';
 import { haveParted, step } from './protocol/core.js';
@@ -90,9 +91,9 @@ export interface NodeOptions {
   readonly join: boolean;
   /** Ask to be added as a spare, even if the chain is not full. */
   readonly spare?: boolean | undefined;
-  /** Version of the program, for people. */
   /** As in `NodeVitals`. */
   readonly clientAuthUnset?: true | undefined;
+  /** Version of the program, for people. */
   readonly version?: string;
   /** The newest level of records that this node reads; by default that of this program. */
   readonly records?: number;

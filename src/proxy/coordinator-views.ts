@@ -53,10 +53,5 @@ function views$(
 }
 
 function after$(clock: Clock, milliseconds: number): Observable<void> {
-  return new Observable((subscriber) =>
-    clock.after(milliseconds, () => {
-      subscriber.next();
-      subscriber.complete();
-    }),
-  );
+  return new Observable((subscriber) => clock.after(milliseconds, () => subscriber.next()));
 }

@@ -5,7 +5,6 @@ import {
   type Observable,
   ReplaySubject,
   type Subscription,
-  takeUntil,
   tap,
 } from 'rxjs';
 import { noBytes, toHex } from '../base/bytes.js';
@@ -114,7 +113,6 @@ class RunningProxy implements ProxyHandle {
   readonly state: ProxyState;
   readonly #tracing: ProxyTracing | undefined;
   readonly #views = new ReplaySubject<View>(1);
-  readonly #closed = new ReplaySubject<void>(1);
   readonly #watch: Subscription;
   readonly #links = new Map<string, NodeLink>();
   /** Since when a node has not been heard, in monotonic milliseconds; only nodes without a working link. */
@@ -152,8 +150,7 @@ class RunningProxy implements ProxyHandle {
     this.#dialer = this.#keepalive.dialer(nodes, pings.session);
     this.state = initialState(options.random.bytes(16), options.near);
     const { telemetry } = options;
-    this.#tracing =
-      telemetry === undefined ? undefined : new ProxyTracing(telemetry, options.random);
+    this.#tracing = telemetry && new ProxyTracing(telemetry, options.random);
     this.#loop = new Loop({
       step: (input) => step(this.state, input),
       effects: this.#effects(),
@@ -170,7 +167,6 @@ class RunningProxy implements ProxyHandle {
           // A cluster that was made anew counts its epochs anew.
           (view) => this.#isOurs(view, 'a coordinator') && view.epoch > (this.view?.epoch ?? -1),
         ),
-        takeUntil(this.#closed),
       )
       .subscribe({
         next: (view) =>
@@ -225,44 +221,32 @@ class RunningProxy implements ProxyHandle {
       return Promise.resolve(errorResult(asked.id, error));
     }
     const operation = this.#tracing?.begin(asked) ?? asked;
-    const parent = asked.trace;
     const invalid = validateOperation(asked, this.#options.limits);
-    if (invalid !== undefined) {
-      return this.#refused(operation, parent, edge, errorResult(asked.id, invalid));
-    }
-    const timeoutMs = callerWaits(asked);
     return new Promise((answer) => {
-      const token = this.#nextToken;
-      this.#nextToken += 1;
       const now = this.#clock.monotonic();
-      const request = undefined;
-      this.#callers.set(token, {
+      const caller: Caller = {
         answer,
         operation,
         edge,
         beganAt: now,
-        parent,
-        request,
+        parent: asked.trace,
+        request: undefined,
         attempts: 0,
         resend,
-      });
+      };
+      if (invalid !== undefined) {
+        const result = errorResult(asked.id, invalid);
+        this.#tracing?.answered(caller, result.result, now);
+        answer(result);
+        return;
+      }
+      const token = this.#nextToken;
+      this.#nextToken += 1;
+      this.#callers.set(token, caller);
+      const timeoutMs = callerWaits(asked);
       this.#loop.give({ type: 'OperationReceived', token, operation, timeoutMs, now });
       this.#tickSoon();
     });
-  }
-
-  /** Answers an operation that never reaches the core. */
-  #refused(
-    operation: Operation,
-    parent: Uint8Array,
-    edge: Edge,
-    result: OperationResult,
-  ): Promise<OperationResult> {
-    const beganAt = this.#clock.monotonic();
-    const answer = (): void => undefined;
-    const caller = { answer, operation, edge, beganAt, parent, request: undefined, attempts: 0 };
-    this.#tracing?.answered(caller, result.result, beganAt);
-    return Promise.resolve(result);
   }
 
   close(): Promise<void> {
@@ -276,7 +260,6 @@ class RunningProxy implements ProxyHandle {
     }
     this.#loop.give({ type: 'Closed', now: this.#clock.monotonic() });
     this.#cancelTick?.();
-    this.#closed.next();
     this.#watch.unsubscribe();
     this.#keepalive.close();
     for (const link of this.#links.values()) link.close('the proxy is shutting down');

@@ -1,5 +1,5 @@
 import type { Clock } from '../base/clock.js';
-import { KeychainError } from '../base/errors.js';
+import { badRequest, type KeychainError } from '../base/errors.js';
 import type { WatchRequest, WatchResponse, WatchStart } from '../gen/keychaindb/v1/kv.js';
 import type { ClientWatches, OpenWatch } from '../retry/watches.js';
 import type { Acceptor, Channel, ChannelHandler } from '../wire/channel.js';
@@ -61,7 +61,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
       sender.refuse([id], error);
     };
     if (this.#open.has(id)) {
-      refuse(new KeychainError('BAD_REQUEST', `watch ${id} is open already`, { field: 'id' }));
+      refuse(badRequest('id', `watch ${id} is open already`));
       return;
     }
     const outlet = start.gather === true ? this.#gathered : sender;

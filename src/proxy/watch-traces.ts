@@ -1,16 +1,12 @@
 import type { Cancel, Clock } from '../base/clock.js';
 import type { WatchResponse } from '../gen/keychaindb/v1/kv.js';
-import { type Instance, SpanKind, type SpanSink, spanOf } from '../telemetry/span.js';
+import { SpanKind, spanOf } from '../telemetry/span.js';
 import { spanIdOf } from '../telemetry/span-ids.js';
 import type { ChannelHandler } from '../wire/channel.js';
 import { parentIdOf, traceIdOf } from '../wire/trace-context.js';
+import type { ProxyTelemetry } from './tracing.js';
 
-export interface WatchTelemetry {
-  readonly own: Instance;
-  readonly sink: SpanSink;
-  /** Microseconds since 1970 of a monotonic time. */
-  readonly micros: (monotonicMs: number) => number;
-}
+export type WatchTelemetry = Pick<ProxyTelemetry, 'own' | 'sink' | 'micros'>;
 
 /** A recorded write that goes to the watches of this proxy. */
 interface Passing {
@@ -39,7 +35,7 @@ export class WatchTraces {
   /** Passes a message on to the handler. */
   pass(response: WatchResponse, handler: ChannelHandler<WatchResponse>): void {
     const { ids, changes } = response;
-    if (!changes.some(isTraced)) {
+    if (changes.every(({ trace }) => trace === undefined)) {
       handler.message(response);
       return;
     }
@@ -83,8 +79,4 @@ export class WatchTraces {
       );
     }
   }
-}
-
-function isTraced({ trace }: WatchResponse['changes'][number]): boolean {
-  return trace !== undefined;
 }

@@ -16,9 +16,10 @@ import {
 } from '../retry/watches.js';
 import type { Acceptor, ChannelHandler, Dialer } from '../wire/channel.js';
 import { Keepalive } from '../wire/keepalive.js';
+import { servingOf } from '../wire/members.js';
 import { pings } from '../wire/pings.js';
 import { WatchMemory } from '../wire/send-window.js';
-import { replicasFor, servingOf } from './routing/route.js';
+import { replicasFor } from './routing/route.js';
 import { acceptWatches } from './watch-stream.js';
 import { type WatchTelemetry, WatchTraces } from './watch-traces.js';
 

@@ -31,7 +31,7 @@ export type MetricTable<Source> = Readonly<
   >
 >;
 
-interface Queue {
+export interface Queue {
   readonly name: string;
   readonly length: number;
   readonly limit: number;

@@ -107,7 +107,7 @@ t.test('what is cut is told as cut, and its numbers are free for what follows', 
   hops.forward(4, 3);
   hops.cut(2);
   t.match(passed, [{ cut: true, block: { end: { index: 4 } } }]);
-  t.equal(hops.length, 1);
+  t.equal(hops.find({ generation: 0, index: 3 }), undefined);
   hops.append(block(3, 3, 4), middle, { arrived: 5, now: 6 }, true, true);
   hops.sync(3, 8);
   t.equal(hops.record(1, 'n', 0).synced, 8_000);

@@ -1,19 +1,8 @@
 import t from 'tap';
-import {
-  headOf,
-  readRun,
-  routeNamed,
-  routeNear,
-  routeRead,
-} from '../../src/proxy/routing/route.js';
+import { readRun, routeNamed, routeNear, routeRead } from '../../src/proxy/routing/route.js';
 import { viewOf } from '../support/views.js';
 
 const well = { connected: true, suspected: false, inFlight: 0 };
-
-t.test('the head is the first serving member', async (t) => {
-  t.equal(headOf(viewOf(1, ['a', 'b']))?.id, 'a');
-  t.equal(headOf(viewOf(1, [], ['c'])), undefined);
-});
 
 t.test(
   'reads are spread over all serving nodes in turn, in runs that share a message',

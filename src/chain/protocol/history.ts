@@ -38,8 +38,7 @@ export function awaitsLossEntry({ active, ledger }: NodeState): boolean {
 export function markLoss(turn: Turn, active: View): void {
   const { ledger, lastTick, self } = turn.state;
   if (!isHead(active, self) || ledger.last.generation >= (active.recoveredEpoch ?? 0)) return;
-  const at = Math.max(ledger.lastAt, lastTick?.wall ?? 0);
-  appendOwn(turn, active, [leapRecord(ledger.revision)], at);
+  appendOwn(turn, active, [leapRecord(ledger.revision)], lastTick?.wall ?? 0);
 }
 
 /** The head makes history begin later by itself: at the newest state that is too old, or when its log is full. */
@@ -58,8 +57,7 @@ export function compactHistory(turn: Turn, now: number, wall: number): void {
   if (revision <= ledger.historyFrom) return;
   // The head waits until the entry before this one is committed.
   if (historyFromAfter(ledger) > ledger.historyFrom) return;
-  const record = { $case: 'compacted', value: { revision } } as const;
-  appendOwn(turn, active, [record], Math.max(ledger.lastAt, wall));
+  appendOwn(turn, active, [{ $case: 'compacted', value: { revision } }], wall);
 }
 
 /** The revision from which on history fills about half of the log's bound; 0: the log is not full. */

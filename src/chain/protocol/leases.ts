@@ -187,16 +187,15 @@ export function tickLeases(turn: Turn, now: number, wall: number): void {
     leaseTimes.hasTakenOver ||= ledger.leases.staged.size === 0;
     return;
   }
-  const at = Math.max(ledger.lastAt, wall);
   if (ledger.last.generation !== active.epoch) {
     // Leases wait for the first commit in this epoch, and perhaps no client writes.
-    appendOwn(turn, active, [{ $case: 'nothing', value: {} }], at);
+    appendOwn(turn, active, [{ $case: 'nothing', value: {} }], wall);
   }
   if (!isServing) return;
   const checkpoint = (leases: readonly LeaseCheckpoint[]): void => {
     const record = { $case: 'leasesCheckpointed', value: { leases } } as const;
     if (leases.length > 0 && levelOf(record) <= active.records)
-      appendOwn(turn, active, [record], at);
+      appendOwn(turn, active, [record], wall);
   };
   checkpoint(findCleared(state));
   if (now < leaseTimes.lookAt) return;
@@ -204,7 +203,7 @@ export function tickLeases(turn: Turn, now: number, wall: number): void {
   const { ended, checkpoints } = findDue(state, now);
   leaseTimes.hasTakenOver = true;
   state.counters.leasesExpired += ended.length;
-  if (ended.length > 0) appendOwn(turn, active, ended, at);
+  if (ended.length > 0) appendOwn(turn, active, ended, wall);
   checkpoint(checkpoints);
 }
 

@@ -6,12 +6,12 @@ import { ChainRecord, type Envelope } from '../../gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../log/block.js';
 import type { Turn } from './turn.js';
 
-/** Appends entries that no client has asked for, in a block of their own. */
+/** Appends entries that no client has asked for, in a block of their own. Their time is `wall`, unless the log has a later one. */
 export function appendOwn(
   turn: Turn,
   active: View,
   records: readonly LogRecord[],
-  at: number,
+  wall: number,
 ): void {
   const { chainId, ledger } = turn.state;
   let { revision } = ledger;
@@ -21,7 +21,7 @@ export function appendOwn(
     return {
       generation: active.epoch,
       index: ledger.last.index + 1 + i,
-      at,
+      at: Math.max(ledger.lastAt, wall),
       request: undefined,
       trace: noBytes,
       payload,
@@ -30,6 +30,5 @@ export function appendOwn(
       ...(active.records > 0 && { revision }),
     };
   });
-  const block = encodeBlock({ chainId, previous: ledger.last, entries });
-  turn.append(block);
+  turn.append(encodeBlock({ chainId, previous: ledger.last, entries }));
 }

@@ -3,7 +3,7 @@ import { holds } from '../ledger/epoch-ranges.js';
 import { hasReadLease } from './read-lease.js';
 import type { NodeState, Replica, ReplicaQuery } from './state.js';
 import type { Turn } from './turn.js';
-import { everyoneIn, type Name, nearestFirst, sameName, servesIn, servingOf } from './views.js';
+import { type Name, nearestFirst, processIn, sameName, servesIn, servingOf } from './views.js';
 
 /*
  * Strong reads at a replica: a node that is fed, and does not serve in the chain (R33).
@@ -153,7 +153,7 @@ export function confirmTickets(turn: Turn): void {
 /** The member's side. A query that finds no room is dropped: the replica asks another member. */
 export function onReplicaQuery(turn: Turn, name: Name, nonce: number, now: number): void {
   const { seen, waiting } = turn.state;
-  const from = seen && everyoneIn(seen).find((member) => sameName(member, name));
+  const from = processIn(seen, name);
   const same = waiting.replicaQueries.filter((query) => query.from.id === name.id);
   if (from === undefined || same.length >= waitingQueriesMax) return;
   waiting.replicaQueries = [...waiting.replicaQueries, { from, nonce, through: undefined }];

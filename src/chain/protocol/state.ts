@@ -1,3 +1,4 @@
+import type { Timing } from '../../base/timing.js';
 import type { OperationLimits } from '../../data/limits.js';
 import type { Member, View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
@@ -16,13 +17,7 @@ export interface NodeIdentity extends Name {
   readonly zone?: string | undefined;
 }
 
-export interface NodeTiming {
-  /** h, T, L in milliseconds; ρ. */
-  readonly heartbeatMs: number;
-  readonly detectionMs: number;
-  readonly readLeaseMs: number;
-  readonly drift: number;
-}
+export type NodeTiming = Pick<Timing, 'heartbeatMs' | 'detectionMs' | 'readLeaseMs' | 'drift'>;
 
 /** Everything through `index` was committed at `now`, on the head's monotonic clock. */
 export interface CommitMark {

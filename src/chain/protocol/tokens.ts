@@ -37,8 +37,7 @@ export function prolongTokens(turn: Turn, uses: readonly TokenUse[]): void {
   const wall = lastTick?.wall ?? 0;
   const expired = findExpired(ledger, wall + clockCorrectionMs);
   if (tokens.length === 0 && expired.length === 0) return;
-  const at = Math.max(ledger.lastAt, wall);
-  appendOwn(turn, active, [{ $case: 'tokensProlonged', value: { tokens, expired } }], at);
+  appendOwn(turn, active, [{ $case: 'tokensProlonged', value: { tokens, expired } }], wall);
 }
 
 function isProlonging({ staged }: Ledger): boolean {

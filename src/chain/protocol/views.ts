@@ -1,5 +1,8 @@
 import { equalBytes } from '../../base/bytes.js';
 import { type Member, MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
+import { servingOf, sparesOf } from '../../wire/members.js';
+
+export { servingOf, sparesOf };
 
 /** One incarnation of a node, not its machine: every start of a node has a new name. */
 export interface Name {
@@ -15,19 +18,10 @@ export function sameName(a: Name, b: Name): boolean {
   return a.id === b.id && a.incarnation === b.incarnation;
 }
 
-/** The SERVING members, head to tail. */
-export function servingOf(view: Pick<View, 'members'>): readonly Member[] {
-  return view.members.filter(isServing);
-}
-
 export function tailOf(view: View): Member | undefined {
   let tail: Member | undefined;
   for (const member of view.members) if (member.state === MemberState.SERVING) tail = member;
   return tail;
-}
-
-function isServing({ state }: Member): boolean {
-  return state === MemberState.SERVING;
 }
 
 /** The member that the tail feeds: SYNCING or JOINING, at most one (R9). */
@@ -90,17 +84,6 @@ export function syncsFrom(view: View, follower: Name, tail: Name): boolean {
 
 /** Spares that one node feeds, as long as no source has failed. */
 const sparesPerSource = 3;
-
-/**
- * R32: the spares that follow the committed log. A spare is none while its former incarnation is in the chain: its store may have to go
- * on alone (R10), so it must keep its staged entries.
- */
-export function sparesOf({ members, others }: View): readonly Member[] {
-  return others.filter(
-    ({ id, spare, state, drained }) =>
-      spare && state === MemberState.WAITING && !drained && !members.some((m) => m.id === id),
-  );
-}
 
 export function isSpareIn(view: View, name: Name): boolean {
   return view.others.length > 0 && sparesOf(view).some((m) => sameName(m, name));

@@ -1,7 +1,6 @@
 import { noBytes, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
-import type { KeyRange } from '../../data/key-range.js';
-import { type NameRange, namesOf } from '../../data/key-range.js';
+import { type KeyRange, type NameRange, namesOf } from '../../data/key-range.js';
 import type { Entry, StoredKeys } from '../../data/key-state.js';
 import type { KeyValue } from '../../data/key-value.js';
 import type {

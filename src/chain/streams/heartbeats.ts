@@ -1,7 +1,8 @@
 import { type Cancel, type Clock, every } from '../../base/clock.js';
 import { Lateness } from '../../base/lateness.js';
 import type { CoordinatorPush, NodeHeartbeat } from '../../gen/keychaindb/v1/coordinator.js';
-import type { Channel, Dialer } from '../../wire/channel.js';
+import type { Dialer } from '../../wire/channel.js';
+import { DialedStreams } from './dialed-streams.js';
 
 /**
  * Sends heartbeats to every coordinator (R13), each on a stream of its own, so that a coordinator that hangs delays no other. A
@@ -11,15 +12,12 @@ export class Heartbeats {
   #named: readonly string[];
   /** The coordinators that were named at the start, and those that the group says it has. */
   #addresses: readonly string[];
-  readonly #dialer: Dialer<NodeHeartbeat, CoordinatorPush>;
+  readonly #streams: DialedStreams<NodeHeartbeat, CoordinatorPush>;
   readonly #beat: (lateMs: number) => NodeHeartbeat;
-  readonly #onPush: (push: CoordinatorPush) => void;
-  readonly #channels = new Map<string, Channel<NodeHeartbeat>>();
   readonly #cancel: Cancel;
   readonly #lateness: Lateness;
   /** Of the newest view that came with addresses. */
   #epoch = 0;
-  #closed = false;
 
   /** @param beat makes a heartbeat; `lateMs`: how late the timers of this process are */
   constructor(
@@ -32,9 +30,11 @@ export class Heartbeats {
   ) {
     this.#named = addresses;
     this.#addresses = addresses;
-    this.#dialer = dialer;
+    this.#streams = new DialedStreams(dialer, (push) => {
+      if (push.coordinators.length > 0) this.#follow(push);
+      onPush(push);
+    });
     this.#beat = beat;
-    this.#onPush = onPush;
     this.#lateness = new Lateness(clock, intervalMs);
     this.#cancel = every(clock, intervalMs, () => {
       this.#lateness.ticked();
@@ -45,10 +45,10 @@ export class Heartbeats {
 
   /** Sends a heartbeat at once. */
   now(): void {
-    if (this.#closed) return;
+    if (this.#streams.isClosed) return;
     const beat = this.#beat(Math.round(this.#lateness.ms));
     for (const address of this.#addresses) {
-      const channel = this.#channelTo(address);
+      const channel = this.#streams.to(address);
       if (channel.queued < 2) channel.send(beat);
     }
   }
@@ -62,32 +62,11 @@ export class Heartbeats {
     const spares = view?.others.filter(({ spare }) => spare).map(({ address }) => address);
     this.#named = this.#named.filter((address) => spares?.includes(address) !== true);
     this.#addresses = [...new Set([...this.#named, ...coordinators])];
-    for (const [address, channel] of this.#channels) {
-      if (!this.#addresses.includes(address)) channel.close('no coordinator any more');
-    }
-  }
-
-  #channelTo(address: string): Channel<NodeHeartbeat> {
-    const open = this.#channels.get(address);
-    if (open !== undefined && !open.isClosed) return open;
-    const channel: Channel<NodeHeartbeat> = this.#dialer.dial(address, {
-      message: (push) => {
-        if (this.#closed) return;
-        if (push.coordinators.length > 0) this.#follow(push);
-        this.#onPush(push);
-      },
-      closed: () => {
-        if (this.#channels.get(address) === channel) this.#channels.delete(address);
-      },
-    });
-    this.#channels.set(address, channel);
-    return channel;
+    this.#streams.keepOnly(this.#addresses, 'no coordinator any more');
   }
 
   close(): void {
-    this.#closed = true;
     this.#cancel();
-    for (const channel of this.#channels.values()) channel.close('shutting down');
-    this.#channels.clear();
+    this.#streams.close();
   }
 }

@@ -151,11 +151,6 @@ export class Hops {
     this.#endThrough(this.#count);
   }
 
-  /** Blocks ever appended and not cut. */
-  get length(): number {
-    return this.#count;
-  }
-
   /** The slot of the block that holds an entry, of any generation for 0; undefined: the block was forgotten, or never came. */
   find(id: { readonly generation: number; readonly index: number }): number | undefined {
     let low = this.#oldest;

@@ -24,7 +24,7 @@ import {
   writeSpans,
 } from '../../telemetry/write-spans.js';
 import { contextOf, isSampled, parentIdOf, traceIdOf } from '../../wire/trace-context.js';
-import { indexOf } from '../ledger/fold.js';
+import { indexOf, revisionOf } from '../ledger/fold.js';
 import type { ChainEvent } from '../protocol/events.js';
 import type { NodeState } from '../protocol/state.js';
 import {
@@ -157,7 +157,7 @@ export class NodeTracing {
       startUs: committed || endUs,
       endUs,
       attributes: {
-        'keychaindb.revision': entry.revision ?? entry.index,
+        'keychaindb.revision': revisionOf(entry),
         'keychaindb.events': events,
       },
     });

@@ -127,7 +127,7 @@ export class Feed {
       const { changes, deletedRanges } = changesIn(entry);
       if (last > 0 && (shares.matches >= matchesMax || deletedRanges.length > 0)) {
         await this.#send(shares.all(), last);
-        await this.#pause();
+        await nextTurn(this.#options.clock);
         shares = new Shares(this.watches);
         last = 0;
       }
@@ -144,7 +144,7 @@ export class Feed {
     const revision = revisionOf(entry);
     let { from, to } = namesOf(range);
     for (let left = range.keys; left > 0; left -= deletionsAtOnce) {
-      if (left < range.keys) await this.#pause();
+      if (left < range.keys) await nextTurn(this.#options.clock);
       if (log.start.index >= entry.index) this.#revision = revision - 1;
       refuseDropped(log, { ...entry, index: entry.index - 1 });
       const { index } = history;
@@ -178,7 +178,7 @@ export class Feed {
     const events = new Map<Envelope, number>();
     for (const [place, share] of shares.entries()) {
       const { reader, watches, changes } = share;
-      if (place % messagesMax === messagesMax - 1) await this.#pause();
+      if (place % messagesMax === messagesMax - 1) await nextTurn(this.#options.clock);
       if (reader.isFull) {
         for (const watch of watches) this.#postpone(watch, changes);
         continue;
@@ -201,10 +201,6 @@ export class Feed {
     for (const [entry, count] of events) traces?.told(entry, count);
   }
 
-  #pause(): Promise<void> {
-    return nextTurn(this.#options.clock);
-  }
-
   #postpone(watch: ClientWatch, [first]: readonly Change[]): void {
     this.watches.delete(watch);
     watch.next = first?.revision ?? watch.next;
@@ -214,7 +210,7 @@ export class Feed {
   async #withPrevious({ changes }: Share): Promise<readonly KeyChange[]> {
     const shown: KeyChange[] = [];
     for (let at = 0; at < changes.length; at += previousAtOnce) {
-      if (at > 0) await this.#pause();
+      if (at > 0) await nextTurn(this.#options.clock);
       const some = changes.slice(at, at + previousAtOnce);
       const found = some.map(
         ({ name, write }) =>

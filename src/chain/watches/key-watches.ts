@@ -1,3 +1,4 @@
+import { isIn } from '../../data/key-range.js';
 import type { WatchedKeys } from '../../data/watch.js';
 
 /** Finds the watches of a key. Ranges that are no prefixes are looked at one by one: few clients watch such ranges. */
@@ -53,7 +54,7 @@ export class KeyWatches<Watch extends { readonly keys: WatchedKeys }> {
     }
     for (const ofRange of this.#ranges.values()) {
       const [first] = ofRange;
-      if (first !== undefined && isIn(first.keys, name)) found.push(ofRange);
+      if (first?.keys.type === 'range' && isIn(first.keys, name)) found.push(ofRange);
     }
     return found;
   }
@@ -61,11 +62,6 @@ export class KeyWatches<Watch extends { readonly keys: WatchedKeys }> {
 
 function nameOf({ from, to }: WatchedKeys & { readonly type: 'range' }): string {
   return `${from.length} ${from}${to ?? ''}`;
-}
-
-function isIn(keys: WatchedKeys, name: string): boolean {
-  if (keys.type !== 'range') return false;
-  return name >= keys.from && (keys.to === undefined || name < keys.to);
 }
 
 function addTo<Watch>(map: Map<string, Set<Watch>>, name: string, watch: Watch): void {

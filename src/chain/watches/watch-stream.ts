@@ -1,4 +1,4 @@
-import { KeychainError } from '../../base/errors.js';
+import { badRequest, type KeychainError } from '../../base/errors.js';
 import type { OperationLimits } from '../../data/limits.js';
 import { checkWatch, watchedKeys } from '../../data/watch.js';
 import type { WatchRequest, WatchResponse, WatchStart } from '../../gen/keychaindb/v1/kv.js';
@@ -114,7 +114,7 @@ export class WatchStream implements ChannelHandler<WatchRequest>, Reader {
     this.#hasStarted = true;
     const isUsed = this.#watches.has(id);
     const error = isUsed
-      ? new KeychainError('BAD_REQUEST', `watch ${id} is open already`, { field: 'id' })
+      ? badRequest('id', `watch ${id} is open already`)
       : (checkWatch(start, this.#options.limits) ?? this.#options.open());
     if (error !== undefined) {
       this.refuse(id, error);

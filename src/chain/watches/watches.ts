@@ -4,7 +4,7 @@ import type { Tickets } from '../../auth/tickets.js';
 import type { Users } from '../../auth/users.js';
 import { assert } from '../../base/assert.js';
 import { type Clock, nextTurn, pause } from '../../base/clock.js';
-import { KeychainError } from '../../base/errors.js';
+import { KeychainError, overloaded } from '../../base/errors.js';
 import { clientSilenceMs } from '../../base/timing.js';
 import { needOfWatch } from '../../data/watch.js';
 import type { WatchRequest, WatchResponse } from '../../gen/keychaindb/v1/kv.js';
@@ -66,7 +66,6 @@ export class Watches {
   readonly #progress: ProgressRequests;
   /** New watches at a replica, which begin when their ticket is confirmed (R33). */
   readonly #held = new Map<ClientWatch, number>();
-  readonly #tickets: Tickets;
   /** Of the watches that began while users were needed. */
   readonly #claims = new Map<ClientWatch, Claim>();
   /** The users for which the watches were looked at. */
@@ -87,7 +86,6 @@ export class Watches {
     this.#options = options;
     const { clock, state } = options;
     this.#progress = new ProgressRequests(state, clock);
-    this.#tickets = options.tickets;
     this.#near = this.#newCatchUp();
     this.#far = this.#newCatchUp();
     const { heartbeatMs: everyMs, detectionMs: silenceMs } = state.timing;
@@ -162,8 +160,7 @@ export class Watches {
       this.#count += 1;
       return undefined;
     }
-    const metadata = { limit: String(watchesMax), actual: String(this.#count), flag: '' };
-    return new KeychainError('OVERLOADED', `a node has at most ${watchesMax} watches`, metadata);
+    return overloaded(`a node has at most ${watchesMax} watches`, this.#count, watchesMax);
   }
 
   #takeTicket(): number {
@@ -214,11 +211,11 @@ export class Watches {
   }
 
   #whyNotPermitted(watch: ClientWatch): KeychainError | undefined {
-    const { state } = this.#options;
+    const { state, tickets } = this.#options;
     if (!state.ledger.users.enabled) return undefined;
     const needs = (): readonly Need[] => [needOfWatch(watch.keys)];
     const { token, isResumed } = watch;
-    const claim = this.#claims.get(watch) ?? this.#tickets.claimOf(token, needs, isResumed);
+    const claim = this.#claims.get(watch) ?? tickets.claimOf(token, needs, isResumed);
     if (claim !== undefined) this.#claims.set(watch, claim);
     const refusal = whyNotPermitted(state, claim);
     return refusal && new KeychainError(refusal.reason, refusal.message);
@@ -262,9 +259,9 @@ export class Watches {
 
   /** An open watch counts as use of its token (R29). */
   #keepTokens(now: number): void {
-    this.#keepTokensAt = now + Math.min(this.#tickets.ttlMs / 8, keepTokensMsMax);
+    this.#keepTokensAt = now + Math.min(this.#options.tickets.ttlMs / 8, keepTokensMsMax);
     const tokens = new Set(Array.from(this.#claims.keys(), ({ token }) => token));
-    for (const token of tokens) if (token !== undefined) this.#tickets.keep(token);
+    for (const token of tokens) if (token !== undefined) this.#options.tickets.keep(token);
   }
 
   close(): void {

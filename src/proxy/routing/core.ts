@@ -65,7 +65,7 @@ const rules: Rules<Step, ProxyInput> = {
   NodeConnected: (turn, { node: id, now }) => {
     const node = turn.state.nodes.get(id);
     if (node === undefined || node.connected) return;
-    turn.emit({ type: 'NodeLinked', node, now });
+    turn.emit({ type: 'NodeLinked', node });
     for (const pending of turn.state.pendings) {
       if (pending.current === undefined && pending.due === onChange) attempt(turn, pending, now);
     }
@@ -511,12 +511,9 @@ function leaveSuspects(turn: Step, now: number): void {
   for (const pending of state.pendings) {
     const { current } = pending;
     if (pending.kind !== 'read' || current?.node.suspected !== true) continue;
-    if (isNamed(pending) || !isAnotherWell(state, current.node, now)) continue;
+    const isNamed = memberOf(pending.operation.operation) !== '';
+    if (isNamed || !isAnotherWell(state, current.node, now)) continue;
     turn.emit({ type: 'AttemptAbandoned', attempt: current });
     attempt(turn, pending, now);
   }
-}
-
-function isNamed(pending: Pending): boolean {
-  return memberOf(pending.operation.operation) !== '';
 }

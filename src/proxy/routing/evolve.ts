@@ -3,8 +3,9 @@ import { applyRule, type Rules } from '../../flow/subscribers.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { WriteId } from '../../retry/request-ids.js';
 import { attemptTimeoutMs, begin, end } from '../../retry/retry.js';
+import { servingOf } from '../../wire/members.js';
 import { retriesPerSecond, retriesSavedMax, retryPart } from './limits.js';
-import { replicasFor, servingOf } from './route.js';
+import { replicasFor } from './route.js';
 import type {
   Attempt,
   NodePlace,
@@ -27,13 +28,8 @@ export class Step {
 
   emit(event: ProxyEvent): void {
     this.events.push(event);
-    evolve(this.state, event);
+    applyRule(rules, this.state, event);
   }
-}
-
-export function evolve(state: ProxyState, event: ProxyEvent): ProxyState {
-  applyRule(rules, state, event);
-  return state;
 }
 
 const rules: Rules<ProxyState, ProxyEvent> = {

@@ -1,4 +1,5 @@
-import { type Member, MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
+import type { Member, View } from '../../gen/keychaindb/v1/coordinator.js';
+import { isServing, servingOf, sparesOf } from '../../wire/members.js';
 
 /** The facts about a node that routing needs. */
 export interface NodeHealth {
@@ -15,31 +16,14 @@ export type NamedRoute =
   | { readonly type: 'node'; readonly id: string }
   | { readonly type: 'refused'; readonly reason: 'NOT_SERVING' | 'MEMBER_NOT_FOUND' };
 
-/** Writes enter at the head: the first SERVING member (CRAQ §2.2). */
-export function headOf(view: View): Member | undefined {
-  return view.members.find(isServing);
-}
-
-export function servingOf(view: View): readonly Member[] {
-  return view.members.filter(isServing);
-}
-
-function isServing(member: Member): boolean {
-  return member.state === MemberState.SERVING;
-}
-
 /** Does the view name this node, inside or outside of the chain? '': any. */
 export function isKnown({ members, others }: View, name: string): boolean {
   return name === '' || [...members, ...others].some(({ id }) => id === name);
 }
 
 /** The nodes that are fed and do not serve. They answer strong reads while they are current, and else refuse them at once (R33). */
-export function replicasOf({ members, others }: View): readonly Member[] {
-  const spares = others.filter(
-    ({ id, spare, state, drained }) =>
-      spare && state === MemberState.WAITING && !drained && !members.some((m) => m.id === id),
-  );
-  return [...members.filter((m) => !isServing(m)), ...spares];
+export function replicasOf(view: View): readonly Member[] {
+  return [...view.members.filter((m) => !isServing(m)), ...sparesOf(view)];
 }
 
 /**

@@ -13,10 +13,8 @@ export interface NodePlace {
   readonly address: string;
 }
 
-/** A node of the newest view. Changed by `evolve` alone. */
-export interface ProxyNode extends NodeHealth {
-  readonly id: string;
-  readonly address: string;
+/** A node of the newest view. Changed by `evolve.ts` alone. */
+export interface ProxyNode extends NodeHealth, NodePlace {
   connected: boolean;
   suspected: boolean;
   inFlight: number;
@@ -33,7 +31,7 @@ export interface Attempt {
   readonly beganAt: number;
 }
 
-/** An operation with a waiting caller. Changed by `evolve` alone. */
+/** An operation with a waiting caller. Changed by `evolve.ts` alone. */
 export interface Pending {
   /** Identifies the caller; opaque here. */
   readonly token: number;
@@ -134,7 +132,7 @@ export type ProxyEvent = Kinds<{
   NearAdvanced: { watermark: LogPosition | undefined };
   ResultStaged: { attempt: Attempt; result: OperationResult };
   StrangerSeen: { notice: string };
-  NodeLinked: { node: ProxyNode; now: number };
+  NodeLinked: { node: ProxyNode };
   NodeUnlinked: { node: ProxyNode };
   NodeHeard: { node: ProxyNode; now: number };
   NodeSuspected: { node: ProxyNode };

@@ -735,8 +735,8 @@ export const chain: readonly Mutant[] = [
     'a new head waits for a write before it counts the time of leases',
     'R26',
     'chain/protocol/leases.ts',
-    "appendOwn(turn, active, [{ $case: 'nothing', value: {} }], at);",
-    'void at;',
+    "appendOwn(turn, active, [{ $case: 'nothing', value: {} }], wall);",
+    'void wall;',
   ),
   one(
     'a keepalive is answered before the checkpoint of its lease is cleared',

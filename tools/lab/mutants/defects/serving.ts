@@ -6,7 +6,11 @@ export const streams: readonly Mutant[] = [
     name: 'a watch that goes on at another node needs a fresh token',
     rule: 'R29',
     edits: [
-      { file: 'chain/watches/watches.ts', find: 'this.#tickets.keep(token);', put: 'void token;' },
+      {
+        file: 'chain/watches/watches.ts',
+        find: 'this.#options.tickets.keep(token);',
+        put: 'void token;',
+      },
       { file: 'chain/watches/watches.ts', find: 'needs, isResumed);', put: 'needs, false);' },
     ],
   },
