@@ -164,15 +164,16 @@ function run(
   });
 }
 
-/** A quick run first tries the tests that are named like the source, or have failed for it; then those that failed last. */
+/** A quick run tries the tests by their catches for each second. It favours those that are named like the source, or have failed for it. */
 const failures: { readonly source: string; readonly file: string }[] = [];
+const durations = new Map<string, number>();
 
 function chanceOf(file: string, source: string): number {
-  const last = failures.findLastIndex((each) => each.file === file);
+  const own = failures.filter((each) => each.file === file);
   const isKin =
     basename(file).startsWith(basename(source, '.ts').slice(0, 5)) ||
-    failures.some((each) => each.file === file && each.source === source);
-  return last + (isKin ? mutants.length + 1 : 0);
+    own.some((each) => each.source === source);
+  return ((isKin ? 100 : 1) * (own.length + 1)) / (durations.get(file) ?? 1_000);
 }
 
 const cleanRuns = new Map<string, ReturnType<typeof run>>();
@@ -216,9 +217,11 @@ async function failingTest(
   files: readonly string[],
 ): Promise<string> {
   for (const file of files) {
+    const began = performance.now();
     const { code, output, late } = await run(dir, [join('dist/test', file)], 60_000, {
       TAP_BAIL: '1',
     });
+    if (code === 0) durations.set(file, performance.now() - began);
     // On a busy machine a test may be late without any defect.
     if (code === 0 || late) continue;
     await refuseBroken(file);

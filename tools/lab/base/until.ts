@@ -1,13 +1,12 @@
 import { AssertionError } from 'node:assert';
 import { setTimeout } from 'node:timers/promises';
 
-const pollMs = 25;
-
 /** Polls until the result is neither false nor an error, and returns it. A failed assertion ends the wait at once. */
 export async function until<T>(
   what: string,
   poll: () => T | false | Promise<T | false>,
   timeoutMs = 60_000,
+  pollMs = 25,
 ): Promise<T> {
   const deadline = performance.now() + timeoutMs;
   let last = '';

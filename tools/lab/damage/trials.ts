@@ -32,6 +32,8 @@ export interface Trial {
 
 /** A supervisor starts a server so often after the damage, if it has a peer. */
 const startsMax = 3;
+/** Each poll asks every server for its status, and takes CPU from the one that starts. */
+const pollMs = 150;
 
 /** One cluster and its model, which go through trials for as long as the cluster recovers. */
 export class Subject {
@@ -114,7 +116,7 @@ export class Subject {
   }
 
   async #becomes(isSo: () => Promise<boolean>): Promise<boolean> {
-    return until('healed', isSo, this.#setup.healMs).catch(() => false);
+    return until('healed', isSo, this.#setup.healMs, pollMs).catch(() => false);
   }
 
   /** Do all members serve and vote, with tables that have no damage? For etcd: does each member answer a linearizable read? */
