@@ -1,13 +1,14 @@
 import { fromMapKey, toMapKey } from '../../../src/base/bytes.js';
 import { type Clock, pause } from '../../../src/base/clock.js';
-import type {
-  DiskSpace,
-  Page,
-  Put,
-  ScanRange,
-  StorageEngine,
-  StoredRecord,
-  WriteOp,
+import {
+  bytesOf,
+  type DiskSpace,
+  type Page,
+  type Put,
+  type ScanRange,
+  type StorageEngine,
+  type StoredRecord,
+  type WriteOp,
 } from '../../../src/log/engine.js';
 import { receiptPrefix } from '../../../src/log/keys.js';
 
@@ -20,8 +21,8 @@ export interface MemoryEngineOptions {
   readonly readMs?: () => number;
   readonly writeMs?: () => number;
   readonly syncMs?: () => number;
-  /** Bytes that copies of stores take of the same file system. */
-  readonly asideBytes?: () => number;
+  /** Without it the disk has no size. */
+  readonly volume?: Volume;
   /** The disk reports syncs that it doesn't make: its content is lost in a crash. */
   readonly ignoreSync?: boolean;
   /**
@@ -31,10 +32,12 @@ export interface MemoryEngineOptions {
   readonly survivors?: (batches: number) => number;
 }
 
-/** The size of a file system, and what other programs take of it. */
-interface FileSystem {
-  readonly totalBytes: number;
-  readonly takenBytes: number;
+/** The file system that a store is on. */
+export interface Volume {
+  space(): DiskSpace;
+  /** The error of a write of so many bytes; undefined: it succeeds. */
+  refusalOf(bytes: number): Error | undefined;
+  storeEmptied(): void;
 }
 
 interface Change {
@@ -61,7 +64,9 @@ export class MemoryEngine implements StorageEngine {
   #failsAll = false;
   #lies: boolean;
   #extraSyncMs = 0;
-  #space: FileSystem | undefined;
+  /** After a write that the volume has refused, RocksDB takes no other one. */
+  #refusal: Error | undefined;
+  #bytes = 0;
   /** What the keys of the write that is to be lost held before it, unless a later write has changed them. */
   #beforeLost: Map<string, Uint8Array | undefined> | 'next' | undefined;
   #last: Promise<void> = Promise.resolve();
@@ -72,6 +77,7 @@ export class MemoryEngine implements StorageEngine {
     this.#values = new Map(content);
     this.#durable = new Map(content);
     this.#keys = [...this.#values.keys()].sort();
+    for (const [key, value] of this.#values) this.#bytes += key.length + value.length;
   }
 
   async get(key: Uint8Array): Promise<Uint8Array | undefined> {
@@ -84,6 +90,19 @@ export class MemoryEngine implements StorageEngine {
 
   write(ops: readonly WriteOp[], { sync }: { readonly sync: boolean }): Promise<void> {
     if (this.#crashed) return never();
+    // A deletion needs room, too: it goes to the write-ahead log first.
+    this.#refusal ??= this.#options.volume?.refusalOf(bytesOf(ops));
+    return this.#refusal === undefined ? this.#write(ops, sync) : this.#refuse(this.#refusal);
+  }
+
+  async #refuse(refusal: Error): Promise<void> {
+    await this.#last;
+    await this.#delay(0);
+    if (this.#crashed) return never();
+    throw refusal;
+  }
+
+  #write(ops: readonly WriteOp[], sync: boolean): Promise<void> {
     const changes = ops.map((op) => ({
       key: toMapKey(op.key),
       value: op.type === 'put' ? new Uint8Array(op.value) : undefined,
@@ -129,11 +148,16 @@ export class MemoryEngine implements StorageEngine {
   }
 
   async clear(keep: readonly Put[]): Promise<void> {
+    if (this.#crashed) return never();
+    const { volume } = this.#options;
+    this.#refusal = volume?.refusalOf(bytesOf(keep));
+    if (this.#refusal !== undefined) return this.#refuse(this.#refusal);
     const deletions = this.#keys.map((key): WriteOp => ({ type: 'del', key: fromMapKey(key) }));
     this.#beforeLost = undefined;
     this.#highWater = undefined;
     this.#durableHighWater = undefined;
-    await this.write([...deletions, ...keep], { sync: true });
+    await this.#write([...deletions, ...keep], true);
+    volume?.storeEmptied();
   }
 
   async close(): Promise<void> {
@@ -162,7 +186,6 @@ export class MemoryEngine implements StorageEngine {
     next.#highWater = options.power ? this.#durableHighWater : this.#highWater;
     next.#durableHighWater = next.#highWater;
     next.#extraSyncMs = this.#extraSyncMs;
-    next.#space = this.#space;
     return next;
   }
 
@@ -179,28 +202,13 @@ export class MemoryEngine implements StorageEngine {
     this.#extraSyncMs = milliseconds;
   }
 
-  /** From now on `space` answers for this file system; undefined: it does not know. */
-  setSpace(space: FileSystem | undefined): void {
-    this.#space = space;
-  }
-
   space(): DiskSpace | undefined {
-    if (this.#space === undefined) return undefined;
-    const { totalBytes, takenBytes } = this.#space;
-    const freeBytes = totalBytes - takenBytes - this.bytes - (this.#options.asideBytes?.() ?? 0);
-    return { freeBytes: Math.max(0, freeBytes), totalBytes };
-  }
-
-  /** Other programs give back what they took. The file system keeps its size. */
-  freeTaken(): void {
-    this.#space &&= { totalBytes: this.#space.totalBytes, takenBytes: 0 };
+    return this.#options.volume?.space();
   }
 
   /** Of all records. */
   get bytes(): number {
-    let bytes = 0;
-    for (const [key, value] of this.#values) bytes += key.length + value.length;
-    return bytes;
+    return this.#bytes;
   }
 
   /** From now on every synced write rejects. */
@@ -225,7 +233,7 @@ export class MemoryEngine implements StorageEngine {
   }
 
   get isFailing(): boolean {
-    return this.#failure !== undefined;
+    return (this.#failure ?? this.#refusal) !== undefined;
   }
 
   /** Keys that a crash would leave, in order. */
@@ -284,6 +292,9 @@ export class MemoryEngine implements StorageEngine {
   }
 
   #apply({ key, value }: Change): void {
+    const before = this.#values.get(key);
+    if (before !== undefined) this.#bytes -= key.length + before.length;
+    if (value !== undefined) this.#bytes += key.length + value.length;
     if (value === undefined) {
       if (!this.#values.delete(key)) return;
       this.#keys.splice(lowerBound(this.#keys, key), 1);

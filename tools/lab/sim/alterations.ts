@@ -61,7 +61,7 @@ export function alterRecord(cluster: SimCluster, random: SeededRandom): void {
   const other = random.pick(all.filter((each) => each !== place));
   cluster.trace(other.id, 'its disk fails to sync');
   cluster.coverage.count('record altered beside a failing disk');
-  other.disk?.failSyncs(new Error('input/output error'));
+  other.disk?.failSyncs(other.fileSystem.errors.failing);
 }
 
 /** A flipped bit in a version, which may be a past one, or in a kept block, the base, the users, a lease or a session. */

@@ -11,8 +11,9 @@ import type { CoordinatorHandle } from '../../../src/coordinator/runtime.js';
 import { WatchService } from '../../../src/gen/etcdserverpb/watch.js';
 import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../../../src/gen/keychaindb/v1/kv.js';
+import type { EntryId } from '../../../src/gen/keychaindb/v1/log.js';
 import { DataFolder, readIdentity } from '../../../src/log/data-folder.js';
-import { type LogBlock, leaveDamage } from '../../../src/log/event-log.js';
+import { isDamage, type LogBlock, leaveDamage } from '../../../src/log/event-log.js';
 import { noPages } from '../../../src/net/http/web-pages.js';
 import type { RaftHandle } from '../../../src/raft/runtime.js';
 import { isBlankStore } from '../../../src/server/admission.js';
@@ -27,6 +28,7 @@ import { Answers } from './answers.js';
 import type { SimArchive } from './archive.js';
 import { CommittedChanges } from './committed-changes.js';
 import { Coverage } from './coverage.js';
+import { copiesOn, FileSystem } from './file-system.js';
 import { Ghost } from './ghost.js';
 import { simHost } from './host.js';
 import { Network } from './network.js';
@@ -214,6 +216,8 @@ export class SimCluster {
     const roles = this.rolesOf(place);
     for (const role of roles) {
       role.process = process;
+      // The copies were in the folder that is lost.
+      if (role.disk === undefined) role.fileSystem.dropCopies('all');
       role.disk ??= this.#newDisk(role);
     }
     this.network.lit(place.id);
@@ -235,12 +239,12 @@ export class SimCluster {
       .catch(failed);
   }
 
-  /** As SIGTERM does. @param exited called when the process has ended by itself */
-  stop(place: Place, exited: () => void): void {
+  /** As SIGTERM does, or SIGINT if it does not leave the chain. @param exited called when the process has ended by itself */
+  stop(place: Place, exited: () => void, { leaves = true } = {}): void {
     const { running, process } = place;
     for (const role of this.rolesOf(place))
       Object.assign(role, { running: undefined, isStopping: true });
-    running?.stop({ leaves: true });
+    running?.stop({ leaves });
     const end = (): void => {
       if (process?.isDead !== false) return;
       this.coverage.count('server stopped in order');
@@ -319,11 +323,19 @@ export class SimCluster {
           const held: LogBlock[] = [];
           // A block gets its long values from their records, and a start reads only the blocks that are not committed.
           const isWrong = node.rotten === true || holdsAltered(this, node);
-          const after = isWrong ? await readWatermark(log) : log.start;
-          const read = async (): Promise<void> => {
+          const read = async (after: EntryId): Promise<void> => {
+            held.length = 0;
             for await (const block of log.read(after)) held.push(block);
           };
-          await (isWrong ? read().catch(leaveDamage) : read());
+          const readUncommitted = async (): Promise<void> =>
+            read(await readWatermark(log)).catch(leaveDamage);
+          if (isWrong) await readUncommitted();
+          else {
+            await read(log.start).catch((error: unknown) => {
+              if (node.hurt === undefined || !isDamage(error)) throw error;
+              return readUncommitted();
+            });
+          }
           return (handle) => {
             if (process.isDead) return;
             const { unsaved, index } = handle.versions;
@@ -347,7 +359,8 @@ export class SimCluster {
   }
 
   /** A server has the directories `ID/coordinator` and `ID/node`. */
-  #directoriesOf(role: (kind: PlaceKind) => Place, { random }: SimProcess): Directories {
+  #directoriesOf(role: (kind: PlaceKind) => Place, process: SimProcess): Directories {
+    const { random } = process;
     const placeOf = (dir: string): Place => role(basename(dir) as PlaceKind);
     // A copy answers at once, and no fault hits it.
     const copyOf = (dir: string): MemoryEngine => placeOf(dir).disk?.copy() ?? new MemoryEngine();
@@ -363,24 +376,11 @@ export class SimCluster {
         if (await isBlankStore(copyOf(dir))) coordinator.disk = this.#newDisk(coordinator);
       },
       watch: () => () => undefined,
-      setAside: async (dir, isDamaged) => {
-        const place = placeOf(dir);
-        const bytes = place.disk?.bytes ?? 0;
-        // A real store may fill most of its disk.
-        const rest = isDamaged ? (place.disk?.space()?.freeBytes ?? 0) * random.pick([0, 1]) : 0;
-        place.copies = [...(place.copies ?? []), { bytes: bytes + rest, isDamaged }];
-        return `${dir}/set-aside`;
-      },
-      dropDamagedCopies: async (dir) => {
-        const place = placeOf(dir);
-        const { copies = [] } = place;
-        place.copies = copies.filter(({ isDamaged }) => !isDamaged);
-        return place.copies.length < copies.length ? [`${dir}/set-aside`] : [];
-      },
-      copiesIn: async (dir) =>
-        placeOf(dir).kind === 'node'
-          ? []
-          : (placeOf(dir).copies ?? []).map(() => `${dir}/set-aside`),
+      ...copiesOn(
+        // The code of a dead process may still run, and must change no disk.
+        (dir) => (process.isDead ? new FileSystem(dir, () => 0) : placeOf(dir).fileSystem),
+        () => random.pick([false, true]),
+      ),
       storeBytes: () => 0,
       emptyAtNextOpen: async (dir, keep) => placeOf(dir).disk?.clear(keep),
       checkRoomForCopy: async () => undefined,
@@ -398,6 +398,9 @@ export class SimCluster {
   #logged(place: Place, process: SimProcess, text: string): void {
     if (process.isDead) return;
     this.trace(place.id, text.replace(/:.*/, ''));
+    if (text.includes('is lost, with all that it wrote')) this.coverage.count('lost batch found');
+    if (text.includes('is deleted: the disk has no room'))
+      this.coverage.count('damaged copy deleted for room');
     if (text.includes('part of a snapshot only')) this.coverage.count('snapshot broken off');
     else if (text.includes('part below its watermark') && place.isSpare && !this.ghost.mayLose) {
       const failure = new CheckFailure('spares', `a spare gives up committed entries: ${text}`);
@@ -434,7 +437,7 @@ export class SimCluster {
       readMs: () => stalled() + (random.chance(0.1) ? random.between(0, 1) : 0),
       writeMs: () => stalled() + random.between(0.01, 0.2),
       syncMs: () => stalled() + random.between(0.2, slow),
-      asideBytes: () => (place.copies ?? []).reduce((sum, { bytes }) => sum + bytes, 0),
+      volume: place.fileSystem,
       survivors: (batches) => random.int(batches + 1),
       ignoreSync: this.#ignoreSync && place.kind === 'node',
     };
@@ -443,11 +446,19 @@ export class SimCluster {
   /** Handles an error that ended a process: expected if its disk fails, otherwise the run has found a defect. */
   #failed(place: Place, process: SimProcess, error: unknown): void {
     if (process.isDead || place.process !== process) return;
-    const { reason } = KeychainError.from(error);
-    const isDiskFailing = this.rolesOf(place).some(({ disk }) => disk?.isFailing === true);
+    const { reason, message } = KeychainError.from(error);
+    const isDiskFailing = this.rolesOf(place).some(
+      ({ disk, fileSystem }) => disk?.isFailing === true || fileSystem.isCauseOf(error),
+    );
+    // An operator does what the message says.
+    const needsCopiesMoved = /a second time .* to try again, move/.test(message);
+    if (needsCopiesMoved)
+      for (const role of this.nodesOf([place])) role.fileSystem.dropCopies('all');
     // Too few of the others run for a replacement. An operator tries again.
     const waitsForOthers = place.replaces === true ? reason === 'LAST_MAJORITY' : isUnplaced(error);
-    if (isDiskFailing || waitsForOthers) {
+    if (isDiskFailing || waitsForOthers || needsCopiesMoved) {
+      this.trace(place.id, `exits: ${message}`);
+      if (isDiskFailing && reason === 'DISK_FULL') this.coverage.count('write did not fit');
       if (isDiskFailing) this.coverage.count('disk error');
       this.crash(place, false);
       this.schedule.after(300, () => this.isDown(place) && this.start(place));
@@ -571,7 +582,7 @@ export class SimCluster {
   ): void {
     if (process.isDead) return;
     if (raft.id !== place.id && place.replaces === true) this.coverage.count('server replaced');
-    if (place.copies?.length) this.coverage.count('damaged coordinator replaced');
+    if (place.fileSystem.copies > 0) this.coverage.count('damaged coordinator replaced');
     place.raft = raft;
     place.coordinator = coordinator;
     this.raftWatch.watch(raft.id, process, raft.state);
@@ -658,16 +669,21 @@ function isUnplaced(error: unknown): boolean {
 function placesOf(kind: PlaceKind, separate: number, { servers, spares }: ClusterOptions): Place[] {
   const full = servers?.count ?? separate;
   const hasNode = servers !== undefined || kind === 'node';
-  return Array.from({ length: full + (hasNode ? (spares?.count ?? 0) : 0) }, (_, i) => ({
-    kind,
-    id: `${servers === undefined ? kind : 'server'}-${i + 1}`,
-    isSpare: i >= full,
-    zone: spares?.zones[i],
-    disk: undefined,
-    process: undefined,
-    endedAt: 0,
-    stalledUntil: 0,
-  }));
+  return Array.from({ length: full + (hasNode ? (spares?.count ?? 0) : 0) }, (_, i) => {
+    const id = `${servers === undefined ? kind : 'server'}-${i + 1}`;
+    const place: Place = {
+      kind,
+      id,
+      isSpare: i >= full,
+      zone: spares?.zones[i],
+      fileSystem: new FileSystem(id, () => place.disk?.bytes ?? 0),
+      disk: undefined,
+      process: undefined,
+      endedAt: 0,
+      stalledUntil: 0,
+    };
+    return place;
+  });
 }
 
 /** A node's event in the trace of a run; undefined: the trace leaves it out. */

@@ -1,4 +1,5 @@
 import { equalBytes } from '../../../src/base/bytes.js';
+import { isSuspect } from '../../../src/chain/protocol/disputes.js';
 import { servingOf, sparesOf } from '../../../src/chain/protocol/views.js';
 import { type Member, MemberState, type View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import type { SeededRandom } from '../base/seeded-random.js';
@@ -61,7 +62,7 @@ export class Core {
     cluster.network.healAll();
     for (const place of cluster.places) {
       place.disk?.slowSyncs(0);
-      place.disk?.freeTaken();
+      place.fileSystem.freeTaken();
       if (place.lost === true) continue;
       if (!this.#places.has(place)) {
         cluster.crash(place, false);
@@ -74,6 +75,16 @@ export class Core {
       place.process?.feed();
     }
     this.#addMissing();
+    this.#decideOnCopies();
+  }
+
+  /** A node deletes a damaged copy only beside a whole store (R31). If every serving one is damaged, an operator does it. */
+  #decideOnCopies(): void {
+    const cluster = this.#cluster;
+    const serving = cluster.nodesOf(servingOf(cluster.ghost.decided ?? { members: [] }));
+    const isDamaged = ({ node }: Place): boolean => node !== undefined && isSuspect(node.state);
+    if (serving.length === 0 || !serving.every(isDamaged)) return;
+    for (const { fileSystem } of cluster.of('node')) fileSystem.dropCopies('damaged');
   }
 
   /** Is each node of the core active in the newest view, as a serving member or a current spare, with no other node in the chain? */

@@ -1,3 +1,4 @@
+import { servingOf } from '../../../src/chain/protocol/views.js';
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { blockKey, blockPrefix, endOfPrefix } from '../../../src/log/keys.js';
 import type { SeededRandom } from '../base/seeded-random.js';
@@ -73,20 +74,16 @@ export const slowMember: Fault = (weather, random) => {
   });
 };
 
-/** Of the disks of nodes, from the first fault on that needs a size. */
-const totalBytes = 2 ** 30;
-
 /** Another program fills the disks of some nodes for a while. */
 export const filling: Fault = (weather, random) => {
-  const nodes = weather.cluster.of('node');
-  const full = nodes.filter(() => random.chance(0.4));
+  const { cluster } = weather;
+  const full = cluster.of('node').filter(() => random.chance(0.4));
   weather.did('filling', 'nodes', `the disks of [${full.map(({ id }) => id)}] fill up`);
-  for (const place of nodes) {
-    place.disk?.setSpace({ totalBytes, takenBytes: full.includes(place) ? totalBytes : 0 });
-  }
+  const fileSystems = full.flatMap((place) => cluster.rolesOf(place)).map((p) => p.fileSystem);
   weather.undo(random.between(200, 3_000), () => {
-    for (const { disk } of nodes) disk?.freeTaken();
+    for (const fileSystem of fileSystems) fileSystem.freeTaken();
   });
+  for (const fileSystem of fileSystems) fileSystem.fill({ takesReserve: random.chance(0.3) });
 };
 
 export const failingDisk: Fault = (weather, random) => {
@@ -97,13 +94,13 @@ export const failingDisk: Fault = (weather, random) => {
   if (place === undefined) return;
   const isFull = random.chance(0.5);
   weather.did('disk fails', place.id, isFull ? 'its disk is full' : 'its disk fails to sync');
-  const error = new Error(isFull ? 'no space left on device' : 'input/output error');
-  if (isFull) place.disk?.failWrites(error);
-  else place.disk?.failSyncs(error);
+  const { full, failing } = place.fileSystem.errors;
+  if (isFull) place.disk?.failWrites(full);
+  else place.disk?.failSyncs(failing);
 };
 
 /** A node that may lose synced data: another one serves with all of it, and nothing else is broken. */
-function spare(weather: Weather, random: SeededRandom): Place | undefined {
+export function spare(weather: Weather, random: SeededRandom): Place | undefined {
   if (weather.active > 0) return undefined;
   const { cluster } = weather;
   const serving = (cluster.ghost.decided?.members ?? []).filter(
@@ -116,13 +113,17 @@ function spare(weather: Weather, random: SeededRandom): Place | undefined {
   return may.length === 0 ? undefined : random.pick(may);
 }
 
-function hurt(weather: Weather, random: SeededRandom, place: Place): void {
+export function hurt(weather: Weather, random: SeededRandom, place: Place): void {
   place.hurt = weather.cluster.memberIncarnation(place);
-  // The store that the node sets aside takes space.
-  if (place.disk?.space() === undefined) place.disk?.setSpace({ totalBytes, takenBytes: 0 });
   weather.cluster.schedule.after(random.between(0, 1_500), () => {
     if (weather.cluster.isDown(place)) weather.cluster.start(place);
   });
+}
+
+function countPair({ cluster }: Weather, place: Place): void {
+  const serving = cluster.nodesOf(servingOf(cluster.ghost.decided ?? { members: [] }));
+  if (serving.length === 2 && serving.includes(place))
+    cluster.coverage.count('member damaged in a chain of two');
 }
 
 /** The data folder of a node is gone. */
@@ -166,6 +167,7 @@ export function damageBlock(weather: Weather, random: SeededRandom, place: Place
     const key = random.pick(keys);
     const isHole = random.chance(0.5);
     weather.did('record damaged', place.id, isHole ? 'a block is gone' : 'a block has changed');
+    countPair(weather, place);
     if (isHole) disk.lose(key);
     else disk.flipByte(key, random.int(20));
   }
@@ -185,6 +187,7 @@ export function rotObject(weather: Weather, random: SeededRandom, place: Place):
   const keys = objectKeys(disk);
   if (keys.length === 0) return;
   weather.did('object rots', place.id, 'an object has changed on its disk');
+  countPair(weather, place);
   disk.flipByte(random.pick(keys), random.int(8));
   place.rotten = true;
 }
@@ -263,9 +266,18 @@ export const coordinatorDamage: Fault = (weather, random) => {
 
 /** A node or coordinator stops in order. Then its write-ahead log loses a batch, and keeps the later ones. */
 export const batchLost: Fault = (weather, random) => {
-  const { cluster } = weather;
   const place = random.chance(0.3) ? refillable(weather, random) : spare(weather, random);
-  if (place === undefined) return;
+  if (place !== undefined) loseBatch(weather, random, place, { leaves: true });
+};
+
+/** `leaves`: a node leaves the chain before it stops. `done`: called when the batch is lost. */
+export function loseBatch(
+  weather: Weather,
+  random: SeededRandom,
+  place: Place,
+  { leaves, done }: { readonly leaves: boolean; readonly done?: () => void },
+): void {
+  const { cluster } = weather;
   const { disk, process } = place;
   disk?.loseNextWrite();
   const lose = (): void => {
@@ -275,13 +287,16 @@ export const batchLost: Fault = (weather, random) => {
     weather.did('batch lost', place.id, 'has lost a batch after an orderly stop');
     place.disk = disk.withoutLostWrite();
     place.hurt = place.kind === 'node' ? cluster.memberIncarnation(place) : -1;
+    countPair(weather, place);
+    done?.();
   };
   const wholeBefore = cluster.wholeCoordinators.length;
   weather.later(random.between(20, 1_000), () => {
     if (place.process !== process || place.running === undefined) return;
-    cluster.stop(place, () => {
+    const exited = (): void => {
       lose();
       weather.restartSoon(random, place);
-    });
+    };
+    cluster.stop(place, exited, { leaves });
   });
-};
+}

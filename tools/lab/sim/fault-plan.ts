@@ -1,4 +1,5 @@
 import { SeededRandom } from '../base/seeded-random.js';
+import { damageBesideFailingDisk, damageOnFailingDisk, memberLosesBatch } from './damage-faults.js';
 import {
   batchLost,
   chainDiesOneLost,
@@ -123,7 +124,12 @@ const ofSpares = {
   'member stays away': memberStaysAway,
   'length changes': lengthChanges,
 };
-const allFaults = { ...faults, ...ofServers, ...ofSpares };
+const ofDamage = {
+  'member loses a batch': memberLosesBatch,
+  'damage beside a failing disk': damageBesideFailingDisk,
+  'damage on a failing disk': damageOnFailingDisk,
+};
+const allFaults = { ...faults, ...ofServers, ...ofSpares, ...ofDamage };
 
 export type FaultKind = keyof typeof allFaults;
 export const faultKinds = Object.keys(faults) as readonly FaultKind[];
@@ -211,7 +217,30 @@ export function addSpareFaults(
 ): readonly PlannedFault[] {
   const mix = (Object.keys(ofSpares) as readonly FaultKind[]).filter(() => random.chance(0.5));
   if (mix.length === 0) return others;
-  const added = planned(random, mix, random.between(500, 2_500), milliseconds);
+  return merged(others, planned(random, mix, random.between(500, 2_500), milliseconds));
+}
+
+const forDamage: readonly FaultKind[] = [
+  'member loses a batch',
+  'damage beside a failing disk',
+  'damage beside a failing disk',
+  'damage on a failing disk',
+  'filling',
+];
+
+/** The other faults that damage a disk seldom meet a moment at which the chain can bear them. */
+export function addDamageFaults(
+  others: readonly PlannedFault[],
+  random: SeededRandom,
+  milliseconds: number,
+): readonly PlannedFault[] {
+  return merged(others, planned(random, forDamage, random.between(1_000, 2_500), milliseconds));
+}
+
+function merged(
+  others: readonly PlannedFault[],
+  added: readonly PlannedFault[],
+): readonly PlannedFault[] {
   const all = [...others, ...added].sort((a, b) => a.at - b.at);
   return all.map((fault, index) => ({ ...fault, index }));
 }

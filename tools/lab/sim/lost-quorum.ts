@@ -17,7 +17,7 @@ import { Schedule } from './schedule.js';
 
 /*
  * R36 on simulated servers: a quorum is lost under a writing client, an operator recovers, and the lost servers return. Power fails
- * while stores are moved. The checkers of `SimCluster` follow one cluster id, so these runs have their own.
+ * and disks fill up while stores are moved. The checkers of `SimCluster` follow one cluster id, so these runs have their own.
  */
 
 /** Simulated milliseconds in which every wait has to end. */
@@ -47,7 +47,7 @@ export class Disasters implements Surroundings {
   #acknowledged: Acknowledged[] = [];
   /** Clusters with a successor that serves. */
   readonly #ended = new Set<string>();
-  /** The chance of a power cut at each move of a store. */
+  /** The chance of a power cut or a full disk at each move of a store. */
   #cutChance = 0;
   #failure: unknown;
 
@@ -80,7 +80,8 @@ export class Disasters implements Surroundings {
     // The first cut comes at once, and the later ones spread over the steps of a move.
     const delayMs = this.random.between(0, 12 * (1 - this.#cutChance));
     this.#cutChance *= 0.75;
-    this.schedule.after(delayMs, () => machine.isUp && machine.restart(true));
+    if (this.random.chance(0.3)) machine.fillDisk(this.random.between(1, 300));
+    else this.schedule.after(delayMs, () => machine.isUp && machine.restart(true));
   }
 
   #fail(what: string): void {

@@ -13,6 +13,8 @@ import { SimProcess } from './process.js';
 import type { Schedule } from './schedule.js';
 import { ServerDisk } from './server-disk.js';
 
+const restartMs = 100;
+
 export interface Surroundings {
   readonly schedule: Schedule;
   readonly network: Network;
@@ -64,7 +66,7 @@ export class Machine {
     const world = this.#world;
     const process = new SimProcess(this.id, world.schedule, world.random.fork(), 0);
     const running = this.#running;
-    const fatal = (error: unknown): void => process.run(() => world.exited(this, error));
+    const fatal = (error: unknown): void => process.run(() => this.#exited(error));
     this.#process = process;
     world.network.lit(this.id);
     world.trace(`${this.id} starts`);
@@ -92,6 +94,24 @@ export class Machine {
     startServer(this.#config, running.host)
       .then(({ exited }) => exited)
       .then(() => process.run(() => this.restart(false)), fatal);
+  }
+
+  /** After an error of its disk a supervisor starts it again. */
+  #exited(error: unknown): void {
+    if (!this.#disk.fileSystem.isCauseOf(error)) {
+      this.#world.exited(this, error);
+      return;
+    }
+    this.#world.trace(`${this.id} exits: ${String(error)}`);
+    this.crash(false);
+    this.#world.schedule.after(restartMs, () => this.start());
+  }
+
+  /** Another program fills its disk for a while. */
+  fillDisk(milliseconds: number): void {
+    const { fileSystem } = this.#disk;
+    fileSystem.fill({ takesReserve: true });
+    this.#world.schedule.after(milliseconds, () => fileSystem.freeTaken());
   }
 
   /** @param power unsynced data is lost, and connections get no answer */
@@ -144,9 +164,10 @@ export class Machine {
       ...directories,
       setAside: async (dir, isDamaged) => {
         const { view } = await storedCluster(await directories.open('node', dir, this.id, true));
-        this.copies.push(view === undefined ? '' : toHex(view.clusterId));
         this.#world.storeMoves(this);
-        return directories.setAside(dir, isDamaged);
+        const copy = await directories.setAside(dir, isDamaged);
+        this.copies.push(view === undefined ? '' : toHex(view.clusterId));
+        return copy;
       },
       emptyAtNextOpen: (dir, keep) => {
         this.#world.storeMoves(this);

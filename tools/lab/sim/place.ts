@@ -4,6 +4,7 @@ import type { EventLog } from '../../../src/log/event-log.js';
 import type { RaftHandle } from '../../../src/raft/runtime.js';
 import type { RunningServer } from '../../../src/server/server.js';
 import type { MemoryEngine } from '../base/memory-engine.js';
+import type { FileSystem } from './file-system.js';
 import type { Calls } from './host.js';
 import type { SimProcess } from './process.js';
 
@@ -16,6 +17,7 @@ export interface Place {
   /** Its node starts with --spare. */
   readonly isSpare: boolean;
   readonly zone: string | undefined;
+  readonly fileSystem: FileSystem;
   disk: MemoryEngine | undefined;
   process: SimProcess | undefined;
   coordinator?: CoordinatorHandle | undefined;
@@ -32,8 +34,6 @@ export interface Place {
   replaces?: boolean;
   /** Ends the process of another cluster that has this address: two processes can't listen on one. */
   freeAddress?: (() => void) | undefined;
-  /** The stores that were set aside on its disk. */
-  copies?: readonly { readonly bytes: number; readonly isDamaged: boolean }[];
   /** The incarnation under which its disk lost or changed synced data; -1 outside of the chain, and for a coordinator. */
   hurt?: number | undefined;
   /** An object record was changed under a running node: the node may refuse to read it, and nothing else. */

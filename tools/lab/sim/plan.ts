@@ -1,6 +1,12 @@
 import { SeededRandom } from '../base/seeded-random.js';
 import type { SpareOptions } from './cluster.js';
-import { addSpareFaults, type PlannedFault, planFaults, planServerFaults } from './fault-plan.js';
+import {
+  addDamageFaults,
+  addSpareFaults,
+  type PlannedFault,
+  planFaults,
+  planServerFaults,
+} from './fault-plan.js';
 
 export type Ending = 'all heal' | 'a core heals' | 'blackout';
 
@@ -45,16 +51,24 @@ export interface Plan {
 
 /** Gives the choice of spares a random stream of its own. */
 const sparesSalt = 0x5ba20175;
+/** The same for the faults of `damage-faults.ts`. */
+const damageSalt = 0x0da3a70f;
 /** Milliseconds for which empty servers with --cluster only listen. */
 const listeningMs = 3_000;
 /** Full members beside spares. Longer chains cost time, and leave nothing for a spare to feed. */
 const membersMax = 3;
 
-/** The plan of `npm run sim`: every third seed runs servers, and half of these need users. A third of all seeds have spares. */
+/**
+ * The plan of `npm run sim`: every third seed runs servers, and half of these need users. A third of all seeds have spares,
+ * and a quarter have more damage.
+ */
 export function mixedPlanOf(seed: number, faultsMs: number): Plan {
   const separate = planOf(seed, faultsMs);
   const plan = seed % 3 === 0 ? withServers(separate) : separate;
-  return new SeededRandom(seed ^ sparesSalt).chance(1 / 3) ? withSpares(plan) : plan;
+  const whole = new SeededRandom(seed ^ sparesSalt).chance(1 / 3) ? withSpares(plan) : plan;
+  const random = new SeededRandom(seed ^ damageSalt);
+  if (!random.chance(1 / 4)) return whole;
+  return { ...whole, faults: addDamageFaults(whole.faults, random, faultsMs) };
 }
 
 /** Adds 1 to 4 spares, and faults for them. */

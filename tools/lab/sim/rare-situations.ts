@@ -8,6 +8,13 @@ const provokedBy: Partial<Record<Met, readonly FaultKind[]>> = {
   'removed because it refused': ['crash node'],
   'damaged record': ['record damaged'],
   'damaged coordinator replaced': ['coordinator damaged'],
+  'fault: batch lost': ['member loses a batch'],
+  'lost batch found': ['member loses a batch'],
+  'member damaged in a chain of two': ['damage beside a failing disk'],
+  'fault: damage beside a failing disk': ['damage beside a failing disk'],
+  'fault: damage on a failing disk': ['damage on a failing disk'],
+  'damaged copy deleted for room': ['member loses a batch'],
+  'write did not fit': ['damage beside a failing disk'],
   'lost folder': ['folder lost'],
   'older folder': ['chain dies, one folder older'],
   'older folder refused': ['coordinator goes back'],
@@ -53,6 +60,7 @@ const ofContention: ReadonlySet<Met> = new Set([
 /** Seeds of small clusters that are likely to meet a situation. Only their plans are looked at, which costs next to nothing. */
 export function* promisingSeeds(situation: Met): Iterable<number> {
   const kinds = provokedBy[situation] ?? ofSpares[situation] ?? [];
+  const length = situation.endsWith('chain of two') ? 2 : (ofAlterations[situation] ?? 3);
   const mayBeServers = situation.startsWith('server');
   for (let seed = 1; ; seed += 1) {
     const plan = mixedPlanOf(seed, 8_000);
@@ -65,7 +73,7 @@ export function* promisingSeeds(situation: Met): Iterable<number> {
       continue;
     const hasThree =
       servers === undefined
-        ? nodes === (ofAlterations[situation] ?? 3) && coordinators === 3
+        ? nodes === length && coordinators === 3
         : mayBeServers && servers.count === 3;
     const isCheap =
       plan.leaseHolders + plan.watchers <= 1 && plan.compareMs > 100 && plan.ending === 'all heal';

@@ -4,14 +4,18 @@ import { DataFolder, readIdentity } from '../../../src/log/data-folder.js';
 import { isBlankStore } from '../../../src/server/admission.js';
 import type { Directories } from '../../../src/server/host.js';
 import { MemoryEngine, type MemoryEngineOptions } from '../base/memory-engine.js';
+import { copiesOn, FileSystem } from './file-system.js';
 
 /** The stores of a server on a disk that is never damaged. */
 export class ServerDisk {
   readonly #stores = new Map<string, MemoryEngine>();
+  readonly fileSystem = new FileSystem('the server', () =>
+    [...this.#stores.values()].reduce((sum, { bytes }) => sum + bytes, 0),
+  );
   readonly #options: MemoryEngineOptions;
 
   constructor(options: MemoryEngineOptions = {}) {
-    this.#options = options;
+    this.#options = { ...options, volume: this.fileSystem };
   }
 
   /** Its process has ended. */
@@ -31,13 +35,11 @@ export class ServerDisk {
       hasStore: async (dir) => (await readIdentity(storeIn(dir))) !== undefined,
       ownerOf: async () => undefined,
       watch: () => () => undefined,
-      copiesIn: async () => [],
-      dropDamagedCopies: async () => [],
+      ...copiesOn(() => this.fileSystem),
       storeBytes: () => 0,
       dropBlank: async (dir) => {
         if (await isBlankStore(storeIn(dir))) this.#stores.delete(basename(dir));
       },
-      setAside: async (dir) => `${dir}/set-aside`,
       emptyAtNextOpen: (dir, keep) => storeIn(dir).clear(keep),
       checkRoomForCopy: async () => undefined,
     };

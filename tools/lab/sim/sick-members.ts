@@ -165,7 +165,7 @@ const diskBytes = 400_000;
 export async function fillsAndEmpties(seed: number): Promise<void> {
   const scenario = await started(seed);
   const [head, middle] = await scenario.begin({ clients: 0, pauseMs: 0 });
-  const disks = scenario.cluster.of('node').flatMap(({ disk }) => disk ?? []);
+  const disks = scenario.cluster.of('node').map(({ fileSystem }) => fileSystem);
   const ask = asker(scenario, seed);
   let keys = 0;
   const put = (): Promise<string> => {
@@ -177,12 +177,12 @@ export async function fillsAndEmpties(seed: number): Promise<void> {
     await scenario.until(scenario.cluster.schedule.now + 4_000);
     check((await put()) === '', 'space', what);
   };
-  for (const disk of disks) disk.setSpace({ totalBytes: diskBytes, takenBytes: 0 });
+  for (const disk of disks) disk.totalBytes = diskBytes;
   await scenario.until(scenario.cluster.schedule.now + 500);
   for (let round = 0; round < 2; round += 1) {
     const from = keys;
     while ((await put()) !== 'DISK_FULL') {
-      const free = Math.min(...disks.map((disk) => disk.space()?.freeBytes ?? 0));
+      const free = Math.min(...disks.map((disk) => disk.space().freeBytes));
       check(free > diskBytes / 4, 'space', 'a disk keeps room for a compaction', { free });
     }
     check(keys - from > 50, 'space', 'writes are taken while there is room', { keys });
@@ -197,17 +197,17 @@ export async function fillsAndEmpties(seed: number): Promise<void> {
   }
   check(scenario.serving().length === 3, 'space', 'equal disks evict nobody');
   await scenario.until(scenario.cluster.schedule.now + freeingMs);
-  head?.disk?.setSpace({ totalBytes: diskBytes, takenBytes: diskBytes });
+  head?.fileSystem.fill({ takesReserve: false });
   await putsGoOn('a member that alone is full makes way');
-  middle?.disk?.setSpace({ totalBytes: diskBytes, takenBytes: diskBytes });
+  middle?.fileSystem.fill({ takesReserve: false });
   await scenario.until(scenario.cluster.schedule.now + 1_000);
   const [, tail] = scenario.serving();
   check((await put()) !== '' && tail !== undefined, 'space', 'two members stay, and refuse');
-  middle?.disk?.setSpace(undefined);
-  tail.disk?.setSpace({ totalBytes: diskBytes, takenBytes: diskBytes });
+  middle?.fileSystem.freeTaken();
+  tail.fileSystem.fill({ takesReserve: false });
   await scenario.until(scenario.cluster.schedule.now + 4_000);
   check((await put()) !== '', 'space', 'the head knows of a full tail');
-  for (const disk of disks) disk.setSpace(undefined);
+  for (const disk of disks) disk.freeTaken();
   await putsGoOn('writes resume when there is room');
 }
 
@@ -217,8 +217,7 @@ export async function missesTheEmptying(seed: number): Promise<void> {
   const { cluster } = scenario;
   const absent = new SeededRandom(seed).pick(await scenario.begin({ clients: 0, pauseMs: 0 }));
   const ask = asker(scenario, seed);
-  for (const { disk } of cluster.of('node'))
-    disk?.setSpace({ totalBytes: diskBytes, takenBytes: 0 });
+  for (const { fileSystem } of cluster.of('node')) fileSystem.totalBytes = diskBytes;
   await scenario.until(cluster.schedule.now + 500);
   const keys: Buffer[] = [];
   for (let refusal = ''; refusal !== 'DISK_FULL'; ) {
