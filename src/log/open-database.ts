@@ -154,9 +154,14 @@ async function finishEmptying(dir: string, db: RocksDatabase, kept: readonly Put
 }
 
 /** A new or removed name survives a power cut only when its directory is synced. */
-export async function syncFolder(dir: string): Promise<void> {
-  const folder = await open(dir);
-  await folder.sync().finally(() => folder.close());
+export function syncFolder(dir: string): Promise<void> {
+  return syncFile(dir);
+}
+
+/** Fsyncs a file of any kind by its path. */
+export async function syncFile(path: string): Promise<void> {
+  const file = await open(path);
+  await file.sync().finally(() => file.close());
 }
 
 export function readIfThere(file: string): Promise<Buffer | undefined> {

@@ -1,19 +1,9 @@
 import { existsSync } from 'node:fs';
-import {
-  copyFile,
-  link,
-  mkdir,
-  open,
-  readdir,
-  rename,
-  rm,
-  stat,
-  writeFile,
-} from 'node:fs/promises';
+import { copyFile, link, mkdir, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { KeychainError } from '../base/errors.js';
 import { releaseReserve } from './disk-space.js';
-import { syncFolder } from './open-database.js';
+import { syncFile, syncFolder } from './open-database.js';
 import { writeError } from './rocks-status.js';
 
 /** Tries to copy the store between two changes that RocksDB makes in the background. */
@@ -116,8 +106,7 @@ async function copyStore(dir: string, kept: string): Promise<boolean> {
 async function copyOrLink(from: string, to: string): Promise<void> {
   try {
     await copyFile(from, to);
-    const file = await open(to, 'r+');
-    await file.sync().finally(() => file.close());
+    await syncFile(to);
   } catch {
     // A second name needs neither room nor a file that can be read.
     await rm(to, { force: true });
