@@ -2,6 +2,7 @@ import { mkdir } from 'node:fs/promises';
 import { toHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
+import { spaceOf, storeBytes } from './disk-space.js';
 import { everything, type Put, type StorageEngine } from './engine.js';
 import { leaveDamage } from './event-log.js';
 import { endOfPrefix, metaKey, metaPrefix } from './keys.js';
@@ -249,6 +250,20 @@ async function causeOf(error: NodeJS.ErrnoException): Promise<unknown> {
     () => error,
     (cause: unknown) => cause,
   );
+}
+
+/** Throws DISK_FULL if the disk has no room for the second copy of a store that a conversion writes. */
+export async function checkRoomForCopy(dir: string): Promise<void> {
+  const needed = storeBytes(dir);
+  const free = spaceOf(dir)?.freeBytes ?? Infinity;
+  if (free >= needed) return;
+  const message = `converting the store in ${dir} needs ${needed} free bytes, and its disk has ${free}: make room, then start again. The older program still opens the store`;
+  throw new KeychainError('DISK_FULL', message, { dir });
+}
+
+/** For the log, before `switchToVersions`. */
+export function conversionWarning(dir: string): string {
+  return `converting the store in ${dir}; older programs can't open it afterwards`;
 }
 
 /** The record as it is stored. */

@@ -107,15 +107,6 @@ export class RocksEngine implements StorageEngine {
     return engine;
   }
 
-  /** Throws DISK_FULL if the disk has no room for a second copy of the store. */
-  static async checkRoomForCopy(dir: string): Promise<void> {
-    const needed = storeBytes(dir);
-    const free = spaceOf(dir)?.freeBytes ?? Infinity;
-    if (free >= needed) return;
-    const message = `converting the store in ${dir} needs ${needed} free bytes, and its disk has ${free}: make room, then start again. The older program still opens the store`;
-    throw new KeychainError('DISK_FULL', message, { dir });
-  }
-
   /** A number that RocksDB reports about itself, e.g. `rocksdb.estimate-num-keys`; NaN if it doesn't know the name. */
   property(name: string): number {
     if (this.#closed) return Number.NaN;

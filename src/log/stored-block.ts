@@ -11,7 +11,7 @@ import { nameOf, unseal } from './record.js';
 /*
  * A node stores each version of a key as a record of its own, in the batch of its block. The block is stored without the values that
  * these records hold, and a reader puts them back. The checksums of the entries prove that the result is the original block.
- * A block without large values is stored whole, and so are the blocks of Raft and those of older programs.
+ * A block without large values is stored whole, and so are the blocks of Raft. A reader takes any block in either form.
  */
 
 /** One version of a key. It is stored and cut with the block that writes it, and stays when the block is dropped. */

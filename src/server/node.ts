@@ -32,7 +32,7 @@ import {
 import type { LogPosition } from '../gen/keychaindb/v1/kv.js';
 import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
 import type { GetTraceRequest } from '../gen/keychaindb/v1/telemetry.js';
-import { type DataFolder, formatOfRecords } from '../log/data-folder.js';
+import { conversionWarning, type DataFolder, formatOfRecords } from '../log/data-folder.js';
 import { type EventLog, isDamage } from '../log/event-log.js';
 import { type ClusterVerbs, retriedVerbs } from '../retry/cluster-verbs.js';
 import type { Method } from '../rpc/method.js';
@@ -104,7 +104,7 @@ export class NodeRole {
       beforeGivingUp: (what) => this.#beforeGivingUp(what),
       beforeConversion: async () => {
         await directories.checkRoomForCopy(dir);
-        log.warn(`converting the store in ${dir}; older programs can't open it afterwards`);
+        log.warn(conversionWarning(dir));
       },
     };
     this.#left = new Promise((resolve) => {

@@ -87,7 +87,7 @@ function beginRound(turn: Turn, now: number): void {
 }
 
 /**
- * The serving members form a ring, so that a head also learns of a difference that a successor of an older release keeps to itself.
+ * The serving members form a ring, so that a head finds a difference itself, also if its successor announces no dispute.
  * A replica asks its source, or else the nearest member.
  */
 function neighbourOf({ self, up }: NodeState, active: View): Name | undefined {

@@ -285,7 +285,7 @@ export function onOutlierFound(turn: Turn, by: Name, epoch: number, found: Outli
   const member = active?.epoch === epoch ? processIn(active, by) : undefined;
   if (active === undefined || member?.state !== MemberState.SERVING) return;
   if (found.dispute === undefined) {
-    // An older release sends this to a serving spare, with the votes of most members.
+    // A verdict without a dispute (base/legacy.ts) goes to a serving spare, and has the votes of most members.
     const accused = servingOf(active).length > 2 ? predecessorOf(active, by) : undefined;
     const what = `its state at entry ${found.index} differs from that of most members, as ${by.id} has found`;
     if (accused?.spare === true && sameName(accused, self)) nameSelf(turn, what);

@@ -2,7 +2,13 @@ import { access, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemClock } from '../../base/clock.js';
 import { systemRandom } from '../../base/random.js';
-import { DataFolder, type Identity, makeFolder, readIdentity } from '../../log/data-folder.js';
+import {
+  checkRoomForCopy,
+  DataFolder,
+  type Identity,
+  makeFolder,
+  readIdentity,
+} from '../../log/data-folder.js';
 import { storeBytes } from '../../log/disk-space.js';
 import { watchFolder } from '../../log/folder-watch.js';
 import { markToEmpty } from '../../log/open-database.js';
@@ -29,7 +35,7 @@ export const directories: Directories = {
   dropDamagedCopies,
   storeBytes,
   emptyAtNextOpen: markToEmpty,
-  checkRoomForCopy: (dir) => RocksEngine.checkRoomForCopy(dir),
+  checkRoomForCopy,
 };
 
 function hasStore(dir: string): Promise<boolean> {
