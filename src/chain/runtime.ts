@@ -192,7 +192,7 @@ export class NodeHandle {
     const { heartbeatMs: everyMs, detectionMs: silenceMs } = timing;
     const pace = { ...compactionDefault, ...options.compaction };
     const rules = { limits, pace: options.compare, silenceMs: options.sessionSilenceMs };
-    const start = { ...rules, bounds: pace.bounds };
+    const start = { ...rules, bounds: pace.bounds, disk: log.space() };
     const state = startState(identity, chainId, timing, clock.monotonic(), remembered, start);
     const wall = (): number => clock.wall() + (options.clockCorrection?.ms ?? 0);
     const tickets = new Tickets(() => state.ledger, { wall }, tokenTtlMs);

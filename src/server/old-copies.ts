@@ -106,7 +106,9 @@ async function makeRoom(node: CrampedNode, host: Host): Promise<void> {
   if (view === undefined || !isOutForRoom(state)) return;
   const serving = servingOf(view).map(({ id }) => id);
   const peer = nodes.find((each) => serving.includes(each.id) && hasCheckedItself(each));
-  const isWanted = view.others.some(({ id, drained }) => id === state.self.id && !drained);
+  // While too few members serve, the coordinators admit it again and again.
+  const outside = [...view.others, ...view.members.filter((member) => !countsIn(view, member))];
+  const isWanted = outside.some(({ id, drained }) => id === state.self.id && !drained);
   if (peer === undefined || !isWanted) return;
   const reason = `the disk has no room, and ${peer.id} has checked its own store`;
   if (await dropCopies(node.dir, reason, host)) return;

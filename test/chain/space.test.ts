@@ -77,6 +77,24 @@ t.test('writes since the last report count, and so do those that are staged', as
   t.same([put(c, 1_000), put(c, 1_000)], ['waits', 'DISK_FULL']);
 });
 
+t.test('a new store stops syncing before its disk is full, and goes on with room', async (t) => {
+  const c = new PureCluster();
+  c.serve(view(1, 'a b c~sync'));
+  const isFed = (freeBytes: number): boolean => {
+    measure(c, { c: freeBytes });
+    return c.node('c').state.up !== undefined;
+  };
+  t.same([needed, needed - 1, needed].map(isFed), [true, false, true]);
+});
+
+t.test('a store that has served catches up on a full disk, to get the deletions', async (t) => {
+  const c = new PureCluster();
+  c.start('c').state.servedEpoch = 1;
+  c.serve(view(2, 'a b c~sync'));
+  measure(c, { c: needed - 1 });
+  t.ok(c.node('c').state.up);
+});
+
 t.test('the alarm ends by itself, but not with the first free byte', async (t) => {
   const c = chain();
   measure(c, { b: needed });

@@ -1,7 +1,9 @@
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { timingDefault } from '../../src/base/timing.js';
+import { disputeOf } from '../../src/chain/protocol/findings.js';
 import { startState } from '../../src/chain/protocol/start.js';
+import { Disputed } from '../../src/gen/keychaindb/v1/chain.js';
 import {
   MemberState,
   NodeStatus,
@@ -11,6 +13,7 @@ import {
 import type { ClusterVerbs } from '../../src/retry/cluster-verbs.js';
 import type { Host } from '../../src/server/host.js';
 import { dropCopiesWhenWhole, makeRoomWhenOut } from '../../src/server/old-copies.js';
+import { resyncsWithoutRoom } from '../../tools/lab/sim/sick-members.js';
 import { ManualClock } from '../support/manual-clock.js';
 import { view } from '../support/views.js';
 
@@ -30,7 +33,7 @@ function hostWithCopy() {
 /** What node c deletes within a minute. It has 80 MiB of data on a disk without room, and a serves. */
 async function deleted(
   peer: { checkedAt: number; dataMebibytes: number; damage?: string },
-  drained = false,
+  { drained = false, state: place = MemberState.WAITING as MemberState, isTied = false } = {},
 ) {
   const { host, clock, done } = hostWithCopy();
   const {
@@ -38,8 +41,12 @@ async function deleted(
     ...rest
   } = view(1, 'a c');
   if (a === undefined || c === undefined) throw new Error('the view has two members');
-  const seen = { ...rest, members: [a], others: [{ ...c, state: MemberState.WAITING, drained }] };
+  const own = [{ ...c, state: place, drained }];
+  const isOut = place === MemberState.WAITING;
+  const seen = { ...rest, members: isOut ? [a] : [a, ...own], others: isOut ? own : [] };
   const state = startState({ ...c, process: 1 }, 1, timingDefault, 0, { seen });
+  const disputes = isTied ? [disputeOf(Disputed.decode(noBytes), 0)] : [];
+  state.findings = { ...state.findings, disputes };
   const disk = { totalBytes: 200 * mebibyte, freeBytes: 100 * mebibyte };
   Object.assign(state.space, { diskRoomBytes: 0, reading: { disk, dataBytes: 80 * mebibyte } });
   const node = {
@@ -79,9 +86,16 @@ t.test(
   async (t) => {
     t.same(await deleted({ checkedAt: 0, dataMebibytes: 10 }), []);
     t.same(await deleted({ checkedAt: 1, dataMebibytes: 10, damage: 'a table' }), []);
-    t.same(await deleted({ checkedAt: 1, dataMebibytes: 10 }, true), []);
+    t.same(await deleted({ checkedAt: 1, dataMebibytes: 10 }, { drained: true }), []);
   },
 );
+
+t.test('it makes room while it is SYNCING, but not in a tie, nor once it counts', async (t) => {
+  const peer = { checkedAt: 1, dataMebibytes: 10 };
+  t.same(await deleted(peer, { state: MemberState.SYNCING }), ['copy', 'store']);
+  t.same(await deleted(peer, { state: MemberState.JOINING }), []);
+  t.same(await deleted(peer, { isTied: true }), []);
+});
 
 t.test('a damaged copy stays until its replacement is whole', async (t) => {
   const { host, clock, done } = hostWithCopy();
@@ -94,4 +108,8 @@ t.test('a damaged copy stays until its replacement is whole', async (t) => {
   t.same(done.splice(0), ['copy']);
   await clock.pass(minuteMs);
   t.same(done, ['copy'], 'also one that is set aside and replaced between two polls');
+});
+
+t.test('in a chain of two, a member whose damaged copy fills its disk heals', async (t) => {
+  await t.resolves(resyncsWithoutRoom(1));
 });

@@ -1,10 +1,11 @@
 import { type LogRecord, writesOf } from '../../data/records.js';
-import type { NodeVitals } from '../../gen/keychaindb/v1/coordinator.js';
+import { MemberState, type NodeVitals } from '../../gen/keychaindb/v1/coordinator.js';
+import { closeUp } from './give-up.js';
 import { stagedBytesMax } from './limits.js';
 import type { Refusal } from './messages.js';
 import type { NodeState, Space, SpaceReading } from './state.js';
 import type { Turn } from './turn.js';
-import { countsIn, isHead } from './views.js';
+import { countsIn, isHead, memberOf } from './views.js';
 
 /*
  * R31: the head refuses writes that grow the data before any disk is full. A full disk is fatal for RocksDB, and all members fill in
@@ -22,9 +23,10 @@ const compactionBytesMax = 2 * 2 ** 30;
 const alarmMsMin = 3_000;
 const resumeBytes = 4 << 20;
 
-export function unknownSpace(): Space {
+/** A node may be admitted before its first tick, so it starts with a reading of its disk. */
+export function spaceAtStart(disk: SpaceReading['disk']): Space {
   return {
-    reading: { disk: undefined, dataBytes: 0 },
+    reading: { disk, dataBytes: 0 },
     diskRoomBytes: undefined,
     diskLimits: new Map(),
     quotaLimit: Infinity,
@@ -52,6 +54,16 @@ export function isDiskFull({ space }: NodeState): boolean {
   return disk !== undefined && disk.freeBytes < flushRoomOf(disk);
 }
 
+/**
+ * A SYNCING member whose store has never served takes all data of the chain. It stops before a flush would fail, like a spare: on a
+ * full disk its process could not start, and so could not delete the damaged copy that takes the space.
+ */
+export function isTooFullToSync(state: NodeState): boolean {
+  const { active, self, servedEpoch } = state;
+  if (active === undefined || servedEpoch > 0 || !isDiskFull(state)) return false;
+  return memberOf(active, self)?.state === MemberState.SYNCING;
+}
+
 /** Staged writes may not be on the member's disk yet. Each byte costs two: one to store it, and one to compact it. */
 export function noteRoom({ space, ledger }: NodeState, id: string, room: number | undefined): void {
   if (room === undefined) space.diskLimits.delete(id);
@@ -65,6 +77,7 @@ export function tickSpace(turn: Turn, reading: SpaceReading, now: number): void 
   space.reading = reading;
   space.diskRoomBytes = roomOf(reading);
   noteRoom(state, self.id, space.diskRoomBytes);
+  if (isTooFullToSync(state)) closeUp(turn, 'the disk of this member is full');
   // The reading counts only committed writes.
   const quotaLeft = (bounds.quotaBytes ?? Infinity) - reading.dataBytes;
   space.quotaLimit = ledger.bytes - ledger.stagedBytes + quotaLeft;

@@ -9,7 +9,7 @@ import { type ComparePace, comparePaceDefault, emptyComparison } from './compari
 import { findingsFrom } from './findings.js';
 import { logBoundsDefault, sessionSilenceMs } from './limits.js';
 import { newReplica } from './replica-reads.js';
-import { unknownSpace } from './space.js';
+import { spaceAtStart } from './space.js';
 import type { NodeIdentity, NodeState, NodeTiming } from './state.js';
 import { everyoneIn, nameKey } from './views.js';
 
@@ -28,6 +28,7 @@ export interface StartOptions {
   readonly bounds?: LogBounds;
   readonly silenceMs?: number | undefined;
   readonly limits?: OperationLimits;
+  readonly disk?: NodeState['space']['reading']['disk'];
 }
 
 /** The state of a process that takes part in no view yet; `now`: monotonic milliseconds of its start (R5). */
@@ -42,6 +43,7 @@ export function startState(
     bounds = logBoundsDefault,
     silenceMs = sessionSilenceMs,
     limits = operationLimitsDefault,
+    disk,
   }: StartOptions = {},
 ): NodeState {
   const readLeaseMaxMs = remembered.readLeaseMaxMs ?? 0;
@@ -88,7 +90,7 @@ export function startState(
     lastTick: undefined,
     lastPromiseRound: Number.NEGATIVE_INFINITY,
     historyMarks: [],
-    space: unknownSpace(),
+    space: spaceAtStart(disk),
     silence: { afterMs: silenceMs, marks: [], lookAt: now, found: [], through: 0 },
     leaseTimes: {
       ends: new WeakMap(),

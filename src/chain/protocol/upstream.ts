@@ -7,7 +7,7 @@ import { reconcileFollowers } from './downstream.js';
 import { closeDown, closeUp, startOver } from './give-up.js';
 import type { Input } from './inputs.js';
 import { beginInstall, takeChunks } from './snapshot.js';
-import { isDiskFull } from './space.js';
+import { isDiskFull, isTooFullToSync } from './space.js';
 import type { NodeState } from './state.js';
 import { headerTo, isForMe, type Turn } from './turn.js';
 import {
@@ -42,7 +42,7 @@ export function dialPredecessor(turn: Turn): void {
   const predecessor = isSpare
     ? sourceOf(active, state.self, state.sparing.dials)
     : predecessorOf(active, state.self);
-  if (predecessor === undefined) return;
+  if (predecessor === undefined || isTooFullToSync(state)) return;
   // Each link has its own window, so a spare with a hung disk would fill its memory link by link.
   if (isSpare && (isDiskFull(state) || ledger.synced.index < ledger.watermark.index)) return;
   const dial = state.nextDial;

@@ -333,6 +333,8 @@ export class SimCluster {
           else {
             await read(log.start).catch((error: unknown) => {
               if (node.hurt === undefined || !isDamage(error)) throw error;
+              // A start does not read the blocks from before an orderly stop.
+              node.rotten = true;
               return readUncommitted();
             });
           }
@@ -379,7 +381,8 @@ export class SimCluster {
       ...copiesOn(
         // The code of a dead process may still run, and must change no disk.
         (dir) => (process.isDead ? new FileSystem(dir, () => 0) : placeOf(dir).fileSystem),
-        () => random.pick([false, true]),
+        // The store of a coordinator is always small.
+        (dir) => random.pick([false, true]) && placeOf(dir).kind === 'node',
       ),
       storeBytes: () => 0,
       emptyAtNextOpen: async (dir, keep) => placeOf(dir).disk?.clear(keep),

@@ -20,6 +20,8 @@ export class FileSystem implements Volume {
   readonly errors: { readonly full: Error; readonly failing: Error };
   /** Faults that make every write fail, and are not over. */
   failures = 0;
+  /** Makes `fillsDisk` true for every copy. */
+  hasLargeStore = false;
   readonly #storeBytes: () => number;
   #takenBytes = 0;
   #reserveBytes = reserveBytes;
@@ -80,10 +82,8 @@ export class FileSystem implements Volume {
     if (this.#linked === undefined) return;
     const { bytes, isDamaged, fillsDisk } = this.#linked;
     const free = this.#freeBytes;
-    this.#copies = [
-      ...this.#copies,
-      { bytes: fillsDisk ? free : Math.min(bytes, free), isDamaged },
-    ];
+    const isLarge = fillsDisk || this.hasLargeStore;
+    this.#copies = [...this.#copies, { bytes: isLarge ? free : Math.min(bytes, free), isDamaged }];
     this.#linked = undefined;
   }
 
@@ -104,13 +104,13 @@ export class FileSystem implements Volume {
 /** The methods of `Directories` for the copies of stores. @param fillsDisk asked for each damaged store */
 export function copiesOn(
   fileSystemOf: (dir: string) => FileSystem,
-  fillsDisk: () => boolean = () => false,
+  fillsDisk: (dir: string) => boolean = () => false,
 ): Pick<Directories, 'setAside' | 'copiesIn' | 'dropDamagedCopies'> {
   const names = (dir: string, length: number): string[] =>
     Array.from({ length }, () => `${dir}/set-aside`);
   return {
     setAside: async (dir, isDamaged) => {
-      fileSystemOf(dir).setAside({ isDamaged, fillsDisk: isDamaged && fillsDisk() });
+      fileSystemOf(dir).setAside({ isDamaged, fillsDisk: isDamaged && fillsDisk(dir) });
       return `${dir}/set-aside`;
     },
     copiesIn: async (dir) => names(dir, fileSystemOf(dir).copies),

@@ -36,7 +36,7 @@ export interface Place {
   freeAddress?: (() => void) | undefined;
   /** The incarnation under which its disk lost or changed synced data; -1 outside of the chain, and for a coordinator. */
   hurt?: number | undefined;
-  /** An object record was changed under a running node: the node may refuse to read it, and nothing else. */
+  /** A record of a running node is damaged: the node may refuse to read it, and nothing else. */
   rotten?: boolean;
   /** A coordinator that has synced an entry. Until then its admission may need all the others (decision 16). */
   hasTakenPart?: boolean;

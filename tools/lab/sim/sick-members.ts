@@ -235,6 +235,31 @@ export async function missesTheEmptying(seed: number): Promise<void> {
   await within(scenario, 60_000, 'the member returns', () => scenario.serving().length === 3);
 }
 
+/** A member of a chain of two is damaged. The chain's data does not fit beside its copy, so it must delete the copy first. */
+export async function resyncsWithoutRoom(seed: number): Promise<void> {
+  const scenario = new Scenario(seed, 2, { compaction: compactionDefault, compareMs: 300 });
+  await scenario.upgrade();
+  const { cluster } = scenario;
+  const damaged = new SeededRandom(seed).pick(await scenario.begin({ clients: 0, pauseMs: 0 }));
+  const ask = asker(scenario, seed);
+  const { disk } = damaged;
+  disk?.loseNextWrite();
+  for (let keys = 0; keys < 20; keys += 1) {
+    const pair = { key: Buffer.from(`data/${keys}`), value: Buffer.alloc(1_000) };
+    await ask((request) => ({ $case: 'put', value: { ...pair, request } }));
+  }
+  cluster.crash(damaged, false);
+  damaged.disk = disk?.withoutLostWrite();
+  damaged.hurt = cluster.memberIncarnation(damaged);
+  damaged.fileSystem.hasLargeStore = true;
+  await within(scenario, 10_000, 'the other goes on', () => scenario.serving().length === 1);
+  cluster.start(damaged);
+  const hasDeleted = (): boolean => cluster.coverage.met.has('damaged copy deleted for room');
+  await within(scenario, 20_000, 'the damaged copy is deleted', hasDeleted);
+  await within(scenario, 20_000, 'the member returns', () => scenario.serving().length === 2);
+  check(!cluster.coverage.met.has('write did not fit'), 'space', 'no resync fills a disk');
+}
+
 /** Runs one write to its end. Resolves with the reason of its refusal; '' if it was applied. */
 function asker(scenario: Scenario, seed: number) {
   const client = new SimClient('filler', scenario.cluster, new SeededRandom(seed));
