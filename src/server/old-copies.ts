@@ -91,9 +91,7 @@ function hasCheckedItself({ damage, store }: NodeStatus): boolean {
 
 function isOutForRoom(state: NodeState | undefined): state is NodeState {
   if (state?.seen === undefined || state.replica.isCurrent) return false;
-  const { seen, self, space, findings } = state;
-  // One side of a tie is never deleted.
-  if (findings.disputes.length > 0) return false;
+  const { seen, self, space } = state;
   // Also under a former incarnation: that store may have to go on alone (R10).
   if (seen.members.some((member) => member.id === self.id && countsIn(seen, member))) return false;
   const freeBytes = space.reading.disk?.freeBytes ?? 0;
@@ -119,5 +117,7 @@ async function makeRoom(node: CrampedNode, host: Host): Promise<void> {
     disk.freeBytes + Math.max(own, host.directories.storeBytes(node.dir)) - dataBytes;
   const room = roomOf({ disk: { ...disk, freeBytes }, dataBytes }) ?? 0;
   if (room <= freeBytes / 4 || state !== node.state() || !isOutForRoom(state)) return;
+  // One side of a tie is never deleted. That does not hold for the damaged copy: outside the chain no dispute ends.
+  if (state.findings.disputes.length > 0) return;
   node.discard(`this store holds ${own} bytes of outdated data, the chain ${dataBytes}; ${reason}`);
 }

@@ -90,11 +90,11 @@ t.test(
   },
 );
 
-t.test('it makes room while it is SYNCING, but not in a tie, nor once it counts', async (t) => {
+t.test('it makes room while it is SYNCING, but not once it counts', async (t) => {
   const peer = { checkedAt: 1, dataMebibytes: 10 };
   t.same(await deleted(peer, { state: MemberState.SYNCING }), ['copy', 'store']);
   t.same(await deleted(peer, { state: MemberState.JOINING }), []);
-  t.same(await deleted(peer, { isTied: true }), []);
+  t.same(await deleted(peer, { isTied: true }), ['copy'], 'a tied store stays');
 });
 
 t.test('a damaged copy stays until its replacement is whole', async (t) => {
