@@ -150,6 +150,17 @@ t.test('a recent copy has no vote', async (t) => {
   t.same(standingsAt(c, 'b'), [Standing.TIED]);
 });
 
+t.test('one store does not outvote a recent copy', async (t) => {
+  const c = differing(view(1, 'a b', 'away'));
+  const { state } = c.node('b');
+  state.comparison = { ...state.comparison, passesUntilVote: passesOfCopy };
+  c.node('a').altered = 'another';
+  c.pass(2 * intervalMs);
+  check(c);
+  t.same(accused(c), []);
+  t.same(standingsAt(c, 'a'), [Standing.TIED]);
+});
+
 t.test('a state transfer does not overwrite one side of a tie', async (t) => {
   const c = differing(view(1, 'a b'), 'a');
   check(c);
@@ -180,6 +191,14 @@ t.test('nor does a transfer from a damaged store overwrite one that has served',
     c.show(view(3, 'a b2~sync'), 'a', 'b');
     t.equal(c.node('b').stopped?.wipe, isDamaged || undefined);
   }
+});
+
+t.test('a dispute ends when the view lacks the rival', async (t) => {
+  const c = differing(view(1, 'a b'), 'b');
+  check(c);
+  c.show(view(2, 'a'), 'a', 'b');
+  c.pass(pollsMs);
+  t.same(standingsAt(c, 'a'), []);
 });
 
 t.test('a dispute ends when the part becomes equal', async (t) => {

@@ -1,5 +1,6 @@
 import t, { type Test } from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
+import { KeychainError } from '../../src/base/errors.js';
 import { systemRandom } from '../../src/base/random.js';
 import { comparePaceDefault } from '../../src/chain/protocol/comparison.js';
 import { partOfKeys, partOfLease, partOfUsers } from '../../src/chain/protocol/doubts.js';
@@ -150,6 +151,8 @@ t.test('a whole store passes its scrubs, and remembers when', async (t) => {
 
 const marker = ({ engine }: Alone) => engine.durableKeys.find(([it]) => it === markerPrefix[0]);
 
+const damagedTable = () => Promise.reject(new KeychainError('CORRUPT', 'a table is damaged'));
+
 /** What happens to the store, what the scrub says, and the key that must be refused afterwards. */
 const faults: readonly (readonly [string, (a: Alone) => unknown, RegExp, string?])[] = [
   ['a flipped past version', (a) => a.engine.flipByte(version(3, 'short'), 3), /a\/3\/short/],
@@ -157,6 +160,7 @@ const faults: readonly (readonly [string, (a: Alone) => unknown, RegExp, string?
   ['a flipped old block', (a) => a.engine.flipByte(blockKey(2), 3), /l\/2/],
   ['a lost old block', (a) => a.engine.lose(blockKey(3)), /gap/],
   ['a flipped marker', (a) => a.engine.flipByte(marker(a) ?? noBytes, 1), /record b/],
+  ['a damaged table', (a) => Object.assign(a.engine, { verify: damagedTable }), /a table/],
   ['a lost lease', (a) => a.engine.lose(leaseKey('7')), /lease 7/],
   ['a lost version at the base', (a) => a.engine.lose(version(1, 'old')), /missing/, 'old'],
   ['a longer version at the base', (a) => a.alter(version(1, 'old'), '?'), /key old/, 'old'],
