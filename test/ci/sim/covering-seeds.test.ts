@@ -10,7 +10,10 @@ import { allHold } from '../../sim/all-hold.js';
  * These seeds meet every situation of coverage.ts. When a change gives them another meaning, the test looks for seeds that meet what is
  * missing, and names them: put these here, so that it need not look again. new-seeds.test.ts tries others.
  */
-const covering = [308, 336, 3009, 8653, 35192, 59500, 94142, 108034, 118480, 213653, 282037];
+const covering = [
+  308, 336, 1111, 1776, 3009, 5036, 8653, 9262, 35192, 42295, 59500, 94142, 108034, 118480, 213653,
+  282037,
+];
 const triesMax = 40;
 
 tap.test('clusters keep their promises in every situation', async (t) => {
