@@ -11,8 +11,8 @@ import { allHold } from '../../sim/all-hold.js';
  * missing, and names them: put these here, so that it need not look again. new-seeds.test.ts tries others.
  */
 const covering = [
-  308, 336, 1111, 1776, 3009, 5036, 8653, 9262, 35192, 42295, 59500, 94142, 108034, 118480, 213653,
-  282037,
+  308, 336, 1111, 1702, 1776, 3009, 5036, 8653, 9262, 35192, 42295, 59500, 94142, 108034, 118480,
+  213653, 282037,
 ];
 const triesMax = 40;
 
