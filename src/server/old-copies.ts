@@ -91,9 +91,7 @@ function hasCheckedItself({ damage, store }: NodeStatus): boolean {
 
 function isOutForRoom(state: NodeState | undefined): state is NodeState {
   if (state?.seen === undefined || state.replica.isCurrent) return false;
-  const { seen, self, space, findings } = state;
-  // One side of a tie is never deleted.
-  if (findings.disputes.length > 0) return false;
+  const { seen, self, space } = state;
   // Also under a former incarnation: that store may have to go on alone (R10).
   if (seen.members.some((member) => member.id === self.id && countsIn(seen, member))) return false;
   const freeBytes = space.reading.disk?.freeBytes ?? 0;
@@ -106,7 +104,9 @@ async function makeRoom(node: CrampedNode, host: Host): Promise<void> {
   if (view === undefined || !isOutForRoom(state)) return;
   const serving = servingOf(view).map(({ id }) => id);
   const peer = nodes.find((each) => serving.includes(each.id) && hasCheckedItself(each));
-  const isWanted = view.others.some(({ id, drained }) => id === state.self.id && !drained);
+  // While too few members serve, the coordinators admit it again and again.
+  const outside = [...view.others, ...view.members.filter((member) => !countsIn(view, member))];
+  const isWanted = outside.some(({ id, drained }) => id === state.self.id && !drained);
   if (peer === undefined || !isWanted) return;
   const reason = `the disk has no room, and ${peer.id} has checked its own store`;
   if (await dropCopies(node.dir, reason, host)) return;
@@ -117,5 +117,7 @@ async function makeRoom(node: CrampedNode, host: Host): Promise<void> {
     disk.freeBytes + Math.max(own, host.directories.storeBytes(node.dir)) - dataBytes;
   const room = roomOf({ disk: { ...disk, freeBytes }, dataBytes }) ?? 0;
   if (room <= freeBytes / 4 || state !== node.state() || !isOutForRoom(state)) return;
+  // One side of a tie is never deleted. That does not hold for the damaged copy: outside the chain no dispute ends.
+  if (state.findings.disputes.length > 0) return;
   node.discard(`this store holds ${own} bytes of outdated data, the chain ${dataBytes}; ${reason}`);
 }
