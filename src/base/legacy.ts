@@ -10,11 +10,13 @@
  * - Its demo has HTTP at port 7480.
  * Before 0.3.0:
  * - Heartbeats say nothing about the disk. A node feeds no spare, and answers one only with pings.
+ * - Stores keep every block whole.
  * - A head takes the fingerprint of a transaction from its three lists alone.
  * Before 0.4.0:
  * - The handshake names no cluster. Servers lack the methods for founding, for recovery, and for probing an address.
  * - Heartbeats have no wall time and no `store`; votes on a difference have no `selfCheck`.
  * - Coordinators remember no recent changes, ranges report no sizes, and spans name no server. Views have no `strictFlags`.
+ * - A member announces no dispute, and its verdict against a serving spare names none.
  * - Stores have no receipts, and do not note the addresses of coordinators.
  */
 
