@@ -217,19 +217,20 @@ export class NodeRole {
     let lineage: number | undefined;
     let polledStore: Uint8Array = noBytes;
     // After `chain recover` the copy may hold writes that no member has.
+    const isRecovered = (): boolean => {
+      lineage ??= state()?.seen?.lineage;
+      return state()?.seen?.lineage !== lineage;
+    };
     const isWhole = (): boolean => {
-      const { seen, findings, self } = state() ?? {};
+      const { findings, self } = state() ?? {};
       // A whole resync may lie between two polls.
       const isSameStore = equalBytes(polledStore, self?.storeId ?? noBytes);
       polledStore = self?.storeId ?? noBytes;
-      lineage ??= seen?.lineage;
       const isSound = findings?.damage === undefined && findings?.disputes.length === 0;
-      return this.isReady && isSameStore && isSound && seen?.lineage === lineage;
+      return !isRecovered() && this.isReady && isSameStore && isSound;
     };
-    return [
-      dropCopiesWhenWhole(dir, isWhole, this.#host),
-      makeRoomWhenOut({ dir, state, verbs, discard, isReady: () => this.isReady }, this.#host),
-    ];
+    const cramped = { dir, state, verbs, discard, isRecovered, isReady: () => this.isReady };
+    return [dropCopiesWhenWhole(dir, isWhole, this.#host), makeRoomWhenOut(cramped, this.#host)];
   }
 
   async #setAside(isDamaged: boolean): Promise<void> {

@@ -56,6 +56,8 @@ export interface CrampedNode {
   state(): NodeState | undefined;
   /** It serves, or is a current replica. */
   isReady(): boolean;
+  /** After `chain recover` a damaged copy may hold writes that no member has. */
+  isRecovered(): boolean;
   verbs(): ClusterVerbs;
   /** Ends the incarnation, and empties the store without setting it aside. */
   discard(why: string): void;
@@ -109,7 +111,9 @@ async function makeRoom(node: CrampedNode, host: Host): Promise<void> {
   const isWanted = outside.some(({ id, drained }) => id === state.self.id && !drained);
   if (peer === undefined || !isWanted) return;
   const reason = `the disk has no room, and ${peer.id} has checked its own store`;
-  if (await dropCopies(node.dir, reason, host)) return;
+  if (!node.isRecovered() && (await dropCopies(node.dir, reason, host))) return;
+  // A SYNCING store that has served is fed, and so gets the deletions.
+  if (state.servedEpoch > 0 && view.members.some(({ id }) => id === state.self.id)) return;
   const { disk, dataBytes: own } = state.space.reading;
   const dataBytes = peer.vitals?.dataBytes;
   if (disk === undefined || dataBytes === undefined) return;

@@ -18,6 +18,7 @@ import {
   type Member,
   MemberState,
   type NodeHeartbeat,
+  NodeVitals,
 } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type { ProbeAnswer } from '../../src/wire/probe.js';
 import { leader, member, registry, say, serving, timing, waiting } from '../support/detector.js';
@@ -572,6 +573,24 @@ t.test(
     t.equal(look(['a', 'b'], 1_999), '');
     t.equal(look(['a', 'b'], 2_000), 'startSync f at 5');
     t.equal(look(['a'], 0), 'startSync f at 5', 'a chain of one needs another');
+  },
+);
+
+t.test(
+  'it is also held back beside a chain of one, if the data cannot fit on its disk',
+  async (t) => {
+    const look = (diskFreeBytes: number, ago: number) => {
+      const vitals = { ...NodeVitals.decode(noBytes), diskFreeBytes };
+      const { detector, look: looks } = leader(registry([serving('a')], [waiting('f')]), [
+        [beatOf('a', { vitals: { ...vitals, dataBytes: 1_000 } }), 0],
+        [beatOf('f', { vitals: { ...vitals, dataBytes: 100 } }), 0],
+      ]);
+      detector.flaps.set('f', { times: 3, at: 100_000 - ago, servingSince: undefined });
+      return looks();
+    };
+    t.equal(look(899, 1_999), '');
+    t.equal(look(899, 2_000), 'startSync f at 5');
+    t.equal(look(900, 0), 'startSync f at 5');
   },
 );
 

@@ -33,7 +33,18 @@ function hostWithCopy() {
 /** What node c deletes within a minute. It has 80 MiB of data on a disk without room, and a serves. */
 async function deleted(
   peer: { checkedAt: number; dataMebibytes: number; damage?: string },
-  { drained = false, state: place = MemberState.WAITING as MemberState, isTied = false } = {},
+  {
+    drained = false,
+    state: place = MemberState.WAITING,
+    isTied = false,
+    ...past
+  }: {
+    drained?: boolean;
+    state?: MemberState;
+    isTied?: boolean;
+    isRecovered?: boolean;
+    servedEpoch?: number;
+  } = {},
 ) {
   const { host, clock, done } = hostWithCopy();
   const {
@@ -45,6 +56,7 @@ async function deleted(
   const isOut = place === MemberState.WAITING;
   const seen = { ...rest, members: isOut ? [a] : [a, ...own], others: isOut ? own : [] };
   const state = startState({ ...c, process: 1 }, 1, timingDefault, 0, { seen });
+  state.servedEpoch = past.servedEpoch ?? 0;
   const disputes = isTied ? [disputeOf(Disputed.decode(noBytes), 0)] : [];
   state.findings = { ...state.findings, disputes };
   const disk = { totalBytes: 200 * mebibyte, freeBytes: 100 * mebibyte };
@@ -61,6 +73,7 @@ async function deleted(
       dir: 'c',
       state: () => state,
       isReady: () => false,
+      isRecovered: () => past.isRecovered === true,
       verbs: () => verbs as unknown as ClusterVerbs,
       discard: () => done.push('store'),
     },
@@ -95,6 +108,16 @@ t.test('it makes room while it is SYNCING, but not once it counts', async (t) =>
   t.same(await deleted(peer, { state: MemberState.SYNCING }), ['copy', 'store']);
   t.same(await deleted(peer, { state: MemberState.JOINING }), []);
   t.same(await deleted(peer, { isTied: true }), ['copy'], 'a tied store stays');
+});
+
+t.test('a store that has served and catches up stays', async (t) => {
+  const peer = { checkedAt: 1, dataMebibytes: 10 };
+  t.same(await deleted(peer, { state: MemberState.SYNCING, servedEpoch: 1 }), ['copy']);
+  t.same(await deleted(peer, { servedEpoch: 1 }), ['copy', 'store']);
+});
+
+t.test('after a recovery the damaged copy stays: it may hold the lost writes', async (t) => {
+  t.same(await deleted({ checkedAt: 1, dataMebibytes: 80 }, { isRecovered: true }), []);
 });
 
 t.test('a damaged copy stays until its replacement is whole', async (t) => {

@@ -21,6 +21,7 @@ import {
   isFilling,
   isIntact,
   isOfLineage,
+  isTooSmall,
   lacksRoom,
   olderCopy,
   readsRecords,
@@ -477,8 +478,10 @@ class Look {
     const { flaps, slow } = this.#state;
     const isHeld =
       heldForMs(flaps, member.id, this.#now) > 0 || slow.isStalling(member.id, this.#now);
+    const mayWait =
+      this.#serving.length >= servingMin || isTooSmall(this.#state, member, this.#serving);
     return (
-      !(isHeld && this.#serving.length >= servingMin) &&
+      !(isHeld && mayWait) &&
       member.state === MemberState.WAITING &&
       !member.drained &&
       this.#hears(member) &&

@@ -27,6 +27,16 @@ export function lacksRoom(state: DetectorState, member: Member, { members }: Vie
   return roomShareOf(state, member) < 1 / 8 && members.filter(hasPlenty).length >= servingMin;
 }
 
+/** R31: would the chain's data fill the member's disk? Then each attempt to join costs a serving member a transfer, and fails. */
+export function isTooSmall(
+  { heard }: DetectorState,
+  { id }: Member,
+  serving: readonly Member[],
+): boolean {
+  const { diskFreeBytes = Infinity, dataBytes: own = 0 } = heard.get(id)?.beat.vitals ?? {};
+  return serving.some((m) => (heard.get(m.id)?.beat.vitals?.dataBytes ?? 0) > diskFreeBytes + own);
+}
+
 /** Do the disks of the serving members fill together? */
 export function fillTogether(state: DetectorState, serving: readonly Member[]): boolean {
   const filling = serving.filter((m) => isFilling(state, m));

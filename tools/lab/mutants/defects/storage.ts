@@ -184,6 +184,27 @@ export const log: readonly Mutant[] = [
     'view.others.some(',
   ),
   one(
+    'space: a store is emptied while it catches up',
+    'R31',
+    'server/old-copies.ts',
+    'state.servedEpoch > 0 &&',
+    'state.servedEpoch < 0 &&',
+  ),
+  one(
+    'space: a damaged copy is deleted after a recovery',
+    'R31',
+    'server/old-copies.ts',
+    '!node.isRecovered() && ',
+    '',
+  ),
+  one(
+    'space: a disk that is too small is fed again at once',
+    'R31',
+    'coordinator/detector/stores.ts',
+    '> diskFreeBytes + own',
+    '> Infinity + diskFreeBytes + own',
+  ),
+  one(
     'space: a store is emptied for room again and again',
     'R31',
     'server/old-copies.ts',
