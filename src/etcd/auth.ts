@@ -1,6 +1,6 @@
 import { status } from '@grpc/grpc-js';
 import { equalBytes, noBytes } from '../base/bytes.js';
-import { KeychainError } from '../base/errors.js';
+import { isUnanswered, KeychainError } from '../base/errors.js';
 import { type Permission as Shown, Permission_Type as Type } from '../gen/authpb/auth.js';
 import {
   type AuthEnableResponse,
@@ -11,7 +11,6 @@ import {
 import { Access, type AuthChange, type Permission } from '../gen/keychaindb/v1/auth.js';
 import type { GetAuthResponse } from '../gen/keychaindb/v1/kv.js';
 import type { Definition } from '../rpc/method.js';
-import { isUnanswered } from '../rpc/operations.js';
 import { type EtcdCall, type Translation, translation } from './call.js';
 import { EtcdError, etcdError } from './errors.js';
 import { type AskedKeys, isEmptyRange, rangeOf } from './keys.js';

@@ -1,6 +1,5 @@
-import { KeychainError } from '../base/errors.js';
+import { isUnanswered, KeychainError } from '../base/errors.js';
 import type { GetResponse, GetRevisionResponse } from '../gen/keychaindb/v1/kv.js';
-import { isUnanswered } from '../rpc/operations.js';
 import type { EtcdCall } from './call.js';
 
 export interface FoundKey {

@@ -1,5 +1,5 @@
 import { type Cancel, type Clock, every } from '../base/clock.js';
-import { KeychainError } from '../base/errors.js';
+import { isUnanswered, KeychainError } from '../base/errors.js';
 import {
   WatchCreateRequest_FilterType as Filter,
   type WatchCreateRequest,
@@ -8,7 +8,6 @@ import {
 } from '../gen/etcdserverpb/watch.js';
 import type { Keys, WatchStart } from '../gen/keychaindb/v1/kv.js';
 import type { ClientWatches } from '../retry/watches.js';
-import { isUnanswered } from '../rpc/operations.js';
 import type { Acceptor, Channel, ChannelHandler } from '../wire/channel.js';
 import type { EtcdCall } from './call.js';
 import { etcdError, failStream, isAboutUser, reasonOf, refusalText } from './errors.js';

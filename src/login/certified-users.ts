@@ -1,11 +1,11 @@
 import { isMendedByLogin } from '../auth/token.js';
 import { noBytes } from '../base/bytes.js';
 import type { Clock } from '../base/clock.js';
-import { KeychainError } from '../base/errors.js';
+import { isUnanswered, KeychainError } from '../base/errors.js';
 import { askedOf, responseTo } from '../data/lookup.js';
 import type { Operation, OperationResult } from '../gen/keychaindb/v1/kv.js';
 import { callerWaits } from '../rpc/call.js';
-import { failureOf, isUnanswered } from '../rpc/operations.js';
+import { failureOf } from '../rpc/operations.js';
 import { errorResult } from '../wire/operation-error.js';
 
 /** Tokens that are kept. */

@@ -2,7 +2,7 @@ import type { UsersChange } from '../auth/change.js';
 import { whyNoOperator } from '../auth/claim.js';
 import { hashOf, keyOf, saltBytes } from '../auth/password.js';
 import type { Clock } from '../base/clock.js';
-import { KeychainError } from '../base/errors.js';
+import { isUnanswered, KeychainError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import { nameFault } from '../data/change-auth.js';
 import { askedOf, responseTo } from '../data/lookup.js';
@@ -14,7 +14,7 @@ import type {
   Operation,
   OperationResult,
 } from '../gen/keychaindb/v1/kv.js';
-import { failureOf, isUnanswered } from '../rpc/operations.js';
+import { failureOf } from '../rpc/operations.js';
 import { errorResult } from '../wire/operation-error.js';
 import type { Audit } from './audit.js';
 import { LoginThrottle, newPasswords } from './throttle.js';

@@ -104,12 +104,6 @@ export function failureOf(result: OperationResult['result']): KeychainError {
   return new KeychainError('INTERNAL', 'the answer is to another operation than was asked');
 }
 
-/** The chain has given no answer. Another server, or a local read, may do better. */
-export function isUnanswered(thrown: unknown): boolean {
-  const { status } = KeychainError.from(thrown);
-  return status === 'UNAVAILABLE' || status === 'DEADLINE_EXCEEDED';
-}
-
 /** Bytes of a message besides its key and value. */
 const otherBytesMax = 1 << 10;
 

@@ -15,12 +15,15 @@ interface RunOptions {
   readonly cwd?: string;
 }
 
+/** A server that should have refused to start would otherwise run for ever. */
+const limit = { timeout: 240_000, killSignal: 'SIGKILL' } as const;
+
 /** Runs a program to its end. A failure is a result, too. */
 export function runProgram(
   [program = '', ...args]: readonly string[],
   { input = '', env, cwd }: RunOptions = {},
 ): Promise<Ran> {
-  const options = { env: { ...process.env, ...env }, cwd, maxBuffer: 64 << 20 };
+  const options = { env: { ...process.env, ...env }, cwd, maxBuffer: 64 << 20, ...limit };
   return new Promise((resolve) => {
     const { stdin } = execFile(program, args, options, (error, stdout, stderr) => {
       const code = error === null ? 0 : error.code;
