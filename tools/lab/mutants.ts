@@ -3,7 +3,8 @@
  * node dist/tools/lab/mutants.js [--only TEXT] [--rooms A,B] [--seeds N] [--seconds S] [--states N] [--jobs J]
  * [--quick].
  * Each defect is type-checked, run through the example-based tests of its room, hunted by search and simulator, and
- * hunted once more with the rooms' own assertions off. With --quick the first check that notices a defect is enough.
+ * hunted once more with the rooms' own assertions off. With --quick the first check that notices a defect is enough,
+ * and the check that noticed it last time goes first (mutants/catchers.tsv, which such a run rewrites).
  * Exit code 1 if a defect is not caught, or has a type error.
  */
 import { execFileSync, spawn } from 'node:child_process';
@@ -232,16 +233,37 @@ async function failingTest(
   return '';
 }
 
+const catchersFile = join(root, 'tools/lab/mutants/catchers.tsv');
+/** By the name of a defect: test files, or `hunt`. Only an order: a wrong or missing line costs time. */
+const catchers = new Map(
+  readFileSync(catchersFile, 'utf8')
+    .trim()
+    .split('\n')
+    .map((line) => line.split('\t') as [string, string]),
+);
+
+function noteCatcher({ mutant, test }: Row): void {
+  catchers.set(mutant.name, test.split(' ')[0] || 'hunt');
+  const known = mutants.filter(({ name }) => catchers.has(name));
+  writeFileSync(catchersFile, known.map(({ name }) => `${name}\t${catchers.get(name)}\n`).join(''));
+}
+
 /** Tries the checks by their cost, until one notices the defect. A short search finds most defects of the protocol. */
 async function firstCatch(dir: string, mutant: Mutant): Promise<Pick<Row, 'test' | 'on'>> {
-  const files = testsOf(mutant);
-  let test = await failingTest(dir, mutant, files.slice(0, 2));
+  const known = catchers.get(mutant.name)?.split(' ') ?? [];
+  const first = known.filter((file) => allTests.includes(file));
+  const files = [...new Set([...first, ...testsOf(mutant)])];
+  const tried = known.length > 0 ? first.length : 2;
+  let test = await failingTest(dir, mutant, files.slice(0, tried));
   if (test === '' && mutant.edits[0]?.file.startsWith('chain/protocol/')) {
     const on = await hunt(dir, mutant, {}, { ...values, seeds: '0', states: '500' });
     if (isCaught(on)) return { test, on };
   }
-  test ||= await failingTest(dir, mutant, files.slice(2));
-  return { test, on: test === '' ? await hunt(dir, mutant, { HUNT_ONCE: '1' }) : {} };
+  if (!known.includes('hunt')) test ||= await failingTest(dir, mutant, files.slice(tried));
+  const on = test === '' ? await hunt(dir, mutant, { HUNT_ONCE: '1' }) : {};
+  if (!isCaught(on) && known.includes('hunt'))
+    test ||= await failingTest(dir, mutant, files.slice(tried));
+  return { test, on };
 }
 
 function roomOf(mutant: Mutant): string {
@@ -340,6 +362,7 @@ async function work(index: number, mutant: Mutant): Promise<void> {
     const off = values.quick ? {} : await hunt(dir, mutant, { HUNT_ONCE: '1' });
     const row = { mutant, types: fault, test, on, off };
     rows[index] = row;
+    if (values.quick) noteCatcher(row);
     // A run of all defects takes an hour and more: print each row at once, so that an aborted run leaves its findings.
     process.stderr.write(`${lineOf(row)}\n`);
   } finally {
