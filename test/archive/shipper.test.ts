@@ -1,4 +1,5 @@
 import t from 'tap';
+import { parseSegment } from '../../src/archive/layout.js';
 import { parseKeys } from '../../src/archive/object-format.js';
 import { ArchivedCluster } from './archived-cluster.js';
 
@@ -27,6 +28,31 @@ t.test('the job moves with the tail, without a gap or a new snapshot', async (t)
   await it.ship('c');
   t.strictSame(Object.keys((await it.archive.restore()).keys), ['a', 'b', 'c']);
   t.strictSame(it.names('/end-'), snapshots);
+});
+
+t.test('a write that the tail holds is not shipped before its commit', async (t) => {
+  const it = await ArchivedCluster.start({ nodes: 3, segmentMs: 400 });
+  await it.ship('a');
+  await it.put('b');
+  const segments = it.names('/log/').length;
+  const other = it.cluster.of('node').find((place) => place !== it.tail);
+  other?.disk?.slowSyncs(800);
+  t.equal(await it.put('c'), 4);
+  const next = parseSegment(it.names('/log/')[segments] ?? '');
+  t.equal(next?.last.revision, 3, 'this segment left while c waited for the slow disk');
+});
+
+t.test('a snapshot has the leases that were granted before it', async (t) => {
+  const it = await ArchivedCluster.start({ snapshotEntries: 3 });
+  const before = it.names('/end-').length;
+  await it.write((request) => ({
+    $case: 'grantLease',
+    value: { id: '7', ttlSeconds: 60, request },
+  }));
+  await it.put('held', 'x', '7');
+  await it.ship('a', 'b');
+  await it.until(() => it.names('/end-').length > before);
+  t.strictSame((await it.archive.restore()).leases, { 7: 60 });
 });
 
 t.test('a stopping server ships its last commits, and waits 2 s at most', async (t) => {

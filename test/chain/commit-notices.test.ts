@@ -70,6 +70,34 @@ t.test('the head shows no leases from before a write that the tail has committed
   t.equal(c.leaseOf(keepalive), 'lasts', 'the lease has not run out meanwhile');
 });
 
+t.test('a notice names only what is committed, though the tail has more', async (t) => {
+  const c = chainOf('a b c');
+  c.slowDisks.add('c');
+  const first = c.put('a', 'k', '1');
+  c.slowDisks.add('b');
+  const second = c.put('a', 'k', '2');
+  c.sync('c');
+  c.run();
+  t.same([c.writeOf(first), c.writeOf(second)], ['committed 3', 'waits']);
+});
+
+t.test('a read of leases ignores the answer to a query that left before it came', async (t) => {
+  const c = chainOf('a b c');
+  c.slowDisks.add('b');
+  c.write('a', grant);
+  c.hold = ({ to }) => to === 'a';
+  c.askLease('a', undefined);
+  const answer = c.held.splice(0);
+  t.equal(answer.length, 1, 'the tail says that the grant is not committed');
+  c.sync('b');
+  c.run();
+  const list = c.askLease('a', undefined);
+  c.arrive(...answer);
+  t.equal(c.leaseOf(list), 'waits');
+  c.release();
+  t.match(c.leases.get(list), [{ id: '7' }]);
+});
+
 t.test('a keepalive does not wait for a write that a hung disk holds up', async (t) => {
   const c = chainOf('a b c');
   c.write('a', grant);

@@ -362,6 +362,20 @@ t.test('R12: a request id that comes again for another operation is refused', as
   t.equal(c.node('a').state.ledger.last.index, 2, 'no refused operation is in the log');
 });
 
+t.test(
+  'R12: a late copy of a request whose outcome the client has released does not run',
+  async (t) => {
+    const c = new PureCluster();
+    c.serve(view(1, 'a b'));
+    const first = c.request();
+    c.put('a', 'k', 'v', first);
+    const second = c.request();
+    c.put('a', 'k', 'w', { ...second, answeredBelow: second.seq });
+    t.equal(c.writeOf(c.put('a', 'k', 'v', first)), 'SESSION_EXPIRED');
+    t.equal(c.readOf(c.get('a', 'k')), 'w');
+  },
+);
+
 t.test('a follower that acknowledges more than it was sent is hung up on', async (t) => {
   const c = new PureCluster();
   c.serve(view(1, 'a b'));
