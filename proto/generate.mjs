@@ -14,10 +14,15 @@ for (const name of readdirSync(root, { recursive: true })) {
   const base = `${'../'.repeat(name.split('/').length)}base`;
   const made = readFileSync(root + name, 'utf8');
   if (!made.includes(library)) throw new Error(`${name}: ts-proto's code isn't as we know it`);
-  const text = made
+  const text = withEmptyMessagesInline(made)
     // What is absent is one array for all: none of its bytes can be changed.
     .replaceAll('new Uint8Array(0)', 'noBytes')
     .replaceAll(/longToNumber\(reader\.(u?int64)\(\)\)/g, 'reader.$1Number()')
+    // Half of all reads are tags, and most tags have one byte.
+    .replaceAll(
+      /( +)const tag = reader\.uint32\(\);/g,
+      '$1let tag = reader.buf[reader.pos] as number;\n$1if (tag < 0x80) reader.pos += 1;\n$1else tag = reader.uint32();',
+    )
     .replaceAll(/Buffer\.from\((\w+)\.encode\(value\)\.finish\(\)\)/g, 'encoded($1, value)')
     // Our writer takes the tag with the value. The items of a packed field have none.
     .replaceAll(/writer\.(\w+)\(v\)/g, 'writer.$1(0, v)')
@@ -35,6 +40,19 @@ for (const name of readdirSync(root, { recursive: true })) {
     `import { ${writer} as BinaryWriter } from "${base}/message-writer.js";`,
   ];
   writeFileSync(root + name, text.replace(library, ours.join('\n')));
+}
+
+/** A function that makes an empty message for one caller is only more code for V8 to compile. */
+function withEmptyMessagesInline(code) {
+  const literals = new Map();
+  const maker = /function (createBase\w+)\(\): \w+ \{\n {2}return ([\s\S]*?);\n\}\n\n/g;
+  return code
+    .replaceAll(maker, (whole, name, literal) => {
+      if (code.split(`${name}()`).length > 3) return whole;
+      literals.set(name, literal.replaceAll('\n', '\n    '));
+      return '';
+    })
+    .replaceAll(/(createBase\w+)\(\)/g, (call, name) => literals.get(name) ?? call);
 }
 
 /** Writes descriptions of .proto files, and of all that they import. */

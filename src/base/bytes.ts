@@ -13,15 +13,49 @@ export function toBase64(bytes: Uint8Array): string {
   return asBuffer(bytes).toString('base64');
 }
 
+/** Node's class of buffers. `allocUnsafe`, `from` and `subarray` reach it through several calls that check their arguments. */
+const BufferView = (Buffer as unknown as Record<symbol, unknown>)[Symbol.species] as new (
+  memory: ArrayBufferLike,
+  offset: number,
+  length: number,
+) => Buffer;
+
 /** The same bytes, not a copy. */
 export function asBuffer(bytes: Uint8Array): Buffer {
   if (bytes instanceof Buffer) return bytes;
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  return new BufferView(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-/** Small copies share Node's pool. Cheaper than `Buffer.from`, which first tries every other kind of argument. */
+/** As `subarray`. Throws RangeError unless the part lies within the bytes. */
+export function partOf<Bytes extends Uint8Array>(bytes: Bytes, begin: number, end: number): Bytes {
+  if (!(begin >= 0 && begin <= end && end <= bytes.length)) {
+    throw new RangeError(`${bytes.length} bytes have no part from ${begin} to ${end}`);
+  }
+  const part: Uint8Array =
+    bytes instanceof Buffer
+      ? new BufferView(bytes.buffer, bytes.byteOffset + begin, end - begin)
+      : bytes.subarray(begin, end);
+  return part as Bytes;
+}
+
+let pool: ArrayBufferLike = new ArrayBuffer(0);
+let poolFreeBytes = 0;
+
+/** As `Buffer.allocUnsafe`: the bytes are not zeroed, and small buffers share their memory. */
+export function allocate(length: number): Buffer {
+  if (length > poolFreeBytes) {
+    if (length > Buffer.poolSize >>> 1) return Buffer.allocUnsafeSlow(length);
+    pool = Buffer.allocUnsafeSlow(Buffer.poolSize).buffer;
+    poolFreeBytes = Buffer.poolSize;
+  }
+  const bytes = new BufferView(pool, poolFreeBytes - length, length);
+  poolFreeBytes -= bytes.length;
+  return bytes;
+}
+
+/** Small copies share a pool. Cheaper than `Buffer.from`, which first tries every other kind of argument. */
 export function copyOf(bytes: Uint8Array): Buffer {
-  const copy = Buffer.allocUnsafe(bytes.length);
+  const copy = allocate(bytes.length);
   copy.set(bytes);
   return copy;
 }
@@ -34,9 +68,24 @@ export function setUint32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at + 3] = value;
 }
 
+/** Big-endian, too. @param value a safe integer */
+export function setUint64(bytes: Uint8Array, at: number, value: number): void {
+  for (let i = at + 7, rest = value; i >= at; i -= 1, rest = Math.floor(rest / 0x100))
+    bytes[i] = rest;
+}
+
+/** As `Buffer.readUInt32BE`. The caller has checked that the bytes are there. */
+export function uint32At(bytes: Uint8Array, at: number): number {
+  const low = ((bytes[at + 1] ?? 0) << 16) | ((bytes[at + 2] ?? 0) << 8) | (bytes[at + 3] ?? 0);
+  return (bytes[at] ?? 0) * 2 ** 24 + low;
+}
+
+/** The method behind `toString('latin1')`, without the look-up of the encoding. */
+const { latin1Slice } = Buffer.prototype as { latin1Slice(this: Uint8Array): string };
+
 /** A string that stands for the bytes as a Map key: one char a byte, so that order is kept. */
 export function toMapKey(bytes: Uint8Array): string {
-  return asBuffer(bytes).toString('latin1');
+  return latin1Slice.call(bytes);
 }
 
 export function fromMapKey(key: string): Uint8Array {

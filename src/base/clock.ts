@@ -18,7 +18,8 @@ export interface Clock {
   readonly rounds?: Rounds;
 }
 
-const now = (): number => performance.now();
+const now: () => number = performance.now.bind(performance);
+const { timeOrigin } = performance;
 
 function after(milliseconds: number, then: () => void): Cancel {
   const timer = setTimeout(then, milliseconds);
@@ -33,7 +34,7 @@ export const systemClock: Clock = {
     setImmediate(then);
   },
   // Where the wall clocks agree, processes begin their rounds together, and messages find their receivers awake.
-  rounds: new Rounds(() => performance.timeOrigin + now(), after),
+  rounds: new Rounds(() => timeOrigin + now(), after),
 };
 
 /**

@@ -1,5 +1,5 @@
 import { BinaryReader } from '@bufbuild/protobuf/wire';
-import { asBuffer } from './bytes.js';
+import { asBuffer, partOf } from './bytes.js';
 
 /** Up to this length V8 joins strings by copying them, and that is faster than a call into Node. */
 const shortTextMax = 12;
@@ -9,22 +9,23 @@ const shortTextMax = 12;
  * between. The library's reader, which costs a DataView for each message, gets the rare and the invalid values.
  */
 export class MessageReader {
-  readonly #bytes: Uint8Array;
   #library: BinaryReader | undefined;
+  /** The generated code reads tags of one byte itself. */
+  readonly buf: Uint8Array;
   readonly len: number;
   pos = 0;
   /** Nesting depth of the message. Set by the generated code; declared here so that all readers have the same shape. */
   __tsProtoDecodeDepth = 0;
 
   constructor(bytes: Uint8Array) {
-    this.#bytes = bytes;
+    this.buf = bytes;
     this.len = bytes.length;
   }
 
   uint32(): number {
     let value = 0;
     for (let at = this.pos, shift = 0; at < this.len && shift < 28; at += 1, shift += 7) {
-      const byte = this.#bytes[at] ?? 0;
+      const byte = this.buf[at] ?? 0;
       value |= (byte & 0x7f) << shift;
       if (byte < 0x80) {
         this.pos = at + 1;
@@ -64,12 +65,13 @@ export class MessageReader {
 
   /** A view, not a copy. */
   bytes(length = this.uint32()): Uint8Array {
-    return this.#bytes.subarray(this.#advance(length), this.pos);
+    this.pos += length;
+    return partOf(this.buf, this.pos - length, this.pos);
   }
 
   string(): string {
     const begin = this.#advance(this.uint32());
-    const bytes = this.#bytes;
+    const bytes = this.buf;
     const end = this.pos;
     let text = '';
     for (let at = begin; at < end; at += 1) {
@@ -87,8 +89,7 @@ export class MessageReader {
 
   /** Skips the next bytes if they are these. */
   skipIfEqual(known: Uint8Array): boolean {
-    for (let i = 0; i < known.length; i += 1)
-      if (this.#bytes[this.pos + i] !== known[i]) return false;
+    for (let i = 0; i < known.length; i += 1) if (this.buf[this.pos + i] !== known[i]) return false;
     this.pos += known.length;
     return true;
   }
@@ -98,7 +99,7 @@ export class MessageReader {
     let value = 0;
     let factor = 1;
     for (let at = this.pos; at < this.len && factor <= 2 ** 63; at += 1) {
-      const byte = this.#bytes[at] ?? 0;
+      const byte = this.buf[at] ?? 0;
       value += (byte & 0x7f) * factor;
       if (byte < 0x80) {
         if (value > Number.MAX_SAFE_INTEGER) throw new RangeError('a uint64 above 2^53 - 1');
@@ -115,7 +116,7 @@ export class MessageReader {
     let value = 0;
     let factor = 1;
     for (let at = this.pos; at < this.len && factor < 2 ** 49; at += 1) {
-      const byte = this.#bytes[at] ?? 0;
+      const byte = this.buf[at] ?? 0;
       value += (byte & 0x7f) * factor;
       if (byte < 0x80) {
         this.pos = at + 1;
@@ -137,12 +138,12 @@ export class MessageReader {
 
   #copied(length: number): DataView {
     const begin = this.#advance(length);
-    for (let i = 0; i < length; i += 1) scratch.setUint8(i, this.#bytes[begin + i] ?? 0);
+    for (let i = 0; i < length; i += 1) scratch.setUint8(i, this.buf[begin + i] ?? 0);
     return scratch;
   }
 
   #byLibrary<Value>(read: (reader: BinaryReader) => Value): Value {
-    this.#library ??= new BinaryReader(this.#bytes);
+    this.#library ??= new BinaryReader(this.buf);
     this.#library.pos = this.pos;
     const value = read(this.#library);
     this.pos = this.#library.pos;

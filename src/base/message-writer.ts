@@ -1,4 +1,5 @@
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
+import { allocate } from './bytes.js';
 
 /** Bytes of a tag and a varint, at most. */
 const numberBytesMax = 15;
@@ -91,7 +92,12 @@ export class MessageWriter {
 
   /** Opens a field whose length is not known yet; `join` closes it. */
   fork(tag: number): this {
-    this.#forks.push(this.uint64(tag, 0).#end);
+    if (tag > 0x7f || this.#end + 2 > this.#bytes.length) this.uint64(tag, 0);
+    else {
+      this.#bytes[this.#end] = tag;
+      this.#end += 2;
+    }
+    this.#forks.push(this.#end);
     return this;
   }
 
@@ -127,11 +133,11 @@ export class MessageWriter {
   }
 
   /**
-   * As `finish`, but small messages share Node's pool: memory of its own costs a message more than its encoding. The result is a
+   * As `finish`, but small messages share a pool: memory of its own costs a message more than its encoding. The result is a
    * Node buffer. Its type does not say so, because the client's types include this class, and must not need those of Node.
    */
   finishInPool(): Uint8Array {
-    const bytes = Buffer.allocUnsafe(this.#end);
+    const bytes = allocate(this.#end);
     bytes.set(this.#bytes.subarray(0, this.#end));
     this.#end = 0;
     return bytes;

@@ -53,7 +53,7 @@ export class Rounds {
     let due = Number.POSITIVE_INFINITY;
     for (const work of this.#work) due = Math.min(due, work.due);
     if (due >= this.#wakesAt) return;
-    this.#cancel();
+    if (this.#wakesAt < Number.POSITIVE_INFINITY) this.#cancel();
     this.#wakesAt = due;
     this.#cancel = this.#after(Math.max(0, due - this.#now()), () => this.#run());
   }

@@ -43,7 +43,8 @@ export class Loop<Input, Event extends Kind, Effect extends Kind> {
   /** Inputs that came while another one was being decided. */
   readonly #waiting: Input[] = [];
   #isBusy = false;
-  readonly #events = new Subject<Event>();
+  /** All events; made for their first follower, so that a process without one pays nothing. */
+  #events: Subject<Event> | undefined;
   /** Pending while effects of earlier steps wait for the disk. */
   #withheld: Promise<void> | undefined;
   #isClosed = false;
@@ -55,6 +56,8 @@ export class Loop<Input, Event extends Kind, Effect extends Kind> {
 
   /** Every event, after it was applied and handed to the log. */
   get events$(): Observable<Event> {
+    this.#events ??= new Subject<Event>();
+    if (this.#isClosed) this.#events.complete();
     return this.#events;
   }
 
@@ -132,7 +135,7 @@ export class Loop<Input, Event extends Kind, Effect extends Kind> {
   /** Takes no inputs and releases no effects any more. */
   close(): void {
     this.#isClosed = true;
-    this.#events.complete();
+    this.#events?.complete();
   }
 
   #turn(input: Input): void {
@@ -144,7 +147,7 @@ export class Loop<Input, Event extends Kind, Effect extends Kind> {
       if (log?.store(event) === true) mustSync = true;
       this.#byKind.get(event.type)?.next(event);
       if (this.#hasFailed) return;
-      if (this.#events.observed) this.#events.next(event);
+      this.#events?.next(event);
     }
     this.#input = undefined;
     if (log !== undefined && mustSync) this.#withhold(log.settled(), effects);

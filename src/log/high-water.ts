@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { asBuffer, setUint32 } from '../base/bytes.js';
+import { asBuffer, partOf, setUint32, setUint64 } from '../base/bytes.js';
 import { encoded } from '../base/message-writer.js';
 import { EntryId } from '../gen/keychaindb/v1/log.js';
 
@@ -31,8 +31,7 @@ export function decodeHighWater(file: Uint8Array | undefined): SyncedThrough | u
 
 export function encodeHighWater({ entry, marker }: SyncedThrough): Uint8Array {
   const bytes = encoded(EntryId, entry, emptyHead);
-  setUint32(bytes, checksumBytes, Math.floor(marker / 2 ** 32));
-  setUint32(bytes, checksumBytes + 4, marker >>> 0);
-  setUint32(bytes, 0, crc32(bytes.subarray(checksumBytes)));
+  setUint64(bytes, checksumBytes, marker);
+  setUint32(bytes, 0, crc32(partOf(bytes, checksumBytes, bytes.length)));
   return bytes;
 }

@@ -1,4 +1,4 @@
-import { asBuffer, noBytes, setUint32 } from '../base/bytes.js';
+import { allocate, asBuffer, noBytes, setUint64 } from '../base/bytes.js';
 import { EntryId } from '../gen/keychaindb/v1/log.js';
 import type { ScanRange } from './engine.js';
 
@@ -212,9 +212,8 @@ export function endOfPrefix(of: Uint8Array): Uint8Array {
 
 /** A prefix, a number of 8 bytes, and room for more bytes. */
 function numbered(prefix: Uint8Array, number: number, moreBytes = 0): Buffer {
-  const bytes = Buffer.allocUnsafe(prefix.length + 8 + moreBytes);
+  const bytes = allocate(prefix.length + 8 + moreBytes);
   bytes.set(prefix);
-  setUint32(bytes, prefix.length, Math.floor(number / 2 ** 32));
-  setUint32(bytes, prefix.length + 4, number >>> 0);
+  setUint64(bytes, prefix.length, number);
   return bytes;
 }

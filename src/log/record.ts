@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { asBuffer, setUint32 } from '../base/bytes.js';
+import { allocate, partOf, setUint32, uint32At } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import { type Encoder, encoded } from '../base/message-writer.js';
 import { type Put, put, type StorageEngine } from './engine.js';
@@ -12,7 +12,7 @@ const checksumBytes = 4;
 const room = new Uint8Array(checksumBytes);
 
 export function seal(key: Uint8Array, value: Uint8Array): Uint8Array {
-  const sealed = Buffer.allocUnsafe(value.length + checksumBytes);
+  const sealed = allocate(value.length + checksumBytes);
   sealed.set(value);
   setUint32(sealed, value.length, checksumOf(key, value));
   return sealed;
@@ -28,7 +28,7 @@ export function encodeSealed<Message>(
     { encode: (_, writer) => type.encode(message, writer).raw(room) },
     message,
   );
-  const bytes = sealed.subarray(0, -checksumBytes);
+  const bytes = partOf(sealed, 0, sealed.length - checksumBytes);
   setUint32(sealed, bytes.length, checksumOf(key, bytes));
   return { bytes, sealed };
 }
@@ -55,8 +55,8 @@ function checksumOf(key: Uint8Array, value: Uint8Array): number {
 export function unseal(key: Uint8Array, sealed: Uint8Array): Uint8Array {
   const size = sealed.length - checksumBytes;
   if (size >= 0) {
-    const value = sealed.subarray(0, size);
-    if (asBuffer(sealed).readUInt32BE(size) === checksumOf(key, value)) return value;
+    const value = partOf(sealed, 0, size);
+    if (uint32At(sealed, size) === checksumOf(key, value)) return value;
   }
   throw new KeychainError(
     'CORRUPT',

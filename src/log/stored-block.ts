@@ -1,5 +1,5 @@
 import { assert } from '../base/assert.js';
-import { toMapKey } from '../base/bytes.js';
+import { partOf, toMapKey } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import { encoded } from '../base/message-writer.js';
 import { type BlockGap, SplitBlock } from '../gen/keychaindb/v1/store.js';
@@ -42,13 +42,13 @@ export function encodeStoredBlock(block: LogBlock, versions: readonly VersionRec
     const found = value.byteOffset - byteOffset;
     const isInBlock = value.buffer === buffer && found >= from && found + length <= bytes.length;
     assert(isInBlock, 'values are views of their block, in its order');
-    pieces.push(bytes.subarray(from, found));
+    pieces.push(partOf(bytes, from, found));
     at += found - from;
     gaps.push({ at, record: key, start, length });
     from = found + length;
   }
   if (gaps.length === 0) return bytes;
-  pieces.push(bytes.subarray(from));
+  pieces.push(partOf(bytes, from, bytes.length));
   const rest = Buffer.concat(pieces);
   return encoded(SplitBlock, { previous: block.previous, end: block.end, rest, gaps }, splitMark);
 }

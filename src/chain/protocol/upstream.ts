@@ -80,8 +80,8 @@ export function onPredecessorSaid(turn: Turn, input: Input<'PredecessorSaid'>): 
   if (up.isSpare && message.watermark === undefined) return;
   turn.emit({ type: 'UpHeard', now });
   if (!sameName(message.header.from, up.to)) return;
-  const outlastsEpochs = up.isSpare || syncsFrom(active, state.self, up.to);
-  if (!outlastsEpochs && message.header.epoch !== active.epoch) return;
+  const isOfEpoch = message.header.epoch === active.epoch;
+  if (!isOfEpoch && !up.isSpare && !syncsFrom(active, state.self, up.to)) return;
   // 0 on a new link, so that the follower hears the index again: it may know a lower one from before.
   const before = syncedThrough(state).index;
   if (!up.reconciled) {

@@ -116,7 +116,8 @@ export function sourceOf(view: View, name: Name, failures: number): Member | und
 
 export function isHead(view: View, name: Name): boolean {
   for (const member of view.members)
-    if (member.state === MemberState.SERVING) return sameName(member, name);
+    if (member.state === MemberState.SERVING)
+      return member.id === name.id && member.incarnation === name.incarnation;
   return false;
 }
 

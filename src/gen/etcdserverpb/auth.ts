@@ -171,10 +171,6 @@ export interface AuthRoleRevokePermissionResponse {
   readonly header: ResponseHeader | undefined;
 }
 
-function createBaseAuthEnableRequest(): AuthEnableRequest {
-  return {};
-}
-
 export const AuthEnableRequest: MessageFns<AuthEnableRequest> = {
   encode(_: AuthEnableRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -189,9 +185,11 @@ export const AuthEnableRequest: MessageFns<AuthEnableRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthEnableRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -205,10 +203,6 @@ export const AuthEnableRequest: MessageFns<AuthEnableRequest> = {
     }
   },
 };
-
-function createBaseAuthEnableResponse(): AuthEnableResponse {
-  return { header: undefined };
-}
 
 export const AuthEnableResponse: MessageFns<AuthEnableResponse> = {
   encode(message: AuthEnableResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -227,9 +221,11 @@ export const AuthEnableResponse: MessageFns<AuthEnableResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthEnableResponse() as any;
+      const message = { header: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -252,10 +248,6 @@ export const AuthEnableResponse: MessageFns<AuthEnableResponse> = {
   },
 };
 
-function createBaseAuthDisableRequest(): AuthDisableRequest {
-  return {};
-}
-
 export const AuthDisableRequest: MessageFns<AuthDisableRequest> = {
   encode(_: AuthDisableRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -270,9 +262,11 @@ export const AuthDisableRequest: MessageFns<AuthDisableRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthDisableRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -286,10 +280,6 @@ export const AuthDisableRequest: MessageFns<AuthDisableRequest> = {
     }
   },
 };
-
-function createBaseAuthDisableResponse(): AuthDisableResponse {
-  return { header: undefined };
-}
 
 export const AuthDisableResponse: MessageFns<AuthDisableResponse> = {
   encode(message: AuthDisableResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -308,9 +298,11 @@ export const AuthDisableResponse: MessageFns<AuthDisableResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthDisableResponse() as any;
+      const message = { header: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -333,10 +325,6 @@ export const AuthDisableResponse: MessageFns<AuthDisableResponse> = {
   },
 };
 
-function createBaseAuthStatusRequest(): AuthStatusRequest {
-  return {};
-}
-
 export const AuthStatusRequest: MessageFns<AuthStatusRequest> = {
   encode(_: AuthStatusRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -351,9 +339,11 @@ export const AuthStatusRequest: MessageFns<AuthStatusRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthStatusRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -367,10 +357,6 @@ export const AuthStatusRequest: MessageFns<AuthStatusRequest> = {
     }
   },
 };
-
-function createBaseAuthStatusResponse(): AuthStatusResponse {
-  return { header: undefined, enabled: false, authRevision: 0 };
-}
 
 export const AuthStatusResponse: MessageFns<AuthStatusResponse> = {
   encode(message: AuthStatusResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -395,9 +381,11 @@ export const AuthStatusResponse: MessageFns<AuthStatusResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthStatusResponse() as any;
+      const message = { header: undefined, enabled: false, authRevision: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -436,10 +424,6 @@ export const AuthStatusResponse: MessageFns<AuthStatusResponse> = {
   },
 };
 
-function createBaseAuthenticateRequest(): AuthenticateRequest {
-  return { name: "", password: "" };
-}
-
 export const AuthenticateRequest: MessageFns<AuthenticateRequest> = {
   encode(message: AuthenticateRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -460,9 +444,11 @@ export const AuthenticateRequest: MessageFns<AuthenticateRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthenticateRequest() as any;
+      const message = { name: "", password: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -493,10 +479,6 @@ export const AuthenticateRequest: MessageFns<AuthenticateRequest> = {
   },
 };
 
-function createBaseAuthenticateResponse(): AuthenticateResponse {
-  return { header: undefined, token: "" };
-}
-
 export const AuthenticateResponse: MessageFns<AuthenticateResponse> = {
   encode(message: AuthenticateResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -517,9 +499,11 @@ export const AuthenticateResponse: MessageFns<AuthenticateResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthenticateResponse() as any;
+      const message = { header: undefined, token: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -550,10 +534,6 @@ export const AuthenticateResponse: MessageFns<AuthenticateResponse> = {
   },
 };
 
-function createBaseAuthUserAddRequest(): AuthUserAddRequest {
-  return { name: "", password: "", options: undefined, hashedPassword: undefined };
-}
-
 export const AuthUserAddRequest: MessageFns<AuthUserAddRequest> = {
   encode(message: AuthUserAddRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -580,9 +560,11 @@ export const AuthUserAddRequest: MessageFns<AuthUserAddRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthUserAddRequest() as any;
+      const message = { name: "", password: "", options: undefined, hashedPassword: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -629,10 +611,6 @@ export const AuthUserAddRequest: MessageFns<AuthUserAddRequest> = {
   },
 };
 
-function createBaseAuthUserAddResponse(): AuthUserAddResponse {
-  return { header: undefined };
-}
-
 export const AuthUserAddResponse: MessageFns<AuthUserAddResponse> = {
   encode(message: AuthUserAddResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -650,9 +628,11 @@ export const AuthUserAddResponse: MessageFns<AuthUserAddResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthUserAddResponse() as any;
+      const message = { header: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -675,10 +655,6 @@ export const AuthUserAddResponse: MessageFns<AuthUserAddResponse> = {
   },
 };
 
-function createBaseAuthUserGetRequest(): AuthUserGetRequest {
-  return { name: "" };
-}
-
 export const AuthUserGetRequest: MessageFns<AuthUserGetRequest> = {
   encode(message: AuthUserGetRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -696,9 +672,11 @@ export const AuthUserGetRequest: MessageFns<AuthUserGetRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthUserGetRequest() as any;
+      const message = { name: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -721,10 +699,6 @@ export const AuthUserGetRequest: MessageFns<AuthUserGetRequest> = {
   },
 };
 
-function createBaseAuthUserGetResponse(): AuthUserGetResponse {
-  return { header: undefined, roles: [] };
-}
-
 export const AuthUserGetResponse: MessageFns<AuthUserGetResponse> = {
   encode(message: AuthUserGetResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -745,9 +719,11 @@ export const AuthUserGetResponse: MessageFns<AuthUserGetResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthUserGetResponse() as any;
+      const message = { header: undefined, roles: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -778,10 +754,6 @@ export const AuthUserGetResponse: MessageFns<AuthUserGetResponse> = {
   },
 };
 
-function createBaseAuthUserListRequest(): AuthUserListRequest {
-  return {};
-}
-
 export const AuthUserListRequest: MessageFns<AuthUserListRequest> = {
   encode(_: AuthUserListRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -796,9 +768,11 @@ export const AuthUserListRequest: MessageFns<AuthUserListRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthUserListRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -812,10 +786,6 @@ export const AuthUserListRequest: MessageFns<AuthUserListRequest> = {
     }
   },
 };
-
-function createBaseAuthUserListResponse(): AuthUserListResponse {
-  return { header: undefined, users: [] };
-}
 
 export const AuthUserListResponse: MessageFns<AuthUserListResponse> = {
   encode(message: AuthUserListResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -837,9 +807,11 @@ export const AuthUserListResponse: MessageFns<AuthUserListResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthUserListResponse() as any;
+      const message = { header: undefined, users: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -870,10 +842,6 @@ export const AuthUserListResponse: MessageFns<AuthUserListResponse> = {
   },
 };
 
-function createBaseAuthUserDeleteRequest(): AuthUserDeleteRequest {
-  return { name: "" };
-}
-
 export const AuthUserDeleteRequest: MessageFns<AuthUserDeleteRequest> = {
   encode(message: AuthUserDeleteRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -891,9 +859,11 @@ export const AuthUserDeleteRequest: MessageFns<AuthUserDeleteRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthUserDeleteRequest() as any;
+      const message = { name: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -916,10 +886,6 @@ export const AuthUserDeleteRequest: MessageFns<AuthUserDeleteRequest> = {
   },
 };
 
-function createBaseAuthUserDeleteResponse(): AuthUserDeleteResponse {
-  return { header: undefined };
-}
-
 export const AuthUserDeleteResponse: MessageFns<AuthUserDeleteResponse> = {
   encode(message: AuthUserDeleteResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -937,9 +903,11 @@ export const AuthUserDeleteResponse: MessageFns<AuthUserDeleteResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthUserDeleteResponse() as any;
+      const message = { header: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -961,10 +929,6 @@ export const AuthUserDeleteResponse: MessageFns<AuthUserDeleteResponse> = {
     }
   },
 };
-
-function createBaseAuthUserChangePasswordRequest(): AuthUserChangePasswordRequest {
-  return { name: "", password: "", hashedPassword: undefined };
-}
 
 export const AuthUserChangePasswordRequest: MessageFns<AuthUserChangePasswordRequest> = {
   encode(message: AuthUserChangePasswordRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -989,9 +953,11 @@ export const AuthUserChangePasswordRequest: MessageFns<AuthUserChangePasswordReq
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthUserChangePasswordRequest() as any;
+      const message = { name: "", password: "", hashedPassword: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1030,10 +996,6 @@ export const AuthUserChangePasswordRequest: MessageFns<AuthUserChangePasswordReq
   },
 };
 
-function createBaseAuthUserChangePasswordResponse(): AuthUserChangePasswordResponse {
-  return { header: undefined };
-}
-
 export const AuthUserChangePasswordResponse: MessageFns<AuthUserChangePasswordResponse> = {
   encode(message: AuthUserChangePasswordResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -1051,9 +1013,11 @@ export const AuthUserChangePasswordResponse: MessageFns<AuthUserChangePasswordRe
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthUserChangePasswordResponse() as any;
+      const message = { header: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1076,10 +1040,6 @@ export const AuthUserChangePasswordResponse: MessageFns<AuthUserChangePasswordRe
   },
 };
 
-function createBaseAuthUserGrantRoleRequest(): AuthUserGrantRoleRequest {
-  return { user: "", role: "" };
-}
-
 export const AuthUserGrantRoleRequest: MessageFns<AuthUserGrantRoleRequest> = {
   encode(message: AuthUserGrantRoleRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.user !== "") {
@@ -1100,9 +1060,11 @@ export const AuthUserGrantRoleRequest: MessageFns<AuthUserGrantRoleRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthUserGrantRoleRequest() as any;
+      const message = { user: "", role: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1133,10 +1095,6 @@ export const AuthUserGrantRoleRequest: MessageFns<AuthUserGrantRoleRequest> = {
   },
 };
 
-function createBaseAuthUserGrantRoleResponse(): AuthUserGrantRoleResponse {
-  return { header: undefined };
-}
-
 export const AuthUserGrantRoleResponse: MessageFns<AuthUserGrantRoleResponse> = {
   encode(message: AuthUserGrantRoleResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -1154,9 +1112,11 @@ export const AuthUserGrantRoleResponse: MessageFns<AuthUserGrantRoleResponse> = 
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthUserGrantRoleResponse() as any;
+      const message = { header: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1179,10 +1139,6 @@ export const AuthUserGrantRoleResponse: MessageFns<AuthUserGrantRoleResponse> = 
   },
 };
 
-function createBaseAuthUserRevokeRoleRequest(): AuthUserRevokeRoleRequest {
-  return { name: "", role: "" };
-}
-
 export const AuthUserRevokeRoleRequest: MessageFns<AuthUserRevokeRoleRequest> = {
   encode(message: AuthUserRevokeRoleRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -1203,9 +1159,11 @@ export const AuthUserRevokeRoleRequest: MessageFns<AuthUserRevokeRoleRequest> = 
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthUserRevokeRoleRequest() as any;
+      const message = { name: "", role: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1236,10 +1194,6 @@ export const AuthUserRevokeRoleRequest: MessageFns<AuthUserRevokeRoleRequest> = 
   },
 };
 
-function createBaseAuthUserRevokeRoleResponse(): AuthUserRevokeRoleResponse {
-  return { header: undefined };
-}
-
 export const AuthUserRevokeRoleResponse: MessageFns<AuthUserRevokeRoleResponse> = {
   encode(message: AuthUserRevokeRoleResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -1257,9 +1211,11 @@ export const AuthUserRevokeRoleResponse: MessageFns<AuthUserRevokeRoleResponse> 
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthUserRevokeRoleResponse() as any;
+      const message = { header: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1282,10 +1238,6 @@ export const AuthUserRevokeRoleResponse: MessageFns<AuthUserRevokeRoleResponse> 
   },
 };
 
-function createBaseAuthRoleAddRequest(): AuthRoleAddRequest {
-  return { name: "" };
-}
-
 export const AuthRoleAddRequest: MessageFns<AuthRoleAddRequest> = {
   encode(message: AuthRoleAddRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -1303,9 +1255,11 @@ export const AuthRoleAddRequest: MessageFns<AuthRoleAddRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthRoleAddRequest() as any;
+      const message = { name: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1328,10 +1282,6 @@ export const AuthRoleAddRequest: MessageFns<AuthRoleAddRequest> = {
   },
 };
 
-function createBaseAuthRoleAddResponse(): AuthRoleAddResponse {
-  return { header: undefined };
-}
-
 export const AuthRoleAddResponse: MessageFns<AuthRoleAddResponse> = {
   encode(message: AuthRoleAddResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -1349,9 +1299,11 @@ export const AuthRoleAddResponse: MessageFns<AuthRoleAddResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthRoleAddResponse() as any;
+      const message = { header: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1374,10 +1326,6 @@ export const AuthRoleAddResponse: MessageFns<AuthRoleAddResponse> = {
   },
 };
 
-function createBaseAuthRoleGetRequest(): AuthRoleGetRequest {
-  return { role: "" };
-}
-
 export const AuthRoleGetRequest: MessageFns<AuthRoleGetRequest> = {
   encode(message: AuthRoleGetRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.role !== "") {
@@ -1395,9 +1343,11 @@ export const AuthRoleGetRequest: MessageFns<AuthRoleGetRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthRoleGetRequest() as any;
+      const message = { role: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1420,10 +1370,6 @@ export const AuthRoleGetRequest: MessageFns<AuthRoleGetRequest> = {
   },
 };
 
-function createBaseAuthRoleGetResponse(): AuthRoleGetResponse {
-  return { header: undefined, perm: [] };
-}
-
 export const AuthRoleGetResponse: MessageFns<AuthRoleGetResponse> = {
   encode(message: AuthRoleGetResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -1444,9 +1390,11 @@ export const AuthRoleGetResponse: MessageFns<AuthRoleGetResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthRoleGetResponse() as any;
+      const message = { header: undefined, perm: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1477,10 +1425,6 @@ export const AuthRoleGetResponse: MessageFns<AuthRoleGetResponse> = {
   },
 };
 
-function createBaseAuthRoleListRequest(): AuthRoleListRequest {
-  return {};
-}
-
 export const AuthRoleListRequest: MessageFns<AuthRoleListRequest> = {
   encode(_: AuthRoleListRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1495,9 +1439,11 @@ export const AuthRoleListRequest: MessageFns<AuthRoleListRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthRoleListRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1511,10 +1457,6 @@ export const AuthRoleListRequest: MessageFns<AuthRoleListRequest> = {
     }
   },
 };
-
-function createBaseAuthRoleListResponse(): AuthRoleListResponse {
-  return { header: undefined, roles: [] };
-}
 
 export const AuthRoleListResponse: MessageFns<AuthRoleListResponse> = {
   encode(message: AuthRoleListResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1536,9 +1478,11 @@ export const AuthRoleListResponse: MessageFns<AuthRoleListResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthRoleListResponse() as any;
+      const message = { header: undefined, roles: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1569,10 +1513,6 @@ export const AuthRoleListResponse: MessageFns<AuthRoleListResponse> = {
   },
 };
 
-function createBaseAuthRoleDeleteRequest(): AuthRoleDeleteRequest {
-  return { role: "" };
-}
-
 export const AuthRoleDeleteRequest: MessageFns<AuthRoleDeleteRequest> = {
   encode(message: AuthRoleDeleteRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.role !== "") {
@@ -1590,9 +1530,11 @@ export const AuthRoleDeleteRequest: MessageFns<AuthRoleDeleteRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthRoleDeleteRequest() as any;
+      const message = { role: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1615,10 +1557,6 @@ export const AuthRoleDeleteRequest: MessageFns<AuthRoleDeleteRequest> = {
   },
 };
 
-function createBaseAuthRoleDeleteResponse(): AuthRoleDeleteResponse {
-  return { header: undefined };
-}
-
 export const AuthRoleDeleteResponse: MessageFns<AuthRoleDeleteResponse> = {
   encode(message: AuthRoleDeleteResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -1636,9 +1574,11 @@ export const AuthRoleDeleteResponse: MessageFns<AuthRoleDeleteResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthRoleDeleteResponse() as any;
+      const message = { header: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1661,10 +1601,6 @@ export const AuthRoleDeleteResponse: MessageFns<AuthRoleDeleteResponse> = {
   },
 };
 
-function createBaseAuthRoleGrantPermissionRequest(): AuthRoleGrantPermissionRequest {
-  return { name: "", perm: undefined };
-}
-
 export const AuthRoleGrantPermissionRequest: MessageFns<AuthRoleGrantPermissionRequest> = {
   encode(message: AuthRoleGrantPermissionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -1685,9 +1621,11 @@ export const AuthRoleGrantPermissionRequest: MessageFns<AuthRoleGrantPermissionR
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthRoleGrantPermissionRequest() as any;
+      const message = { name: "", perm: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1718,10 +1656,6 @@ export const AuthRoleGrantPermissionRequest: MessageFns<AuthRoleGrantPermissionR
   },
 };
 
-function createBaseAuthRoleGrantPermissionResponse(): AuthRoleGrantPermissionResponse {
-  return { header: undefined };
-}
-
 export const AuthRoleGrantPermissionResponse: MessageFns<AuthRoleGrantPermissionResponse> = {
   encode(message: AuthRoleGrantPermissionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -1739,9 +1673,11 @@ export const AuthRoleGrantPermissionResponse: MessageFns<AuthRoleGrantPermission
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthRoleGrantPermissionResponse() as any;
+      const message = { header: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1763,10 +1699,6 @@ export const AuthRoleGrantPermissionResponse: MessageFns<AuthRoleGrantPermission
     }
   },
 };
-
-function createBaseAuthRoleRevokePermissionRequest(): AuthRoleRevokePermissionRequest {
-  return { role: "", key: noBytes, rangeEnd: noBytes };
-}
 
 export const AuthRoleRevokePermissionRequest: MessageFns<AuthRoleRevokePermissionRequest> = {
   encode(message: AuthRoleRevokePermissionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1791,9 +1723,11 @@ export const AuthRoleRevokePermissionRequest: MessageFns<AuthRoleRevokePermissio
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthRoleRevokePermissionRequest() as any;
+      const message = { role: "", key: noBytes, rangeEnd: noBytes } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1832,10 +1766,6 @@ export const AuthRoleRevokePermissionRequest: MessageFns<AuthRoleRevokePermissio
   },
 };
 
-function createBaseAuthRoleRevokePermissionResponse(): AuthRoleRevokePermissionResponse {
-  return { header: undefined };
-}
-
 export const AuthRoleRevokePermissionResponse: MessageFns<AuthRoleRevokePermissionResponse> = {
   encode(message: AuthRoleRevokePermissionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -1853,9 +1783,11 @@ export const AuthRoleRevokePermissionResponse: MessageFns<AuthRoleRevokePermissi
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthRoleRevokePermissionResponse() as any;
+      const message = { header: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

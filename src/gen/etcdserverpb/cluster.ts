@@ -63,10 +63,6 @@ export interface MemberPromoteRequest {
 export interface MemberPromoteResponse {
 }
 
-function createBaseMember(): Member {
-  return { ID: "0", name: "", peerURLs: [], clientURLs: [], isLearner: false };
-}
-
 export const Member: MessageFns<Member> = {
   encode(message: Member, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ID !== "0") {
@@ -96,9 +92,11 @@ export const Member: MessageFns<Member> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseMember() as any;
+      const message = { ID: "0", name: "", peerURLs: [], clientURLs: [], isLearner: false } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -153,10 +151,6 @@ export const Member: MessageFns<Member> = {
   },
 };
 
-function createBaseMemberListRequest(): MemberListRequest {
-  return { linearizable: false };
-}
-
 export const MemberListRequest: MessageFns<MemberListRequest> = {
   encode(message: MemberListRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.linearizable !== false) {
@@ -174,9 +168,11 @@ export const MemberListRequest: MessageFns<MemberListRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseMemberListRequest() as any;
+      const message = { linearizable: false } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -199,10 +195,6 @@ export const MemberListRequest: MessageFns<MemberListRequest> = {
   },
 };
 
-function createBaseMemberListResponse(): MemberListResponse {
-  return { header: undefined, members: [] };
-}
-
 export const MemberListResponse: MessageFns<MemberListResponse> = {
   encode(message: MemberListResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -223,9 +215,11 @@ export const MemberListResponse: MessageFns<MemberListResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseMemberListResponse() as any;
+      const message = { header: undefined, members: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -256,10 +250,6 @@ export const MemberListResponse: MessageFns<MemberListResponse> = {
   },
 };
 
-function createBaseMemberRemoveRequest(): MemberRemoveRequest {
-  return { ID: "0" };
-}
-
 export const MemberRemoveRequest: MessageFns<MemberRemoveRequest> = {
   encode(message: MemberRemoveRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ID !== "0") {
@@ -277,9 +267,11 @@ export const MemberRemoveRequest: MessageFns<MemberRemoveRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseMemberRemoveRequest() as any;
+      const message = { ID: "0" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -302,10 +294,6 @@ export const MemberRemoveRequest: MessageFns<MemberRemoveRequest> = {
   },
 };
 
-function createBaseMemberRemoveResponse(): MemberRemoveResponse {
-  return { header: undefined, members: [] };
-}
-
 export const MemberRemoveResponse: MessageFns<MemberRemoveResponse> = {
   encode(message: MemberRemoveResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -326,9 +314,11 @@ export const MemberRemoveResponse: MessageFns<MemberRemoveResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseMemberRemoveResponse() as any;
+      const message = { header: undefined, members: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -359,10 +349,6 @@ export const MemberRemoveResponse: MessageFns<MemberRemoveResponse> = {
   },
 };
 
-function createBaseMemberAddRequest(): MemberAddRequest {
-  return {};
-}
-
 export const MemberAddRequest: MessageFns<MemberAddRequest> = {
   encode(_: MemberAddRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -377,9 +363,11 @@ export const MemberAddRequest: MessageFns<MemberAddRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseMemberAddRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -393,10 +381,6 @@ export const MemberAddRequest: MessageFns<MemberAddRequest> = {
     }
   },
 };
-
-function createBaseMemberAddResponse(): MemberAddResponse {
-  return {};
-}
 
 export const MemberAddResponse: MessageFns<MemberAddResponse> = {
   encode(_: MemberAddResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -412,9 +396,11 @@ export const MemberAddResponse: MessageFns<MemberAddResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseMemberAddResponse() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -428,10 +414,6 @@ export const MemberAddResponse: MessageFns<MemberAddResponse> = {
     }
   },
 };
-
-function createBaseMemberUpdateRequest(): MemberUpdateRequest {
-  return {};
-}
 
 export const MemberUpdateRequest: MessageFns<MemberUpdateRequest> = {
   encode(_: MemberUpdateRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -447,9 +429,11 @@ export const MemberUpdateRequest: MessageFns<MemberUpdateRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseMemberUpdateRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -463,10 +447,6 @@ export const MemberUpdateRequest: MessageFns<MemberUpdateRequest> = {
     }
   },
 };
-
-function createBaseMemberUpdateResponse(): MemberUpdateResponse {
-  return {};
-}
 
 export const MemberUpdateResponse: MessageFns<MemberUpdateResponse> = {
   encode(_: MemberUpdateResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -482,9 +462,11 @@ export const MemberUpdateResponse: MessageFns<MemberUpdateResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseMemberUpdateResponse() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -498,10 +480,6 @@ export const MemberUpdateResponse: MessageFns<MemberUpdateResponse> = {
     }
   },
 };
-
-function createBaseMemberPromoteRequest(): MemberPromoteRequest {
-  return {};
-}
 
 export const MemberPromoteRequest: MessageFns<MemberPromoteRequest> = {
   encode(_: MemberPromoteRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -517,9 +495,11 @@ export const MemberPromoteRequest: MessageFns<MemberPromoteRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseMemberPromoteRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -533,10 +513,6 @@ export const MemberPromoteRequest: MessageFns<MemberPromoteRequest> = {
     }
   },
 };
-
-function createBaseMemberPromoteResponse(): MemberPromoteResponse {
-  return {};
-}
 
 export const MemberPromoteResponse: MessageFns<MemberPromoteResponse> = {
   encode(_: MemberPromoteResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -552,9 +528,11 @@ export const MemberPromoteResponse: MessageFns<MemberPromoteResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseMemberPromoteResponse() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {

@@ -76,10 +76,6 @@ export interface LeaseLeasesResponse {
   readonly leases: readonly LeaseStatus[];
 }
 
-function createBaseLeaseGrantRequest(): LeaseGrantRequest {
-  return { TTL: 0, ID: "0" };
-}
-
 export const LeaseGrantRequest: MessageFns<LeaseGrantRequest> = {
   encode(message: LeaseGrantRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.TTL !== 0) {
@@ -100,9 +96,11 @@ export const LeaseGrantRequest: MessageFns<LeaseGrantRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLeaseGrantRequest() as any;
+      const message = { TTL: 0, ID: "0" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -133,10 +131,6 @@ export const LeaseGrantRequest: MessageFns<LeaseGrantRequest> = {
   },
 };
 
-function createBaseLeaseGrantResponse(): LeaseGrantResponse {
-  return { header: undefined, ID: "0", TTL: 0, error: "" };
-}
-
 export const LeaseGrantResponse: MessageFns<LeaseGrantResponse> = {
   encode(message: LeaseGrantResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -163,9 +157,11 @@ export const LeaseGrantResponse: MessageFns<LeaseGrantResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLeaseGrantResponse() as any;
+      const message = { header: undefined, ID: "0", TTL: 0, error: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -212,10 +208,6 @@ export const LeaseGrantResponse: MessageFns<LeaseGrantResponse> = {
   },
 };
 
-function createBaseLeaseRevokeRequest(): LeaseRevokeRequest {
-  return { ID: "0" };
-}
-
 export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
   encode(message: LeaseRevokeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ID !== "0") {
@@ -233,9 +225,11 @@ export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLeaseRevokeRequest() as any;
+      const message = { ID: "0" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -258,10 +252,6 @@ export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
   },
 };
 
-function createBaseLeaseRevokeResponse(): LeaseRevokeResponse {
-  return { header: undefined };
-}
-
 export const LeaseRevokeResponse: MessageFns<LeaseRevokeResponse> = {
   encode(message: LeaseRevokeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -279,9 +269,11 @@ export const LeaseRevokeResponse: MessageFns<LeaseRevokeResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLeaseRevokeResponse() as any;
+      const message = { header: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -304,10 +296,6 @@ export const LeaseRevokeResponse: MessageFns<LeaseRevokeResponse> = {
   },
 };
 
-function createBaseLeaseKeepAliveRequest(): LeaseKeepAliveRequest {
-  return { ID: "0" };
-}
-
 export const LeaseKeepAliveRequest: MessageFns<LeaseKeepAliveRequest> = {
   encode(message: LeaseKeepAliveRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ID !== "0") {
@@ -325,9 +313,11 @@ export const LeaseKeepAliveRequest: MessageFns<LeaseKeepAliveRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLeaseKeepAliveRequest() as any;
+      const message = { ID: "0" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -349,10 +339,6 @@ export const LeaseKeepAliveRequest: MessageFns<LeaseKeepAliveRequest> = {
     }
   },
 };
-
-function createBaseLeaseKeepAliveResponse(): LeaseKeepAliveResponse {
-  return { header: undefined, ID: "0", TTL: 0 };
-}
 
 export const LeaseKeepAliveResponse: MessageFns<LeaseKeepAliveResponse> = {
   encode(message: LeaseKeepAliveResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -377,9 +363,11 @@ export const LeaseKeepAliveResponse: MessageFns<LeaseKeepAliveResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLeaseKeepAliveResponse() as any;
+      const message = { header: undefined, ID: "0", TTL: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -418,10 +406,6 @@ export const LeaseKeepAliveResponse: MessageFns<LeaseKeepAliveResponse> = {
   },
 };
 
-function createBaseLeaseTimeToLiveRequest(): LeaseTimeToLiveRequest {
-  return { ID: "0", keys: false };
-}
-
 export const LeaseTimeToLiveRequest: MessageFns<LeaseTimeToLiveRequest> = {
   encode(message: LeaseTimeToLiveRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ID !== "0") {
@@ -442,9 +426,11 @@ export const LeaseTimeToLiveRequest: MessageFns<LeaseTimeToLiveRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLeaseTimeToLiveRequest() as any;
+      const message = { ID: "0", keys: false } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -475,10 +461,6 @@ export const LeaseTimeToLiveRequest: MessageFns<LeaseTimeToLiveRequest> = {
   },
 };
 
-function createBaseLeaseTimeToLiveResponse(): LeaseTimeToLiveResponse {
-  return { header: undefined, ID: "0", TTL: 0, grantedTTL: 0, keys: [] };
-}
-
 export const LeaseTimeToLiveResponse: MessageFns<LeaseTimeToLiveResponse> = {
   encode(message: LeaseTimeToLiveResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -508,9 +490,11 @@ export const LeaseTimeToLiveResponse: MessageFns<LeaseTimeToLiveResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLeaseTimeToLiveResponse() as any;
+      const message = { header: undefined, ID: "0", TTL: 0, grantedTTL: 0, keys: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -565,10 +549,6 @@ export const LeaseTimeToLiveResponse: MessageFns<LeaseTimeToLiveResponse> = {
   },
 };
 
-function createBaseLeaseLeasesRequest(): LeaseLeasesRequest {
-  return {};
-}
-
 export const LeaseLeasesRequest: MessageFns<LeaseLeasesRequest> = {
   encode(_: LeaseLeasesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -583,9 +563,11 @@ export const LeaseLeasesRequest: MessageFns<LeaseLeasesRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLeaseLeasesRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -599,10 +581,6 @@ export const LeaseLeasesRequest: MessageFns<LeaseLeasesRequest> = {
     }
   },
 };
-
-function createBaseLeaseStatus(): LeaseStatus {
-  return { ID: "0" };
-}
 
 export const LeaseStatus: MessageFns<LeaseStatus> = {
   encode(message: LeaseStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -621,9 +599,11 @@ export const LeaseStatus: MessageFns<LeaseStatus> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLeaseStatus() as any;
+      const message = { ID: "0" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -646,10 +626,6 @@ export const LeaseStatus: MessageFns<LeaseStatus> = {
   },
 };
 
-function createBaseLeaseLeasesResponse(): LeaseLeasesResponse {
-  return { header: undefined, leases: [] };
-}
-
 export const LeaseLeasesResponse: MessageFns<LeaseLeasesResponse> = {
   encode(message: LeaseLeasesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -670,9 +646,11 @@ export const LeaseLeasesResponse: MessageFns<LeaseLeasesResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLeaseLeasesResponse() as any;
+      const message = { header: undefined, leases: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

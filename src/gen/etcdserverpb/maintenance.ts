@@ -134,10 +134,6 @@ export interface DowngradeRequest {
 export interface DowngradeResponse {
 }
 
-function createBaseAlarmRequest(): AlarmRequest {
-  return { action: 0, memberID: "0", alarm: 0 };
-}
-
 export const AlarmRequest: MessageFns<AlarmRequest> = {
   encode(message: AlarmRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.action !== 0) {
@@ -161,9 +157,11 @@ export const AlarmRequest: MessageFns<AlarmRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAlarmRequest() as any;
+      const message = { action: 0, memberID: "0", alarm: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -202,10 +200,6 @@ export const AlarmRequest: MessageFns<AlarmRequest> = {
   },
 };
 
-function createBaseAlarmMember(): AlarmMember {
-  return { memberID: "0", alarm: 0 };
-}
-
 export const AlarmMember: MessageFns<AlarmMember> = {
   encode(message: AlarmMember, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.memberID !== "0") {
@@ -226,9 +220,11 @@ export const AlarmMember: MessageFns<AlarmMember> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAlarmMember() as any;
+      const message = { memberID: "0", alarm: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -259,10 +255,6 @@ export const AlarmMember: MessageFns<AlarmMember> = {
   },
 };
 
-function createBaseAlarmResponse(): AlarmResponse {
-  return { header: undefined, alarms: [] };
-}
-
 export const AlarmResponse: MessageFns<AlarmResponse> = {
   encode(message: AlarmResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -283,9 +275,11 @@ export const AlarmResponse: MessageFns<AlarmResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAlarmResponse() as any;
+      const message = { header: undefined, alarms: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -316,10 +310,6 @@ export const AlarmResponse: MessageFns<AlarmResponse> = {
   },
 };
 
-function createBaseStatusRequest(): StatusRequest {
-  return {};
-}
-
 export const StatusRequest: MessageFns<StatusRequest> = {
   encode(_: StatusRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -334,9 +324,11 @@ export const StatusRequest: MessageFns<StatusRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseStatusRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -350,24 +342,6 @@ export const StatusRequest: MessageFns<StatusRequest> = {
     }
   },
 };
-
-function createBaseStatusResponse(): StatusResponse {
-  return {
-    header: undefined,
-    version: "",
-    dbSize: 0,
-    leader: "0",
-    raftIndex: 0,
-    raftTerm: 0,
-    raftAppliedIndex: 0,
-    errors: [],
-    dbSizeInUse: 0,
-    isLearner: false,
-    storageVersion: "",
-    dbSizeQuota: 0,
-    downgradeInfo: undefined,
-  };
-}
 
 export const StatusResponse: MessageFns<StatusResponse> = {
   encode(message: StatusResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -422,9 +396,25 @@ export const StatusResponse: MessageFns<StatusResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseStatusResponse() as any;
+      const message = {
+        header: undefined,
+        version: "",
+        dbSize: 0,
+        leader: "0",
+        raftIndex: 0,
+        raftTerm: 0,
+        raftAppliedIndex: 0,
+        errors: [],
+        dbSizeInUse: 0,
+        isLearner: false,
+        storageVersion: "",
+        dbSizeQuota: 0,
+        downgradeInfo: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -543,10 +533,6 @@ export const StatusResponse: MessageFns<StatusResponse> = {
   },
 };
 
-function createBaseDowngradeInfo(): DowngradeInfo {
-  return { enabled: false, targetVersion: "" };
-}
-
 export const DowngradeInfo: MessageFns<DowngradeInfo> = {
   encode(message: DowngradeInfo, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.enabled !== false) {
@@ -567,9 +553,11 @@ export const DowngradeInfo: MessageFns<DowngradeInfo> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseDowngradeInfo() as any;
+      const message = { enabled: false, targetVersion: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -600,10 +588,6 @@ export const DowngradeInfo: MessageFns<DowngradeInfo> = {
   },
 };
 
-function createBaseDefragmentRequest(): DefragmentRequest {
-  return {};
-}
-
 export const DefragmentRequest: MessageFns<DefragmentRequest> = {
   encode(_: DefragmentRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -618,9 +602,11 @@ export const DefragmentRequest: MessageFns<DefragmentRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseDefragmentRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -634,10 +620,6 @@ export const DefragmentRequest: MessageFns<DefragmentRequest> = {
     }
   },
 };
-
-function createBaseDefragmentResponse(): DefragmentResponse {
-  return { header: undefined };
-}
 
 export const DefragmentResponse: MessageFns<DefragmentResponse> = {
   encode(message: DefragmentResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -656,9 +638,11 @@ export const DefragmentResponse: MessageFns<DefragmentResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseDefragmentResponse() as any;
+      const message = { header: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -681,10 +665,6 @@ export const DefragmentResponse: MessageFns<DefragmentResponse> = {
   },
 };
 
-function createBaseHashRequest(): HashRequest {
-  return {};
-}
-
 export const HashRequest: MessageFns<HashRequest> = {
   encode(_: HashRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -699,9 +679,11 @@ export const HashRequest: MessageFns<HashRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseHashRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -715,10 +697,6 @@ export const HashRequest: MessageFns<HashRequest> = {
     }
   },
 };
-
-function createBaseHashResponse(): HashResponse {
-  return { header: undefined, hash: 0 };
-}
 
 export const HashResponse: MessageFns<HashResponse> = {
   encode(message: HashResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -740,9 +718,11 @@ export const HashResponse: MessageFns<HashResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseHashResponse() as any;
+      const message = { header: undefined, hash: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -773,10 +753,6 @@ export const HashResponse: MessageFns<HashResponse> = {
   },
 };
 
-function createBaseHashKVRequest(): HashKVRequest {
-  return { revision: 0 };
-}
-
 export const HashKVRequest: MessageFns<HashKVRequest> = {
   encode(message: HashKVRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -794,9 +770,11 @@ export const HashKVRequest: MessageFns<HashKVRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseHashKVRequest() as any;
+      const message = { revision: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -818,10 +796,6 @@ export const HashKVRequest: MessageFns<HashKVRequest> = {
     }
   },
 };
-
-function createBaseHashKVResponse(): HashKVResponse {
-  return { header: undefined, hash: 0, compactRevision: 0, hashRevision: 0 };
-}
 
 export const HashKVResponse: MessageFns<HashKVResponse> = {
   encode(message: HashKVResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -849,9 +823,11 @@ export const HashKVResponse: MessageFns<HashKVResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseHashKVResponse() as any;
+      const message = { header: undefined, hash: 0, compactRevision: 0, hashRevision: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -898,10 +874,6 @@ export const HashKVResponse: MessageFns<HashKVResponse> = {
   },
 };
 
-function createBaseMoveLeaderRequest(): MoveLeaderRequest {
-  return { targetID: "0" };
-}
-
 export const MoveLeaderRequest: MessageFns<MoveLeaderRequest> = {
   encode(message: MoveLeaderRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.targetID !== "0") {
@@ -919,9 +891,11 @@ export const MoveLeaderRequest: MessageFns<MoveLeaderRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseMoveLeaderRequest() as any;
+      const message = { targetID: "0" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -944,10 +918,6 @@ export const MoveLeaderRequest: MessageFns<MoveLeaderRequest> = {
   },
 };
 
-function createBaseMoveLeaderResponse(): MoveLeaderResponse {
-  return { header: undefined };
-}
-
 export const MoveLeaderResponse: MessageFns<MoveLeaderResponse> = {
   encode(message: MoveLeaderResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -965,9 +935,11 @@ export const MoveLeaderResponse: MessageFns<MoveLeaderResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseMoveLeaderResponse() as any;
+      const message = { header: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -990,10 +962,6 @@ export const MoveLeaderResponse: MessageFns<MoveLeaderResponse> = {
   },
 };
 
-function createBaseSnapshotRequest(): SnapshotRequest {
-  return {};
-}
-
 export const SnapshotRequest: MessageFns<SnapshotRequest> = {
   encode(_: SnapshotRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1008,9 +976,11 @@ export const SnapshotRequest: MessageFns<SnapshotRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSnapshotRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1024,10 +994,6 @@ export const SnapshotRequest: MessageFns<SnapshotRequest> = {
     }
   },
 };
-
-function createBaseSnapshotResponse(): SnapshotResponse {
-  return { header: undefined, remainingBytes: 0, blob: noBytes, version: "" };
-}
 
 export const SnapshotResponse: MessageFns<SnapshotResponse> = {
   encode(message: SnapshotResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1055,9 +1021,11 @@ export const SnapshotResponse: MessageFns<SnapshotResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSnapshotResponse() as any;
+      const message = { header: undefined, remainingBytes: 0, blob: noBytes, version: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1104,10 +1072,6 @@ export const SnapshotResponse: MessageFns<SnapshotResponse> = {
   },
 };
 
-function createBaseDowngradeRequest(): DowngradeRequest {
-  return {};
-}
-
 export const DowngradeRequest: MessageFns<DowngradeRequest> = {
   encode(_: DowngradeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1122,9 +1086,11 @@ export const DowngradeRequest: MessageFns<DowngradeRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseDowngradeRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1138,10 +1104,6 @@ export const DowngradeRequest: MessageFns<DowngradeRequest> = {
     }
   },
 };
-
-function createBaseDowngradeResponse(): DowngradeResponse {
-  return {};
-}
 
 export const DowngradeResponse: MessageFns<DowngradeResponse> = {
   encode(_: DowngradeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1157,9 +1119,11 @@ export const DowngradeResponse: MessageFns<DowngradeResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseDowngradeResponse() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {

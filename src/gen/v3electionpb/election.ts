@@ -69,10 +69,6 @@ export interface ResignResponse {
   readonly header: ResponseHeader | undefined;
 }
 
-function createBaseCampaignRequest(): CampaignRequest {
-  return { name: noBytes, lease: "0", value: noBytes };
-}
-
 export const CampaignRequest: MessageFns<CampaignRequest> = {
   encode(message: CampaignRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name.length !== 0) {
@@ -96,9 +92,11 @@ export const CampaignRequest: MessageFns<CampaignRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseCampaignRequest() as any;
+      const message = { name: noBytes, lease: "0", value: noBytes } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -137,10 +135,6 @@ export const CampaignRequest: MessageFns<CampaignRequest> = {
   },
 };
 
-function createBaseCampaignResponse(): CampaignResponse {
-  return { header: undefined, leader: undefined };
-}
-
 export const CampaignResponse: MessageFns<CampaignResponse> = {
   encode(message: CampaignResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -161,9 +155,11 @@ export const CampaignResponse: MessageFns<CampaignResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseCampaignResponse() as any;
+      const message = { header: undefined, leader: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -194,10 +190,6 @@ export const CampaignResponse: MessageFns<CampaignResponse> = {
   },
 };
 
-function createBaseLeaderKey(): LeaderKey {
-  return { name: noBytes, key: noBytes, rev: 0, lease: "0" };
-}
-
 export const LeaderKey: MessageFns<LeaderKey> = {
   encode(message: LeaderKey, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name.length !== 0) {
@@ -224,9 +216,11 @@ export const LeaderKey: MessageFns<LeaderKey> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLeaderKey() as any;
+      const message = { name: noBytes, key: noBytes, rev: 0, lease: "0" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -273,10 +267,6 @@ export const LeaderKey: MessageFns<LeaderKey> = {
   },
 };
 
-function createBaseProclaimRequest(): ProclaimRequest {
-  return { leader: undefined, value: noBytes };
-}
-
 export const ProclaimRequest: MessageFns<ProclaimRequest> = {
   encode(message: ProclaimRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.leader !== undefined) {
@@ -297,9 +287,11 @@ export const ProclaimRequest: MessageFns<ProclaimRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseProclaimRequest() as any;
+      const message = { leader: undefined, value: noBytes } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -330,10 +322,6 @@ export const ProclaimRequest: MessageFns<ProclaimRequest> = {
   },
 };
 
-function createBaseProclaimResponse(): ProclaimResponse {
-  return { header: undefined };
-}
-
 export const ProclaimResponse: MessageFns<ProclaimResponse> = {
   encode(message: ProclaimResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -351,9 +339,11 @@ export const ProclaimResponse: MessageFns<ProclaimResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseProclaimResponse() as any;
+      const message = { header: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -376,10 +366,6 @@ export const ProclaimResponse: MessageFns<ProclaimResponse> = {
   },
 };
 
-function createBaseLeaderRequest(): LeaderRequest {
-  return { name: noBytes };
-}
-
 export const LeaderRequest: MessageFns<LeaderRequest> = {
   encode(message: LeaderRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name.length !== 0) {
@@ -397,9 +383,11 @@ export const LeaderRequest: MessageFns<LeaderRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLeaderRequest() as any;
+      const message = { name: noBytes } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -422,10 +410,6 @@ export const LeaderRequest: MessageFns<LeaderRequest> = {
   },
 };
 
-function createBaseLeaderResponse(): LeaderResponse {
-  return { header: undefined, kv: undefined };
-}
-
 export const LeaderResponse: MessageFns<LeaderResponse> = {
   encode(message: LeaderResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -446,9 +430,11 @@ export const LeaderResponse: MessageFns<LeaderResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLeaderResponse() as any;
+      const message = { header: undefined, kv: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -479,10 +465,6 @@ export const LeaderResponse: MessageFns<LeaderResponse> = {
   },
 };
 
-function createBaseResignRequest(): ResignRequest {
-  return { leader: undefined };
-}
-
 export const ResignRequest: MessageFns<ResignRequest> = {
   encode(message: ResignRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.leader !== undefined) {
@@ -500,9 +482,11 @@ export const ResignRequest: MessageFns<ResignRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseResignRequest() as any;
+      const message = { leader: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -525,10 +509,6 @@ export const ResignRequest: MessageFns<ResignRequest> = {
   },
 };
 
-function createBaseResignResponse(): ResignResponse {
-  return { header: undefined };
-}
-
 export const ResignResponse: MessageFns<ResignResponse> = {
   encode(message: ResignResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -546,9 +526,11 @@ export const ResignResponse: MessageFns<ResignResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseResignResponse() as any;
+      const message = { header: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { gunzipSync, inflateSync } from 'node:zlib';
 import { status } from '@grpc/grpc-js';
-import { copyOf } from '../../base/bytes.js';
+import { copyOf, uint32At } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { messageBytesMax } from '../../base/limits.js';
 import type { Connection } from '../../rpc/call.js';
@@ -192,7 +192,7 @@ class Requests implements Arrival, StreamOwner {
 
   /** A message that is too large is refused by its head, before its bytes are kept. */
   #lengthAt(bytes: Buffer, head: number): number {
-    const length = bytes.readUInt32BE(head + 1);
+    const length = uint32At(bytes, head + 1);
     if (length <= this.#bytesMax) return length;
     if (this.#method.kind === 'unary' && this.#method.limit && length <= messageBytesMax) {
       throw this.#method.limit.refusal(length, bytes.subarray(head + messageHeadBytes));

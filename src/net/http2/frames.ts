@@ -1,3 +1,4 @@
+import { uint32At } from '../../base/bytes.js';
 import { FrameCutter } from '../socket/frame-cutter.js';
 
 /** Numbers of HTTP/2 (RFC 9113). */
@@ -79,7 +80,7 @@ export class FrameReader extends FrameCutter {
     const { bytes, head } = this;
     this.type = bytes[head + 3] ?? 0;
     this.flags = bytes[head + 4] ?? 0;
-    this.streamId = bytes.readUInt32BE(head + 5) & 0x7fff_ffff;
+    this.streamId = uint32At(bytes, head + 5) & 0x7fff_ffff;
     return true;
   }
 
@@ -94,7 +95,7 @@ export class FrameReader extends FrameCutter {
 }
 
 function lengthAt(bytes: Buffer, head: number): number {
-  const length = bytes.readUInt32BE(head) >>> 8;
+  const length = uint32At(bytes, head) >>> 8;
   if (length <= frameBytesDefault) return length;
   const message = `a frame has ${length} bytes and the limit is ${frameBytesDefault}`;
   throw new ConnectionError(errorCode.frameSize, message);

@@ -1,4 +1,4 @@
-import { setUint32 } from '../../base/bytes.js';
+import { partOf, setUint32 } from '../../base/bytes.js';
 import { flag, frameBytesDefault, frameHeadBytes, frameType } from './frames.js';
 
 const firstBytes = 1 << 10;
@@ -33,7 +33,7 @@ export class Output {
 
   /** All frames since the last call, in a buffer that `reuse` may give back. */
   take(): Buffer {
-    const bytes = this.#room.subarray(0, this.#filled);
+    const bytes = partOf(this.#room, 0, this.#filled);
     this.#filled = 0;
     return bytes;
   }

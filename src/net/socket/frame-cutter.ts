@@ -1,4 +1,4 @@
-import { asBuffer } from '../../base/bytes.js';
+import { asBuffer, partOf } from '../../base/bytes.js';
 import { GatheredBytes } from '../../base/gathered-bytes.js';
 
 const nothing: Buffer = Buffer.alloc(0);
@@ -32,7 +32,7 @@ export class FrameCutter {
 
   /** Not a copy. */
   get payload(): Buffer {
-    return this.bytes.subarray(this.begin, this.end);
+    return partOf(this.bytes, this.begin, this.end);
   }
 
   /** Memory for an incomplete frame. */
@@ -58,7 +58,7 @@ export class FrameCutter {
     const chunk = this.#chunk;
     const begun = this.#begun;
     const at = this.#at;
-    if (begun.byteLength === 0 && chunk.length - at >= this.#headBytes) {
+    if (chunk.length - at >= this.#headBytes && begun.byteLength === 0) {
       const end = at + this.#headBytes + this.#lengthAt(chunk, at);
       if (end <= chunk.length) {
         this.#at = end;

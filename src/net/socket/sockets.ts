@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { writevSync } from 'node:fs';
 import { Socket, type SocketConstructorOpts } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { copyOf } from '../../base/bytes.js';
+import { copyOf, partOf } from '../../base/bytes.js';
 
 /*
  * All connections of frames and of HTTP/2 read into one piece of memory. If each read of a small message got 64 KiB of its own, as it usually
@@ -33,7 +33,7 @@ export function takeOver(socket: Socket, take: TakeChunk): Socket {
   internal._handle = null;
   socket.destroy();
   const callback = (bytes: number): boolean => {
-    take(memory.subarray(0, bytes));
+    take(partOf(memory, 0, bytes));
     return true;
   };
   const onread = { buffer: memory, callback };

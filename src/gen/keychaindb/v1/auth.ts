@@ -147,10 +147,6 @@ export interface EnableAuth {
 export interface DisableAuth {
 }
 
-function createBaseAuthState(): AuthState {
-  return { revision: 0, enabled: false, tokenKey: noBytes, users: [], roles: [] };
-}
-
 export const AuthState: MessageFns<AuthState> = {
   encode(message: AuthState, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -180,9 +176,11 @@ export const AuthState: MessageFns<AuthState> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthState() as any;
+      const message = { revision: 0, enabled: false, tokenKey: noBytes, users: [], roles: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -237,10 +235,6 @@ export const AuthState: MessageFns<AuthState> = {
   },
 };
 
-function createBaseUser(): User {
-  return { name: "", password: undefined, since: 0, roles: [] };
-}
-
 export const User: MessageFns<User> = {
   encode(message: User, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -267,9 +261,11 @@ export const User: MessageFns<User> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseUser() as any;
+      const message = { name: "", password: undefined, since: 0, roles: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -316,10 +312,6 @@ export const User: MessageFns<User> = {
   },
 };
 
-function createBaseRole(): Role {
-  return { name: "", permissions: [] };
-}
-
 export const Role: MessageFns<Role> = {
   encode(message: Role, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -340,9 +332,11 @@ export const Role: MessageFns<Role> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRole() as any;
+      const message = { name: "", permissions: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -373,10 +367,6 @@ export const Role: MessageFns<Role> = {
   },
 };
 
-function createBasePermission(): Permission {
-  return { access: 0, from: noBytes, to: undefined };
-}
-
 export const Permission: MessageFns<Permission> = {
   encode(message: Permission, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.access !== 0) {
@@ -400,9 +390,11 @@ export const Permission: MessageFns<Permission> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBasePermission() as any;
+      const message = { access: 0, from: noBytes, to: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -441,10 +433,6 @@ export const Permission: MessageFns<Permission> = {
   },
 };
 
-function createBasePasswordHash(): PasswordHash {
-  return { salt: undefined, keyHash: noBytes };
-}
-
 export const PasswordHash: MessageFns<PasswordHash> = {
   encode(message: PasswordHash, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.salt !== undefined) {
@@ -465,9 +453,11 @@ export const PasswordHash: MessageFns<PasswordHash> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBasePasswordHash() as any;
+      const message = { salt: undefined, keyHash: noBytes } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -498,10 +488,6 @@ export const PasswordHash: MessageFns<PasswordHash> = {
   },
 };
 
-function createBasePasswordSalt(): PasswordSalt {
-  return { salt: noBytes, cost: 0, blockSize: 0, parallel: 0 };
-}
-
 export const PasswordSalt: MessageFns<PasswordSalt> = {
   encode(message: PasswordSalt, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.salt.length !== 0) {
@@ -528,9 +514,11 @@ export const PasswordSalt: MessageFns<PasswordSalt> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBasePasswordSalt() as any;
+      const message = { salt: noBytes, cost: 0, blockSize: 0, parallel: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -577,10 +565,6 @@ export const PasswordSalt: MessageFns<PasswordSalt> = {
   },
 };
 
-function createBaseNewPassword(): NewPassword {
-  return { text: "", hash: undefined };
-}
-
 export const NewPassword: MessageFns<NewPassword> = {
   encode(message: NewPassword, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.text !== "") {
@@ -601,9 +585,11 @@ export const NewPassword: MessageFns<NewPassword> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseNewPassword() as any;
+      const message = { text: "", hash: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -633,10 +619,6 @@ export const NewPassword: MessageFns<NewPassword> = {
     }
   },
 };
-
-function createBaseAuthChange(): AuthChange {
-  return { change: undefined };
-}
 
 export const AuthChange: MessageFns<AuthChange> = {
   encode(message: AuthChange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -687,9 +669,11 @@ export const AuthChange: MessageFns<AuthChange> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthChange() as any;
+      const message = { change: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -792,10 +776,6 @@ export const AuthChange: MessageFns<AuthChange> = {
   },
 };
 
-function createBaseAddUser(): AddUser {
-  return { name: "", password: undefined };
-}
-
 export const AddUser: MessageFns<AddUser> = {
   encode(message: AddUser, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -816,9 +796,11 @@ export const AddUser: MessageFns<AddUser> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAddUser() as any;
+      const message = { name: "", password: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -849,10 +831,6 @@ export const AddUser: MessageFns<AddUser> = {
   },
 };
 
-function createBaseRemoveUser(): RemoveUser {
-  return { name: "" };
-}
-
 export const RemoveUser: MessageFns<RemoveUser> = {
   encode(message: RemoveUser, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -870,9 +848,11 @@ export const RemoveUser: MessageFns<RemoveUser> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRemoveUser() as any;
+      const message = { name: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -894,10 +874,6 @@ export const RemoveUser: MessageFns<RemoveUser> = {
     }
   },
 };
-
-function createBaseSetPassword(): SetPassword {
-  return { name: "", password: undefined };
-}
 
 export const SetPassword: MessageFns<SetPassword> = {
   encode(message: SetPassword, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -919,9 +895,11 @@ export const SetPassword: MessageFns<SetPassword> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSetPassword() as any;
+      const message = { name: "", password: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -952,10 +930,6 @@ export const SetPassword: MessageFns<SetPassword> = {
   },
 };
 
-function createBaseGrantRole(): GrantRole {
-  return { user: "", role: "" };
-}
-
 export const GrantRole: MessageFns<GrantRole> = {
   encode(message: GrantRole, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.user !== "") {
@@ -976,9 +950,11 @@ export const GrantRole: MessageFns<GrantRole> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseGrantRole() as any;
+      const message = { user: "", role: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1008,10 +984,6 @@ export const GrantRole: MessageFns<GrantRole> = {
     }
   },
 };
-
-function createBaseRevokeRole(): RevokeRole {
-  return { user: "", role: "" };
-}
 
 export const RevokeRole: MessageFns<RevokeRole> = {
   encode(message: RevokeRole, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1033,9 +1005,11 @@ export const RevokeRole: MessageFns<RevokeRole> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRevokeRole() as any;
+      const message = { user: "", role: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1066,10 +1040,6 @@ export const RevokeRole: MessageFns<RevokeRole> = {
   },
 };
 
-function createBaseAddRole(): AddRole {
-  return { name: "" };
-}
-
 export const AddRole: MessageFns<AddRole> = {
   encode(message: AddRole, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -1087,9 +1057,11 @@ export const AddRole: MessageFns<AddRole> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAddRole() as any;
+      const message = { name: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1111,10 +1083,6 @@ export const AddRole: MessageFns<AddRole> = {
     }
   },
 };
-
-function createBaseRemoveRole(): RemoveRole {
-  return { name: "" };
-}
 
 export const RemoveRole: MessageFns<RemoveRole> = {
   encode(message: RemoveRole, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1133,9 +1101,11 @@ export const RemoveRole: MessageFns<RemoveRole> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRemoveRole() as any;
+      const message = { name: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1157,10 +1127,6 @@ export const RemoveRole: MessageFns<RemoveRole> = {
     }
   },
 };
-
-function createBaseGrantPermission(): GrantPermission {
-  return { role: "", permission: undefined };
-}
 
 export const GrantPermission: MessageFns<GrantPermission> = {
   encode(message: GrantPermission, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1182,9 +1148,11 @@ export const GrantPermission: MessageFns<GrantPermission> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseGrantPermission() as any;
+      const message = { role: "", permission: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1215,10 +1183,6 @@ export const GrantPermission: MessageFns<GrantPermission> = {
   },
 };
 
-function createBaseRevokePermission(): RevokePermission {
-  return { role: "", from: noBytes, to: undefined };
-}
-
 export const RevokePermission: MessageFns<RevokePermission> = {
   encode(message: RevokePermission, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.role !== "") {
@@ -1242,9 +1206,11 @@ export const RevokePermission: MessageFns<RevokePermission> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRevokePermission() as any;
+      const message = { role: "", from: noBytes, to: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1283,10 +1249,6 @@ export const RevokePermission: MessageFns<RevokePermission> = {
   },
 };
 
-function createBaseEnableAuth(): EnableAuth {
-  return { tokenKey: noBytes };
-}
-
 export const EnableAuth: MessageFns<EnableAuth> = {
   encode(message: EnableAuth, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.tokenKey.length !== 0) {
@@ -1304,9 +1266,11 @@ export const EnableAuth: MessageFns<EnableAuth> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseEnableAuth() as any;
+      const message = { tokenKey: noBytes } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1329,10 +1293,6 @@ export const EnableAuth: MessageFns<EnableAuth> = {
   },
 };
 
-function createBaseDisableAuth(): DisableAuth {
-  return {};
-}
-
 export const DisableAuth: MessageFns<DisableAuth> = {
   encode(_: DisableAuth, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1347,9 +1307,11 @@ export const DisableAuth: MessageFns<DisableAuth> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseDisableAuth() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {

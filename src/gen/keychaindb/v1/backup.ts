@@ -78,10 +78,6 @@ export interface ArchiveSnapshotEnd {
   readonly fingerprint?: number | undefined;
 }
 
-function createBaseSnapshotPart(): SnapshotPart {
-  return { part: undefined };
-}
-
 export const SnapshotPart: MessageFns<SnapshotPart> = {
   encode(message: SnapshotPart, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.part?.$case) {
@@ -110,9 +106,11 @@ export const SnapshotPart: MessageFns<SnapshotPart> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSnapshotPart() as any;
+      const message = { part: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -159,10 +157,6 @@ export const SnapshotPart: MessageFns<SnapshotPart> = {
   },
 };
 
-function createBaseSnapshotBegin(): SnapshotBegin {
-  return { clusterId: noBytes, version: "", strictFlags: undefined };
-}
-
 export const SnapshotBegin: MessageFns<SnapshotBegin> = {
   encode(message: SnapshotBegin, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.clusterId.length !== 0) {
@@ -186,9 +180,11 @@ export const SnapshotBegin: MessageFns<SnapshotBegin> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSnapshotBegin() as any;
+      const message = { clusterId: noBytes, version: "", strictFlags: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -227,10 +223,6 @@ export const SnapshotBegin: MessageFns<SnapshotBegin> = {
   },
 };
 
-function createBaseSavedKeys(): SavedKeys {
-  return { put: [], deleted: [] };
-}
-
 export const SavedKeys: MessageFns<SavedKeys> = {
   encode(message: SavedKeys, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.put) {
@@ -251,9 +243,11 @@ export const SavedKeys: MessageFns<SavedKeys> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSavedKeys() as any;
+      const message = { put: [], deleted: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -284,10 +278,6 @@ export const SavedKeys: MessageFns<SavedKeys> = {
   },
 };
 
-function createBaseSavedOthers(): SavedOthers {
-  return { leases: [], users: undefined };
-}
-
 export const SavedOthers: MessageFns<SavedOthers> = {
   encode(message: SavedOthers, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.leases) {
@@ -308,9 +298,11 @@ export const SavedOthers: MessageFns<SavedOthers> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSavedOthers() as any;
+      const message = { leases: [], users: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -341,10 +333,6 @@ export const SavedOthers: MessageFns<SavedOthers> = {
   },
 };
 
-function createBaseSavedLease(): SavedLease {
-  return { id: "0", ttlSeconds: 0 };
-}
-
 export const SavedLease: MessageFns<SavedLease> = {
   encode(message: SavedLease, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
@@ -365,9 +353,11 @@ export const SavedLease: MessageFns<SavedLease> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSavedLease() as any;
+      const message = { id: "0", ttlSeconds: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -397,10 +387,6 @@ export const SavedLease: MessageFns<SavedLease> = {
     }
   },
 };
-
-function createBaseSnapshotEnd(): SnapshotEnd {
-  return { revision: 0, keys: 0, leases: 0, users: 0, at: 0, mayBeBehind: undefined };
-}
 
 export const SnapshotEnd: MessageFns<SnapshotEnd> = {
   encode(message: SnapshotEnd, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -434,9 +420,11 @@ export const SnapshotEnd: MessageFns<SnapshotEnd> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSnapshotEnd() as any;
+      const message = { revision: 0, keys: 0, leases: 0, users: 0, at: 0, mayBeBehind: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -499,10 +487,6 @@ export const SnapshotEnd: MessageFns<SnapshotEnd> = {
   },
 };
 
-function createBaseArchiveSegment(): ArchiveSegment {
-  return { previousFingerprint: undefined, beginsRun: false, blocks: [] };
-}
-
 export const ArchiveSegment: MessageFns<ArchiveSegment> = {
   encode(message: ArchiveSegment, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.previousFingerprint !== undefined) {
@@ -526,9 +510,11 @@ export const ArchiveSegment: MessageFns<ArchiveSegment> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseArchiveSegment() as any;
+      const message = { previousFingerprint: undefined, beginsRun: false, blocks: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 13) {
@@ -567,10 +553,6 @@ export const ArchiveSegment: MessageFns<ArchiveSegment> = {
   },
 };
 
-function createBaseArchiveSnapshotEnd(): ArchiveSnapshotEnd {
-  return { generation: 0, fingerprint: undefined };
-}
-
 export const ArchiveSnapshotEnd: MessageFns<ArchiveSnapshotEnd> = {
   encode(message: ArchiveSnapshotEnd, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.generation !== 0) {
@@ -591,9 +573,11 @@ export const ArchiveSnapshotEnd: MessageFns<ArchiveSnapshotEnd> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseArchiveSnapshotEnd() as any;
+      const message = { generation: 0, fingerprint: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {

@@ -291,10 +291,6 @@ export interface InspectResponse {
   readonly hashedAt: EntryId | undefined;
 }
 
-function createBaseNodeName(): NodeName {
-  return { id: "", incarnation: 0 };
-}
-
 export const NodeName: MessageFns<NodeName> = {
   encode(message: NodeName, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
@@ -315,9 +311,11 @@ export const NodeName: MessageFns<NodeName> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseNodeName() as any;
+      const message = { id: "", incarnation: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -347,10 +345,6 @@ export const NodeName: MessageFns<NodeName> = {
     }
   },
 };
-
-function createBaseHeader(): Header {
-  return { chainId: 0, lineage: 0, epoch: 0, from: undefined, to: undefined, seenEpoch: 0 };
-}
 
 export const Header: MessageFns<Header> = cachedCodec<Header>({
   encode(message: Header, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -384,9 +378,11 @@ export const Header: MessageFns<Header> = cachedCodec<Header>({
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseHeader() as any;
+      const message = { chainId: 0, lineage: 0, epoch: 0, from: undefined, to: undefined, seenEpoch: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -449,10 +445,6 @@ export const Header: MessageFns<Header> = cachedCodec<Header>({
   },
 });
 
-function createBaseFollowUp(): FollowUp {
-  return { header: undefined, dial: 0, message: undefined };
-}
-
 export const FollowUp: MessageFns<FollowUp> = {
   encode(message: FollowUp, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -481,9 +473,11 @@ export const FollowUp: MessageFns<FollowUp> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseFollowUp() as any;
+      const message = { header: undefined, dial: 0, message: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -530,10 +524,6 @@ export const FollowUp: MessageFns<FollowUp> = {
   },
 };
 
-function createBaseFollowHello(): FollowHello {
-  return { ends: [], watermark: undefined, spare: undefined };
-}
-
 export const FollowHello: MessageFns<FollowHello> = {
   encode(message: FollowHello, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.ends) {
@@ -557,9 +547,11 @@ export const FollowHello: MessageFns<FollowHello> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseFollowHello() as any;
+      const message = { ends: [], watermark: undefined, spare: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -598,10 +590,6 @@ export const FollowHello: MessageFns<FollowHello> = {
   },
 };
 
-function createBaseFollowAck(): FollowAck {
-  return { synced: undefined, watermark: undefined, snapshotChunks: 0 };
-}
-
 export const FollowAck: MessageFns<FollowAck> = {
   encode(message: FollowAck, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.synced !== undefined) {
@@ -625,9 +613,11 @@ export const FollowAck: MessageFns<FollowAck> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseFollowAck() as any;
+      const message = { synced: undefined, watermark: undefined, snapshotChunks: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -665,19 +655,6 @@ export const FollowAck: MessageFns<FollowAck> = {
     }
   },
 };
-
-function createBaseFollowDown(): FollowDown {
-  return {
-    header: undefined,
-    dial: 0,
-    common: undefined,
-    syncedThrough: undefined,
-    watermark: undefined,
-    items: [],
-    snapshot: undefined,
-    damaged: undefined,
-  };
-}
 
 export const FollowDown: MessageFns<FollowDown> = {
   encode(message: FollowDown, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -717,9 +694,20 @@ export const FollowDown: MessageFns<FollowDown> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseFollowDown() as any;
+      const message = {
+        header: undefined,
+        dial: 0,
+        common: undefined,
+        syncedThrough: undefined,
+        watermark: undefined,
+        items: [],
+        snapshot: undefined,
+        damaged: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -798,10 +786,6 @@ export const FollowDown: MessageFns<FollowDown> = {
   },
 };
 
-function createBaseCatchUp(): CatchUp {
-  return { item: undefined };
-}
-
 export const CatchUp: MessageFns<CatchUp> = {
   encode(message: CatchUp, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.item?.$case) {
@@ -824,9 +808,11 @@ export const CatchUp: MessageFns<CatchUp> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseCatchUp() as any;
+      const message = { item: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -856,10 +842,6 @@ export const CatchUp: MessageFns<CatchUp> = {
     }
   },
 };
-
-function createBasePeerMessage(): PeerMessage {
-  return { header: undefined, message: undefined };
-}
 
 export const PeerMessage: MessageFns<PeerMessage> = {
   encode(message: PeerMessage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -928,9 +910,11 @@ export const PeerMessage: MessageFns<PeerMessage> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBasePeerMessage() as any;
+      const message = { header: undefined, message: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1081,10 +1065,6 @@ export const PeerMessage: MessageFns<PeerMessage> = {
   },
 };
 
-function createBaseTokensUsed(): TokensUsed {
-  return { uses: [] };
-}
-
 export const TokensUsed: MessageFns<TokensUsed> = {
   encode(message: TokensUsed, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.uses) {
@@ -1102,9 +1082,11 @@ export const TokensUsed: MessageFns<TokensUsed> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTokensUsed() as any;
+      const message = { uses: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1126,10 +1108,6 @@ export const TokensUsed: MessageFns<TokensUsed> = {
     }
   },
 };
-
-function createBaseTokenUse(): TokenUse {
-  return { id: "", neededUntil: 0, expiresAt: 0 };
-}
 
 export const TokenUse: MessageFns<TokenUse> = {
   encode(message: TokenUse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1154,9 +1132,11 @@ export const TokenUse: MessageFns<TokenUse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTokenUse() as any;
+      const message = { id: "", neededUntil: 0, expiresAt: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1195,10 +1175,6 @@ export const TokenUse: MessageFns<TokenUse> = {
   },
 };
 
-function createBasePromiseRequest(): PromiseRequest {
-  return { readLeaseMs: 0, nonce: 0 };
-}
-
 export const PromiseRequest: MessageFns<PromiseRequest> = {
   encode(message: PromiseRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.readLeaseMs !== 0) {
@@ -1219,9 +1195,11 @@ export const PromiseRequest: MessageFns<PromiseRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBasePromiseRequest() as any;
+      const message = { readLeaseMs: 0, nonce: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1252,10 +1230,6 @@ export const PromiseRequest: MessageFns<PromiseRequest> = {
   },
 };
 
-function createBasePromiseGrant(): PromiseGrant {
-  return { nonce: 0, diskRoomBytes: undefined };
-}
-
 export const PromiseGrant: MessageFns<PromiseGrant> = {
   encode(message: PromiseGrant, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.nonce !== 0) {
@@ -1276,9 +1250,11 @@ export const PromiseGrant: MessageFns<PromiseGrant> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBasePromiseGrant() as any;
+      const message = { nonce: 0, diskRoomBytes: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1309,10 +1285,6 @@ export const PromiseGrant: MessageFns<PromiseGrant> = {
   },
 };
 
-function createBaseWatermarkQuery(): WatermarkQuery {
-  return { nonce: 0 };
-}
-
 export const WatermarkQuery: MessageFns<WatermarkQuery> = {
   encode(message: WatermarkQuery, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.nonce !== 0) {
@@ -1330,9 +1302,11 @@ export const WatermarkQuery: MessageFns<WatermarkQuery> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseWatermarkQuery() as any;
+      const message = { nonce: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1355,10 +1329,6 @@ export const WatermarkQuery: MessageFns<WatermarkQuery> = {
   },
 };
 
-function createBaseWatermarkAnswer(): WatermarkAnswer {
-  return { nonce: 0, watermark: undefined };
-}
-
 export const WatermarkAnswer: MessageFns<WatermarkAnswer> = {
   encode(message: WatermarkAnswer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.nonce !== 0) {
@@ -1379,9 +1349,11 @@ export const WatermarkAnswer: MessageFns<WatermarkAnswer> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseWatermarkAnswer() as any;
+      const message = { nonce: 0, watermark: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1412,10 +1384,6 @@ export const WatermarkAnswer: MessageFns<WatermarkAnswer> = {
   },
 };
 
-function createBaseStateQuery(): StateQuery {
-  return { nonce: 0, from: noBytes, to: noBytes, atLeast: undefined };
-}
-
 export const StateQuery: MessageFns<StateQuery> = {
   encode(message: StateQuery, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.nonce !== 0) {
@@ -1442,9 +1410,11 @@ export const StateQuery: MessageFns<StateQuery> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseStateQuery() as any;
+      const message = { nonce: 0, from: noBytes, to: noBytes, atLeast: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1491,10 +1461,6 @@ export const StateQuery: MessageFns<StateQuery> = {
   },
 };
 
-function createBaseStateAnswer(): StateAnswer {
-  return { nonce: 0, at: undefined, to: noBytes, hash: "", selfCheck: undefined, abstains: undefined };
-}
-
 export const StateAnswer: MessageFns<StateAnswer> = {
   encode(message: StateAnswer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.nonce !== 0) {
@@ -1527,9 +1493,11 @@ export const StateAnswer: MessageFns<StateAnswer> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseStateAnswer() as any;
+      const message = { nonce: 0, at: undefined, to: noBytes, hash: "", selfCheck: undefined, abstains: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1592,18 +1560,6 @@ export const StateAnswer: MessageFns<StateAnswer> = {
   },
 };
 
-function createBaseDisputed(): Disputed {
-  return {
-    from: noBytes,
-    to: noBytes,
-    epoch: 0,
-    voters: [],
-    allies: [],
-    rivals: [],
-    chosen: false,
-  };
-}
-
 export const Disputed: MessageFns<Disputed> = {
   encode(message: Disputed, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.from.length !== 0) {
@@ -1639,9 +1595,19 @@ export const Disputed: MessageFns<Disputed> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseDisputed() as any;
+      const message = {
+        from: noBytes,
+        to: noBytes,
+        epoch: 0,
+        voters: [],
+        allies: [],
+        rivals: [],
+        chosen: false,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1712,10 +1678,6 @@ export const Disputed: MessageFns<Disputed> = {
   },
 };
 
-function createBaseFeedOffer(): FeedOffer {
-  return {};
-}
-
 export const FeedOffer: MessageFns<FeedOffer> = {
   encode(_: FeedOffer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1730,9 +1692,11 @@ export const FeedOffer: MessageFns<FeedOffer> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseFeedOffer() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1746,10 +1710,6 @@ export const FeedOffer: MessageFns<FeedOffer> = {
     }
   },
 };
-
-function createBaseOutlierFound(): OutlierFound {
-  return { index: 0, dispute: undefined };
-}
 
 export const OutlierFound: MessageFns<OutlierFound> = {
   encode(message: OutlierFound, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1771,9 +1731,11 @@ export const OutlierFound: MessageFns<OutlierFound> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseOutlierFound() as any;
+      const message = { index: 0, dispute: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1804,10 +1766,6 @@ export const OutlierFound: MessageFns<OutlierFound> = {
   },
 };
 
-function createBaseViewRequest(): ViewRequest {
-  return {};
-}
-
 export const ViewRequest: MessageFns<ViewRequest> = {
   encode(_: ViewRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1822,9 +1780,11 @@ export const ViewRequest: MessageFns<ViewRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseViewRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1838,10 +1798,6 @@ export const ViewRequest: MessageFns<ViewRequest> = {
     }
   },
 };
-
-function createBaseStopped(): Stopped {
-  return { seenEpoch: 0 };
-}
 
 export const Stopped: MessageFns<Stopped> = {
   encode(message: Stopped, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1860,9 +1816,11 @@ export const Stopped: MessageFns<Stopped> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseStopped() as any;
+      const message = { seenEpoch: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1885,10 +1843,6 @@ export const Stopped: MessageFns<Stopped> = {
   },
 };
 
-function createBaseInspectRequest(): InspectRequest {
-  return { hash: false };
-}
-
 export const InspectRequest: MessageFns<InspectRequest> = {
   encode(message: InspectRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.hash !== false) {
@@ -1906,9 +1860,11 @@ export const InspectRequest: MessageFns<InspectRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseInspectRequest() as any;
+      const message = { hash: false } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1930,29 +1886,6 @@ export const InspectRequest: MessageFns<InspectRequest> = {
     }
   },
 };
-
-function createBaseInspectResponse(): InspectResponse {
-  return {
-    node: undefined,
-    seen: undefined,
-    activeEpoch: 0,
-    last: undefined,
-    synced: undefined,
-    watermark: undefined,
-    authority: false,
-    hasReadLease: false,
-    queriesAnswered: 0,
-    queriesSent: 0,
-    stateHash: "",
-    reads: 0,
-    writes: 0,
-    syncedBatches: 0,
-    entriesAppended: 0,
-    linkMessages: 0,
-    entriesForwarded: 0,
-    hashedAt: undefined,
-  };
-}
 
 export const InspectResponse: MessageFns<InspectResponse> = {
   encode(message: InspectResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2022,9 +1955,30 @@ export const InspectResponse: MessageFns<InspectResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseInspectResponse() as any;
+      const message = {
+        node: undefined,
+        seen: undefined,
+        activeEpoch: 0,
+        last: undefined,
+        synced: undefined,
+        watermark: undefined,
+        authority: false,
+        hasReadLease: false,
+        queriesAnswered: 0,
+        queriesSent: 0,
+        stateHash: "",
+        reads: 0,
+        writes: 0,
+        syncedBatches: 0,
+        entriesAppended: 0,
+        linkMessages: 0,
+        entriesForwarded: 0,
+        hashedAt: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

@@ -759,21 +759,6 @@ export interface DisputeStatus {
   readonly rivals: readonly string[];
 }
 
-function createBaseMember(): Member {
-  return {
-    id: "",
-    incarnation: 0,
-    address: "",
-    state: 0,
-    storeId: noBytes,
-    since: 0,
-    drained: false,
-    spare: false,
-    note: "",
-    zone: undefined,
-  };
-}
-
 export const Member: MessageFns<Member> = {
   encode(message: Member, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
@@ -818,9 +803,22 @@ export const Member: MessageFns<Member> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseMember() as any;
+      const message = {
+        id: "",
+        incarnation: 0,
+        address: "",
+        state: 0,
+        storeId: noBytes,
+        since: 0,
+        drained: false,
+        spare: false,
+        note: "",
+        zone: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -915,22 +913,6 @@ export const Member: MessageFns<Member> = {
   },
 };
 
-function createBaseView(): View {
-  return {
-    chainId: 0,
-    epoch: 0,
-    lineage: 0,
-    clusterId: noBytes,
-    members: [],
-    others: [],
-    length: 0,
-    records: 0,
-    recoveredEpoch: undefined,
-    strictFlags: undefined,
-    recoveredFrom: undefined,
-  };
-}
-
 export const View: MessageFns<View> = {
   encode(message: View, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.chainId !== 0) {
@@ -978,9 +960,23 @@ export const View: MessageFns<View> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseView() as any;
+      const message = {
+        chainId: 0,
+        epoch: 0,
+        lineage: 0,
+        clusterId: noBytes,
+        members: [],
+        others: [],
+        length: 0,
+        records: 0,
+        recoveredEpoch: undefined,
+        strictFlags: undefined,
+        recoveredFrom: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1083,10 +1079,6 @@ export const View: MessageFns<View> = {
   },
 };
 
-function createBasePredecessors(): Predecessors {
-  return { clusterIds: [] };
-}
-
 export const Predecessors: MessageFns<Predecessors> = {
   encode(message: Predecessors, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.clusterIds) {
@@ -1104,9 +1096,11 @@ export const Predecessors: MessageFns<Predecessors> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBasePredecessors() as any;
+      const message = { clusterIds: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1129,10 +1123,6 @@ export const Predecessors: MessageFns<Predecessors> = {
   },
 };
 
-function createBaseGetMembersRequest(): GetMembersRequest {
-  return { stale: false };
-}
-
 export const GetMembersRequest: MessageFns<GetMembersRequest> = {
   encode(message: GetMembersRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.stale !== false) {
@@ -1150,9 +1140,11 @@ export const GetMembersRequest: MessageFns<GetMembersRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseGetMembersRequest() as any;
+      const message = { stale: false } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1175,10 +1167,6 @@ export const GetMembersRequest: MessageFns<GetMembersRequest> = {
   },
 };
 
-function createBaseGetMembersResponse(): GetMembersResponse {
-  return { view: undefined };
-}
-
 export const GetMembersResponse: MessageFns<GetMembersResponse> = {
   encode(message: GetMembersResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.view !== undefined) {
@@ -1196,9 +1184,11 @@ export const GetMembersResponse: MessageFns<GetMembersResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseGetMembersResponse() as any;
+      const message = { view: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1220,10 +1210,6 @@ export const GetMembersResponse: MessageFns<GetMembersResponse> = {
     }
   },
 };
-
-function createBaseAddMemberRequest(): AddMemberRequest {
-  return { id: "", address: "", expectedEpoch: 0, spare: false };
-}
 
 export const AddMemberRequest: MessageFns<AddMemberRequest> = {
   encode(message: AddMemberRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1251,9 +1237,11 @@ export const AddMemberRequest: MessageFns<AddMemberRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAddMemberRequest() as any;
+      const message = { id: "", address: "", expectedEpoch: 0, spare: false } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1300,10 +1288,6 @@ export const AddMemberRequest: MessageFns<AddMemberRequest> = {
   },
 };
 
-function createBaseAddMemberResponse(): AddMemberResponse {
-  return {};
-}
-
 export const AddMemberResponse: MessageFns<AddMemberResponse> = {
   encode(_: AddMemberResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1318,9 +1302,11 @@ export const AddMemberResponse: MessageFns<AddMemberResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAddMemberResponse() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1334,10 +1320,6 @@ export const AddMemberResponse: MessageFns<AddMemberResponse> = {
     }
   },
 };
-
-function createBaseRemoveMemberRequest(): RemoveMemberRequest {
-  return { id: "", expectedEpoch: 0 };
-}
 
 export const RemoveMemberRequest: MessageFns<RemoveMemberRequest> = {
   encode(message: RemoveMemberRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1359,9 +1341,11 @@ export const RemoveMemberRequest: MessageFns<RemoveMemberRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRemoveMemberRequest() as any;
+      const message = { id: "", expectedEpoch: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1392,10 +1376,6 @@ export const RemoveMemberRequest: MessageFns<RemoveMemberRequest> = {
   },
 };
 
-function createBaseRemoveMemberResponse(): RemoveMemberResponse {
-  return {};
-}
-
 export const RemoveMemberResponse: MessageFns<RemoveMemberResponse> = {
   encode(_: RemoveMemberResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1410,9 +1390,11 @@ export const RemoveMemberResponse: MessageFns<RemoveMemberResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRemoveMemberResponse() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1426,10 +1408,6 @@ export const RemoveMemberResponse: MessageFns<RemoveMemberResponse> = {
     }
   },
 };
-
-function createBaseDrainMemberRequest(): DrainMemberRequest {
-  return { id: "", expectedEpoch: 0 };
-}
 
 export const DrainMemberRequest: MessageFns<DrainMemberRequest> = {
   encode(message: DrainMemberRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1451,9 +1429,11 @@ export const DrainMemberRequest: MessageFns<DrainMemberRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseDrainMemberRequest() as any;
+      const message = { id: "", expectedEpoch: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1484,10 +1464,6 @@ export const DrainMemberRequest: MessageFns<DrainMemberRequest> = {
   },
 };
 
-function createBaseDrainMemberResponse(): DrainMemberResponse {
-  return {};
-}
-
 export const DrainMemberResponse: MessageFns<DrainMemberResponse> = {
   encode(_: DrainMemberResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1502,9 +1478,11 @@ export const DrainMemberResponse: MessageFns<DrainMemberResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseDrainMemberResponse() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1518,10 +1496,6 @@ export const DrainMemberResponse: MessageFns<DrainMemberResponse> = {
     }
   },
 };
-
-function createBaseReorderChainRequest(): ReorderChainRequest {
-  return { ids: [], expectedEpoch: 0 };
-}
 
 export const ReorderChainRequest: MessageFns<ReorderChainRequest> = {
   encode(message: ReorderChainRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1543,9 +1517,11 @@ export const ReorderChainRequest: MessageFns<ReorderChainRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseReorderChainRequest() as any;
+      const message = { ids: [], expectedEpoch: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1576,10 +1552,6 @@ export const ReorderChainRequest: MessageFns<ReorderChainRequest> = {
   },
 };
 
-function createBaseReorderChainResponse(): ReorderChainResponse {
-  return {};
-}
-
 export const ReorderChainResponse: MessageFns<ReorderChainResponse> = {
   encode(_: ReorderChainResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1594,9 +1566,11 @@ export const ReorderChainResponse: MessageFns<ReorderChainResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseReorderChainResponse() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1610,10 +1584,6 @@ export const ReorderChainResponse: MessageFns<ReorderChainResponse> = {
     }
   },
 };
-
-function createBaseRecoverChainRequest(): RecoverChainRequest {
-  return { id: "", lostIds: [], expectedEpoch: 0 };
-}
 
 export const RecoverChainRequest: MessageFns<RecoverChainRequest> = {
   encode(message: RecoverChainRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1638,9 +1608,11 @@ export const RecoverChainRequest: MessageFns<RecoverChainRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRecoverChainRequest() as any;
+      const message = { id: "", lostIds: [], expectedEpoch: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1679,10 +1651,6 @@ export const RecoverChainRequest: MessageFns<RecoverChainRequest> = {
   },
 };
 
-function createBaseRecoverChainResponse(): RecoverChainResponse {
-  return {};
-}
-
 export const RecoverChainResponse: MessageFns<RecoverChainResponse> = {
   encode(_: RecoverChainResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1697,9 +1665,11 @@ export const RecoverChainResponse: MessageFns<RecoverChainResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRecoverChainResponse() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1713,10 +1683,6 @@ export const RecoverChainResponse: MessageFns<RecoverChainResponse> = {
     }
   },
 };
-
-function createBaseChooseCopyRequest(): ChooseCopyRequest {
-  return { id: "", expectedEpoch: 0 };
-}
 
 export const ChooseCopyRequest: MessageFns<ChooseCopyRequest> = {
   encode(message: ChooseCopyRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1738,9 +1704,11 @@ export const ChooseCopyRequest: MessageFns<ChooseCopyRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseChooseCopyRequest() as any;
+      const message = { id: "", expectedEpoch: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1771,10 +1739,6 @@ export const ChooseCopyRequest: MessageFns<ChooseCopyRequest> = {
   },
 };
 
-function createBaseChooseCopyResponse(): ChooseCopyResponse {
-  return {};
-}
-
 export const ChooseCopyResponse: MessageFns<ChooseCopyResponse> = {
   encode(_: ChooseCopyResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1789,9 +1753,11 @@ export const ChooseCopyResponse: MessageFns<ChooseCopyResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseChooseCopyResponse() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1805,10 +1771,6 @@ export const ChooseCopyResponse: MessageFns<ChooseCopyResponse> = {
     }
   },
 };
-
-function createBaseSetChainLengthRequest(): SetChainLengthRequest {
-  return { length: 0, expectedEpoch: 0 };
-}
 
 export const SetChainLengthRequest: MessageFns<SetChainLengthRequest> = {
   encode(message: SetChainLengthRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1830,9 +1792,11 @@ export const SetChainLengthRequest: MessageFns<SetChainLengthRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSetChainLengthRequest() as any;
+      const message = { length: 0, expectedEpoch: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1863,10 +1827,6 @@ export const SetChainLengthRequest: MessageFns<SetChainLengthRequest> = {
   },
 };
 
-function createBaseSetChainLengthResponse(): SetChainLengthResponse {
-  return {};
-}
-
 export const SetChainLengthResponse: MessageFns<SetChainLengthResponse> = {
   encode(_: SetChainLengthResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1881,9 +1841,11 @@ export const SetChainLengthResponse: MessageFns<SetChainLengthResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSetChainLengthResponse() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1897,10 +1859,6 @@ export const SetChainLengthResponse: MessageFns<SetChainLengthResponse> = {
     }
   },
 };
-
-function createBaseJoinClusterRequest(): JoinClusterRequest {
-  return { id: "", address: "" };
-}
 
 export const JoinClusterRequest: MessageFns<JoinClusterRequest> = {
   encode(message: JoinClusterRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1922,9 +1880,11 @@ export const JoinClusterRequest: MessageFns<JoinClusterRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseJoinClusterRequest() as any;
+      const message = { id: "", address: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1955,10 +1915,6 @@ export const JoinClusterRequest: MessageFns<JoinClusterRequest> = {
   },
 };
 
-function createBaseJoinClusterResponse(): JoinClusterResponse {
-  return {};
-}
-
 export const JoinClusterResponse: MessageFns<JoinClusterResponse> = {
   encode(_: JoinClusterResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1973,9 +1929,11 @@ export const JoinClusterResponse: MessageFns<JoinClusterResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseJoinClusterResponse() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1989,10 +1947,6 @@ export const JoinClusterResponse: MessageFns<JoinClusterResponse> = {
     }
   },
 };
-
-function createBaseRemoveFromClusterRequest(): RemoveFromClusterRequest {
-  return { id: "" };
-}
 
 export const RemoveFromClusterRequest: MessageFns<RemoveFromClusterRequest> = {
   encode(message: RemoveFromClusterRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2011,9 +1965,11 @@ export const RemoveFromClusterRequest: MessageFns<RemoveFromClusterRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRemoveFromClusterRequest() as any;
+      const message = { id: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2036,10 +1992,6 @@ export const RemoveFromClusterRequest: MessageFns<RemoveFromClusterRequest> = {
   },
 };
 
-function createBaseRemoveFromClusterResponse(): RemoveFromClusterResponse {
-  return {};
-}
-
 export const RemoveFromClusterResponse: MessageFns<RemoveFromClusterResponse> = {
   encode(_: RemoveFromClusterResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -2054,9 +2006,11 @@ export const RemoveFromClusterResponse: MessageFns<RemoveFromClusterResponse> = 
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRemoveFromClusterResponse() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -2070,10 +2024,6 @@ export const RemoveFromClusterResponse: MessageFns<RemoveFromClusterResponse> = 
     }
   },
 };
-
-function createBaseTransferLeadershipRequest(): TransferLeadershipRequest {
-  return { id: "" };
-}
 
 export const TransferLeadershipRequest: MessageFns<TransferLeadershipRequest> = {
   encode(message: TransferLeadershipRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2092,9 +2042,11 @@ export const TransferLeadershipRequest: MessageFns<TransferLeadershipRequest> = 
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTransferLeadershipRequest() as any;
+      const message = { id: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2117,10 +2069,6 @@ export const TransferLeadershipRequest: MessageFns<TransferLeadershipRequest> = 
   },
 };
 
-function createBaseTransferLeadershipResponse(): TransferLeadershipResponse {
-  return { leader: "" };
-}
-
 export const TransferLeadershipResponse: MessageFns<TransferLeadershipResponse> = {
   encode(message: TransferLeadershipResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.leader !== "") {
@@ -2138,9 +2086,11 @@ export const TransferLeadershipResponse: MessageFns<TransferLeadershipResponse> 
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTransferLeadershipResponse() as any;
+      const message = { leader: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2163,10 +2113,6 @@ export const TransferLeadershipResponse: MessageFns<TransferLeadershipResponse> 
   },
 };
 
-function createBaseChainStatusRequest(): ChainStatusRequest {
-  return {};
-}
-
 export const ChainStatusRequest: MessageFns<ChainStatusRequest> = {
   encode(_: ChainStatusRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -2181,9 +2127,11 @@ export const ChainStatusRequest: MessageFns<ChainStatusRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseChainStatusRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -2197,10 +2145,6 @@ export const ChainStatusRequest: MessageFns<ChainStatusRequest> = {
     }
   },
 };
-
-function createBaseChainStatusResponse(): ChainStatusResponse {
-  return { view: undefined, nodes: [], refused: [], clientAuthUnset: undefined, strangers: [] };
-}
 
 export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
   encode(message: ChainStatusResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2231,9 +2175,11 @@ export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseChainStatusResponse() as any;
+      const message = { view: undefined, nodes: [], refused: [], clientAuthUnset: undefined, strangers: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2288,10 +2234,6 @@ export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
   },
 };
 
-function createBaseStranger(): Stranger {
-  return { process: "", address: "", cluster: "" };
-}
-
 export const Stranger: MessageFns<Stranger> = {
   encode(message: Stranger, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.process !== "") {
@@ -2315,9 +2257,11 @@ export const Stranger: MessageFns<Stranger> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseStranger() as any;
+      const message = { process: "", address: "", cluster: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2356,10 +2300,6 @@ export const Stranger: MessageFns<Stranger> = {
   },
 };
 
-function createBaseRefusedProcess(): RefusedProcess {
-  return { process: "", version: "", message: "", remedy: "" };
-}
-
 export const RefusedProcess: MessageFns<RefusedProcess> = {
   encode(message: RefusedProcess, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.process !== "") {
@@ -2386,9 +2326,11 @@ export const RefusedProcess: MessageFns<RefusedProcess> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRefusedProcess() as any;
+      const message = { process: "", version: "", message: "", remedy: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2434,36 +2376,6 @@ export const RefusedProcess: MessageFns<RefusedProcess> = {
     }
   },
 };
-
-function createBaseNodeStatus(): NodeStatus {
-  return {
-    id: "",
-    incarnation: 0,
-    silentMs: 0,
-    activeEpoch: 0,
-    index: 0,
-    watermark: 0,
-    revision: 0,
-    lag: 0,
-    stagedKeys: 0,
-    readLeaseMs: 0,
-    bootWaitMs: 0,
-    silentPeers: [],
-    version: "",
-    damage: "",
-    outlier: "",
-    comparedIndex: 0,
-    stuckMs: 0,
-    idleMs: 0,
-    vitals: undefined,
-    slow: undefined,
-    replica: undefined,
-    store: undefined,
-    health: undefined,
-    wallMs: undefined,
-    clockAheadMs: undefined,
-  };
-}
 
 export const NodeStatus: MessageFns<NodeStatus> = {
   encode(message: NodeStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2554,9 +2466,37 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseNodeStatus() as any;
+      const message = {
+        id: "",
+        incarnation: 0,
+        silentMs: 0,
+        activeEpoch: 0,
+        index: 0,
+        watermark: 0,
+        revision: 0,
+        lag: 0,
+        stagedKeys: 0,
+        readLeaseMs: 0,
+        bootWaitMs: 0,
+        silentPeers: [],
+        version: "",
+        damage: "",
+        outlier: "",
+        comparedIndex: 0,
+        stuckMs: 0,
+        idleMs: 0,
+        vitals: undefined,
+        slow: undefined,
+        replica: undefined,
+        store: undefined,
+        health: undefined,
+        wallMs: undefined,
+        clockAheadMs: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2771,10 +2711,6 @@ export const NodeStatus: MessageFns<NodeStatus> = {
   },
 };
 
-function createBaseProcessHealth(): ProcessHealth {
-  return { connections: 0, connectionsMax: 0, heapBytes: 0, heapBytesMax: 0, certificateFrom: 0, certificateTo: 0 };
-}
-
 export const ProcessHealth: MessageFns<ProcessHealth> = {
   encode(message: ProcessHealth, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.connections !== 0) {
@@ -2807,9 +2743,11 @@ export const ProcessHealth: MessageFns<ProcessHealth> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseProcessHealth() as any;
+      const message = { connections: 0, connectionsMax: 0, heapBytes: 0, heapBytesMax: 0, certificateFrom: 0, certificateTo: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2872,10 +2810,6 @@ export const ProcessHealth: MessageFns<ProcessHealth> = {
   },
 };
 
-function createBaseReplicaStatus(): ReplicaStatus {
-  return { current: false, source: "" };
-}
-
 export const ReplicaStatus: MessageFns<ReplicaStatus> = {
   encode(message: ReplicaStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.current !== false) {
@@ -2896,9 +2830,11 @@ export const ReplicaStatus: MessageFns<ReplicaStatus> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseReplicaStatus() as any;
+      const message = { current: false, source: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2929,10 +2865,6 @@ export const ReplicaStatus: MessageFns<ReplicaStatus> = {
   },
 };
 
-function createBaseSlowness(): Slowness {
-  return { cause: "", delayMs: 0, othersMs: 0, probationSeconds: 0 };
-}
-
 export const Slowness: MessageFns<Slowness> = {
   encode(message: Slowness, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.cause !== "") {
@@ -2959,9 +2891,11 @@ export const Slowness: MessageFns<Slowness> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSlowness() as any;
+      const message = { cause: "", delayMs: 0, othersMs: 0, probationSeconds: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3007,31 +2941,6 @@ export const Slowness: MessageFns<Slowness> = {
     }
   },
 };
-
-function createBaseNodeVitals(): NodeVitals {
-  return {
-    diskFreeBytes: 0,
-    diskTotalBytes: 0,
-    uptimeMs: 0,
-    residentBytes: 0,
-    syncMs: 0,
-    syncIsRecent: false,
-    roundTrips: [],
-    tickGapMs: 0,
-    busy: false,
-    pauses: 0,
-    pauseMs: 0,
-    syncPeakMs: 0,
-    throttled: false,
-    diskRoomBytes: undefined,
-    noSpace: "",
-    dataBytes: 0,
-    quotaBytes: 0,
-    transferShare: undefined,
-    clientAuthUnset: undefined,
-    archive: undefined,
-  };
-}
 
 export const NodeVitals: MessageFns<NodeVitals> = {
   encode(message: NodeVitals, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -3107,9 +3016,32 @@ export const NodeVitals: MessageFns<NodeVitals> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseNodeVitals() as any;
+      const message = {
+        diskFreeBytes: 0,
+        diskTotalBytes: 0,
+        uptimeMs: 0,
+        residentBytes: 0,
+        syncMs: 0,
+        syncIsRecent: false,
+        roundTrips: [],
+        tickGapMs: 0,
+        busy: false,
+        pauses: 0,
+        pauseMs: 0,
+        syncPeakMs: 0,
+        throttled: false,
+        diskRoomBytes: undefined,
+        noSpace: "",
+        dataBytes: 0,
+        quotaBytes: 0,
+        transferShare: undefined,
+        clientAuthUnset: undefined,
+        archive: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -3284,10 +3216,6 @@ export const NodeVitals: MessageFns<NodeVitals> = {
   },
 };
 
-function createBaseArchiveVitals(): ArchiveVitals {
-  return { url: "", shipping: undefined };
-}
-
 export const ArchiveVitals: MessageFns<ArchiveVitals> = {
   encode(message: ArchiveVitals, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.url !== "") {
@@ -3308,9 +3236,11 @@ export const ArchiveVitals: MessageFns<ArchiveVitals> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseArchiveVitals() as any;
+      const message = { url: "", shipping: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3340,18 +3270,6 @@ export const ArchiveVitals: MessageFns<ArchiveVitals> = {
     }
   },
 };
-
-function createBaseShippingStatus(): ShippingStatus {
-  return {
-    timeline: "",
-    revision: undefined,
-    newestAt: undefined,
-    snapshotAt: undefined,
-    lagMs: 0,
-    gaps: 0,
-    error: "",
-  };
-}
 
 export const ShippingStatus: MessageFns<ShippingStatus> = {
   encode(message: ShippingStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -3388,9 +3306,19 @@ export const ShippingStatus: MessageFns<ShippingStatus> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseShippingStatus() as any;
+      const message = {
+        timeline: "",
+        revision: undefined,
+        newestAt: undefined,
+        snapshotAt: undefined,
+        lagMs: 0,
+        gaps: 0,
+        error: "",
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3461,10 +3389,6 @@ export const ShippingStatus: MessageFns<ShippingStatus> = {
   },
 };
 
-function createBaseRoundTrip(): RoundTrip {
-  return { peer: "", ms: 0 };
-}
-
 export const RoundTrip: MessageFns<RoundTrip> = {
   encode(message: RoundTrip, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.peer !== "") {
@@ -3485,9 +3409,11 @@ export const RoundTrip: MessageFns<RoundTrip> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRoundTrip() as any;
+      const message = { peer: "", ms: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3518,10 +3444,6 @@ export const RoundTrip: MessageFns<RoundTrip> = {
   },
 };
 
-function createBaseClusterStatusRequest(): ClusterStatusRequest {
-  return { local: false, caller: undefined };
-}
-
 export const ClusterStatusRequest: MessageFns<ClusterStatusRequest> = {
   encode(message: ClusterStatusRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.local !== false) {
@@ -3542,9 +3464,11 @@ export const ClusterStatusRequest: MessageFns<ClusterStatusRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseClusterStatusRequest() as any;
+      const message = { local: false, caller: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -3575,10 +3499,6 @@ export const ClusterStatusRequest: MessageFns<ClusterStatusRequest> = {
   },
 };
 
-function createBaseCoordinatorProcess(): CoordinatorProcess {
-  return { id: "", nonce: noBytes, place: "" };
-}
-
 export const CoordinatorProcess: MessageFns<CoordinatorProcess> = {
   encode(message: CoordinatorProcess, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
@@ -3602,9 +3522,11 @@ export const CoordinatorProcess: MessageFns<CoordinatorProcess> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseCoordinatorProcess() as any;
+      const message = { id: "", nonce: noBytes, place: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3643,10 +3565,6 @@ export const CoordinatorProcess: MessageFns<CoordinatorProcess> = {
   },
 };
 
-function createBaseClusterStatusResponse(): ClusterStatusResponse {
-  return { members: {}, leader: "", term: 0, coordinators: [], heard: [], isCopy: undefined };
-}
-
 export const ClusterStatusResponse: MessageFns<ClusterStatusResponse> = {
   encode(message: ClusterStatusResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     globalThis.Object.entries(message.members).forEach(([key, value]: [string, string]) => {
@@ -3679,9 +3597,11 @@ export const ClusterStatusResponse: MessageFns<ClusterStatusResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseClusterStatusResponse() as any;
+      const message = { members: {}, leader: "", term: 0, coordinators: [], heard: [], isCopy: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3747,10 +3667,6 @@ export const ClusterStatusResponse: MessageFns<ClusterStatusResponse> = {
   },
 };
 
-function createBaseClusterStatusResponse_MembersEntry(): ClusterStatusResponse_MembersEntry {
-  return { key: "", value: "" };
-}
-
 export const ClusterStatusResponse_MembersEntry: MessageFns<ClusterStatusResponse_MembersEntry> = {
   encode(message: ClusterStatusResponse_MembersEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key !== "") {
@@ -3771,9 +3687,11 @@ export const ClusterStatusResponse_MembersEntry: MessageFns<ClusterStatusRespons
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseClusterStatusResponse_MembersEntry() as any;
+      const message = { key: "", value: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3803,27 +3721,6 @@ export const ClusterStatusResponse_MembersEntry: MessageFns<ClusterStatusRespons
     }
   },
 };
-
-function createBaseCoordinatorStatus(): CoordinatorStatus {
-  return {
-    id: "",
-    address: "",
-    learner: false,
-    answered: false,
-    role: "",
-    term: 0,
-    leader: "",
-    commit: 0,
-    applied: 0,
-    last: 0,
-    first: 0,
-    snapshot: 0,
-    lag: 0,
-    version: "",
-    copy: undefined,
-    node: undefined,
-  };
-}
 
 export const CoordinatorStatus: MessageFns<CoordinatorStatus> = {
   encode(message: CoordinatorStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -3887,9 +3784,28 @@ export const CoordinatorStatus: MessageFns<CoordinatorStatus> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseCoordinatorStatus() as any;
+      const message = {
+        id: "",
+        address: "",
+        learner: false,
+        answered: false,
+        role: "",
+        term: 0,
+        leader: "",
+        commit: 0,
+        applied: 0,
+        last: 0,
+        first: 0,
+        snapshot: 0,
+        lag: 0,
+        version: "",
+        copy: undefined,
+        node: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -4032,10 +3948,6 @@ export const CoordinatorStatus: MessageFns<CoordinatorStatus> = {
   },
 };
 
-function createBaseSnapshotClusterRequest(): SnapshotClusterRequest {
-  return {};
-}
-
 export const SnapshotClusterRequest: MessageFns<SnapshotClusterRequest> = {
   encode(_: SnapshotClusterRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -4050,9 +3962,11 @@ export const SnapshotClusterRequest: MessageFns<SnapshotClusterRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSnapshotClusterRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -4066,10 +3980,6 @@ export const SnapshotClusterRequest: MessageFns<SnapshotClusterRequest> = {
     }
   },
 };
-
-function createBaseSnapshotClusterResponse(): SnapshotClusterResponse {
-  return { snapshot: undefined, clusterId: noBytes };
-}
 
 export const SnapshotClusterResponse: MessageFns<SnapshotClusterResponse> = {
   encode(message: SnapshotClusterResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -4091,9 +4001,11 @@ export const SnapshotClusterResponse: MessageFns<SnapshotClusterResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSnapshotClusterResponse() as any;
+      const message = { snapshot: undefined, clusterId: noBytes } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -4124,10 +4036,6 @@ export const SnapshotClusterResponse: MessageFns<SnapshotClusterResponse> = {
   },
 };
 
-function createBaseWatchViewsRequest(): WatchViewsRequest {
-  return {};
-}
-
 export const WatchViewsRequest: MessageFns<WatchViewsRequest> = {
   encode(_: WatchViewsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -4142,9 +4050,11 @@ export const WatchViewsRequest: MessageFns<WatchViewsRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseWatchViewsRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -4158,47 +4068,6 @@ export const WatchViewsRequest: MessageFns<WatchViewsRequest> = {
     }
   },
 };
-
-function createBaseNodeHeartbeat(): NodeHeartbeat {
-  return {
-    chainId: 0,
-    clusterId: noBytes,
-    lineage: 0,
-    id: "",
-    incarnation: 0,
-    storeId: noBytes,
-    address: "",
-    seenEpoch: 0,
-    activeEpoch: 0,
-    last: undefined,
-    watermark: undefined,
-    incomplete: false,
-    silentPeers: [],
-    join: false,
-    report: undefined,
-    bootWaitMs: 0,
-    stagedKeys: 0,
-    readLeaseMs: 0,
-    version: "",
-    process: 0,
-    stuckMs: 0,
-    damage: "",
-    outlier: "",
-    comparedIndex: 0,
-    records: 0,
-    servedEpoch: 0,
-    revision: 0,
-    lateMs: 0,
-    vitals: undefined,
-    spare: undefined,
-    zone: undefined,
-    replica: undefined,
-    health: undefined,
-    wallMs: undefined,
-    clockCorrectionMs: undefined,
-    store: undefined,
-  };
-}
 
 export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
   encode(message: NodeHeartbeat, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -4322,9 +4191,48 @@ export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseNodeHeartbeat() as any;
+      const message = {
+        chainId: 0,
+        clusterId: noBytes,
+        lineage: 0,
+        id: "",
+        incarnation: 0,
+        storeId: noBytes,
+        address: "",
+        seenEpoch: 0,
+        activeEpoch: 0,
+        last: undefined,
+        watermark: undefined,
+        incomplete: false,
+        silentPeers: [],
+        join: false,
+        report: undefined,
+        bootWaitMs: 0,
+        stagedKeys: 0,
+        readLeaseMs: 0,
+        version: "",
+        process: 0,
+        stuckMs: 0,
+        damage: "",
+        outlier: "",
+        comparedIndex: 0,
+        records: 0,
+        servedEpoch: 0,
+        revision: 0,
+        lateMs: 0,
+        vitals: undefined,
+        spare: undefined,
+        zone: undefined,
+        replica: undefined,
+        health: undefined,
+        wallMs: undefined,
+        clockCorrectionMs: undefined,
+        store: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4627,10 +4535,6 @@ export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
   },
 };
 
-function createBaseJoinReport(): JoinReport {
-  return { epoch: 0, id: "", incarnation: 0, next: 0 };
-}
-
 export const JoinReport: MessageFns<JoinReport> = {
   encode(message: JoinReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.epoch !== 0) {
@@ -4657,9 +4561,11 @@ export const JoinReport: MessageFns<JoinReport> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseJoinReport() as any;
+      const message = { epoch: 0, id: "", incarnation: 0, next: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4706,19 +4612,6 @@ export const JoinReport: MessageFns<JoinReport> = {
   },
 };
 
-function createBaseCoordinatorPush(): CoordinatorPush {
-  return {
-    view: undefined,
-    clusterId: noBytes,
-    notice: "",
-    gone: false,
-    newestIncarnation: 0,
-    coordinators: [],
-    clockCorrectionMs: undefined,
-    chosen: undefined,
-  };
-}
-
 export const CoordinatorPush: MessageFns<CoordinatorPush> = {
   encode(message: CoordinatorPush, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.view !== undefined) {
@@ -4757,9 +4650,20 @@ export const CoordinatorPush: MessageFns<CoordinatorPush> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseCoordinatorPush() as any;
+      const message = {
+        view: undefined,
+        clusterId: noBytes,
+        notice: "",
+        gone: false,
+        newestIncarnation: 0,
+        coordinators: [],
+        clockCorrectionMs: undefined,
+        chosen: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -4838,10 +4742,6 @@ export const CoordinatorPush: MessageFns<CoordinatorPush> = {
   },
 };
 
-function createBaseRegistryCommand(): RegistryCommand {
-  return { command: undefined };
-}
-
 export const RegistryCommand: MessageFns<RegistryCommand> = {
   encode(message: RegistryCommand, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.command?.$case) {
@@ -4891,9 +4791,11 @@ export const RegistryCommand: MessageFns<RegistryCommand> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRegistryCommand() as any;
+      const message = { command: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -4996,10 +4898,6 @@ export const RegistryCommand: MessageFns<RegistryCommand> = {
   },
 };
 
-function createBaseRaiseRecords(): RaiseRecords {
-  return { records: 0, expectedEpoch: 0 };
-}
-
 export const RaiseRecords: MessageFns<RaiseRecords> = {
   encode(message: RaiseRecords, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.records !== 0) {
@@ -5020,9 +4918,11 @@ export const RaiseRecords: MessageFns<RaiseRecords> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRaiseRecords() as any;
+      const message = { records: 0, expectedEpoch: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -5053,10 +4953,6 @@ export const RaiseRecords: MessageFns<RaiseRecords> = {
   },
 };
 
-function createBaseNoteProgress(): NoteProgress {
-  return { lineage: 0, committed: undefined, served: {} };
-}
-
 export const NoteProgress: MessageFns<NoteProgress> = {
   encode(message: NoteProgress, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.lineage !== 0) {
@@ -5080,9 +4976,11 @@ export const NoteProgress: MessageFns<NoteProgress> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseNoteProgress() as any;
+      const message = { lineage: 0, committed: undefined, served: {} } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -5124,10 +5022,6 @@ export const NoteProgress: MessageFns<NoteProgress> = {
   },
 };
 
-function createBaseNoteProgress_ServedEntry(): NoteProgress_ServedEntry {
-  return { key: "", value: 0 };
-}
-
 export const NoteProgress_ServedEntry: MessageFns<NoteProgress_ServedEntry> = {
   encode(message: NoteProgress_ServedEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key !== "") {
@@ -5148,9 +5042,11 @@ export const NoteProgress_ServedEntry: MessageFns<NoteProgress_ServedEntry> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseNoteProgress_ServedEntry() as any;
+      const message = { key: "", value: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5181,10 +5077,6 @@ export const NoteProgress_ServedEntry: MessageFns<NoteProgress_ServedEntry> = {
   },
 };
 
-function createBaseCreateCluster(): CreateCluster {
-  return { clusterId: noBytes, chainId: 0, strictFlags: undefined };
-}
-
 export const CreateCluster: MessageFns<CreateCluster> = {
   encode(message: CreateCluster, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.clusterId.length !== 0) {
@@ -5208,9 +5100,11 @@ export const CreateCluster: MessageFns<CreateCluster> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseCreateCluster() as any;
+      const message = { clusterId: noBytes, chainId: 0, strictFlags: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5249,18 +5143,6 @@ export const CreateCluster: MessageFns<CreateCluster> = {
   },
 };
 
-function createBaseRegisterIncarnation(): RegisterIncarnation {
-  return {
-    id: "",
-    incarnation: 0,
-    storeId: noBytes,
-    address: "",
-    keepsPlace: false,
-    process: 0,
-    zone: undefined,
-  };
-}
-
 export const RegisterIncarnation: MessageFns<RegisterIncarnation> = {
   encode(message: RegisterIncarnation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
@@ -5296,9 +5178,19 @@ export const RegisterIncarnation: MessageFns<RegisterIncarnation> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRegisterIncarnation() as any;
+      const message = {
+        id: "",
+        incarnation: 0,
+        storeId: noBytes,
+        address: "",
+        keepsPlace: false,
+        process: 0,
+        zone: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5369,10 +5261,6 @@ export const RegisterIncarnation: MessageFns<RegisterIncarnation> = {
   },
 };
 
-function createBaseChangeView(): ChangeView {
-  return { expectedEpoch: 0, change: undefined };
-}
-
 export const ChangeView: MessageFns<ChangeView> = {
   encode(message: ChangeView, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.expectedEpoch !== 0) {
@@ -5407,9 +5295,11 @@ export const ChangeView: MessageFns<ChangeView> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseChangeView() as any;
+      const message = { expectedEpoch: 0, change: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -5472,10 +5362,6 @@ export const ChangeView: MessageFns<ChangeView> = {
   },
 };
 
-function createBaseMemberName(): MemberName {
-  return { id: "", incarnation: 0 };
-}
-
 export const MemberName: MessageFns<MemberName> = {
   encode(message: MemberName, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
@@ -5496,9 +5382,11 @@ export const MemberName: MessageFns<MemberName> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseMemberName() as any;
+      const message = { id: "", incarnation: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5529,10 +5417,6 @@ export const MemberName: MessageFns<MemberName> = {
   },
 };
 
-function createBaseRegistrySnapshot(): RegistrySnapshot {
-  return { view: undefined, incarnations: {}, forgotten: 0, committed: undefined, served: {} };
-}
-
 export const RegistrySnapshot: MessageFns<RegistrySnapshot> = {
   encode(message: RegistrySnapshot, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.view !== undefined) {
@@ -5562,9 +5446,11 @@ export const RegistrySnapshot: MessageFns<RegistrySnapshot> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRegistrySnapshot() as any;
+      const message = { view: undefined, incarnations: {}, forgotten: 0, committed: undefined, served: {} } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5625,10 +5511,6 @@ export const RegistrySnapshot: MessageFns<RegistrySnapshot> = {
   },
 };
 
-function createBaseRegistrySnapshot_IncarnationsEntry(): RegistrySnapshot_IncarnationsEntry {
-  return { key: "", value: 0 };
-}
-
 export const RegistrySnapshot_IncarnationsEntry: MessageFns<RegistrySnapshot_IncarnationsEntry> = {
   encode(message: RegistrySnapshot_IncarnationsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key !== "") {
@@ -5649,9 +5531,11 @@ export const RegistrySnapshot_IncarnationsEntry: MessageFns<RegistrySnapshot_Inc
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRegistrySnapshot_IncarnationsEntry() as any;
+      const message = { key: "", value: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5681,10 +5565,6 @@ export const RegistrySnapshot_IncarnationsEntry: MessageFns<RegistrySnapshot_Inc
     }
   },
 };
-
-function createBaseRegistrySnapshot_ServedEntry(): RegistrySnapshot_ServedEntry {
-  return { key: "", value: 0 };
-}
 
 export const RegistrySnapshot_ServedEntry: MessageFns<RegistrySnapshot_ServedEntry> = {
   encode(message: RegistrySnapshot_ServedEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -5706,9 +5586,11 @@ export const RegistrySnapshot_ServedEntry: MessageFns<RegistrySnapshot_ServedEnt
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRegistrySnapshot_ServedEntry() as any;
+      const message = { key: "", value: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5738,10 +5620,6 @@ export const RegistrySnapshot_ServedEntry: MessageFns<RegistrySnapshot_ServedEnt
     }
   },
 };
-
-function createBaseRegistryResult(): RegistryResult {
-  return { reason: "", message: "", view: undefined };
-}
 
 export const RegistryResult: MessageFns<RegistryResult> = {
   encode(message: RegistryResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -5766,9 +5644,11 @@ export const RegistryResult: MessageFns<RegistryResult> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRegistryResult() as any;
+      const message = { reason: "", message: "", view: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5807,10 +5687,6 @@ export const RegistryResult: MessageFns<RegistryResult> = {
   },
 };
 
-function createBaseStoreHealth(): StoreHealth {
-  return { checkedAt: 0, suspicion: "", disputes: [] };
-}
-
 export const StoreHealth: MessageFns<StoreHealth> = {
   encode(message: StoreHealth, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.checkedAt !== 0) {
@@ -5834,9 +5710,11 @@ export const StoreHealth: MessageFns<StoreHealth> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseStoreHealth() as any;
+      const message = { checkedAt: 0, suspicion: "", disputes: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -5875,10 +5753,6 @@ export const StoreHealth: MessageFns<StoreHealth> = {
   },
 };
 
-function createBaseDisputeStatus(): DisputeStatus {
-  return { part: "", standing: 0, allies: [], rivals: [] };
-}
-
 export const DisputeStatus: MessageFns<DisputeStatus> = {
   encode(message: DisputeStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.part !== "") {
@@ -5905,9 +5779,11 @@ export const DisputeStatus: MessageFns<DisputeStatus> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseDisputeStatus() as any;
+      const message = { part: "", standing: 0, allies: [], rivals: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

@@ -765,10 +765,6 @@ export interface SessionResponse {
   readonly view: View | undefined;
 }
 
-function createBaseServed(): Served {
-  return { node: "", epoch: 0, watermark: 0, askedTail: false, chainId: 0, revision: undefined };
-}
-
 export const Served: MessageFns<Served> = {
   encode(message: Served, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.node !== "") {
@@ -801,9 +797,11 @@ export const Served: MessageFns<Served> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseServed() as any;
+      const message = { node: "", epoch: 0, watermark: 0, askedTail: false, chainId: 0, revision: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -866,10 +864,6 @@ export const Served: MessageFns<Served> = {
   },
 };
 
-function createBaseGetRequest(): GetRequest {
-  return { key: noBytes, node: "", revision: undefined, local: undefined, withRevision: undefined };
-}
-
 export const GetRequest: MessageFns<GetRequest> = {
   encode(message: GetRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -899,9 +893,11 @@ export const GetRequest: MessageFns<GetRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseGetRequest() as any;
+      const message = { key: noBytes, node: "", revision: undefined, local: undefined, withRevision: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -956,10 +952,6 @@ export const GetRequest: MessageFns<GetRequest> = {
   },
 };
 
-function createBaseGetRevisionRequest(): GetRevisionRequest {
-  return { local: false, readable: undefined };
-}
-
 export const GetRevisionRequest: MessageFns<GetRevisionRequest> = {
   encode(message: GetRevisionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.local !== false) {
@@ -980,9 +972,11 @@ export const GetRevisionRequest: MessageFns<GetRevisionRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseGetRevisionRequest() as any;
+      const message = { local: false, readable: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1013,10 +1007,6 @@ export const GetRevisionRequest: MessageFns<GetRevisionRequest> = {
   },
 };
 
-function createBaseGetRevisionResponse(): GetRevisionResponse {
-  return { revision: 0, served: undefined };
-}
-
 export const GetRevisionResponse: MessageFns<GetRevisionResponse> = {
   encode(message: GetRevisionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -1037,9 +1027,11 @@ export const GetRevisionResponse: MessageFns<GetRevisionResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseGetRevisionResponse() as any;
+      const message = { revision: 0, served: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1069,10 +1061,6 @@ export const GetRevisionResponse: MessageFns<GetRevisionResponse> = {
     }
   },
 };
-
-function createBaseGetResponse(): GetResponse {
-  return { value: noBytes, revision: 0, createRevision: 0, version: 0, lease: undefined, served: undefined };
-}
 
 export const GetResponse: MessageFns<GetResponse> = {
   encode(message: GetResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1106,9 +1094,11 @@ export const GetResponse: MessageFns<GetResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseGetResponse() as any;
+      const message = { value: noBytes, revision: 0, createRevision: 0, version: 0, lease: undefined, served: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1170,27 +1160,6 @@ export const GetResponse: MessageFns<GetResponse> = {
     }
   },
 };
-
-function createBaseRangeRequest(): RangeRequest {
-  return {
-    from: noBytes,
-    to: noBytes,
-    prefix: noBytes,
-    limit: 0,
-    descending: false,
-    keysOnly: false,
-    count: false,
-    revision: 0,
-    page: noBytes,
-    node: "",
-    local: false,
-    encodedLimit: undefined,
-    hold: undefined,
-    held: undefined,
-    findTime: undefined,
-    sizes: undefined,
-  };
-}
 
 export const RangeRequest: MessageFns<RangeRequest> = {
   encode(message: RangeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1254,9 +1223,28 @@ export const RangeRequest: MessageFns<RangeRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRangeRequest() as any;
+      const message = {
+        from: noBytes,
+        to: noBytes,
+        prefix: noBytes,
+        limit: 0,
+        descending: false,
+        keysOnly: false,
+        count: false,
+        revision: 0,
+        page: noBytes,
+        node: "",
+        local: false,
+        encodedLimit: undefined,
+        hold: undefined,
+        held: undefined,
+        findTime: undefined,
+        sizes: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1399,18 +1387,6 @@ export const RangeRequest: MessageFns<RangeRequest> = {
   },
 };
 
-function createBaseRangeResponse(): RangeResponse {
-  return {
-    entries: [],
-    revision: 0,
-    count: 0,
-    page: noBytes,
-    encoded: undefined,
-    revisionAtTime: undefined,
-    served: undefined,
-  };
-}
-
 export const RangeResponse: MessageFns<RangeResponse> = {
   encode(message: RangeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.entries) {
@@ -1446,9 +1422,19 @@ export const RangeResponse: MessageFns<RangeResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRangeResponse() as any;
+      const message = {
+        entries: [],
+        revision: 0,
+        count: 0,
+        page: noBytes,
+        encoded: undefined,
+        revisionAtTime: undefined,
+        served: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1519,10 +1505,6 @@ export const RangeResponse: MessageFns<RangeResponse> = {
   },
 };
 
-function createBaseEncodedEntries(): EncodedEntries {
-  return { kvs: noBytes, keys: 0, totalBytes: 0 };
-}
-
 export const EncodedEntries: MessageFns<EncodedEntries> = {
   encode(message: EncodedEntries, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.kvs.length !== 0) {
@@ -1546,9 +1528,11 @@ export const EncodedEntries: MessageFns<EncodedEntries> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseEncodedEntries() as any;
+      const message = { kvs: noBytes, keys: 0, totalBytes: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1587,18 +1571,6 @@ export const EncodedEntries: MessageFns<EncodedEntries> = {
   },
 };
 
-function createBaseRangeEntry(): RangeEntry {
-  return {
-    key: noBytes,
-    value: noBytes,
-    revision: 0,
-    createRevision: 0,
-    version: 0,
-    lease: undefined,
-    valueBytes: undefined,
-  };
-}
-
 export const RangeEntry: MessageFns<RangeEntry> = {
   encode(message: RangeEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -1634,9 +1606,19 @@ export const RangeEntry: MessageFns<RangeEntry> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRangeEntry() as any;
+      const message = {
+        key: noBytes,
+        value: noBytes,
+        revision: 0,
+        createRevision: 0,
+        version: 0,
+        lease: undefined,
+        valueBytes: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1707,10 +1689,6 @@ export const RangeEntry: MessageFns<RangeEntry> = {
   },
 };
 
-function createBasePageToken(): PageToken {
-  return { revision: 0, next: noBytes, cluster: noBytes, count: 0 };
-}
-
 export const PageToken: MessageFns<PageToken> = {
   encode(message: PageToken, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -1737,9 +1715,11 @@ export const PageToken: MessageFns<PageToken> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBasePageToken() as any;
+      const message = { revision: 0, next: noBytes, cluster: noBytes, count: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1786,10 +1766,6 @@ export const PageToken: MessageFns<PageToken> = {
   },
 };
 
-function createBaseHistoryRequest(): HistoryRequest {
-  return { key: noBytes, limit: 0, before: 0, node: "", local: false };
-}
-
 export const HistoryRequest: MessageFns<HistoryRequest> = {
   encode(message: HistoryRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -1819,9 +1795,11 @@ export const HistoryRequest: MessageFns<HistoryRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseHistoryRequest() as any;
+      const message = { key: noBytes, limit: 0, before: 0, node: "", local: false } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1876,10 +1854,6 @@ export const HistoryRequest: MessageFns<HistoryRequest> = {
   },
 };
 
-function createBaseHistoryResponse(): HistoryResponse {
-  return { versions: [], revision: 0, more: false, historyFrom: 0, served: undefined };
-}
-
 export const HistoryResponse: MessageFns<HistoryResponse> = {
   encode(message: HistoryResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.versions) {
@@ -1909,9 +1883,11 @@ export const HistoryResponse: MessageFns<HistoryResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseHistoryResponse() as any;
+      const message = { versions: [], revision: 0, more: false, historyFrom: 0, served: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1966,10 +1942,6 @@ export const HistoryResponse: MessageFns<HistoryResponse> = {
   },
 };
 
-function createBaseKeyVersion(): KeyVersion {
-  return { revision: 0, deleted: false, value: noBytes, createRevision: 0, version: 0, lease: undefined };
-}
-
 export const KeyVersion: MessageFns<KeyVersion> = {
   encode(message: KeyVersion, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -2002,9 +1974,11 @@ export const KeyVersion: MessageFns<KeyVersion> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseKeyVersion() as any;
+      const message = { revision: 0, deleted: false, value: noBytes, createRevision: 0, version: 0, lease: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2067,10 +2041,6 @@ export const KeyVersion: MessageFns<KeyVersion> = {
   },
 };
 
-function createBasePutRequest(): PutRequest {
-  return { key: noBytes, value: noBytes, lease: undefined, request: undefined };
-}
-
 export const PutRequest: MessageFns<PutRequest> = {
   encode(message: PutRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -2097,9 +2067,11 @@ export const PutRequest: MessageFns<PutRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBasePutRequest() as any;
+      const message = { key: noBytes, value: noBytes, lease: undefined, request: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2146,10 +2118,6 @@ export const PutRequest: MessageFns<PutRequest> = {
   },
 };
 
-function createBasePutResponse(): PutResponse {
-  return { revision: 0, served: undefined };
-}
-
 export const PutResponse: MessageFns<PutResponse> = {
   encode(message: PutResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -2170,9 +2138,11 @@ export const PutResponse: MessageFns<PutResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBasePutResponse() as any;
+      const message = { revision: 0, served: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2203,10 +2173,6 @@ export const PutResponse: MessageFns<PutResponse> = {
   },
 };
 
-function createBaseDeleteRequest(): DeleteRequest {
-  return { key: noBytes, request: undefined };
-}
-
 export const DeleteRequest: MessageFns<DeleteRequest> = {
   encode(message: DeleteRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -2227,9 +2193,11 @@ export const DeleteRequest: MessageFns<DeleteRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseDeleteRequest() as any;
+      const message = { key: noBytes, request: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2260,10 +2228,6 @@ export const DeleteRequest: MessageFns<DeleteRequest> = {
   },
 };
 
-function createBaseDeleteResponse(): DeleteResponse {
-  return { revision: 0, existed: false, served: undefined };
-}
-
 export const DeleteResponse: MessageFns<DeleteResponse> = {
   encode(message: DeleteResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -2287,9 +2251,11 @@ export const DeleteResponse: MessageFns<DeleteResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseDeleteResponse() as any;
+      const message = { revision: 0, existed: false, served: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2328,10 +2294,6 @@ export const DeleteResponse: MessageFns<DeleteResponse> = {
   },
 };
 
-function createBaseTxnRequest(): TxnRequest {
-  return { compare: [], success: [], failure: [], deferLargeReads: undefined, request: undefined };
-}
-
 export const TxnRequest: MessageFns<TxnRequest> = {
   encode(message: TxnRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.compare) {
@@ -2361,9 +2323,11 @@ export const TxnRequest: MessageFns<TxnRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTxnRequest() as any;
+      const message = { compare: [], success: [], failure: [], deferLargeReads: undefined, request: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2418,10 +2382,6 @@ export const TxnRequest: MessageFns<TxnRequest> = {
   },
 };
 
-function createBaseKeys(): Keys {
-  return { from: noBytes, to: noBytes, prefix: noBytes };
-}
-
 export const Keys: MessageFns<Keys> = {
   encode(message: Keys, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.from.length !== 0) {
@@ -2445,9 +2405,11 @@ export const Keys: MessageFns<Keys> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseKeys() as any;
+      const message = { from: noBytes, to: noBytes, prefix: noBytes } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2485,10 +2447,6 @@ export const Keys: MessageFns<Keys> = {
     }
   },
 };
-
-function createBaseCompare(): Compare {
-  return { key: noBytes, relation: 0, target: undefined, keys: undefined };
-}
 
 export const Compare: MessageFns<Compare> = {
   encode(message: Compare, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2530,9 +2488,11 @@ export const Compare: MessageFns<Compare> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseCompare() as any;
+      const message = { key: noBytes, relation: 0, target: undefined, keys: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2611,10 +2571,6 @@ export const Compare: MessageFns<Compare> = {
   },
 };
 
-function createBaseTxnOperation(): TxnOperation {
-  return { operation: undefined };
-}
-
 export const TxnOperation: MessageFns<TxnOperation> = {
   encode(message: TxnOperation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.operation?.$case) {
@@ -2655,9 +2611,11 @@ export const TxnOperation: MessageFns<TxnOperation> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTxnOperation() as any;
+      const message = { operation: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2736,10 +2694,6 @@ export const TxnOperation: MessageFns<TxnOperation> = {
   },
 };
 
-function createBaseTxnGet(): TxnGet {
-  return { key: noBytes };
-}
-
 export const TxnGet: MessageFns<TxnGet> = {
   encode(message: TxnGet, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -2757,9 +2711,11 @@ export const TxnGet: MessageFns<TxnGet> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTxnGet() as any;
+      const message = { key: noBytes } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2781,16 +2737,6 @@ export const TxnGet: MessageFns<TxnGet> = {
     }
   },
 };
-
-function createBaseTxnPut(): TxnPut {
-  return {
-    key: noBytes,
-    value: noBytes,
-    lease: undefined,
-    keepValue: undefined,
-    keepLease: undefined,
-  };
-}
 
 export const TxnPut: MessageFns<TxnPut> = {
   encode(message: TxnPut, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2821,9 +2767,17 @@ export const TxnPut: MessageFns<TxnPut> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTxnPut() as any;
+      const message = {
+        key: noBytes,
+        value: noBytes,
+        lease: undefined,
+        keepValue: undefined,
+        keepLease: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2878,10 +2832,6 @@ export const TxnPut: MessageFns<TxnPut> = {
   },
 };
 
-function createBaseTxnDelete(): TxnDelete {
-  return { key: noBytes };
-}
-
 export const TxnDelete: MessageFns<TxnDelete> = {
   encode(message: TxnDelete, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -2899,9 +2849,11 @@ export const TxnDelete: MessageFns<TxnDelete> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTxnDelete() as any;
+      const message = { key: noBytes } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2924,10 +2876,6 @@ export const TxnDelete: MessageFns<TxnDelete> = {
   },
 };
 
-function createBaseTxnIncrement(): TxnIncrement {
-  return { key: noBytes, by: "" };
-}
-
 export const TxnIncrement: MessageFns<TxnIncrement> = {
   encode(message: TxnIncrement, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -2948,9 +2896,11 @@ export const TxnIncrement: MessageFns<TxnIncrement> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTxnIncrement() as any;
+      const message = { key: noBytes, by: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2981,10 +2931,6 @@ export const TxnIncrement: MessageFns<TxnIncrement> = {
   },
 };
 
-function createBaseTxnAppend(): TxnAppend {
-  return { key: noBytes, value: noBytes };
-}
-
 export const TxnAppend: MessageFns<TxnAppend> = {
   encode(message: TxnAppend, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -3005,9 +2951,11 @@ export const TxnAppend: MessageFns<TxnAppend> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTxnAppend() as any;
+      const message = { key: noBytes, value: noBytes } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3038,10 +2986,6 @@ export const TxnAppend: MessageFns<TxnAppend> = {
   },
 };
 
-function createBaseTxnRange(): TxnRange {
-  return { keys: undefined, limit: 0, descending: false, keysOnly: false, revision: undefined };
-}
-
 export const TxnRange: MessageFns<TxnRange> = {
   encode(message: TxnRange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.keys !== undefined) {
@@ -3071,9 +3015,11 @@ export const TxnRange: MessageFns<TxnRange> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTxnRange() as any;
+      const message = { keys: undefined, limit: 0, descending: false, keysOnly: false, revision: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3128,10 +3074,6 @@ export const TxnRange: MessageFns<TxnRange> = {
   },
 };
 
-function createBaseTxnDeleteRange(): TxnDeleteRange {
-  return { keys: undefined };
-}
-
 export const TxnDeleteRange: MessageFns<TxnDeleteRange> = {
   encode(message: TxnDeleteRange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.keys !== undefined) {
@@ -3149,9 +3091,11 @@ export const TxnDeleteRange: MessageFns<TxnDeleteRange> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTxnDeleteRange() as any;
+      const message = { keys: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3173,10 +3117,6 @@ export const TxnDeleteRange: MessageFns<TxnDeleteRange> = {
     }
   },
 };
-
-function createBaseTxnNested(): TxnNested {
-  return { compare: [], success: [], failure: [], local: undefined };
-}
 
 export const TxnNested: MessageFns<TxnNested> = {
   encode(message: TxnNested, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -3204,9 +3144,11 @@ export const TxnNested: MessageFns<TxnNested> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTxnNested() as any;
+      const message = { compare: [], success: [], failure: [], local: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3253,10 +3195,6 @@ export const TxnNested: MessageFns<TxnNested> = {
   },
 };
 
-function createBaseTxnResponse(): TxnResponse {
-  return { succeeded: false, revision: 0, results: [], served: undefined };
-}
-
 export const TxnResponse: MessageFns<TxnResponse> = {
   encode(message: TxnResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.succeeded !== false) {
@@ -3283,9 +3221,11 @@ export const TxnResponse: MessageFns<TxnResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTxnResponse() as any;
+      const message = { succeeded: false, revision: 0, results: [], served: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -3332,10 +3272,6 @@ export const TxnResponse: MessageFns<TxnResponse> = {
   },
 };
 
-function createBaseTxnResult(): TxnResult {
-  return { object: undefined, existed: false, range: undefined, deleted: 0, txn: undefined, readAt: undefined };
-}
-
 export const TxnResult: MessageFns<TxnResult> = {
   encode(message: TxnResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.object !== undefined) {
@@ -3368,9 +3304,11 @@ export const TxnResult: MessageFns<TxnResult> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTxnResult() as any;
+      const message = { object: undefined, existed: false, range: undefined, deleted: 0, txn: undefined, readAt: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3433,10 +3371,6 @@ export const TxnResult: MessageFns<TxnResult> = {
   },
 };
 
-function createBaseTxnEntries(): TxnEntries {
-  return { entries: [], count: 0 };
-}
-
 export const TxnEntries: MessageFns<TxnEntries> = {
   encode(message: TxnEntries, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.entries) {
@@ -3457,9 +3391,11 @@ export const TxnEntries: MessageFns<TxnEntries> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTxnEntries() as any;
+      const message = { entries: [], count: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3490,10 +3426,6 @@ export const TxnEntries: MessageFns<TxnEntries> = {
   },
 };
 
-function createBaseTxnNestedResult(): TxnNestedResult {
-  return { succeeded: false, results: [] };
-}
-
 export const TxnNestedResult: MessageFns<TxnNestedResult> = {
   encode(message: TxnNestedResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.succeeded !== false) {
@@ -3514,9 +3446,11 @@ export const TxnNestedResult: MessageFns<TxnNestedResult> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTxnNestedResult() as any;
+      const message = { succeeded: false, results: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -3547,10 +3481,6 @@ export const TxnNestedResult: MessageFns<TxnNestedResult> = {
   },
 };
 
-function createBaseTxnObject(): TxnObject {
-  return { value: noBytes, revision: 0, createRevision: 0, version: 0, lease: undefined };
-}
-
 export const TxnObject: MessageFns<TxnObject> = {
   encode(message: TxnObject, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.value.length !== 0) {
@@ -3580,9 +3510,11 @@ export const TxnObject: MessageFns<TxnObject> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTxnObject() as any;
+      const message = { value: noBytes, revision: 0, createRevision: 0, version: 0, lease: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3637,10 +3569,6 @@ export const TxnObject: MessageFns<TxnObject> = {
   },
 };
 
-function createBaseWatchRequest(): WatchRequest {
-  return { start: [], cancel: [], progress: [] };
-}
-
 export const WatchRequest: MessageFns<WatchRequest> = {
   encode(message: WatchRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.start) {
@@ -3672,9 +3600,11 @@ export const WatchRequest: MessageFns<WatchRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseWatchRequest() as any;
+      const message = { start: [], cancel: [], progress: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3733,21 +3663,6 @@ export const WatchRequest: MessageFns<WatchRequest> = {
   },
 };
 
-function createBaseWatchStart(): WatchStart {
-  return {
-    id: 0,
-    key: noBytes,
-    keys: undefined,
-    revision: 0,
-    previous: false,
-    noPuts: false,
-    noDeletions: false,
-    token: undefined,
-    gather: undefined,
-    resumed: undefined,
-  };
-}
-
 export const WatchStart: MessageFns<WatchStart> = {
   encode(message: WatchStart, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== 0) {
@@ -3792,9 +3707,22 @@ export const WatchStart: MessageFns<WatchStart> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseWatchStart() as any;
+      const message = {
+        id: 0,
+        key: noBytes,
+        keys: undefined,
+        revision: 0,
+        previous: false,
+        noPuts: false,
+        noDeletions: false,
+        token: undefined,
+        gather: undefined,
+        resumed: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -3889,10 +3817,6 @@ export const WatchStart: MessageFns<WatchStart> = {
   },
 };
 
-function createBaseWatchResponse(): WatchResponse {
-  return { ids: [], changes: [], revision: 0, error: undefined, progress: undefined };
-}
-
 export const WatchResponse: MessageFns<WatchResponse> = {
   encode(message: WatchResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ids.length !== 0) {
@@ -3926,9 +3850,11 @@ export const WatchResponse: MessageFns<WatchResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseWatchResponse() as any;
+      const message = { ids: [], changes: [], revision: 0, error: undefined, progress: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag === 8) {
@@ -3993,20 +3919,6 @@ export const WatchResponse: MessageFns<WatchResponse> = {
   },
 };
 
-function createBaseKeyChange(): KeyChange {
-  return {
-    key: noBytes,
-    revision: 0,
-    deleted: false,
-    value: noBytes,
-    createRevision: 0,
-    version: 0,
-    previous: undefined,
-    lease: undefined,
-    trace: undefined,
-  };
-}
-
 export const KeyChange: MessageFns<KeyChange> = {
   encode(message: KeyChange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -4048,9 +3960,21 @@ export const KeyChange: MessageFns<KeyChange> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseKeyChange() as any;
+      const message = {
+        key: noBytes,
+        revision: 0,
+        deleted: false,
+        value: noBytes,
+        createRevision: 0,
+        version: 0,
+        previous: undefined,
+        lease: undefined,
+        trace: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -4137,10 +4061,6 @@ export const KeyChange: MessageFns<KeyChange> = {
   },
 };
 
-function createBaseCompactRequest(): CompactRequest {
-  return { revision: 0, leap: undefined, request: undefined };
-}
-
 export const CompactRequest: MessageFns<CompactRequest> = {
   encode(message: CompactRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -4164,9 +4084,11 @@ export const CompactRequest: MessageFns<CompactRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseCompactRequest() as any;
+      const message = { revision: 0, leap: undefined, request: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4205,10 +4127,6 @@ export const CompactRequest: MessageFns<CompactRequest> = {
   },
 };
 
-function createBaseCompactResponse(): CompactResponse {
-  return { revision: 0, changed: false, served: undefined };
-}
-
 export const CompactResponse: MessageFns<CompactResponse> = {
   encode(message: CompactResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -4232,9 +4150,11 @@ export const CompactResponse: MessageFns<CompactResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseCompactResponse() as any;
+      const message = { revision: 0, changed: false, served: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4273,10 +4193,6 @@ export const CompactResponse: MessageFns<CompactResponse> = {
   },
 };
 
-function createBaseGrantLeaseRequest(): GrantLeaseRequest {
-  return { ttlSeconds: 0, id: undefined, request: undefined };
-}
-
 export const GrantLeaseRequest: MessageFns<GrantLeaseRequest> = {
   encode(message: GrantLeaseRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ttlSeconds !== 0) {
@@ -4300,9 +4216,11 @@ export const GrantLeaseRequest: MessageFns<GrantLeaseRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseGrantLeaseRequest() as any;
+      const message = { ttlSeconds: 0, id: undefined, request: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4340,10 +4258,6 @@ export const GrantLeaseRequest: MessageFns<GrantLeaseRequest> = {
     }
   },
 };
-
-function createBaseGrantLeaseResponse(): GrantLeaseResponse {
-  return { id: "0", revision: 0, served: undefined };
-}
 
 export const GrantLeaseResponse: MessageFns<GrantLeaseResponse> = {
   encode(message: GrantLeaseResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -4368,9 +4282,11 @@ export const GrantLeaseResponse: MessageFns<GrantLeaseResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseGrantLeaseResponse() as any;
+      const message = { id: "0", revision: 0, served: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4409,10 +4325,6 @@ export const GrantLeaseResponse: MessageFns<GrantLeaseResponse> = {
   },
 };
 
-function createBaseRevokeLeaseRequest(): RevokeLeaseRequest {
-  return { id: "0", request: undefined };
-}
-
 export const RevokeLeaseRequest: MessageFns<RevokeLeaseRequest> = {
   encode(message: RevokeLeaseRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
@@ -4433,9 +4345,11 @@ export const RevokeLeaseRequest: MessageFns<RevokeLeaseRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRevokeLeaseRequest() as any;
+      const message = { id: "0", request: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4466,10 +4380,6 @@ export const RevokeLeaseRequest: MessageFns<RevokeLeaseRequest> = {
   },
 };
 
-function createBaseRevokeLeaseResponse(): RevokeLeaseResponse {
-  return { revision: 0, served: undefined };
-}
-
 export const RevokeLeaseResponse: MessageFns<RevokeLeaseResponse> = {
   encode(message: RevokeLeaseResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -4490,9 +4400,11 @@ export const RevokeLeaseResponse: MessageFns<RevokeLeaseResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRevokeLeaseResponse() as any;
+      const message = { revision: 0, served: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4523,10 +4435,6 @@ export const RevokeLeaseResponse: MessageFns<RevokeLeaseResponse> = {
   },
 };
 
-function createBaseKeepLeaseAliveRequest(): KeepLeaseAliveRequest {
-  return { id: "0" };
-}
-
 export const KeepLeaseAliveRequest: MessageFns<KeepLeaseAliveRequest> = {
   encode(message: KeepLeaseAliveRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
@@ -4544,9 +4452,11 @@ export const KeepLeaseAliveRequest: MessageFns<KeepLeaseAliveRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseKeepLeaseAliveRequest() as any;
+      const message = { id: "0" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4569,10 +4479,6 @@ export const KeepLeaseAliveRequest: MessageFns<KeepLeaseAliveRequest> = {
   },
 };
 
-function createBaseKeepLeaseAliveResponse(): KeepLeaseAliveResponse {
-  return { ttlSeconds: 0, served: undefined };
-}
-
 export const KeepLeaseAliveResponse: MessageFns<KeepLeaseAliveResponse> = {
   encode(message: KeepLeaseAliveResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ttlSeconds !== 0) {
@@ -4593,9 +4499,11 @@ export const KeepLeaseAliveResponse: MessageFns<KeepLeaseAliveResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseKeepLeaseAliveResponse() as any;
+      const message = { ttlSeconds: 0, served: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4626,10 +4534,6 @@ export const KeepLeaseAliveResponse: MessageFns<KeepLeaseAliveResponse> = {
   },
 };
 
-function createBaseGetLeaseRequest(): GetLeaseRequest {
-  return { id: "0", withKeys: false };
-}
-
 export const GetLeaseRequest: MessageFns<GetLeaseRequest> = {
   encode(message: GetLeaseRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
@@ -4650,9 +4554,11 @@ export const GetLeaseRequest: MessageFns<GetLeaseRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseGetLeaseRequest() as any;
+      const message = { id: "0", withKeys: false } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4683,10 +4589,6 @@ export const GetLeaseRequest: MessageFns<GetLeaseRequest> = {
   },
 };
 
-function createBaseGetLeaseResponse(): GetLeaseResponse {
-  return { lease: undefined, keys: [], served: undefined };
-}
-
 export const GetLeaseResponse: MessageFns<GetLeaseResponse> = {
   encode(message: GetLeaseResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.lease !== undefined) {
@@ -4710,9 +4612,11 @@ export const GetLeaseResponse: MessageFns<GetLeaseResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseGetLeaseResponse() as any;
+      const message = { lease: undefined, keys: [], served: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -4751,10 +4655,6 @@ export const GetLeaseResponse: MessageFns<GetLeaseResponse> = {
   },
 };
 
-function createBaseListLeasesRequest(): ListLeasesRequest {
-  return {};
-}
-
 export const ListLeasesRequest: MessageFns<ListLeasesRequest> = {
   encode(_: ListLeasesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -4769,9 +4669,11 @@ export const ListLeasesRequest: MessageFns<ListLeasesRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseListLeasesRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -4785,10 +4687,6 @@ export const ListLeasesRequest: MessageFns<ListLeasesRequest> = {
     }
   },
 };
-
-function createBaseListLeasesResponse(): ListLeasesResponse {
-  return { leases: [], served: undefined };
-}
 
 export const ListLeasesResponse: MessageFns<ListLeasesResponse> = {
   encode(message: ListLeasesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -4810,9 +4708,11 @@ export const ListLeasesResponse: MessageFns<ListLeasesResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseListLeasesResponse() as any;
+      const message = { leases: [], served: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -4843,10 +4743,6 @@ export const ListLeasesResponse: MessageFns<ListLeasesResponse> = {
   },
 };
 
-function createBaseLeaseStatus(): LeaseStatus {
-  return { id: "0", ttlSeconds: 0, leftMs: 0, keyCount: 0 };
-}
-
 export const LeaseStatus: MessageFns<LeaseStatus> = {
   encode(message: LeaseStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
@@ -4873,9 +4769,11 @@ export const LeaseStatus: MessageFns<LeaseStatus> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLeaseStatus() as any;
+      const message = { id: "0", ttlSeconds: 0, leftMs: 0, keyCount: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4922,10 +4820,6 @@ export const LeaseStatus: MessageFns<LeaseStatus> = {
   },
 };
 
-function createBaseChangeAuthRequest(): ChangeAuthRequest {
-  return { change: undefined, request: undefined };
-}
-
 export const ChangeAuthRequest: MessageFns<ChangeAuthRequest> = {
   encode(message: ChangeAuthRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.change !== undefined) {
@@ -4946,9 +4840,11 @@ export const ChangeAuthRequest: MessageFns<ChangeAuthRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseChangeAuthRequest() as any;
+      const message = { change: undefined, request: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -4979,10 +4875,6 @@ export const ChangeAuthRequest: MessageFns<ChangeAuthRequest> = {
   },
 };
 
-function createBaseChangeAuthResponse(): ChangeAuthResponse {
-  return { revision: 0, served: undefined };
-}
-
 export const ChangeAuthResponse: MessageFns<ChangeAuthResponse> = {
   encode(message: ChangeAuthResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -5003,9 +4895,11 @@ export const ChangeAuthResponse: MessageFns<ChangeAuthResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseChangeAuthResponse() as any;
+      const message = { revision: 0, served: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -5035,10 +4929,6 @@ export const ChangeAuthResponse: MessageFns<ChangeAuthResponse> = {
     }
   },
 };
-
-function createBaseGetAuthRequest(): GetAuthRequest {
-  return { user: undefined, role: undefined, local: false, summary: false, save: undefined, node: undefined };
-}
 
 export const GetAuthRequest: MessageFns<GetAuthRequest> = {
   encode(message: GetAuthRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -5072,9 +4962,11 @@ export const GetAuthRequest: MessageFns<GetAuthRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseGetAuthRequest() as any;
+      const message = { user: undefined, role: undefined, local: false, summary: false, save: undefined, node: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5137,21 +5029,6 @@ export const GetAuthRequest: MessageFns<GetAuthRequest> = {
   },
 };
 
-function createBaseGetAuthResponse(): GetAuthResponse {
-  return {
-    enabled: false,
-    authRevision: 0,
-    caller: "",
-    isRoot: false,
-    users: [],
-    roles: [],
-    revision: 0,
-    saved: undefined,
-    savedState: undefined,
-    served: undefined,
-  };
-}
-
 export const GetAuthResponse: MessageFns<GetAuthResponse> = {
   encode(message: GetAuthResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.enabled !== false) {
@@ -5196,9 +5073,22 @@ export const GetAuthResponse: MessageFns<GetAuthResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseGetAuthResponse() as any;
+      const message = {
+        enabled: false,
+        authRevision: 0,
+        caller: "",
+        isRoot: false,
+        users: [],
+        roles: [],
+        revision: 0,
+        saved: undefined,
+        savedState: undefined,
+        served: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -5293,10 +5183,6 @@ export const GetAuthResponse: MessageFns<GetAuthResponse> = {
   },
 };
 
-function createBaseSavedState(): SavedState {
-  return { clusterId: noBytes, leases: [], strictFlags: undefined };
-}
-
 export const SavedState: MessageFns<SavedState> = {
   encode(message: SavedState, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.clusterId.length !== 0) {
@@ -5320,9 +5206,11 @@ export const SavedState: MessageFns<SavedState> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSavedState() as any;
+      const message = { clusterId: noBytes, leases: [], strictFlags: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5361,10 +5249,6 @@ export const SavedState: MessageFns<SavedState> = {
   },
 };
 
-function createBaseUserStatus(): UserStatus {
-  return { name: "", roles: [], hasPassword: false };
-}
-
 export const UserStatus: MessageFns<UserStatus> = {
   encode(message: UserStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -5388,9 +5272,11 @@ export const UserStatus: MessageFns<UserStatus> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseUserStatus() as any;
+      const message = { name: "", roles: [], hasPassword: false } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5429,10 +5315,6 @@ export const UserStatus: MessageFns<UserStatus> = {
   },
 };
 
-function createBaseGetSaltRequest(): GetSaltRequest {
-  return { user: "", local: false };
-}
-
 export const GetSaltRequest: MessageFns<GetSaltRequest> = {
   encode(message: GetSaltRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.user !== "") {
@@ -5453,9 +5335,11 @@ export const GetSaltRequest: MessageFns<GetSaltRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseGetSaltRequest() as any;
+      const message = { user: "", local: false } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5486,10 +5370,6 @@ export const GetSaltRequest: MessageFns<GetSaltRequest> = {
   },
 };
 
-function createBaseGetSaltResponse(): GetSaltResponse {
-  return { salt: undefined, served: undefined };
-}
-
 export const GetSaltResponse: MessageFns<GetSaltResponse> = {
   encode(message: GetSaltResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.salt !== undefined) {
@@ -5510,9 +5390,11 @@ export const GetSaltResponse: MessageFns<GetSaltResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseGetSaltResponse() as any;
+      const message = { salt: undefined, served: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5543,10 +5425,6 @@ export const GetSaltResponse: MessageFns<GetSaltResponse> = {
   },
 };
 
-function createBaseLoginRequest(): LoginRequest {
-  return { user: "", password: "", key: noBytes, local: false, certified: undefined };
-}
-
 export const LoginRequest: MessageFns<LoginRequest> = {
   encode(message: LoginRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.user !== "") {
@@ -5576,9 +5454,11 @@ export const LoginRequest: MessageFns<LoginRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLoginRequest() as any;
+      const message = { user: "", password: "", key: noBytes, local: false, certified: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5633,10 +5513,6 @@ export const LoginRequest: MessageFns<LoginRequest> = {
   },
 };
 
-function createBaseLoginResponse(): LoginResponse {
-  return { token: "", expiresAt: 0, revision: 0, served: undefined };
-}
-
 export const LoginResponse: MessageFns<LoginResponse> = {
   encode(message: LoginResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.token !== "") {
@@ -5663,9 +5539,11 @@ export const LoginResponse: MessageFns<LoginResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLoginResponse() as any;
+      const message = { token: "", expiresAt: 0, revision: 0, served: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5711,18 +5589,6 @@ export const LoginResponse: MessageFns<LoginResponse> = {
     }
   },
 };
-
-function createBaseOperation(): Operation {
-  return {
-    id: 0,
-    timeoutMs: 0,
-    trace: noBytes,
-    operation: undefined,
-    valueBytesMax: undefined,
-    token: undefined,
-    acceptsStaged: undefined,
-  };
-}
 
 export const Operation: MessageFns<Operation> = {
   encode(message: Operation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -5812,9 +5678,19 @@ export const Operation: MessageFns<Operation> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseOperation() as any;
+      const message = {
+        id: 0,
+        timeoutMs: 0,
+        trace: noBytes,
+        operation: undefined,
+        valueBytesMax: undefined,
+        token: undefined,
+        acceptsStaged: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -6024,10 +5900,6 @@ export const Operation: MessageFns<Operation> = {
   },
 };
 
-function createBaseLogPosition(): LogPosition {
-  return { lineage: 0, generation: 0, index: 0 };
-}
-
 export const LogPosition: MessageFns<LogPosition> = {
   encode(message: LogPosition, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.lineage !== 0) {
@@ -6051,9 +5923,11 @@ export const LogPosition: MessageFns<LogPosition> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLogPosition() as any;
+      const message = { lineage: 0, generation: 0, index: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -6091,10 +5965,6 @@ export const LogPosition: MessageFns<LogPosition> = {
     }
   },
 };
-
-function createBaseOperationResult(): OperationResult {
-  return { id: 0, staged: undefined, withheldBytes: undefined, result: undefined };
-}
 
 export const OperationResult: MessageFns<OperationResult> = {
   encode(message: OperationResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -6178,9 +6048,11 @@ export const OperationResult: MessageFns<OperationResult> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseOperationResult() as any;
+      const message = { id: 0, staged: undefined, withheldBytes: undefined, result: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -6371,10 +6243,6 @@ export const OperationResult: MessageFns<OperationResult> = {
   },
 };
 
-function createBaseOperationError(): OperationError {
-  return { reason: "", message: "", metadata: {} };
-}
-
 export const OperationError: MessageFns<OperationError> = {
   encode(message: OperationError, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.reason !== "") {
@@ -6398,9 +6266,11 @@ export const OperationError: MessageFns<OperationError> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseOperationError() as any;
+      const message = { reason: "", message: "", metadata: {} } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -6442,10 +6312,6 @@ export const OperationError: MessageFns<OperationError> = {
   },
 };
 
-function createBaseOperationError_MetadataEntry(): OperationError_MetadataEntry {
-  return { key: "", value: "" };
-}
-
 export const OperationError_MetadataEntry: MessageFns<OperationError_MetadataEntry> = {
   encode(message: OperationError_MetadataEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key !== "") {
@@ -6466,9 +6332,11 @@ export const OperationError_MetadataEntry: MessageFns<OperationError_MetadataEnt
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseOperationError_MetadataEntry() as any;
+      const message = { key: "", value: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -6499,10 +6367,6 @@ export const OperationError_MetadataEntry: MessageFns<OperationError_MetadataEnt
   },
 };
 
-function createBaseSessionRequest(): SessionRequest {
-  return { operations: [], cancelled: [] };
-}
-
 export const SessionRequest: MessageFns<SessionRequest> = {
   encode(message: SessionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.operations) {
@@ -6527,9 +6391,11 @@ export const SessionRequest: MessageFns<SessionRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSessionRequest() as any;
+      const message = { operations: [], cancelled: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -6570,10 +6436,6 @@ export const SessionRequest: MessageFns<SessionRequest> = {
   },
 };
 
-function createBaseSessionResponse(): SessionResponse {
-  return { results: [], view: undefined };
-}
-
 export const SessionResponse: MessageFns<SessionResponse> = {
   encode(message: SessionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.results) {
@@ -6594,9 +6456,11 @@ export const SessionResponse: MessageFns<SessionResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSessionResponse() as any;
+      const message = { results: [], view: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

@@ -382,10 +382,6 @@ export interface SnapshotRecord {
   readonly value: Uint8Array;
 }
 
-function createBaseRequestId(): RequestId {
-  return { clientId: noBytes, seq: 0, answeredBelow: 0 };
-}
-
 export const RequestId: MessageFns<RequestId> = {
   encode(message: RequestId, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.clientId.length !== 0) {
@@ -409,9 +405,11 @@ export const RequestId: MessageFns<RequestId> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRequestId() as any;
+      const message = { clientId: noBytes, seq: 0, answeredBelow: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -450,10 +448,6 @@ export const RequestId: MessageFns<RequestId> = {
   },
 };
 
-function createBaseEntryId(): EntryId {
-  return { generation: 0, index: 0 };
-}
-
 export const EntryId: MessageFns<EntryId> = {
   encode(message: EntryId, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.generation !== 0) {
@@ -474,9 +468,11 @@ export const EntryId: MessageFns<EntryId> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseEntryId() as any;
+      const message = { generation: 0, index: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -506,20 +502,6 @@ export const EntryId: MessageFns<EntryId> = {
     }
   },
 };
-
-function createBaseEnvelope(): Envelope {
-  return {
-    generation: 0,
-    index: 0,
-    at: 0,
-    request: undefined,
-    trace: noBytes,
-    payload: noBytes,
-    checksum: 0,
-    isGroup: false,
-    revision: undefined,
-  };
-}
 
 export const Envelope: MessageFns<Envelope> = {
   encode(message: Envelope, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -562,9 +544,21 @@ export const Envelope: MessageFns<Envelope> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseEnvelope() as any;
+      const message = {
+        generation: 0,
+        index: 0,
+        at: 0,
+        request: undefined,
+        trace: noBytes,
+        payload: noBytes,
+        checksum: 0,
+        isGroup: false,
+        revision: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -651,10 +645,6 @@ export const Envelope: MessageFns<Envelope> = {
   },
 };
 
-function createBaseRaftGroup(): RaftGroup {
-  return { members: [], removed: [] };
-}
-
 export const RaftGroup: MessageFns<RaftGroup> = {
   encode(message: RaftGroup, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.members) {
@@ -675,9 +665,11 @@ export const RaftGroup: MessageFns<RaftGroup> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRaftGroup() as any;
+      const message = { members: [], removed: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -708,10 +700,6 @@ export const RaftGroup: MessageFns<RaftGroup> = {
   },
 };
 
-function createBaseGroupMember(): GroupMember {
-  return { id: "", address: "", learner: false, seen: false };
-}
-
 export const GroupMember: MessageFns<GroupMember> = {
   encode(message: GroupMember, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
@@ -738,9 +726,11 @@ export const GroupMember: MessageFns<GroupMember> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseGroupMember() as any;
+      const message = { id: "", address: "", learner: false, seen: false } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -787,10 +777,6 @@ export const GroupMember: MessageFns<GroupMember> = {
   },
 };
 
-function createBaseRaftSnapshot(): RaftSnapshot {
-  return { at: undefined, time: 0, group: undefined, state: noBytes };
-}
-
 export const RaftSnapshot: MessageFns<RaftSnapshot> = {
   encode(message: RaftSnapshot, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.at !== undefined) {
@@ -817,9 +803,11 @@ export const RaftSnapshot: MessageFns<RaftSnapshot> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRaftSnapshot() as any;
+      const message = { at: undefined, time: 0, group: undefined, state: noBytes } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -866,10 +854,6 @@ export const RaftSnapshot: MessageFns<RaftSnapshot> = {
   },
 };
 
-function createBaseBlock(): Block {
-  return { chainId: 0, previous: undefined, entries: [] };
-}
-
 export const Block: MessageFns<Block> = {
   encode(message: Block, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.chainId !== 0) {
@@ -893,9 +877,11 @@ export const Block: MessageFns<Block> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseBlock() as any;
+      const message = { chainId: 0, previous: undefined, entries: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -933,10 +919,6 @@ export const Block: MessageFns<Block> = {
     }
   },
 };
-
-function createBaseChainRecord(): ChainRecord {
-  return { record: undefined };
-}
 
 export const ChainRecord: MessageFns<ChainRecord> = {
   encode(message: ChainRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -990,9 +972,11 @@ export const ChainRecord: MessageFns<ChainRecord> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseChainRecord() as any;
+      const message = { record: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1103,10 +1087,6 @@ export const ChainRecord: MessageFns<ChainRecord> = {
   },
 };
 
-function createBaseTxnRecord(): TxnRecord {
-  return { changes: [], succeeded: false, fingerprint: 0, deletedRanges: [] };
-}
-
 export const TxnRecord: MessageFns<TxnRecord> = {
   encode(message: TxnRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.changes) {
@@ -1133,9 +1113,11 @@ export const TxnRecord: MessageFns<TxnRecord> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTxnRecord() as any;
+      const message = { changes: [], succeeded: false, fingerprint: 0, deletedRanges: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1182,10 +1164,6 @@ export const TxnRecord: MessageFns<TxnRecord> = {
   },
 };
 
-function createBaseDeletedRange(): DeletedRange {
-  return { from: noBytes, to: noBytes, keys: 0 };
-}
-
 export const DeletedRange: MessageFns<DeletedRange> = {
   encode(message: DeletedRange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.from.length !== 0) {
@@ -1209,9 +1187,11 @@ export const DeletedRange: MessageFns<DeletedRange> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseDeletedRange() as any;
+      const message = { from: noBytes, to: noBytes, keys: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1250,10 +1230,6 @@ export const DeletedRange: MessageFns<DeletedRange> = {
   },
 };
 
-function createBaseChange(): Change {
-  return { change: undefined };
-}
-
 export const Change: MessageFns<Change> = {
   encode(message: Change, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.change?.$case) {
@@ -1276,9 +1252,11 @@ export const Change: MessageFns<Change> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseChange() as any;
+      const message = { change: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1308,17 +1286,6 @@ export const Change: MessageFns<Change> = {
     }
   },
 };
-
-function createBasePutRecord(): PutRecord {
-  return {
-    key: noBytes,
-    value: noBytes,
-    createRevision: 0,
-    version: 0,
-    lease: undefined,
-    replaced: undefined,
-  };
-}
 
 export const PutRecord: MessageFns<PutRecord> = {
   encode(message: PutRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1352,9 +1319,18 @@ export const PutRecord: MessageFns<PutRecord> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBasePutRecord() as any;
+      const message = {
+        key: noBytes,
+        value: noBytes,
+        createRevision: 0,
+        version: 0,
+        lease: undefined,
+        replaced: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1417,10 +1393,6 @@ export const PutRecord: MessageFns<PutRecord> = {
   },
 };
 
-function createBaseDeleteRecord(): DeleteRecord {
-  return { key: noBytes, existed: false, replaced: undefined };
-}
-
 export const DeleteRecord: MessageFns<DeleteRecord> = {
   encode(message: DeleteRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -1444,9 +1416,11 @@ export const DeleteRecord: MessageFns<DeleteRecord> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseDeleteRecord() as any;
+      const message = { key: noBytes, existed: false, replaced: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1485,10 +1459,6 @@ export const DeleteRecord: MessageFns<DeleteRecord> = {
   },
 };
 
-function createBaseVersion(): Version {
-  return { revision: 0, index: 0 };
-}
-
 export const Version: MessageFns<Version> = {
   encode(message: Version, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -1509,9 +1479,11 @@ export const Version: MessageFns<Version> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseVersion() as any;
+      const message = { revision: 0, index: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1542,10 +1514,6 @@ export const Version: MessageFns<Version> = {
   },
 };
 
-function createBaseLeaseGranted(): LeaseGranted {
-  return { id: "0", ttlSeconds: 0, fingerprint: 0 };
-}
-
 export const LeaseGranted: MessageFns<LeaseGranted> = {
   encode(message: LeaseGranted, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
@@ -1569,9 +1537,11 @@ export const LeaseGranted: MessageFns<LeaseGranted> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLeaseGranted() as any;
+      const message = { id: "0", ttlSeconds: 0, fingerprint: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1610,10 +1580,6 @@ export const LeaseGranted: MessageFns<LeaseGranted> = {
   },
 };
 
-function createBaseLeaseEnded(): LeaseEnded {
-  return { id: "0", expired: false, keys: [], fingerprint: 0 };
-}
-
 export const LeaseEnded: MessageFns<LeaseEnded> = {
   encode(message: LeaseEnded, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
@@ -1640,9 +1606,11 @@ export const LeaseEnded: MessageFns<LeaseEnded> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLeaseEnded() as any;
+      const message = { id: "0", expired: false, keys: [], fingerprint: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1689,10 +1657,6 @@ export const LeaseEnded: MessageFns<LeaseEnded> = {
   },
 };
 
-function createBaseLeasesCheckpointed(): LeasesCheckpointed {
-  return { leases: [] };
-}
-
 export const LeasesCheckpointed: MessageFns<LeasesCheckpointed> = {
   encode(message: LeasesCheckpointed, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.leases) {
@@ -1710,9 +1674,11 @@ export const LeasesCheckpointed: MessageFns<LeasesCheckpointed> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLeasesCheckpointed() as any;
+      const message = { leases: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1735,10 +1701,6 @@ export const LeasesCheckpointed: MessageFns<LeasesCheckpointed> = {
   },
 };
 
-function createBaseLeaseCheckpoint(): LeaseCheckpoint {
-  return { id: "0", leftMs: undefined };
-}
-
 export const LeaseCheckpoint: MessageFns<LeaseCheckpoint> = {
   encode(message: LeaseCheckpoint, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
@@ -1759,9 +1721,11 @@ export const LeaseCheckpoint: MessageFns<LeaseCheckpoint> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLeaseCheckpoint() as any;
+      const message = { id: "0", leftMs: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1792,10 +1756,6 @@ export const LeaseCheckpoint: MessageFns<LeaseCheckpoint> = {
   },
 };
 
-function createBaseTokensProlonged(): TokensProlonged {
-  return { tokens: [], expired: [] };
-}
-
 export const TokensProlonged: MessageFns<TokensProlonged> = {
   encode(message: TokensProlonged, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.tokens) {
@@ -1816,9 +1776,11 @@ export const TokensProlonged: MessageFns<TokensProlonged> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTokensProlonged() as any;
+      const message = { tokens: [], expired: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1849,10 +1811,6 @@ export const TokensProlonged: MessageFns<TokensProlonged> = {
   },
 };
 
-function createBaseProlongedToken(): ProlongedToken {
-  return { id: "", expiresAt: 0 };
-}
-
 export const ProlongedToken: MessageFns<ProlongedToken> = {
   encode(message: ProlongedToken, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
@@ -1873,9 +1831,11 @@ export const ProlongedToken: MessageFns<ProlongedToken> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseProlongedToken() as any;
+      const message = { id: "", expiresAt: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1906,10 +1866,6 @@ export const ProlongedToken: MessageFns<ProlongedToken> = {
   },
 };
 
-function createBaseRefused(): Refused {
-  return { fingerprint: 0 };
-}
-
 export const Refused: MessageFns<Refused> = {
   encode(message: Refused, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.fingerprint !== 0) {
@@ -1927,9 +1883,11 @@ export const Refused: MessageFns<Refused> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRefused() as any;
+      const message = { fingerprint: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 13) {
@@ -1951,19 +1909,6 @@ export const Refused: MessageFns<Refused> = {
     }
   },
 };
-
-function createBaseAuthChanged(): AuthChanged {
-  return {
-    enabled: false,
-    tokenKey: noBytes,
-    users: [],
-    removedUsers: [],
-    roles: [],
-    removedRoles: [],
-    fingerprint: 0,
-    revision: 0,
-  };
-}
 
 export const AuthChanged: MessageFns<AuthChanged> = {
   encode(message: AuthChanged, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2003,9 +1948,20 @@ export const AuthChanged: MessageFns<AuthChanged> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAuthChanged() as any;
+      const message = {
+        enabled: false,
+        tokenKey: noBytes,
+        users: [],
+        removedUsers: [],
+        roles: [],
+        removedRoles: [],
+        fingerprint: 0,
+        revision: 0,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2084,10 +2040,6 @@ export const AuthChanged: MessageFns<AuthChanged> = {
   },
 };
 
-function createBaseSessionsExpired(): SessionsExpired {
-  return { clientIds: [] };
-}
-
 export const SessionsExpired: MessageFns<SessionsExpired> = {
   encode(message: SessionsExpired, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.clientIds) {
@@ -2105,9 +2057,11 @@ export const SessionsExpired: MessageFns<SessionsExpired> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSessionsExpired() as any;
+      const message = { clientIds: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2130,10 +2084,6 @@ export const SessionsExpired: MessageFns<SessionsExpired> = {
   },
 };
 
-function createBaseNothing(): Nothing {
-  return {};
-}
-
 export const Nothing: MessageFns<Nothing> = {
   encode(_: Nothing, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -2148,9 +2098,11 @@ export const Nothing: MessageFns<Nothing> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseNothing() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -2164,10 +2116,6 @@ export const Nothing: MessageFns<Nothing> = {
     }
   },
 };
-
-function createBaseCompacted(): Compacted {
-  return { revision: 0, isLeap: undefined };
-}
 
 export const Compacted: MessageFns<Compacted> = {
   encode(message: Compacted, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2189,9 +2137,11 @@ export const Compacted: MessageFns<Compacted> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseCompacted() as any;
+      const message = { revision: 0, isLeap: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2222,10 +2172,6 @@ export const Compacted: MessageFns<Compacted> = {
   },
 };
 
-function createBaseStoredWatermark(): StoredWatermark {
-  return { generation: 0, index: 0, compacted: 0, revision: 0 };
-}
-
 export const StoredWatermark: MessageFns<StoredWatermark> = {
   encode(message: StoredWatermark, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.generation !== 0) {
@@ -2252,9 +2198,11 @@ export const StoredWatermark: MessageFns<StoredWatermark> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseStoredWatermark() as any;
+      const message = { generation: 0, index: 0, compacted: 0, revision: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2301,18 +2249,6 @@ export const StoredWatermark: MessageFns<StoredWatermark> = {
   },
 };
 
-function createBaseStoredObject(): StoredObject {
-  return {
-    value: noBytes,
-    createRevision: 0,
-    modRevision: 0,
-    version: 0,
-    lease: undefined,
-    index: 0,
-    replaced: undefined,
-  };
-}
-
 export const StoredObject: MessageFns<StoredObject> = {
   encode(message: StoredObject, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.value.length !== 0) {
@@ -2348,9 +2284,19 @@ export const StoredObject: MessageFns<StoredObject> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseStoredObject() as any;
+      const message = {
+        value: noBytes,
+        createRevision: 0,
+        modRevision: 0,
+        version: 0,
+        lease: undefined,
+        index: 0,
+        replaced: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2421,10 +2367,6 @@ export const StoredObject: MessageFns<StoredObject> = {
   },
 };
 
-function createBaseStoredLease(): StoredLease {
-  return { ttlSeconds: 0, checkpointMs: undefined };
-}
-
 export const StoredLease: MessageFns<StoredLease> = {
   encode(message: StoredLease, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ttlSeconds !== 0) {
@@ -2445,9 +2387,11 @@ export const StoredLease: MessageFns<StoredLease> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseStoredLease() as any;
+      const message = { ttlSeconds: 0, checkpointMs: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2477,19 +2421,6 @@ export const StoredLease: MessageFns<StoredLease> = {
     }
   },
 };
-
-function createBaseOutcome(): Outcome {
-  return {
-    revision: 0,
-    generation: 0,
-    existed: false,
-    index: 0,
-    succeeded: undefined,
-    fingerprint: 0,
-    refused: undefined,
-    lease: undefined,
-  };
-}
 
 export const Outcome: MessageFns<Outcome> = {
   encode(message: Outcome, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2529,9 +2460,20 @@ export const Outcome: MessageFns<Outcome> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseOutcome() as any;
+      const message = {
+        revision: 0,
+        generation: 0,
+        existed: false,
+        index: 0,
+        succeeded: undefined,
+        fingerprint: 0,
+        refused: undefined,
+        lease: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2610,10 +2552,6 @@ export const Outcome: MessageFns<Outcome> = {
   },
 };
 
-function createBaseSessionRecord(): SessionRecord {
-  return { answeredBelow: 0, lastAt: 0, expired: false, expiredAt: 0 };
-}
-
 export const SessionRecord: MessageFns<SessionRecord> = {
   encode(message: SessionRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.answeredBelow !== 0) {
@@ -2640,9 +2578,11 @@ export const SessionRecord: MessageFns<SessionRecord> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSessionRecord() as any;
+      const message = { answeredBelow: 0, lastAt: 0, expired: false, expiredAt: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2689,10 +2629,6 @@ export const SessionRecord: MessageFns<SessionRecord> = {
   },
 };
 
-function createBaseEpochRanges(): EpochRanges {
-  return { epochRanges: [] };
-}
-
 export const EpochRanges: MessageFns<EpochRanges> = {
   encode(message: EpochRanges, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.epochRanges) {
@@ -2710,9 +2646,11 @@ export const EpochRanges: MessageFns<EpochRanges> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseEpochRanges() as any;
+      const message = { epochRanges: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2734,10 +2672,6 @@ export const EpochRanges: MessageFns<EpochRanges> = {
     }
   },
 };
-
-function createBaseEpochRange(): EpochRange {
-  return { generation: 0, first: 0, last: 0 };
-}
 
 export const EpochRange: MessageFns<EpochRange> = {
   encode(message: EpochRange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2762,9 +2696,11 @@ export const EpochRange: MessageFns<EpochRange> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseEpochRange() as any;
+      const message = { generation: 0, first: 0, last: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2802,28 +2738,6 @@ export const EpochRange: MessageFns<EpochRange> = {
     }
   },
 };
-
-function createBaseHopRecord(): HopRecord {
-  return {
-    end: undefined,
-    first: 0,
-    node: "",
-    epoch: 0,
-    position: 0,
-    role: "",
-    predecessor: "",
-    arrived: 0,
-    appended: 0,
-    writing: 0,
-    synced: 0,
-    forwarded: 0,
-    acked: 0,
-    committed: 0,
-    acknowledged: 0,
-    arrivals: [],
-    cut: false,
-  };
-}
 
 export const HopRecord: MessageFns<HopRecord> = {
   encode(message: HopRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2894,9 +2808,29 @@ export const HopRecord: MessageFns<HopRecord> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseHopRecord() as any;
+      const message = {
+        end: undefined,
+        first: 0,
+        node: "",
+        epoch: 0,
+        position: 0,
+        role: "",
+        predecessor: "",
+        arrived: 0,
+        appended: 0,
+        writing: 0,
+        synced: 0,
+        forwarded: 0,
+        acked: 0,
+        committed: 0,
+        acknowledged: 0,
+        arrivals: [],
+        cut: false,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3057,10 +2991,6 @@ export const HopRecord: MessageFns<HopRecord> = {
   },
 };
 
-function createBaseSnapshotBase(): SnapshotBase {
-  return { at: undefined, chunks: 0, objects: 0, sessions: 0, time: 0, stateHash: "", epochRanges: [], revision: 0 };
-}
-
 export const SnapshotBase: MessageFns<SnapshotBase> = {
   encode(message: SnapshotBase, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.at !== undefined) {
@@ -3099,9 +3029,11 @@ export const SnapshotBase: MessageFns<SnapshotBase> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSnapshotBase() as any;
+      const message = { at: undefined, chunks: 0, objects: 0, sessions: 0, time: 0, stateHash: "", epochRanges: [], revision: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3180,10 +3112,6 @@ export const SnapshotBase: MessageFns<SnapshotBase> = {
   },
 };
 
-function createBaseSnapshotChunk(): SnapshotChunk {
-  return { at: undefined, sequence: 0, last: false, records: [], checksum: 0 };
-}
-
 export const SnapshotChunk: MessageFns<SnapshotChunk> = {
   encode(message: SnapshotChunk, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.at !== undefined) {
@@ -3213,9 +3141,11 @@ export const SnapshotChunk: MessageFns<SnapshotChunk> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSnapshotChunk() as any;
+      const message = { at: undefined, sequence: 0, last: false, records: [], checksum: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3270,10 +3200,6 @@ export const SnapshotChunk: MessageFns<SnapshotChunk> = {
   },
 };
 
-function createBaseSnapshotRecord(): SnapshotRecord {
-  return { key: noBytes, value: noBytes };
-}
-
 export const SnapshotRecord: MessageFns<SnapshotRecord> = {
   encode(message: SnapshotRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -3294,9 +3220,11 @@ export const SnapshotRecord: MessageFns<SnapshotRecord> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSnapshotRecord() as any;
+      const message = { key: noBytes, value: noBytes } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

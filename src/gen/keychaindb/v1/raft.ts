@@ -172,10 +172,6 @@ export interface ProposalResult {
   readonly result: Uint8Array;
 }
 
-function createBaseMeetRequest(): MeetRequest {
-  return {};
-}
-
 export const MeetRequest: MessageFns<MeetRequest> = {
   encode(_: MeetRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -190,9 +186,11 @@ export const MeetRequest: MessageFns<MeetRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseMeetRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -206,10 +204,6 @@ export const MeetRequest: MessageFns<MeetRequest> = {
     }
   },
 };
-
-function createBaseMeetResponse(): MeetResponse {
-  return { id: "", clusterId: "", list: "", token: "", pledge: "" };
-}
 
 export const MeetResponse: MessageFns<MeetResponse> = {
   encode(message: MeetResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -240,9 +234,11 @@ export const MeetResponse: MessageFns<MeetResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseMeetResponse() as any;
+      const message = { id: "", clusterId: "", list: "", token: "", pledge: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -297,10 +293,6 @@ export const MeetResponse: MessageFns<MeetResponse> = {
   },
 };
 
-function createBaseProbeAddressRequest(): ProbeAddressRequest {
-  return { address: "" };
-}
-
 export const ProbeAddressRequest: MessageFns<ProbeAddressRequest> = {
   encode(message: ProbeAddressRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.address !== "") {
@@ -318,9 +310,11 @@ export const ProbeAddressRequest: MessageFns<ProbeAddressRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseProbeAddressRequest() as any;
+      const message = { address: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -343,10 +337,6 @@ export const ProbeAddressRequest: MessageFns<ProbeAddressRequest> = {
   },
 };
 
-function createBaseProbeAddressResponse(): ProbeAddressResponse {
-  return { isReachable: false };
-}
-
 export const ProbeAddressResponse: MessageFns<ProbeAddressResponse> = {
   encode(message: ProbeAddressResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.isReachable !== false) {
@@ -364,9 +354,11 @@ export const ProbeAddressResponse: MessageFns<ProbeAddressResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseProbeAddressResponse() as any;
+      const message = { isReachable: false } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -389,10 +381,6 @@ export const ProbeAddressResponse: MessageFns<ProbeAddressResponse> = {
   },
 };
 
-function createBasePrepareRecordsRequest(): PrepareRecordsRequest {
-  return { records: 0 };
-}
-
 export const PrepareRecordsRequest: MessageFns<PrepareRecordsRequest> = {
   encode(message: PrepareRecordsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.records !== 0) {
@@ -410,9 +398,11 @@ export const PrepareRecordsRequest: MessageFns<PrepareRecordsRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBasePrepareRecordsRequest() as any;
+      const message = { records: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -435,10 +425,6 @@ export const PrepareRecordsRequest: MessageFns<PrepareRecordsRequest> = {
   },
 };
 
-function createBasePrepareRecordsResponse(): PrepareRecordsResponse {
-  return {};
-}
-
 export const PrepareRecordsResponse: MessageFns<PrepareRecordsResponse> = {
   encode(_: PrepareRecordsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -453,9 +439,11 @@ export const PrepareRecordsResponse: MessageFns<PrepareRecordsResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBasePrepareRecordsResponse() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -469,10 +457,6 @@ export const PrepareRecordsResponse: MessageFns<PrepareRecordsResponse> = {
     }
   },
 };
-
-function createBaseRaftMessage(): RaftMessage {
-  return { from: "", to: "", term: 0, clusterId: noBytes, message: undefined, address: "" };
-}
 
 export const RaftMessage: MessageFns<RaftMessage> = {
   encode(message: RaftMessage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -538,9 +522,11 @@ export const RaftMessage: MessageFns<RaftMessage> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRaftMessage() as any;
+      const message = { from: "", to: "", term: 0, clusterId: noBytes, message: undefined, address: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -683,10 +669,6 @@ export const RaftMessage: MessageFns<RaftMessage> = {
   },
 };
 
-function createBaseVoteRequest(): VoteRequest {
-  return { preVote: false, last: undefined, transfer: false };
-}
-
 export const VoteRequest: MessageFns<VoteRequest> = {
   encode(message: VoteRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.preVote !== false) {
@@ -710,9 +692,11 @@ export const VoteRequest: MessageFns<VoteRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseVoteRequest() as any;
+      const message = { preVote: false, last: undefined, transfer: false } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -751,10 +735,6 @@ export const VoteRequest: MessageFns<VoteRequest> = {
   },
 };
 
-function createBaseVoteResponse(): VoteResponse {
-  return { preVote: false, granted: false };
-}
-
 export const VoteResponse: MessageFns<VoteResponse> = {
   encode(message: VoteResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.preVote !== false) {
@@ -775,9 +755,11 @@ export const VoteResponse: MessageFns<VoteResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseVoteResponse() as any;
+      const message = { preVote: false, granted: false } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -808,10 +790,6 @@ export const VoteResponse: MessageFns<VoteResponse> = {
   },
 };
 
-function createBaseAppendRequest(): AppendRequest {
-  return { previous: undefined, blocks: [], commit: 0, round: 0, acknowledged: undefined };
-}
-
 export const AppendRequest: MessageFns<AppendRequest> = {
   encode(message: AppendRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.previous !== undefined) {
@@ -841,9 +819,11 @@ export const AppendRequest: MessageFns<AppendRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAppendRequest() as any;
+      const message = { previous: undefined, blocks: [], commit: 0, round: 0, acknowledged: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -898,10 +878,6 @@ export const AppendRequest: MessageFns<AppendRequest> = {
   },
 };
 
-function createBaseAppendResponse(): AppendResponse {
-  return { accepted: false, match: 0, conflict: undefined, round: 0 };
-}
-
 export const AppendResponse: MessageFns<AppendResponse> = {
   encode(message: AppendResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.accepted !== false) {
@@ -928,9 +904,11 @@ export const AppendResponse: MessageFns<AppendResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAppendResponse() as any;
+      const message = { accepted: false, match: 0, conflict: undefined, round: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -977,10 +955,6 @@ export const AppendResponse: MessageFns<AppendResponse> = {
   },
 };
 
-function createBaseSnapshotRequest(): SnapshotRequest {
-  return { snapshot: undefined, round: 0, acknowledged: undefined };
-}
-
 export const SnapshotRequest: MessageFns<SnapshotRequest> = {
   encode(message: SnapshotRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.snapshot !== undefined) {
@@ -1004,9 +978,11 @@ export const SnapshotRequest: MessageFns<SnapshotRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSnapshotRequest() as any;
+      const message = { snapshot: undefined, round: 0, acknowledged: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1045,10 +1021,6 @@ export const SnapshotRequest: MessageFns<SnapshotRequest> = {
   },
 };
 
-function createBaseTimeoutNow(): TimeoutNow {
-  return {};
-}
-
 export const TimeoutNow: MessageFns<TimeoutNow> = {
   encode(_: TimeoutNow, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1063,9 +1035,11 @@ export const TimeoutNow: MessageFns<TimeoutNow> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseTimeoutNow() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1079,10 +1053,6 @@ export const TimeoutNow: MessageFns<TimeoutNow> = {
     }
   },
 };
-
-function createBaseReadRequest(): ReadRequest {
-  return { id: 0 };
-}
 
 export const ReadRequest: MessageFns<ReadRequest> = {
   encode(message: ReadRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1101,9 +1071,11 @@ export const ReadRequest: MessageFns<ReadRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseReadRequest() as any;
+      const message = { id: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1125,10 +1097,6 @@ export const ReadRequest: MessageFns<ReadRequest> = {
     }
   },
 };
-
-function createBaseReadResult(): ReadResult {
-  return { id: 0, reason: "", index: 0 };
-}
 
 export const ReadResult: MessageFns<ReadResult> = {
   encode(message: ReadResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1153,9 +1121,11 @@ export const ReadResult: MessageFns<ReadResult> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseReadResult() as any;
+      const message = { id: 0, reason: "", index: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1194,10 +1164,6 @@ export const ReadResult: MessageFns<ReadResult> = {
   },
 };
 
-function createBaseRemoved(): Removed {
-  return {};
-}
-
 export const Removed: MessageFns<Removed> = {
   encode(_: Removed, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1212,9 +1178,11 @@ export const Removed: MessageFns<Removed> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRemoved() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1228,10 +1196,6 @@ export const Removed: MessageFns<Removed> = {
     }
   },
 };
-
-function createBaseProposal(): Proposal {
-  return { id: 0, request: undefined, payload: noBytes, trace: noBytes, change: undefined };
-}
 
 export const Proposal: MessageFns<Proposal> = {
   encode(message: Proposal, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1262,9 +1226,11 @@ export const Proposal: MessageFns<Proposal> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseProposal() as any;
+      const message = { id: 0, request: undefined, payload: noBytes, trace: noBytes, change: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1319,10 +1285,6 @@ export const Proposal: MessageFns<Proposal> = {
   },
 };
 
-function createBaseGroupChange(): GroupChange {
-  return { change: undefined };
-}
-
 export const GroupChange: MessageFns<GroupChange> = {
   encode(message: GroupChange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.change?.$case) {
@@ -1348,9 +1310,11 @@ export const GroupChange: MessageFns<GroupChange> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseGroupChange() as any;
+      const message = { change: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1389,10 +1353,6 @@ export const GroupChange: MessageFns<GroupChange> = {
   },
 };
 
-function createBaseProposalResult(): ProposalResult {
-  return { id: 0, reason: "", index: 0, result: noBytes };
-}
-
 export const ProposalResult: MessageFns<ProposalResult> = {
   encode(message: ProposalResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== 0) {
@@ -1419,9 +1379,11 @@ export const ProposalResult: MessageFns<ProposalResult> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseProposalResult() as any;
+      const message = { id: 0, reason: "", index: 0, result: noBytes } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {

@@ -93,10 +93,6 @@ export interface Succession {
   readonly group: RaftGroup | undefined;
 }
 
-function createBaseSurveyRequest(): SurveyRequest {
-  return {};
-}
-
 export const SurveyRequest: MessageFns<SurveyRequest> = {
   encode(_: SurveyRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -111,9 +107,11 @@ export const SurveyRequest: MessageFns<SurveyRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSurveyRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -127,20 +125,6 @@ export const SurveyRequest: MessageFns<SurveyRequest> = {
     }
   },
 };
-
-function createBaseSurvivor(): Survivor {
-  return {
-    id: "",
-    address: "",
-    clusterId: noBytes,
-    view: undefined,
-    coordinator: "",
-    group: undefined,
-    hasLeader: false,
-    copy: undefined,
-    isStarting: false,
-  };
-}
 
 export const Survivor: MessageFns<Survivor> = {
   encode(message: Survivor, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -183,9 +167,21 @@ export const Survivor: MessageFns<Survivor> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSurvivor() as any;
+      const message = {
+        id: "",
+        address: "",
+        clusterId: noBytes,
+        view: undefined,
+        coordinator: "",
+        group: undefined,
+        hasLeader: false,
+        copy: undefined,
+        isStarting: false,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -272,18 +268,6 @@ export const Survivor: MessageFns<Survivor> = {
   },
 };
 
-function createBaseSurvivingCopy(): SurvivingCopy {
-  return {
-    storeId: noBytes,
-    last: undefined,
-    revision: 0,
-    lastAt: 0,
-    hasReadLease: false,
-    damage: "",
-    clientUrls: [],
-  };
-}
-
 export const SurvivingCopy: MessageFns<SurvivingCopy> = {
   encode(message: SurvivingCopy, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.storeId.length !== 0) {
@@ -319,9 +303,19 @@ export const SurvivingCopy: MessageFns<SurvivingCopy> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSurvivingCopy() as any;
+      const message = {
+        storeId: noBytes,
+        last: undefined,
+        revision: 0,
+        lastAt: 0,
+        hasReadLease: false,
+        damage: "",
+        clientUrls: [],
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -392,10 +386,6 @@ export const SurvivingCopy: MessageFns<SurvivingCopy> = {
   },
 };
 
-function createBaseRecoverRequest(): RecoverRequest {
-  return { confirmed: undefined };
-}
-
 export const RecoverRequest: MessageFns<RecoverRequest> = {
   encode(message: RecoverRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.confirmed !== undefined) {
@@ -413,9 +403,11 @@ export const RecoverRequest: MessageFns<RecoverRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRecoverRequest() as any;
+      const message = { confirmed: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -437,18 +429,6 @@ export const RecoverRequest: MessageFns<RecoverRequest> = {
     }
   },
 };
-
-function createBaseRecoveryPlan(): RecoveryPlan {
-  return {
-    clusterId: noBytes,
-    planner: "",
-    kept: "",
-    copy: undefined,
-    wasServing: false,
-    rejoining: [],
-    lost: [],
-  };
-}
 
 export const RecoveryPlan: MessageFns<RecoveryPlan> = {
   encode(message: RecoveryPlan, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -485,9 +465,19 @@ export const RecoveryPlan: MessageFns<RecoveryPlan> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRecoveryPlan() as any;
+      const message = {
+        clusterId: noBytes,
+        planner: "",
+        kept: "",
+        copy: undefined,
+        wasServing: false,
+        rejoining: [],
+        lost: [],
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -558,10 +548,6 @@ export const RecoveryPlan: MessageFns<RecoveryPlan> = {
   },
 };
 
-function createBaseSuccession(): Succession {
-  return { view: undefined, addresses: [], group: undefined };
-}
-
 export const Succession: MessageFns<Succession> = {
   encode(message: Succession, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.view !== undefined) {
@@ -585,9 +571,11 @@ export const Succession: MessageFns<Succession> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSuccession() as any;
+      const message = { view: undefined, addresses: [], group: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

@@ -73,10 +73,6 @@ export interface DescribeResponse {
   readonly liveBytes: number;
 }
 
-function createBaseReclaimRequest(): ReclaimRequest {
-  return {};
-}
-
 export const ReclaimRequest: MessageFns<ReclaimRequest> = {
   encode(_: ReclaimRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -91,9 +87,11 @@ export const ReclaimRequest: MessageFns<ReclaimRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseReclaimRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -107,10 +105,6 @@ export const ReclaimRequest: MessageFns<ReclaimRequest> = {
     }
   },
 };
-
-function createBaseReclaimResponse(): ReclaimResponse {
-  return {};
-}
 
 export const ReclaimResponse: MessageFns<ReclaimResponse> = {
   encode(_: ReclaimResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -126,9 +120,11 @@ export const ReclaimResponse: MessageFns<ReclaimResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseReclaimResponse() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -142,10 +138,6 @@ export const ReclaimResponse: MessageFns<ReclaimResponse> = {
     }
   },
 };
-
-function createBaseRecentChangesRequest(): RecentChangesRequest {
-  return {};
-}
 
 export const RecentChangesRequest: MessageFns<RecentChangesRequest> = {
   encode(_: RecentChangesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -161,9 +153,11 @@ export const RecentChangesRequest: MessageFns<RecentChangesRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRecentChangesRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -177,10 +171,6 @@ export const RecentChangesRequest: MessageFns<RecentChangesRequest> = {
     }
   },
 };
-
-function createBaseRecentChangesResponse(): RecentChangesResponse {
-  return { views: [], elections: [], lags: [] };
-}
 
 export const RecentChangesResponse: MessageFns<RecentChangesResponse> = {
   encode(message: RecentChangesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -205,9 +195,11 @@ export const RecentChangesResponse: MessageFns<RecentChangesResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseRecentChangesResponse() as any;
+      const message = { views: [], elections: [], lags: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -246,10 +238,6 @@ export const RecentChangesResponse: MessageFns<RecentChangesResponse> = {
   },
 };
 
-function createBasePastView(): PastView {
-  return { at: 0, view: undefined };
-}
-
 export const PastView: MessageFns<PastView> = {
   encode(message: PastView, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.at !== 0) {
@@ -270,9 +258,11 @@ export const PastView: MessageFns<PastView> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBasePastView() as any;
+      const message = { at: 0, view: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 9) {
@@ -303,10 +293,6 @@ export const PastView: MessageFns<PastView> = {
   },
 };
 
-function createBasePastElection(): PastElection {
-  return { at: 0, term: 0, leader: "" };
-}
-
 export const PastElection: MessageFns<PastElection> = {
   encode(message: PastElection, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.at !== 0) {
@@ -330,9 +316,11 @@ export const PastElection: MessageFns<PastElection> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBasePastElection() as any;
+      const message = { at: 0, term: 0, leader: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 9) {
@@ -371,10 +359,6 @@ export const PastElection: MessageFns<PastElection> = {
   },
 };
 
-function createBasePastLag(): PastLag {
-  return { at: 0, entries: 0 };
-}
-
 export const PastLag: MessageFns<PastLag> = {
   encode(message: PastLag, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.at !== 0) {
@@ -395,9 +379,11 @@ export const PastLag: MessageFns<PastLag> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBasePastLag() as any;
+      const message = { at: 0, entries: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 9) {
@@ -428,10 +414,6 @@ export const PastLag: MessageFns<PastLag> = {
   },
 };
 
-function createBaseDescribeRequest(): DescribeRequest {
-  return {};
-}
-
 export const DescribeRequest: MessageFns<DescribeRequest> = {
   encode(_: DescribeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -446,9 +428,11 @@ export const DescribeRequest: MessageFns<DescribeRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseDescribeRequest() as any;
+      const message = {} as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -462,19 +446,6 @@ export const DescribeRequest: MessageFns<DescribeRequest> = {
     }
   },
 };
-
-function createBaseDescribeResponse(): DescribeResponse {
-  return {
-    clientUrls: [],
-    revision: 0,
-    historyFrom: 0,
-    index: 0,
-    watermark: 0,
-    hasReadLease: false,
-    storeBytes: 0,
-    liveBytes: 0,
-  };
-}
 
 export const DescribeResponse: MessageFns<DescribeResponse> = {
   encode(message: DescribeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -514,9 +485,20 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseDescribeResponse() as any;
+      const message = {
+        clientUrls: [],
+        revision: 0,
+        historyFrom: 0,
+        index: 0,
+        watermark: 0,
+        hasReadLease: false,
+        storeBytes: 0,
+        liveBytes: 0,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

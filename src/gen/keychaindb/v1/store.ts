@@ -79,10 +79,6 @@ export interface StoredPart {
   readonly to: Uint8Array;
 }
 
-function createBaseSplitBlock(): SplitBlock {
-  return { previous: undefined, end: undefined, rest: noBytes, gaps: [] };
-}
-
 export const SplitBlock: MessageFns<SplitBlock> = {
   encode(message: SplitBlock, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.previous !== undefined) {
@@ -109,9 +105,11 @@ export const SplitBlock: MessageFns<SplitBlock> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSplitBlock() as any;
+      const message = { previous: undefined, end: undefined, rest: noBytes, gaps: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -158,10 +156,6 @@ export const SplitBlock: MessageFns<SplitBlock> = {
   },
 };
 
-function createBaseBlockGap(): BlockGap {
-  return { at: 0, record: noBytes, start: 0, length: 0 };
-}
-
 export const BlockGap: MessageFns<BlockGap> = {
   encode(message: BlockGap, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.at !== 0) {
@@ -188,9 +182,11 @@ export const BlockGap: MessageFns<BlockGap> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseBlockGap() as any;
+      const message = { at: 0, record: noBytes, start: 0, length: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -237,10 +233,6 @@ export const BlockGap: MessageFns<BlockGap> = {
   },
 };
 
-function createBaseSavedIndex(): SavedIndex {
-  return { entry: 0, versions: 0, logStart: 0, rangeDeletions: [], revision: 0 };
-}
-
 export const SavedIndex: MessageFns<SavedIndex> = {
   encode(message: SavedIndex, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.entry !== 0) {
@@ -270,9 +262,11 @@ export const SavedIndex: MessageFns<SavedIndex> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSavedIndex() as any;
+      const message = { entry: 0, versions: 0, logStart: 0, rangeDeletions: [], revision: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -327,10 +321,6 @@ export const SavedIndex: MessageFns<SavedIndex> = {
   },
 };
 
-function createBaseIndexChunk(): IndexChunk {
-  return { versions: [] };
-}
-
 export const IndexChunk: MessageFns<IndexChunk> = {
   encode(message: IndexChunk, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.versions) {
@@ -348,9 +338,11 @@ export const IndexChunk: MessageFns<IndexChunk> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseIndexChunk() as any;
+      const message = { versions: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -372,19 +364,6 @@ export const IndexChunk: MessageFns<IndexChunk> = {
     }
   },
 };
-
-function createBaseIndexedVersion(): IndexedVersion {
-  return {
-    key: noBytes,
-    revision: 0,
-    index: 0,
-    createRevision: 0,
-    version: 0,
-    lease: undefined,
-    recordBytes: 0,
-    valueBytes: 0,
-  };
-}
 
 export const IndexedVersion: MessageFns<IndexedVersion> = {
   encode(message: IndexedVersion, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -424,9 +403,20 @@ export const IndexedVersion: MessageFns<IndexedVersion> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseIndexedVersion() as any;
+      const message = {
+        key: noBytes,
+        revision: 0,
+        index: 0,
+        createRevision: 0,
+        version: 0,
+        lease: undefined,
+        recordBytes: 0,
+        valueBytes: 0,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -505,10 +495,6 @@ export const IndexedVersion: MessageFns<IndexedVersion> = {
   },
 };
 
-function createBaseStoredFindings(): StoredFindings {
-  return { damage: "", damagedParts: [], disputes: [], checkedAt: 0, isCopy: false };
-}
-
 export const StoredFindings: MessageFns<StoredFindings> = {
   encode(message: StoredFindings, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.damage !== "") {
@@ -538,9 +524,11 @@ export const StoredFindings: MessageFns<StoredFindings> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseStoredFindings() as any;
+      const message = { damage: "", damagedParts: [], disputes: [], checkedAt: 0, isCopy: false } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -595,10 +583,6 @@ export const StoredFindings: MessageFns<StoredFindings> = {
   },
 };
 
-function createBaseStoredPart(): StoredPart {
-  return { from: noBytes, to: noBytes };
-}
-
 export const StoredPart: MessageFns<StoredPart> = {
   encode(message: StoredPart, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.from.length !== 0) {
@@ -619,9 +603,11 @@ export const StoredPart: MessageFns<StoredPart> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseStoredPart() as any;
+      const message = { from: noBytes, to: noBytes } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

@@ -97,10 +97,6 @@ export interface SetLogLevelResponse {
   readonly before: string;
 }
 
-function createBaseGetTraceRequest(): GetTraceRequest {
-  return { traceId: noBytes, entry: undefined, request: undefined, keep: false };
-}
-
 export const GetTraceRequest: MessageFns<GetTraceRequest> = {
   encode(message: GetTraceRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.traceId.length !== 0) {
@@ -127,9 +123,11 @@ export const GetTraceRequest: MessageFns<GetTraceRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseGetTraceRequest() as any;
+      const message = { traceId: noBytes, entry: undefined, request: undefined, keep: false } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -176,10 +174,6 @@ export const GetTraceRequest: MessageFns<GetTraceRequest> = {
   },
 };
 
-function createBaseGetTraceResponse(): GetTraceResponse {
-  return { spans: [], silent: [] };
-}
-
 export const GetTraceResponse: MessageFns<GetTraceResponse> = {
   encode(message: GetTraceResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.spans) {
@@ -200,9 +194,11 @@ export const GetTraceResponse: MessageFns<GetTraceResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseGetTraceResponse() as any;
+      const message = { spans: [], silent: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -232,24 +228,6 @@ export const GetTraceResponse: MessageFns<GetTraceResponse> = {
     }
   },
 };
-
-function createBaseSpan(): Span {
-  return {
-    traceId: "",
-    spanId: "",
-    parentId: "",
-    name: "",
-    kind: 0,
-    service: "",
-    instance: "",
-    startUs: 0,
-    endUs: 0,
-    attributes: undefined,
-    links: [],
-    error: "",
-    server: undefined,
-  };
-}
 
 export const Span: MessageFns<Span> = {
   encode(message: Span, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -304,9 +282,25 @@ export const Span: MessageFns<Span> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSpan() as any;
+      const message = {
+        traceId: "",
+        spanId: "",
+        parentId: "",
+        name: "",
+        kind: 0,
+        service: "",
+        instance: "",
+        startUs: 0,
+        endUs: 0,
+        attributes: undefined,
+        links: [],
+        error: "",
+        server: undefined,
+      } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -425,10 +419,6 @@ export const Span: MessageFns<Span> = {
   },
 };
 
-function createBaseSpanLink(): SpanLink {
-  return { traceId: "", spanId: "" };
-}
-
 export const SpanLink: MessageFns<SpanLink> = {
   encode(message: SpanLink, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.traceId !== "") {
@@ -449,9 +439,11 @@ export const SpanLink: MessageFns<SpanLink> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSpanLink() as any;
+      const message = { traceId: "", spanId: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -482,10 +474,6 @@ export const SpanLink: MessageFns<SpanLink> = {
   },
 };
 
-function createBaseSetLogLevelRequest(): SetLogLevelRequest {
-  return { level: "", process: "" };
-}
-
 export const SetLogLevelRequest: MessageFns<SetLogLevelRequest> = {
   encode(message: SetLogLevelRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.level !== "") {
@@ -506,9 +494,11 @@ export const SetLogLevelRequest: MessageFns<SetLogLevelRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSetLogLevelRequest() as any;
+      const message = { level: "", process: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -539,10 +529,6 @@ export const SetLogLevelRequest: MessageFns<SetLogLevelRequest> = {
   },
 };
 
-function createBaseSetLogLevelResponse(): SetLogLevelResponse {
-  return { process: "", before: "" };
-}
-
 export const SetLogLevelResponse: MessageFns<SetLogLevelResponse> = {
   encode(message: SetLogLevelResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.process !== "") {
@@ -563,9 +549,11 @@ export const SetLogLevelResponse: MessageFns<SetLogLevelResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseSetLogLevelResponse() as any;
+      const message = { process: "", before: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

@@ -68,7 +68,7 @@ export const log: readonly Mutant[] = [
     'a checksum is not looked at',
     'log',
     'log/record.ts',
-    'if (asBuffer(sealed).readUInt32BE(size) === checksumOf(key, value)) return value;',
+    'if (uint32At(sealed, size) === checksumOf(key, value)) return value;',
     'if (asBuffer(sealed).byteLength > 0 && checksumOf(key, value) >= 0) return value;',
   ),
   one(

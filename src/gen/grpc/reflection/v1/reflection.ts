@@ -68,10 +68,6 @@ export interface ErrorResponse {
   readonly errorMessage: string;
 }
 
-function createBaseServerReflectionRequest(): ServerReflectionRequest {
-  return { host: "", messageRequest: undefined };
-}
-
 export const ServerReflectionRequest: MessageFns<ServerReflectionRequest> = {
   encode(message: ServerReflectionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.host !== "") {
@@ -106,9 +102,11 @@ export const ServerReflectionRequest: MessageFns<ServerReflectionRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseServerReflectionRequest() as any;
+      const message = { host: "", messageRequest: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -174,10 +172,6 @@ export const ServerReflectionRequest: MessageFns<ServerReflectionRequest> = {
   },
 };
 
-function createBaseExtensionRequest(): ExtensionRequest {
-  return { containingType: "", extensionNumber: 0 };
-}
-
 export const ExtensionRequest: MessageFns<ExtensionRequest> = {
   encode(message: ExtensionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.containingType !== "") {
@@ -198,9 +192,11 @@ export const ExtensionRequest: MessageFns<ExtensionRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseExtensionRequest() as any;
+      const message = { containingType: "", extensionNumber: 0 } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -230,10 +226,6 @@ export const ExtensionRequest: MessageFns<ExtensionRequest> = {
     }
   },
 };
-
-function createBaseServerReflectionResponse(): ServerReflectionResponse {
-  return { validHost: "", originalRequest: undefined, messageResponse: undefined };
-}
 
 export const ServerReflectionResponse: MessageFns<ServerReflectionResponse> = {
   encode(message: ServerReflectionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -269,9 +261,11 @@ export const ServerReflectionResponse: MessageFns<ServerReflectionResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseServerReflectionResponse() as any;
+      const message = { validHost: "", originalRequest: undefined, messageResponse: undefined } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -343,10 +337,6 @@ export const ServerReflectionResponse: MessageFns<ServerReflectionResponse> = {
   },
 };
 
-function createBaseFileDescriptorResponse(): FileDescriptorResponse {
-  return { fileDescriptorProto: [] };
-}
-
 export const FileDescriptorResponse: MessageFns<FileDescriptorResponse> = {
   encode(message: FileDescriptorResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.fileDescriptorProto) {
@@ -364,9 +354,11 @@ export const FileDescriptorResponse: MessageFns<FileDescriptorResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseFileDescriptorResponse() as any;
+      const message = { fileDescriptorProto: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -388,10 +380,6 @@ export const FileDescriptorResponse: MessageFns<FileDescriptorResponse> = {
     }
   },
 };
-
-function createBaseExtensionNumberResponse(): ExtensionNumberResponse {
-  return { baseTypeName: "", extensionNumber: [] };
-}
 
 export const ExtensionNumberResponse: MessageFns<ExtensionNumberResponse> = {
   encode(message: ExtensionNumberResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -417,9 +405,11 @@ export const ExtensionNumberResponse: MessageFns<ExtensionNumberResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseExtensionNumberResponse() as any;
+      const message = { baseTypeName: "", extensionNumber: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -460,10 +450,6 @@ export const ExtensionNumberResponse: MessageFns<ExtensionNumberResponse> = {
   },
 };
 
-function createBaseListServiceResponse(): ListServiceResponse {
-  return { service: [] };
-}
-
 export const ListServiceResponse: MessageFns<ListServiceResponse> = {
   encode(message: ListServiceResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.service) {
@@ -481,9 +467,11 @@ export const ListServiceResponse: MessageFns<ListServiceResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseListServiceResponse() as any;
+      const message = { service: [] } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -506,10 +494,6 @@ export const ListServiceResponse: MessageFns<ListServiceResponse> = {
   },
 };
 
-function createBaseServiceResponse(): ServiceResponse {
-  return { name: "" };
-}
-
 export const ServiceResponse: MessageFns<ServiceResponse> = {
   encode(message: ServiceResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -527,9 +511,11 @@ export const ServiceResponse: MessageFns<ServiceResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseServiceResponse() as any;
+      const message = { name: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -552,10 +538,6 @@ export const ServiceResponse: MessageFns<ServiceResponse> = {
   },
 };
 
-function createBaseErrorResponse(): ErrorResponse {
-  return { errorCode: 0, errorMessage: "" };
-}
-
 export const ErrorResponse: MessageFns<ErrorResponse> = {
   encode(message: ErrorResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.errorCode !== 0) {
@@ -576,9 +558,11 @@ export const ErrorResponse: MessageFns<ErrorResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseErrorResponse() as any;
+      const message = { errorCode: 0, errorMessage: "" } as any;
       while (reader.pos < end) {
-        const tag = reader.uint32();
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
