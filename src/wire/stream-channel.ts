@@ -9,6 +9,8 @@ export interface MessageStream<Out> {
    */
   hasRoom(underway: number): boolean;
   write(message: Out, taken: () => void): void;
+  /** For a stream that may call `taken` in the turn of the write. */
+  readonly inLaterTurn?: (work: () => void) => void;
   /** Ends the stream; messages that were written before still go out if the transport allows. */
   end(reason: CloseReason, error?: KeychainError): void;
 }
@@ -104,7 +106,18 @@ export class StreamChannel<Out, In> implements Channel<Out> {
     }
   }
 
+  /**
+   * A sender that waits goes on in a later turn: it then puts all that it has into one message, and can't keep the process from
+   * its sockets. Most messages have no such sender, and need no further turn.
+   */
   readonly #taken = (): void => {
+    const isAwaited = this.#waiting.length > 0 || this.#drained.length > 0;
+    const inLaterTurn = isAwaited ? this.#stream?.inLaterTurn : undefined;
+    if (inLaterTurn === undefined) this.#goOn();
+    else inLaterTurn(this.#goOn);
+  };
+
+  readonly #goOn = (): void => {
     this.#underway -= 1;
     if (this.#waiting.length > 0) this.#pump();
     else if (this.#underway === 0 && this.#drained.length > 0) this.#wake();

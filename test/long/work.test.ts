@@ -27,7 +27,7 @@ import type { Calls, Totals } from './work-probe.js';
  */
 const limits = {
   get: {
-    calls: 1_100,
+    calls: 1_050,
     functions: 550,
     messages: 0.5,
     syncs: 0,
@@ -36,8 +36,8 @@ const limits = {
     bufferBytes: 1_000,
   },
   put: {
-    calls: 6_300,
-    functions: 1_100,
+    calls: 4_900,
+    functions: 1_050,
     messages: 9.5,
     syncs: 3,
     sentBytes: 6_500,
@@ -45,8 +45,8 @@ const limits = {
     bufferBytes: 42_000,
   },
   cas: {
-    calls: 6_600,
-    functions: 1_150,
+    calls: 5_200,
+    functions: 1_100,
     messages: 9.5,
     syncs: 3,
     sentBytes: 6_500,

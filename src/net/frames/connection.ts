@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
-import { setUint32 } from '../../base/bytes.js';
+import { allocate, setUint32, uint32At } from '../../base/bytes.js';
+import { afterTurn } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { messageBytesMax } from '../../base/limits.js';
 import { type ProcessIntroduction, StreamClosing } from '../../gen/keychaindb/v1/stream.js';
@@ -42,7 +43,7 @@ export function frameReader(): FrameCutter {
     if (!isFrameKind(bytes[head])) {
       throw new KeychainError('BAD_REQUEST', 'the other end sends no frames');
     }
-    const length = bytes.readUInt32BE(head + 1);
+    const length = uint32At(bytes, head + 1);
     if (length <= messageBytesMax) return length;
     const message = `a message has ${length} bytes and the limit is ${messageBytesMax}: send less at once`;
     throw new KeychainError('BAD_REQUEST', message);
@@ -84,7 +85,7 @@ function shared(schedule: (run: () => void) => void): (work: () => void) => void
   };
 }
 
-const atEndOfTurn = shared(process.nextTick);
+const atEndOfTurn = shared(afterTurn);
 const inLaterTurn = shared(setImmediate);
 
 /** A TCP connection that carries frames. The frames of one turn leave in one write. */
@@ -115,14 +116,11 @@ export class FrameConnection {
     return this.socket.writableLength + this.#unsentBytes < unsentBytesMax;
   }
 
-  /**
-   * @param taken called in a later turn, when the kernel has the frame or the connection is over: so a sender that waits for
-   * this call puts all that it has in one turn into one message
-   */
+  /** @param taken called when the kernel has the frame or the connection is over, at the end of this turn at the earliest */
   send(kind: FrameKind, body: Uint8Array, taken?: () => void): void {
     if (this.#unsent.length === 0) atEndOfTurn(this.#flush);
     const isCopied = body.length < copiedBytesMax;
-    const head = Buffer.allocUnsafe(frameHeadBytes + (isCopied ? body.length : 0));
+    const head = allocate(frameHeadBytes + (isCopied ? body.length : 0));
     writeHead(head, kind, body.length);
     this.#unsent.push(head);
     if (isCopied) head.set(body, frameHeadBytes);
@@ -139,7 +137,7 @@ export class FrameConnection {
     this.#taken = [];
     this.#unsentBytes = 0;
     const written = (): void => {
-      for (const each of taken) inLaterTurn(each);
+      for (const each of taken) each();
     };
     if (write(this.socket, parts, written)) written();
   };
@@ -226,6 +224,7 @@ export interface MessageCodec<Out, In> {
 
 /** A stream on a connection of its own: each message is a frame. */
 export class FramedStream<Out, In> implements MessageStream<Out> {
+  readonly inLaterTurn = inLaterTurn;
   readonly #connection: FrameConnection;
   readonly #codec: MessageCodec<Out, In>;
 

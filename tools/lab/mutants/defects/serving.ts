@@ -327,6 +327,27 @@ export const serving: readonly Mutant[] = [
     '',
   ),
   one(
+    'a sender that waits for its channel keeps the process from its sockets',
+    'ordered streams',
+    'wire/stream-channel.ts',
+    ' || this.#drained.length > 0;',
+    ';',
+  ),
+  one(
+    'two small buffers share their memory',
+    'whole messages',
+    'base/bytes.ts',
+    'poolFreeBytes -= bytes.length;',
+    '',
+  ),
+  one(
+    'a field that is longer than its message shows the bytes behind it',
+    'whole messages',
+    'base/bytes.ts',
+    ' && end <= bytes.length',
+    '',
+  ),
+  one(
     'paused streams of pages take the budget of all reads of their connection',
     'bounded memory',
     'etcd/range-stream.ts',
