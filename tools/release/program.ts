@@ -8,18 +8,21 @@ import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build, type OnLoadResult, type Plugin } from 'esbuild';
 import { noticesOf } from './notices.js';
+import { withPlainNames } from './plain-names.js';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const place = join(root, 'dist/program');
 const made = join(root, 'dist/program.new');
 
-/** Modules that look for files beside themselves find them where they stood. */
+/** Modules that look for files beside themselves find them where they stood. Ours also lose their private names. */
 const ownPlaces: Plugin = {
   name: 'own places',
   setup: ({ onLoad }) => {
     onLoad({ filter: /\/dist\/(src|tools)\/.*\.js$/ }, async ({ path }) => {
       const from = JSON.stringify(relative(place, path));
-      return replaced(path, 'import.meta.url', `new URL(${from}, import.meta.url).href`);
+      const code = withPlainNames(await readFile(path, 'utf8'));
+      const url = `new URL(${from}, import.meta.url).href`;
+      return { contents: code.replaceAll('import.meta.url', url), loader: 'js' };
     });
     onLoad(
       { filter: /\/node_modules\/(grpc-health-check|@grpc\/grpc-js)\/.*\.js$/ },
@@ -51,6 +54,18 @@ const namedExports: Plugin = {
   },
 };
 
+/** An import of `node:http` reads all its exports, and `WebSocket` loads a whole HTTP client. `require` reads none. */
+const requiredHttp: Plugin = {
+  name: 'required http',
+  setup: ({ onResolve, onLoad }) => {
+    const namespace = 'required';
+    onResolve({ filter: /^node:http$/ }, ({ path, kind }) =>
+      kind === 'import-statement' ? { path, namespace } : undefined,
+    );
+    onLoad({ filter: /.*/, namespace }, () => ({ contents: 'module.exports = require("http");' }));
+  },
+};
+
 async function replaced(path: string, old: string, by: string): Promise<OnLoadResult> {
   return { contents: (await readFile(path, 'utf8')).replaceAll(old, by), loader: 'js' };
 }
@@ -68,13 +83,17 @@ const { metafile } = await build({
   target: 'node20',
   // Native code, a package that starts files of its own as threads, and a large one that few processes load.
   external: ['rocksdb', 'pino', '@aws-sdk/client-s3'],
-  // Its main file is UMD, and esbuild cannot follow the calls of `require` there.
-  alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' },
+  alias: {
+    // Its main file is UMD, and esbuild cannot follow the calls of `require` there.
+    'jsonc-parser': 'jsonc-parser/lib/esm/main.js',
+    // Node's version is ES5 in CommonJS: it loops without `for of`, and would bring all operators.
+    rxjs: './node_modules/rxjs/dist/esm/index.js',
+  },
   banner: {
     // The global Buffer is a getter, which V8 calls at each use.
     js: "import{Buffer}from'node:buffer';import{createRequire as __requireOf}from'node:module';const require=__requireOf(import.meta.url);const __resolve=require.resolve;",
   },
-  plugins: [ownPlaces, namedExports],
+  plugins: [ownPlaces, namedExports, requiredHttp],
   logLevel: 'warning',
 });
 const notices = noticesOf(Object.keys(metafile.inputs));
