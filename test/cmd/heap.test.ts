@@ -21,6 +21,60 @@ t.test('each generation may grow only while its collections are frequent', async
   t.equal(after('collectedAll', 90_000), '1,50');
 });
 
+t.test(
+  'old buffers are worth a full collection only in a small heap that is often idle',
+  async (t) => {
+    const wishes = (
+      ...uses: (readonly [heapMb: number, bufferMb: number, idleSeconds: number])[]
+    ) => {
+      const policy = new HeapPolicy();
+      return uses.map(([heap, buffers, idle]) =>
+        policy.wantsFull({
+          heapBytes: heap << 20,
+          bufferBytes: buffers << 20,
+          idleMs: 1_000 * idle,
+        }),
+      );
+    };
+    t.same(wishes([40, 30, 0], [40, 10, 5], [40, 25, 11], [40, 90, 30]), [
+      false,
+      false,
+      true,
+      false,
+    ]);
+    t.same(wishes([40, 10, 0], [40, 20, 60]), [false, false], 'few buffers');
+    t.same(wishes([40, 10, 0], [40, 50, 9]), [false, false], 'a busy process');
+    t.same(wishes([400, 10, 0], [400, 50, 60]), [false, false], 'a large heap');
+  },
+);
+
+t.test('a full collection that we start keeps optimized code, and takes no memory', async (t) => {
+  const script = `
+    import { constants, PerformanceObserver } from 'node:perf_hooks';
+    import { startFullCollection } from '${new URL('../../src/cmd/terminal/heap.js', import.meta.url)}';
+    // V8 collects a heap of less than 8 MB in one go.
+    globalThis.kept = Array.from({ length: 5e5 }, (_, i) => ({ i }));
+    class Turn { constructor(n) { this.n = n; } }
+    function step(n) { globalThis.turn = new Turn(n); globalThis.turn = undefined; }
+    const fullCollection = () => new Promise((resolve) => {
+      const awake = setInterval(() => undefined, 10);
+      new PerformanceObserver((list) => {
+        if (list.getEntries().some(({ detail }) => detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR))
+          resolve(clearInterval(awake));
+      }).observe({ entryTypes: ['gc'] });
+      startFullCollection();
+    });
+    await fullCollection();
+    %PrepareFunctionForOptimization(step); %PrepareFunctionForOptimization(Turn); step(1); step(2);
+    %OptimizeFunctionOnNextCall(step); step(3);
+    const [status, peakKb] = [%GetOptimizationStatus(step), process.resourceUsage().maxRSS];
+    await fullCollection();
+    console.log(status === %GetOptimizationStatus(step), process.resourceUsage().maxRSS - peakKb < 32_000);`;
+  const flags = ['--allow-natives-syntax', '--input-type=module'];
+  const output = execFileSync(process.execPath, [...flags, '-e', script], { timeout: 20_000 });
+  t.equal(String(output).trim(), 'true true');
+});
+
 t.test('V8 obeys in a running process', async (t) => {
   // The policy hears of collections only between turns, so the first turn stands for a calm process.
   const script = `

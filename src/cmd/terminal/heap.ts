@@ -1,4 +1,4 @@
-import { constants, PerformanceObserver } from 'node:perf_hooks';
+import { constants, PerformanceObserver, performance } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { setV8Flags } from './process.js';
@@ -12,6 +12,9 @@ import { setV8Flags } from './process.js';
  * Large buffers, such as the pages of a list, die young but hardly fill the young generation. Node 24 lets 64 MB of them pile up, and then
  * collects the whole heap: that would take a third of the CPU of a list. So after a full collection we poll the memory of buffers for as
  * long as it keeps growing, and collect only the young generation, earlier.
+ *
+ * Small buffers share a pool, and in a calm process each pool lives long enough to grow old. V8 would keep 64 MB of dead pools, so we
+ * start a full collection earlier, as long as the heap is small and the process has time to spare.
  */
 
 /** The young generation may grow while it is collected more than so often within so many milliseconds. */
@@ -30,12 +33,26 @@ const calmGapMs = 60_000;
 const newBufferBytesMax = 12 << 20;
 const pollMs = 20;
 const quietPollsMax = 50;
+/** A collection for the sake of old buffers needs a heap up to this size, and so many idle milliseconds since the last full one. */
+const smallHeapBytes = 64 << 20;
+const idleMsMin = 10_000;
+/** V8 starts a full collection when buffers have grown by more than this. */
+const pressureBytes = 64 << 20;
+
+interface HeapUse {
+  readonly heapBytes: number;
+  readonly bufferBytes: number;
+  /** For how long the event loop has had nothing to do, in all. */
+  readonly idleMs: number;
+}
 
 export class HeapPolicy {
   readonly #youngAt: number[] = [];
   #mayYoungGrow = false;
   #fullAt = Number.NEGATIVE_INFINITY;
   #isBusy = false;
+  /** Since the last full collection: the first idle time that was seen, and the least memory of buffers. */
+  #least: Omit<HeapUse, 'heapBytes'> | undefined;
 
   get flags(): readonly string[] {
     return [
@@ -54,6 +71,19 @@ export class HeapPolicy {
   collectedAll(now: number): void {
     this.#isBusy = now - this.#fullAt < (this.#isBusy ? calmGapMs : busyGapMs);
     this.#fullAt = now;
+    this.#least = undefined;
+  }
+
+  /** Takes the sizes after a collection. True, once: the buffers that have survived are worth a full collection now. */
+  wantsFull(use: HeapUse): boolean {
+    const { idleMs, bufferBytes } = this.#least ?? use;
+    const isWanted =
+      use.bufferBytes - bufferBytes > newBufferBytesMax &&
+      use.idleMs - idleMs > idleMsMin &&
+      use.heapBytes <= smallHeapBytes;
+    const least = { idleMs, bufferBytes: Math.min(bufferBytes, use.bufferBytes) };
+    this.#least = isWanted ? undefined : least;
+    return isWanted;
   }
 }
 
@@ -68,6 +98,14 @@ export function collect(generations: 'young' | 'all'): void {
   }
   if (generations === 'young') gc(true);
   else gc();
+}
+
+/**
+ * V8 has no call for this. `collect` would stop the process, and drop the hidden classes that have no object at that moment, together
+ * with all code that is optimized for them. A buffer that nobody touches takes no memory.
+ */
+export function startFullCollection(): void {
+  Buffer.allocUnsafeSlow(pressureBytes + 1);
 }
 
 /** Returns a function that starts the polls, unless they are running. */
@@ -113,6 +151,9 @@ export function sizeHeapByWork(): void {
       pollBuffers();
     }
     apply();
+    const { used_heap_size: heapBytes, external_memory: bufferBytes } = getHeapStatistics();
+    const idleMs = performance.nodeTiming.idleTime;
+    if (policy.wantsFull({ heapBytes, bufferBytes, idleMs })) startFullCollection();
   }).observe({ entryTypes: ['gc'] });
   // Node's pool of 8 KiB holds three values of Kubernetes, and each new pool is work for the collector.
   Buffer.poolSize = 64 << 10;
