@@ -140,7 +140,10 @@ export const cluster = group('cluster', 'the coordinators', [
     args: { '<id>': {} },
     flags: yesFlags,
     async run(client, { id }, flags) {
-      await confirm(consequenceOfRemoval(id), flags);
+      await confirm(
+        `Once ${id} is removed, it can never start again with its data directory. If it is only down, start it instead.`,
+        flags,
+      );
       await ask(client, flags, (verbs) => verbs.removeFromCluster(id, flags.timeout));
       sayDone(flags, `${id} was removed`);
     },
@@ -205,7 +208,10 @@ export const member = group('member', 'the servers', [
     flags: yesFlags,
     async run(client, { ids }, flags) {
       for (const id of ids) {
-        await confirm(consequenceOfRemoval(id), flags);
+        await confirm(
+          `Once ${id} is removed, the cluster has one server fewer. If ${id} is only down, start it instead.`,
+          flags,
+        );
         await ask(client, flags, (verbs) => removeServer(verbs, id, flags.timeout));
         sayDone(flags, `${id} was removed: stop its service, and delete its data directory`);
       }
@@ -231,10 +237,6 @@ async function ask<Answer>(
 
 function epochOf({ expectedEpoch }: FlagsOf<typeof changeFlags>): ChangeOptions {
   return expectedEpoch === undefined ? {} : { expectedEpoch };
-}
-
-function consequenceOfRemoval(id: string): string {
-  return `Once ${id} is removed, it can never start again with its data directory. If it is only down, start it instead.`;
 }
 
 function sayDone({ output }: ClientFlags, text: string): void {
