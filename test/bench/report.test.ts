@@ -1,6 +1,7 @@
 import t from 'tap';
 import { byFunction, byOwner, unbundled } from '../../tools/bench/cpu-profile.js';
 import { answersIn, countsIn, grpcFrame } from '../../tools/bench/h2load.js';
+import { sharesIn } from '../../tools/bench/perf.js';
 import { alternate } from '../../tools/bench/report.js';
 import { chosen } from '../../tools/bench/settings.js';
 import { rowOf } from '../../tools/bench/speed.js';
@@ -92,6 +93,7 @@ t.test('a row has the median of the ratios of its rounds, with their spread', as
     perSecond,
     seconds: 1,
     cpuMicros: 9,
+    mainMicros: 4,
     p50: 1,
     p99: 2,
     max: 3,
@@ -108,4 +110,21 @@ t.test('a row has the median of the ratios of its rounds, with their spread', as
     '2.00 (1.00 to 3.00)',
     '≥ 1',
   ]);
+});
+
+t.test('each sample of perf counts for one kind of work', async (t) => {
+  const report = [
+    ' 10 \tV8Worker \t[kernel.kallsyms] \t[k] futex_wake',
+    ' 5 \trocksdb:low0 \tlibc.so.6 \t[.] memmove',
+    ' 15 \tlibuv-worker \tnode.napi.glibc.node \t[.] rocksdb::DBImpl::Write',
+    ' 20 \tMainThread \t[JIT] tid 7 \t[.] 0x00007f10',
+    ' 10 \tMainThread \tnode \t[.] Builtins_LoadIC',
+    ' 4 \tV8Worker \tnode \t[.] v8::internal::Scavenger::Process',
+    ' 6 \tV8Worker \tlibc.so.6 \t[.] malloc',
+    ' 5 \tMainThread \tnode \t[.] v8::internal::maglev::MaglevCompiler::Compile',
+    ' 25 \tMainThread \tnode \t[.] crc32_z',
+    '',
+  ];
+  t.same(sharesIn(report.join('\n')), [10, 20, 30, 4, 11, 25]);
+  t.throws(() => sharesIn(''), /no sample/);
 });

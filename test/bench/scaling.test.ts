@@ -4,8 +4,8 @@ import { chartOf } from '../../tools/bench/chart.js';
 import type { Latency } from '../../tools/bench/paced-writer.js';
 import { type Figures, goalRows, seriesOf } from '../../tools/bench/scaling-goals.js';
 
-function rate(perSecond: number): Rate {
-  return { perSecond, usedShares: [1], mainMicros: 20, helperShare: 0.1 };
+function rate(perSecond: number, lone = 1_000): Rate {
+  return { perSecond, usedShares: [1], mainMicros: 20, helperShare: 0.1, toLone: perSecond / lone };
 }
 
 function longest(max: number): Latency {
@@ -53,8 +53,9 @@ t.test('one write that takes the round trip to the far replica misses the goal',
 });
 
 t.test('a row without figures is left out, and one with some of them is not met', async (t) => {
-  t.same(goalRows({ replicas: rate(1) }, 1_000), []);
-  const rows = goalRows({ 'members-1': rate(1), 'members-3': rate(3) }, 1_000);
+  t.same(goalRows({ writes: rate(1) }, 1_000), []);
+  // The lone server of the same minute counts, not that of another row.
+  const rows = goalRows({ 'members-1': rate(2), 'members-3': rate(3, 1) }, 1_000);
   t.same(
     rows.map(([, figure, , met]) => [figure, met]),
     [['1.00, ?, ?', 'no']],

@@ -4,21 +4,27 @@
  * A capped server stands still for most of each period. A request that needs another server therefore takes tens of
  * milliseconds, and a closed loop with few requests would measure that wait. So each server gets enough requests in flight to
  * use its whole share, and a result says how much of the share was used.
+ *
+ * A cap slows a server's work, but not the clock. Whatever comes so often a second would weigh as much more as the server is slower:
+ * heartbeats, promises and the writer's puts. So their intervals are stretched by that factor.
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { slowMemberMsDefault, timingDefault } from '../../src/base/timing.js';
 import type { Lab, LabProcess } from '../lab/processes/cluster.js';
 import type { Product } from '../lab/processes/command-lines.js';
 import { membersOf, mustHold } from '../lab/processes/members.js';
 import { childrenOf, threadsCpuOf } from '../lab/processes/usage.js';
 import { capCpu } from './cgroups.js';
-import { addReplicas, startCluster } from './cluster.js';
+import { addReplicas, type ClusterOptions, startCluster } from './cluster.js';
 import { allOk, etcdPut, etcdRange, grpcCall, h2load, type Span } from './h2load.js';
 import { pacedWrites, valueBytes } from './paced-writer.js';
+import { alternate, type Pair } from './report.js';
 import type { Settings } from './settings.js';
 
 /** The writer puts these keys in turn, and each server is asked for one of them. */
 const keys: readonly string[] = Array.from({ length: 10 }, (_, i) => `key-${i}`);
+const keyAt = (i: number): string => keys[i % keys.length] ?? '';
 const writesPerSecond = 10;
 const readsInFlight = 256;
 const writesInFlight = 128;
@@ -34,28 +40,83 @@ export interface Rate {
   readonly mainMicros: number;
   /** The part of all CPU that other threads took: mostly V8's compiler and collector. */
   readonly helperShare: number;
+  /** `perSecond` over that of a lone server which ran at the same time. */
+  readonly toLone?: number;
 }
 
-/** Returns the number of answers. */
-type Load = (span: Span) => Promise<number>;
+/** One for each cluster. */
+type Rates = [Rate, ...Rate[]];
 
-/** Reads of one cluster of ours. */
+/** Returns the number of answers of each cluster. */
+type Load = (span: Span) => Promise<readonly number[]>;
+
+/** The default intervals in milliseconds. */
+const intervals: Readonly<Record<Product, Readonly<Record<string, number>>>> = {
+  keychaindb: {
+    'heartbeat-ms': timingDefault.heartbeatMs,
+    'read-lease-ms': timingDefault.readLeaseMs,
+    'detection-ms': timingDefault.detectionMs,
+    'election-ms': timingDefault.electionMs,
+    'slow-member-ms': slowMemberMsDefault,
+  },
+  etcd: { 'heartbeat-interval': 100, 'election-timeout': 1_000 },
+};
+
+function startStretched(options: ClusterOptions, { stretch }: Settings): Promise<Lab> {
+  const { product = 'keychaindb', flags = [] } = options;
+  const stretched = Object.entries(intervals[product]).map(
+    ([name, ms]) => `--${name}=${Math.round(ms * stretch)}`,
+  );
+  return startCluster({ ...options, flags: [...flags, ...stretched] });
+}
+
+/** Reads of one cluster of ours. The machine's speed drifts by more than the goal allows, so a lone server has the same load meanwhile. */
 export async function ownReads(
   { members, replicas }: { readonly members: number; readonly replicas: number },
   settings: Settings,
 ): Promise<Rate> {
-  const cluster = await startCluster({ count: members });
+  const cluster = await startStretched({ count: members }, settings);
   await addReplicas(cluster, replicas);
-  const rate = await reads([cluster], settings);
+  const beside = members + replicas > 1 ? [await startStretched({ count: 1 }, settings)] : [];
+  const [rate, lone = rate] = await reads([cluster, ...beside], settings);
   await mustServe(cluster, members);
-  return rate;
+  return { ...rate, toLone: rate.perSecond / lone.perSecond };
 }
 
-/** Reads of so many clusters of one server, side by side. They share only the machine, so they show what it lets reach. */
-export async function unrelatedReads(count: number, settings: Settings): Promise<Rate> {
-  const all: Lab[] = [];
-  while (all.length < count) all.push(await startCluster({ count: 1 }));
-  return reads(all, settings);
+/**
+ * Checks the capped figures without a cap, and with the default intervals. A machine with two cores can load only one server fully, so
+ * the members take turns, and so does a lone server. Returns the reads a second of each round: a member's, and the lone server's.
+ */
+export async function wholeCoreReads(
+  members: number,
+  { rounds, seconds, warmUp }: Settings,
+): Promise<readonly Pair<{ readonly perSecond: number }>[]> {
+  const clusters = [
+    await startCluster({ count: members }),
+    await startCluster({ count: 1 }),
+  ] as const;
+  const value = randomBytes(valueBytes);
+  const read = async (
+    cluster: Lab,
+    round: number,
+    seconds: number,
+  ): Promise<{ perSecond: number }> => {
+    const { processes } = cluster;
+    const plan = { connections, streams: readsInFlight / connections, seconds };
+    const request = grpcCall(etcdRange, keyAt(0));
+    const writer = { keys, value, perSecond: writesPerSecond, seconds };
+    const head = await headOf(cluster);
+    const answers = await allOk([cluster], async () => {
+      const reading = h2load(processes[round % processes.length] as LabProcess, {
+        request,
+        ...plan,
+      });
+      return (await Promise.all([reading, pacedWrites(head, writer)]))[0];
+    });
+    return { perSecond: answers / seconds };
+  };
+  await alternate(clusters, 2 * members, (cluster, round) => read(cluster, round, 1 + warmUp / 4));
+  return alternate(clusters, rounds * members, (cluster, round) => read(cluster, round, seconds));
 }
 
 /** Reads of one server whose workers each have a cap of their own. etcd gets the CPU of all these processes. */
@@ -67,33 +128,29 @@ export async function workerReads(
   const isEtcd = product === 'etcd';
   const flags = isEtcd || workers === 0 ? [] : [`--workers=${workers}`];
   const ofEtcd = { ...settings, warmUp: 0, share: (workers + 1) * settings.share };
-  return reads(
-    [await startCluster({ product, count: 1, flags })],
-    isEtcd ? ofEtcd : settings,
-    workerConnections,
-  );
+  const cluster = await startStretched({ product, count: 1, flags }, settings);
+  return (await reads([cluster], isEtcd ? ofEtcd : settings, workerConnections))[0];
 }
 
 export async function etcdReads(members: number, settings: Settings): Promise<Rate> {
+  const cluster = await startStretched({ product: 'etcd', count: members }, settings);
   // etcd is compiled before it starts.
-  return reads([await startCluster({ product: 'etcd', count: members })], {
-    ...settings,
-    warmUp: 0,
-  });
+  return (await reads([cluster], { ...settings, warmUp: 0 }))[0];
 }
 
 /** Writes of three members. */
 export async function ownWrites(replicas: number, settings: Settings): Promise<Rate> {
-  const cluster = await startCluster();
+  const cluster = await startStretched({}, settings);
   await addReplicas(cluster, replicas);
   const head = await headOf(cluster);
   const loadOf = (value: Uint8Array): Load => {
     const request = grpcCall(etcdPut, 'key', value);
-    return (span) =>
-      h2load(head, { request, connections, streams: writesInFlight / connections, ...span });
+    return async (span) => [
+      await h2load(head, { request, connections, streams: writesInFlight / connections, ...span }),
+    ];
   };
   const value = randomBytes(valueBytes);
-  const rate = await capped([cluster], settings, loadOf(value));
+  const [rate] = await capped([cluster], settings, loadOf(value));
   for (const server of cluster.processes) await mustHold(server, 'key', value);
   await mustServe(cluster, 3);
   return rate;
@@ -115,25 +172,25 @@ async function reads(
   clusters: readonly Lab[],
   settings: Settings,
   clients = connections,
-): Promise<Rate> {
+): Promise<Rates> {
   const servers = clusters.flatMap((cluster) => cluster.processes);
   const heads = await Promise.all(clusters.map(headOf));
-  const keyAt = (i: number): string => keys[i % keys.length] ?? '';
   let value = randomBytes(valueBytes);
   const write = (perSecond: number, seconds: number): Promise<unknown> =>
     Promise.all(heads.map((head) => pacedWrites(head, { keys, value, perSecond, seconds })));
-  const read = async (span: Span, streams = readsInFlight / clients): Promise<number> => {
-    const counts = servers.map((server, i) =>
+  const read = (span: Span, streams = readsInFlight / clients): Promise<readonly number[]> => {
+    const at = (server: LabProcess, i: number): Promise<number> =>
       h2load(server, {
         request: grpcCall(etcdRange, keyAt(i)),
         connections: clients,
         streams,
         ...span,
-      }),
+      });
+    return Promise.all(
+      clusters.map(async ({ processes }) => sumOf(await Promise.all(processes.map(at)))),
     );
-    return (await Promise.all(counts)).reduce((sum, count) => sum + count);
   };
-  const load = async (perSecond: number, span: Span): Promise<number> => {
+  const load = async (perSecond: number, span: Span): Promise<readonly number[]> => {
     const writing = write(perSecond, span.seconds + (span.leadSeconds ?? 0));
     return (await Promise.all([read(span), writing]))[0];
   };
@@ -142,9 +199,11 @@ async function reads(
   await read({ seconds: 1 + servers.length / 2 }, 4);
   await load(5 * writesPerSecond, { seconds: 1 + settings.warmUp });
   value = randomBytes(valueBytes);
-  const rate = await capped(clusters, settings, (span) => load(writesPerSecond, span));
-  for (const [i, server] of servers.entries()) await mustHold(server, keyAt(i), value);
-  return rate;
+  const rates = await capped(clusters, settings, (span) =>
+    load(writesPerSecond / settings.stretch, span),
+  );
+  for (const server of servers) await mustHold(server, keyAt(0), value);
+  return rates;
 }
 
 /**
@@ -154,20 +213,24 @@ async function reads(
  * Any rare event does the same: at their first comparison of data, servers lose dozens of optimized functions. That costs under a second of
  * CPU, but a capped server needs ten seconds to pay it. So a whole minute is counted, with the one comparison that every minute has.
  */
-async function capped(clusters: readonly Lab[], settings: Settings, load: Load): Promise<Rate> {
+async function capped(clusters: readonly Lab[], settings: Settings, load: Load): Promise<Rates> {
   const { share } = settings;
   const [leadSeconds, seconds] = [4 * settings.seconds, 40 * settings.seconds];
-  const servers = clusters.flatMap(({ processes }) => processes.map(({ pid }) => pid));
-  const pids = [...servers, ...servers.flatMap(childrenOf)];
-  let used: readonly { readonly all: number; readonly main: number }[] = [];
+  const withWorkers = (servers: readonly number[]): readonly number[] => [
+    ...servers,
+    ...servers.flatMap(childrenOf),
+  ];
+  const serversOf = ({ processes }: Lab): readonly number[] => processes.map(({ pid }) => pid);
+  const pids = withWorkers(clusters.flatMap(serversOf));
+  const used = new Map<number, { readonly all: number; readonly main: number }>();
   const watchShares = async (): Promise<void> => {
     await sleep(1_000 * leadSeconds);
     const before = pids.map((pid) => ({ pid, ...threadsCpuOf(pid) }));
     await sleep(1_000 * seconds);
-    used = before.map(({ pid, all, main }) => {
+    for (const { pid, all, main } of before) {
       const after = threadsCpuOf(pid);
-      return { all: after.all - all, main: after.main - main };
-    });
+      used.set(pid, { all: after.all - all, main: after.main - main });
+    }
   };
   const underCap = async <Result>(work: () => Promise<Result>): Promise<Result> => {
     const lifts = pids.map((pid) => capCpu(pid, share));
@@ -177,20 +240,29 @@ async function capped(clusters: readonly Lab[], settings: Settings, load: Load):
   };
   // Code that only timers run needs about a minute to get hot. V8 compiles it while the cap is lifted.
   for (let round = 0; round < settings.warmUp / 2; round += 1) {
-    await allOk(clusters, () => load({ seconds: 8 }));
+    await allOk(clusters, async () => sumOf(await load({ seconds: 8 })));
     await underCap(() => load({ seconds: 2 }));
   }
-  const answers = await allOk(clusters, async () => {
+  let answers: readonly number[] = [];
+  await allOk(clusters, async () => {
     // Code that the scrape may have deoptimized is compiled again before the cap.
     await load({ seconds: 4 });
-    return (await underCap(() => Promise.all([load({ seconds, leadSeconds }), watchShares()])))[0];
+    [answers] = await underCap(() => Promise.all([load({ seconds, leadSeconds }), watchShares()]));
+    return sumOf(answers);
   });
-  const sum = (threads: 'all' | 'main', of = used): number =>
-    of.reduce((ms, each) => ms + each[threads], 0);
-  return {
-    perSecond: answers / seconds,
-    usedShares: used.map(({ all }) => all / (1_000 * seconds * share)),
-    mainMicros: (1_000 * sum('main', used.slice(0, servers.length))) / answers,
-    helperShare: 1 - sum('main') / sum('all'),
-  };
+  const msOf = (threads: 'all' | 'main', of: readonly number[]): readonly number[] =>
+    of.map((pid) => used.get(pid)?.[threads] ?? Number.NaN);
+  return clusters.map(serversOf).map((servers, at): Rate => {
+    const [all, count] = [withWorkers(servers), answers[at] ?? Number.NaN];
+    return {
+      perSecond: count / seconds,
+      usedShares: msOf('all', all).map((ms) => ms / (1_000 * seconds * share)),
+      mainMicros: (1_000 * sumOf(msOf('main', servers))) / count,
+      helperShare: 1 - sumOf(msOf('main', all)) / sumOf(msOf('all', all)),
+    };
+  }) as Rates;
+}
+
+function sumOf(numbers: readonly number[]): number {
+  return numbers.reduce((sum, number) => sum + number, 0);
 }

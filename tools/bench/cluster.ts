@@ -12,6 +12,8 @@ export async function startCluster({ checkout, ...options }: ClusterOptions = {}
   const ours = checkout && join(checkout, 'dist/src/cmd/main.js');
   const lab = await Lab.plan({
     ...options,
+    // As docs/deploy.md says, and as the image and the unit of systemd do.
+    env: { MALLOC_ARENA_MAX: '2', ...options.env },
     program: options.product === 'etcd' ? etcdProgram() : ours,
   });
   atCleanup(() => lab.stop());

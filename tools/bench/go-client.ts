@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import type { Lab } from '../lab/processes/cluster.js';
 import { filesOf } from '../lab/processes/command-lines.js';
-import { cpuMsOf } from '../lab/processes/usage.js';
+import { cpuMsOf, threadsCpuOf } from '../lab/processes/usage.js';
 import { flagsOf, loadProgram, tied } from './programs.js';
 import type { Settings } from './settings.js';
 
@@ -19,6 +19,8 @@ export interface GoResult {
   readonly seconds: number;
   /** Of all servers, for one request. */
   readonly cpuMicros: number;
+  /** Of the main thread of the busiest server, for one request. */
+  readonly mainMicros: number;
   /** Milliseconds. */
   readonly p50: number;
   readonly p99: number;
@@ -38,14 +40,18 @@ export async function goClient(
     ...flagsOf({ ...flags, ...(cluster.tls && filesOf(cluster, 'admin')) }),
   ];
   const child = spawn('setpriv', tied(command), { stdio: ['ignore', 'pipe', 'inherit'] });
-  let cpuBefore = 0;
+  const mainMs = (): readonly number[] =>
+    cluster.processes.map(({ pid }) => threadsCpuOf(pid).main);
+  let [cpuBefore, mainBefore] = [0, mainMs()];
   for await (const line of createInterface(child.stdout)) {
     // Connections and handshakes are not counted.
-    if (line === 'ready') cpuBefore = cpuMsOf(cluster);
+    if (line === 'ready') [cpuBefore, mainBefore] = [cpuMsOf(cluster), mainMs()];
     else {
       const { count, ...times } = JSON.parse(line);
       const cpuMicros = ((cpuMsOf(cluster) - cpuBefore) * 1_000) / count;
-      return { ...times, perSecond: count / times.seconds, cpuMicros };
+      const busiestMs = Math.max(...mainMs().map((ms, at) => ms - (mainBefore[at] ?? 0)));
+      const mainMicros = (busiestMs * 1_000) / count;
+      return { ...times, perSecond: count / times.seconds, cpuMicros, mainMicros };
     }
   }
   throw new Error(`the Go client gave up on ${load} at ${cluster.product}`);

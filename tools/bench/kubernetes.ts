@@ -29,7 +29,7 @@ export async function kubernetesRounds({
   const sides = [await planeOn('keychaindb'), await planeOn('etcd')] as const;
   return alternate(sides, rounds, async ([cluster, plane], round) => {
     const [began, cpuBefore] = [performance.now(), cpuMsOf(cluster)];
-    await workload(plane, `round-${round}`, Math.ceil(pods / podsPerDeployment));
+    await workload(plane, `round-${round}`, pods);
     return {
       seconds: (performance.now() - began) / 1_000,
       cpuSeconds: (cpuMsOf(cluster) - cpuBefore) / 1_000,
@@ -38,7 +38,7 @@ export async function kubernetesRounds({
   });
 }
 
-async function planeOn(product: Product): Promise<readonly [Lab, ControlPlane]> {
+export async function planeOn(product: Product): Promise<readonly [Lab, ControlPlane]> {
   const cluster = await startCluster({ product, isSecure: true });
   const plane = await ControlPlane.create({
     dir: join(cluster.dir, 'kubernetes'),
@@ -59,7 +59,8 @@ async function planeOn(product: Product): Promise<readonly [Lab, ControlPlane]> 
 }
 
 /** Makes Deployments, a Secret for each pod and some ConfigMaps of 900 KB; updates each pod; deletes the namespace. */
-async function workload(plane: ControlPlane, name: string, deployments: number): Promise<void> {
+export async function workload(plane: ControlPlane, name: string, podsMin: number): Promise<void> {
+  const deployments = Math.ceil(podsMin / podsPerDeployment);
   const namespace = `/api/v1/namespaces/${name}`;
   const pods = deployments * podsPerDeployment;
   await plane.call('/api/v1/namespaces', 'POST', { metadata: { name } });

@@ -4,6 +4,7 @@ import { apiRows, apis } from './apis.js';
 import { costRows, costs } from './costs.js';
 import { growth, growthRows } from './growth.js';
 import { network, networkRows } from './network.js';
+import { perf, perfRows } from './perf.js';
 import { profile, profileRows } from './profile.js';
 import { cleanUp } from './programs.js';
 import { attempt, say } from './report.js';
@@ -23,6 +24,7 @@ const parts: Readonly<Record<string, Part>> = {
   growth: { rows: growthRows, run: growth },
   apis: { rows: apiRows, run: apis },
   scaling: { rows: scalingRows, run: scaling },
+  perf: { rows: perfRows, run: perf },
   profile: { rows: profileRows, run: profile },
 };
 
@@ -39,6 +41,7 @@ const { values, positionals } = parseArgs({
     workers: { type: 'string', default: '2' },
     beside: { type: 'string' },
     share: { type: 'string', default: '0.15' },
+    stretch: { type: 'string' },
     'data-mb': { type: 'string', default: '1000' },
     chart: { type: 'string' },
     profiles: { type: 'string' },
@@ -59,6 +62,7 @@ const settings: Settings = {
   workers: numberOf('workers', values.workers, 1),
   beside: values.beside,
   share: numberOf('share', values.share, 0.04),
+  stretch: numberOf('stretch', values.stretch ?? `${Math.max(1, 1 / Number(values.share))}`, 1),
   dataMb: numberOf('data-mb', values['data-mb'], 1),
   chart: values.chart,
   profiles: values.profiles,

@@ -15,6 +15,8 @@ const cacheDir = join(
   process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'),
   'keychaindb-bench',
 );
+/** A report of perf has megabytes. */
+const outputBytesMax = 256 << 20;
 let etcd: string | undefined;
 let load: string | undefined;
 
@@ -59,7 +61,8 @@ export function tied(command: readonly string[]): readonly string[] {
 
 /** Runs a command to its end, and returns its output. */
 export async function run(command: readonly string[]): Promise<string> {
-  return (await promisify(execFile)('setpriv', tied(command))).stdout;
+  return (await promisify(execFile)('setpriv', tied(command), { maxBuffer: outputBytesMax }))
+    .stdout;
 }
 
 export function flagsOf(flags: Readonly<Record<string, string | number>>): readonly string[] {

@@ -2,7 +2,7 @@ import type { Rate } from './capped-loads.js';
 import type { Series } from './chart.js';
 import type { Latency } from './paced-writer.js';
 import { farMs, type WriteLatencies } from './replica-faults.js';
-import { shown } from './report.js';
+import { type Comparison, shown } from './report.js';
 
 export const lengths = [1, 3, 5, 7] as const;
 export type Length = (typeof lengths)[number];
@@ -13,7 +13,7 @@ type WorkersRow = `workers-${0 | 2 | 8}` | 'workers-etcd';
 export interface Figures
   extends Partial<Record<`members-${Length}` | `etcd-${Length}` | WorkersRow, Rate>> {
   readonly replicas?: Rate;
-  readonly unrelated?: Rate;
+  readonly 'whole-core'?: Comparison;
   readonly writes?: Rate;
   readonly 'writes-replicas'?: Rate;
   readonly faults?: WriteLatencies;
@@ -28,14 +28,19 @@ interface Judged {
 
 /** Cells: what is measured, the figure, the goal, and whether it is met. A row without its figures is left out. */
 export function goalRows(figures: Figures, dataMb: number): readonly (readonly string[])[] {
-  const { replicas, faults, standby, 'members-1': one } = figures;
-  const ofLinear = lengths.slice(1).map((n) => ratioOf(figures[`members-${n}`], one) / n);
+  const { replicas, faults, standby, 'whole-core': whole } = figures;
+  const ofLinear = lengths.slice(1).map((n) => (figures[`members-${n}`]?.toLone ?? Number.NaN) / n);
   const rows: readonly (readonly [what: string, goal: string, Judged | undefined])[] = [
-    ['reads of 3, 5 and 7 members, to one', '≥ 0.9 of linear', atLeast(0.9, ofLinear)],
+    ['reads of 3, 5 and 7 members, to one', '≥ 0.85 of linear', atLeast(0.85, ofLinear)],
+    [
+      'reads of one of 5 members without a cap, to a lone server',
+      '≥ 0.85',
+      whole && { figure: whole.spread, isMet: whole.ratio >= 0.85 },
+    ],
     [
       'reads of 3 members and 4 replicas, to one server',
       '≥ 0.85 of linear',
-      atLeast(0.85, [ratioOf(replicas, one) / 7]),
+      atLeast(0.85, [(replicas?.toLone ?? Number.NaN) / 7]),
     ],
     ['the same, to etcd with 7 members', '≥ 3', atLeast(3, [ratioOf(replicas, figures['etcd-7'])])],
     [

@@ -3,7 +3,7 @@ import * as capped from './capped-loads.js';
 import { chartOf } from './chart.js';
 import { cleanUp, etcdVersion } from './programs.js';
 import { standbySeconds, writesAmidFaults } from './replica-faults.js';
-import { attempt, printRow, printTable, shown } from './report.js';
+import { attempt, compare, printRow, printTable, shown } from './report.js';
 import { type Figures, goalRows, ratioOf, seriesOf } from './scaling-goals.js';
 import { chosen, type Settings } from './settings.js';
 
@@ -16,7 +16,7 @@ const measurements: Measurements = {
   'members-5': (settings) => capped.ownReads({ members: 5, replicas: 0 }, settings),
   'members-7': (settings) => capped.ownReads({ members: 7, replicas: 0 }, settings),
   replicas: (settings) => capped.ownReads({ members: 3, replicas: 4 }, settings),
-  unrelated: (settings) => capped.unrelatedReads(7, settings),
+  'whole-core': async (settings) => compare(await capped.wholeCoreReads(5, settings), 'perSecond'),
   'etcd-1': (settings) => capped.etcdReads(1, settings),
   'etcd-3': (settings) => capped.etcdReads(3, settings),
   'etcd-5': (settings) => capped.etcdReads(5, settings),
@@ -35,7 +35,7 @@ export const scalingRows = Object.keys(measurements) as readonly Name[];
 
 /** What further members and replicas add to reads, and what they cost writes. */
 export async function scaling(settings: Settings): Promise<void> {
-  const { share, chart } = settings;
+  const { share, stretch, chart } = settings;
   const header = [
     '',
     'a second',
@@ -44,7 +44,8 @@ export async function scaling(settings: Settings): Promise<void> {
     'main thread, µs',
     '% in other threads',
   ];
-  printTable(`Each server capped at ${share} of a CPU, beside etcd ${etcdVersion()}`, header);
+  const caps = `Each server capped at ${share} of a CPU, with ${shown(stretch)} times its intervals`;
+  printTable(`${caps}, beside etcd ${etcdVersion()}`, header);
   let figures: Figures = {};
   for (const name of chosen(scalingRows, settings.rows)) {
     const figure = await attempt<Figures[Name]>(name, () => measurements[name](settings));
@@ -60,7 +61,8 @@ export async function scaling(settings: Settings): Promise<void> {
 
 function rowOf(name: Name, rate: capped.Rate, figures: Figures): readonly string[] {
   const one = name.startsWith('etcd') ? 'etcd-1' : 'members-1';
-  const times = ratioOf(rate, figures[name.startsWith('workers') ? 'workers-0' : one]);
+  const times =
+    rate.toLone ?? ratioOf(rate, figures[name.startsWith('workers') ? 'workers-0' : one]);
   return [
     name,
     shown(rate.perSecond),

@@ -18,6 +18,8 @@ export interface Settings {
   readonly beside: string | undefined;
   /** Part of one CPU that each server gets in the part `scaling`. */
   readonly share: number;
+  /** The factor for the intervals of capped servers and of their writer. */
+  readonly stretch: number;
   /** Megabytes of values in the row `standby`. */
   readonly dataMb: number;
   /** File for the chart of the part `scaling`. */

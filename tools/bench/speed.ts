@@ -49,6 +49,7 @@ const headerOf = (other: string): readonly string[] => [
   'ratio (range)',
   'goal beside etcd',
   `CPU µs, ours / ${other}`,
+  'our busiest main thread, µs',
   `p99 ms, ours / ${other}`,
   'ratio of p99',
 ];
@@ -119,6 +120,7 @@ export function rowOf(
     rate.spread,
     `≥ ${(keys < 200_000 ? goals : goalsFrom200k)[row]}`,
     compare(rounds, 'cpuMicros').medians.join(' / '),
+    compare(rounds, 'mainMicros').medians[0],
     p99.medians.join(' / '),
     p99.spread,
   ];
