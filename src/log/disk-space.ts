@@ -34,10 +34,9 @@ const reserveBytesMax = 64 << 20;
 const reserveBytesMin = 1 << 20;
 /** Bytes that are added at a time, so that the syncs of the store hardly notice. */
 const stepBytesMax = 8 << 20;
-/** A reading is trusted for 100 ms for each whole GiB that is free, and at most for a second. */
+/** With so many free bytes, a reading is trusted for so many milliseconds. */
 const plentyBytes = 2 ** 30;
 const trustedMs = 100;
-const trustedMsMax = 1_000;
 
 /** Frees the reserve of a store if its disk is nearly full. */
 export function releaseReserve(dir: string): void {
@@ -57,8 +56,6 @@ export class Reserve {
   #reading: DiskSpace | undefined;
   #trustedUntil = 0;
   #growing: Promise<void> | undefined;
-  /** The file has the size for this store, which has not written since. */
-  #isWhole = false;
 
   /** @param share this store's part of the server's reserve */
   constructor(dir: string, share: number) {
@@ -72,14 +69,13 @@ export class Reserve {
     const now = systemClock.monotonic();
     if (now < this.#trustedUntil) return this.#reading;
     this.#reading = spaceOf(this.#dir);
-    const plenty = Math.floor((this.#reading?.freeBytes ?? Infinity) / plentyBytes);
-    this.#trustedUntil = now + Math.min(plenty * trustedMs, trustedMsMax);
+    const isPlenty = (this.#reading?.freeBytes ?? Infinity) > plentyBytes;
+    this.#trustedUntil = isPlenty ? now + trustedMs : 0;
     return this.#reading;
   }
 
   /** Call this before the store writes about so many bytes. */
   releaseFor(bytes: number): void {
-    this.#isWhole = false;
     const free = this.space()?.freeBytes ?? Infinity;
     if (free < bytes + reserveBytesMin) rmSync(this.#file, { force: true });
   }
@@ -99,7 +95,6 @@ export class Reserve {
   }
 
   async #addStep(): Promise<void> {
-    if (this.#isWhole) return;
     const { freeBytes = 0, totalBytes = 0 } = spaceOf(this.#dir) ?? {};
     const ofServer = Math.min(reserveBytesMax, totalBytes / 10);
     const most = Math.floor(ofServer * this.#share);
@@ -107,7 +102,6 @@ export class Reserve {
     if (size >= most) return;
     const wanted = Math.min(most, reserveBytesMin + 2 * storeBytes(this.#dir));
     const step = Math.min(wanted - size, stepBytesMax);
-    this.#isWhole = step <= 0 && totalBytes > 0;
     if (step <= 0 || freeBytes - step < 2 * ofServer) return;
     // A file system that compresses would keep no space for zeros.
     await appendFile(this.#file, await promisify(randomBytes)(step));

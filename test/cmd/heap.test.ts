@@ -45,8 +45,29 @@ t.test(
     t.same(wishes([40, 10, 0], [40, 20, 60]), [false, false], 'few buffers');
     t.same(wishes([40, 10, 0], [40, 50, 9]), [false, false], 'a busy process');
     t.same(wishes([400, 10, 0], [400, 50, 60]), [false, false], 'a large heap');
+    const policy = new HeapPolicy();
+    for (const now of [0, 1_000]) policy.collectedAll(now);
+    for (const at of [0, 1])
+      policy.wantsFull({ heapBytes: 0, bufferBytes: at << 24, idleMs: at * 20_000 });
+    policy.collectedAll(21_000);
+    t.match(policy.flags, [/=1$/, /=50$/], 'such a collection is no sign of a busy process');
   },
 );
+
+t.test('the heap shrinks only after a load, and not during one', async (t) => {
+  const policy = new HeapPolicy();
+  const after = (mebibytes: number, idleShare: number): boolean => {
+    policy.measured(mebibytes << 20, idleShare);
+    return policy.mayShrink;
+  };
+  t.notOk(after(160, 0.1));
+  t.notOk(after(100, 0.1), 'the load goes on');
+  t.notOk(after(140, 0.95), 'there is little to gain');
+  t.ok(after(35, 0.95));
+  t.ok(after(35, 0), 'V8 reports the parts of one collection one after the other');
+  policy.collectedAll(0);
+  t.notOk(after(35, 0.95), 'once is enough');
+});
 
 t.test('a full collection that we start keeps optimized code, and takes no memory', async (t) => {
   const script = `

@@ -15,6 +15,9 @@ import { setV8Flags } from './process.js';
  *
  * Small buffers share a pool, and in a calm process each pool lives long enough to grow old. V8 would keep 64 MB of dead pools, so we
  * start a full collection earlier, as long as the heap is small and the process has time to spare.
+ *
+ * Now and then V8 shrinks the heap of a calm process. That drops most optimized code, and compiling it again takes a second or two. So V8
+ * may shrink it only after a load has ended and has left much of it unused. Node 20 and 22 have no flag for this.
  */
 
 /** The young generation may grow while it is collected more than so often within so many milliseconds. */
@@ -36,6 +39,9 @@ const quietPollsMax = 50;
 /** A collection for the sake of old buffers needs a heap up to this size, and so many idle milliseconds since the last full one. */
 const smallHeapBytes = 64 << 20;
 const idleMsMin = 10_000;
+/** The heap may shrink if it has given up so many bytes, and the process was idle for this share of the time since the last collection. */
+const emptyBytesMin = 48 << 20;
+const idleShareMin = 0.8;
 /** V8 starts a full collection when buffers have grown by more than this. */
 const pressureBytes = 64 << 20;
 
@@ -53,6 +59,13 @@ export class HeapPolicy {
   #isBusy = false;
   /** Since the last full collection: the first idle time that was seen, and the least memory of buffers. */
   #least: Omit<HeapUse, 'heapBytes'> | undefined;
+  /** The most memory that the heap has had since it last shrank. V8 keeps the pages that it no longer counts. */
+  #peakBytes = 0;
+  #mayShrink = false;
+
+  get mayShrink(): boolean {
+    return this.#mayShrink;
+  }
 
   get flags(): readonly string[] {
     return [
@@ -72,9 +85,20 @@ export class HeapPolicy {
     this.#isBusy = now - this.#fullAt < (this.#isBusy ? calmGapMs : busyGapMs);
     this.#fullAt = now;
     this.#least = undefined;
+    if (this.#mayShrink) this.#peakBytes = 0;
+    this.#mayShrink = false;
   }
 
-  /** Takes the sizes after a collection. True, once: the buffers that have survived are worth a full collection now. */
+  /**
+   * @param bytes the memory of the heap after a collection
+   * @param idleShare of the time since the collection before
+   */
+  measured(bytes: number, idleShare: number): void {
+    this.#peakBytes = Math.max(this.#peakBytes, bytes);
+    this.#mayShrink ||= this.#peakBytes - bytes >= emptyBytesMin && idleShare >= idleShareMin;
+  }
+
+  /** Takes the sizes after each collection. True: the caller should start a full one, to free the buffers that have grown old. */
   wantsFull(use: HeapUse): boolean {
     const { idleMs, bufferBytes } = this.#least ?? use;
     const isWanted =
@@ -83,6 +107,8 @@ export class HeapPolicy {
       use.heapBytes <= smallHeapBytes;
     const least = { idleMs, bufferBytes: Math.min(bufferBytes, use.bufferBytes) };
     this.#least = isWanted ? undefined : least;
+    // V8 has needed no full collection for a while, and ours must not make the process look busy.
+    if (isWanted) this.#fullAt = Number.NEGATIVE_INFINITY;
     return isWanted;
   }
 }
@@ -101,8 +127,8 @@ export function collect(generations: 'young' | 'all'): void {
 }
 
 /**
- * V8 has no call for this. `collect` would stop the process, and drop the hidden classes that have no object at that moment, together
- * with all code that is optimized for them. A buffer that nobody touches takes no memory.
+ * One large allocation makes V8 start a full collection in the background, and takes no memory while nobody touches it. `collect` would
+ * stop the process, and drop the hidden classes that have no object at that moment, with all code that is optimized for them.
  */
 export function startFullCollection(): void {
   Buffer.allocUnsafeSlow(pressureBytes + 1);
@@ -136,8 +162,13 @@ export function sizeHeapByWork(): void {
   const policy = new HeapPolicy();
   const pollBuffers = bufferCollector();
   let applied: readonly string[] = [];
+  let loop = performance.eventLoopUtilization();
   const apply = (): void => {
-    const { flags } = policy;
+    const shrinking = `--${policy.mayShrink ? '' : 'no-'}memory-reducer-favors-memory`;
+    const flags = [
+      ...policy.flags,
+      ...(process.versions.node.startsWith('24.') ? [shrinking] : []),
+    ];
     setV8Flags(flags.filter((flag) => !applied.includes(flag)));
     applied = flags;
   };
@@ -150,10 +181,13 @@ export function sizeHeapByWork(): void {
       policy.collectedAll(entry.startTime);
       pollBuffers();
     }
+    const heap = getHeapStatistics();
+    const { used_heap_size: heapBytes, external_memory: bufferBytes } = heap;
+    const { utilization } = performance.eventLoopUtilization(loop);
+    loop = performance.eventLoopUtilization();
+    policy.measured(heap.total_physical_size, 1 - utilization);
     apply();
-    const { used_heap_size: heapBytes, external_memory: bufferBytes } = getHeapStatistics();
-    const idleMs = performance.nodeTiming.idleTime;
-    if (policy.wantsFull({ heapBytes, bufferBytes, idleMs })) startFullCollection();
+    if (policy.wantsFull({ heapBytes, bufferBytes, idleMs: loop.idle })) startFullCollection();
   }).observe({ entryTypes: ['gc'] });
   // Node's pool of 8 KiB holds three values of Kubernetes, and each new pool is work for the collector.
   Buffer.poolSize = 64 << 10;
