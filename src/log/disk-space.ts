@@ -34,9 +34,10 @@ const reserveBytesMax = 64 << 20;
 const reserveBytesMin = 1 << 20;
 /** Bytes that are added at a time, so that the syncs of the store hardly notice. */
 const stepBytesMax = 8 << 20;
-/** With so many free bytes, a reading is trusted for so many milliseconds. */
+/** With so many free bytes, a reading is trusted for so many milliseconds: before a write, and otherwise. */
 const plentyBytes = 2 ** 30;
-const trustedMs = 100;
+const trustedForWriteMs = 100;
+const trustedMsDefault = 1_000;
 
 /** Frees the reserve of a store if its disk is nearly full. */
 export function releaseReserve(dir: string): void {
@@ -54,8 +55,11 @@ export class Reserve {
   readonly #file: string;
   readonly #share: number;
   #reading: DiskSpace | undefined;
-  #trustedUntil = 0;
+  /** When the reading was taken, if it shows plenty of room. */
+  #plentyAt = Number.NEGATIVE_INFINITY;
   #growing: Promise<void> | undefined;
+  /** The file has the size for this store, which has not written since. */
+  #isWhole = false;
 
   /** @param share this store's part of the server's reserve */
   constructor(dir: string, share: number) {
@@ -65,18 +69,19 @@ export class Reserve {
   }
 
   /** As `spaceOf`. Each tick and each write asks, so they share their readings. */
-  space(): DiskSpace | undefined {
+  space(trustedMs = trustedMsDefault): DiskSpace | undefined {
     const now = systemClock.monotonic();
-    if (now < this.#trustedUntil) return this.#reading;
+    if (now - this.#plentyAt < trustedMs) return this.#reading;
     this.#reading = spaceOf(this.#dir);
     const isPlenty = (this.#reading?.freeBytes ?? Infinity) > plentyBytes;
-    this.#trustedUntil = isPlenty ? now + trustedMs : 0;
+    this.#plentyAt = isPlenty ? now : Number.NEGATIVE_INFINITY;
     return this.#reading;
   }
 
   /** Call this before the store writes about so many bytes. */
   releaseFor(bytes: number): void {
-    const free = this.space()?.freeBytes ?? Infinity;
+    this.#isWhole = false;
+    const free = this.space(trustedForWriteMs)?.freeBytes ?? Infinity;
     if (free < bytes + reserveBytesMin) rmSync(this.#file, { force: true });
   }
 
@@ -95,13 +100,15 @@ export class Reserve {
   }
 
   async #addStep(): Promise<void> {
+    if (this.#isWhole) return;
     const { freeBytes = 0, totalBytes = 0 } = spaceOf(this.#dir) ?? {};
     const ofServer = Math.min(reserveBytesMax, totalBytes / 10);
     const most = Math.floor(ofServer * this.#share);
     const size = statSync(this.#file, { throwIfNoEntry: false })?.size ?? 0;
-    if (size >= most) return;
-    const wanted = Math.min(most, reserveBytesMin + 2 * storeBytes(this.#dir));
+    const wanted =
+      size >= most ? most : Math.min(most, reserveBytesMin + 2 * storeBytes(this.#dir));
     const step = Math.min(wanted - size, stepBytesMax);
+    this.#isWhole = step <= 0 && totalBytes > 0;
     if (step <= 0 || freeBytes - step < 2 * ofServer) return;
     // A file system that compresses would keep no space for zeros.
     await appendFile(this.#file, await promisify(randomBytes)(step));

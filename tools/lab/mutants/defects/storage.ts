@@ -69,7 +69,7 @@ export const log: readonly Mutant[] = [
     'log',
     'log/record.ts',
     'if (uint32At(sealed, size) === checksumOf(key, value)) return value;',
-    'if (asBuffer(sealed).byteLength > 0 && checksumOf(key, value) >= 0) return value;',
+    'if (uint32At(sealed, size) >= 0 && checksumOf(key, value) >= 0) return value;',
   ),
   one(
     'a cut leaves its blocks on the disk',
