@@ -9,7 +9,7 @@ export interface MessageStream<Out> {
    */
   hasRoom(underway: number): boolean;
   write(message: Out, taken: () => void): void;
-  /** For a stream that may call `taken` in the turn of the write. */
+  /** Runs work after the process has read its sockets. Absent: `taken` always comes that late. */
   readonly inLaterTurn?: (work: () => void) => void;
   /** Ends the stream; messages that were written before still go out if the transport allows. */
   end(reason: CloseReason, error?: KeychainError): void;

@@ -72,7 +72,7 @@ const copiedBytesMax = 16 << 10;
 /** Milliseconds of silence after which the kernel asks whether the other machine is still there. */
 const keepAliveMs = 10_000;
 
-/** A turn often sends on several connections. They share one callback of Node, which costs more than a small frame. */
+/** A turn often sends on several connections. They share one callback, which costs more than a small frame. */
 function shared(schedule: (run: () => void) => void): (work: () => void) => void {
   let due: (() => void)[] = [];
   const run = (): void => {
@@ -85,17 +85,17 @@ function shared(schedule: (run: () => void) => void): (work: () => void) => void
   };
 }
 
-const atEndOfTurn = shared(afterTurn);
+const inMicrotask = shared(afterTurn);
 const inLaterTurn = shared(setImmediate);
 
-/** A TCP connection that carries frames. The frames of one turn leave in one write. */
+/** A TCP connection that carries frames. Frames that are sent before the next microtask leave in one write. */
 export class FrameConnection {
   readonly socket: Socket;
   readonly #handler: FrameHandler;
   readonly #reader = frameReader();
   #isOver = false;
   #isHolding = false;
-  /** The bytes of this turn's frames, and the callbacks of their senders. */
+  /** The bytes of the frames for the next write, and the callbacks of their senders. */
   #unsent: Uint8Array[] = [];
   #taken: (() => void)[] = [];
   #unsentBytes = 0;
@@ -116,9 +116,9 @@ export class FrameConnection {
     return this.socket.writableLength + this.#unsentBytes < unsentBytesMax;
   }
 
-  /** @param taken called when the kernel has the frame or the connection is over, at the end of this turn at the earliest */
+  /** @param taken called when the kernel has the frame or the connection is over; perhaps in this turn, but never within this call */
   send(kind: FrameKind, body: Uint8Array, taken?: () => void): void {
-    if (this.#unsent.length === 0) atEndOfTurn(this.#flush);
+    if (this.#unsent.length === 0) inMicrotask(this.#flush);
     const isCopied = body.length < copiedBytesMax;
     const head = allocate(frameHeadBytes + (isCopied ? body.length : 0));
     writeHead(head, kind, body.length);
