@@ -5,8 +5,8 @@
  * milliseconds, and a closed loop with few requests would measure that wait. So each server gets enough requests in flight to
  * use its whole share, and a result says how much of the share was used.
  *
- * A cap slows a server's work, but not the clock. Whatever comes so often a second would weigh as much more as the server is slower:
- * heartbeats, promises and the writer's puts. So their intervals are stretched by that factor.
+ * A cap slows a server's work, but not the clock. At a seventh of a CPU, periodic work would take seven times its usual part: heartbeats,
+ * promises and the writer's puts. So their intervals are stretched by the same factor.
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -19,14 +19,15 @@ import { capCpu } from './cgroups.js';
 import { addReplicas, type ClusterOptions, startCluster } from './cluster.js';
 import { allOk, etcdPut, etcdRange, grpcCall, h2load, type Span } from './h2load.js';
 import { pacedWrites, valueBytes } from './paced-writer.js';
-import { alternate, type Pair } from './report.js';
+import { alternate, type Comparison, compare } from './report.js';
 import type { Settings } from './settings.js';
 
 /** The writer puts these keys in turn, and each server is asked for one of them. */
 const keys: readonly string[] = Array.from({ length: 10 }, (_, i) => `key-${i}`);
 const keyAt = (i: number): string => keys[i % keys.length] ?? '';
 const writesPerSecond = 10;
-const readsInFlight = 256;
+/** With half as many, a capped replica waits for its member, and uses only nine tenths of its share. */
+const readsInFlight = 512;
 const writesInFlight = 128;
 const connections = 4;
 /** Workers take whole connections. */
@@ -85,38 +86,42 @@ export async function ownReads(
 
 /**
  * Checks the capped figures without a cap, and with the default intervals. A machine with two cores can load only one server fully, so
- * the members take turns, and so does a lone server. Returns the reads a second of each round: a member's, and the lone server's.
+ * the members take turns, and so does a lone server. Compares the slowest member with the lone server.
  */
 export async function wholeCoreReads(
   members: number,
   { rounds, seconds, warmUp }: Settings,
-): Promise<readonly Pair<{ readonly perSecond: number }>[]> {
-  const clusters = [
+): Promise<Comparison> {
+  const [cluster, lone] = [
     await startCluster({ count: members }),
     await startCluster({ count: 1 }),
-  ] as const;
-  const value = randomBytes(valueBytes);
-  const read = async (
-    cluster: Lab,
-    round: number,
-    seconds: number,
-  ): Promise<{ perSecond: number }> => {
-    const { processes } = cluster;
-    const plan = { connections, streams: readsInFlight / connections, seconds };
-    const request = grpcCall(etcdRange, keyAt(0));
-    const writer = { keys, value, perSecond: writesPerSecond, seconds };
-    const head = await headOf(cluster);
-    const answers = await allOk([cluster], async () => {
-      const reading = h2load(processes[round % processes.length] as LabProcess, {
-        request,
-        ...plan,
-      });
-      return (await Promise.all([reading, pacedWrites(head, writer)]))[0];
-    });
-    return { perSecond: answers / seconds };
+  ];
+  const request = grpcCall(etcdRange, keyAt(0));
+  const writer = { keys, value: randomBytes(valueBytes), perSecond: writesPerSecond };
+  const loneSide = { server: await headOf(lone), head: await headOf(lone) };
+  const head = await headOf(cluster);
+  let answers = 0;
+  const read = async (side: typeof loneSide, seconds: number): Promise<{ perSecond: number }> => {
+    const [count] = await Promise.all([
+      h2load(side.server, { request, connections, streams: readsInFlight / connections, seconds }),
+      pacedWrites(side.head, { ...writer, seconds }),
+    ]);
+    answers += count;
+    return { perSecond: count / seconds };
   };
-  await alternate(clusters, 2 * members, (cluster, round) => read(cluster, round, 1 + warmUp / 4));
-  return alternate(clusters, rounds * members, (cluster, round) => read(cluster, round, seconds));
+  const all: Comparison[] = [];
+  await allOk([cluster, lone], async () => {
+    await read(loneSide, 1 + warmUp);
+    for (const server of cluster.processes) {
+      await read({ server, head }, 1 + warmUp);
+      const pairs = await alternate([{ server, head }, loneSide], rounds, (side) =>
+        read(side, seconds),
+      );
+      all.push(compare(pairs, 'perSecond'));
+    }
+    return answers;
+  });
+  return all.reduce((slowest, each) => (each.ratio < slowest.ratio ? each : slowest));
 }
 
 /** Reads of one server whose workers each have a cap of their own. etcd gets the CPU of all these processes. */
@@ -238,7 +243,7 @@ async function capped(clusters: readonly Lab[], settings: Settings, load: Load):
       for (const lift of lifts) lift();
     });
   };
-  // Code that only timers run needs about a minute to get hot. V8 compiles it while the cap is lifted.
+  // The cap, and the first scrub after a minute, take paths of their own. V8 compiles them while the cap is lifted.
   for (let round = 0; round < settings.warmUp / 2; round += 1) {
     await allOk(clusters, async () => sumOf(await load({ seconds: 8 })));
     await underCap(() => load({ seconds: 2 }));

@@ -23,7 +23,8 @@ const kinds = {
   kernel: /\[kernel/,
   RocksDB: /^rocksdb|\.node\t/,
   JavaScript: /\[JIT\]|perf-\d+\.map|\tBuiltins_/,
-  'garbage collection': /v8::internal::.*(Scaveng|Marking|MarkCompact|Sweep|Evacuat|Heap::)/,
+  'garbage collection':
+    /v8::internal::(?!compiler|maglev).*(Scaveng|Marking|MarkCompact|Sweep|Evacuat|Heap::)/,
   "V8's compilers": /^V8Worker|::(compiler|maglev|baseline|interpreter|Parser|Scanner)/,
   'C++ of Node and V8, libc': /./,
 } as const;
@@ -92,9 +93,12 @@ async function sample(row: string, cluster: Lab, work: () => Promise<unknown>): 
     const file = join(await tempDir(), 'perf.data');
     const pids = cluster.processes.map(({ pid }) => pid).join();
     const record = ['perf', 'record', '-q', '-e', 'cpu-clock', '-F', '999', '-o', file, '-p', pids];
-    const recorder = spawn('setpriv', tied(record), { stdio: 'inherit' });
+    // perf runs a command once it records, and records until the command ends.
+    const recorder = spawn('setpriv', tied([...record, '--', 'sh', '-c', 'echo; cat']));
     const ended = once(recorder, 'close');
-    await work().finally(() => recorder.kill('SIGINT'));
+    recorder.stderr.pipe(process.stderr);
+    await Promise.race([once(recorder.stdout, 'data'), ended]);
+    await work().finally(() => recorder.stdin.end());
     await ended;
     const report = ['perf', 'report', '-q', '-i', file, '-t', '\t', '-F', 'sample,comm,dso,sym'];
     printRow([row, ...sharesIn(await run(report)).map(String)]);

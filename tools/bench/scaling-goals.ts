@@ -33,7 +33,7 @@ export function goalRows(figures: Figures, dataMb: number): readonly (readonly s
   const rows: readonly (readonly [what: string, goal: string, Judged | undefined])[] = [
     ['reads of 3, 5 and 7 members, to one', '≥ 0.85 of linear', atLeast(0.85, ofLinear)],
     [
-      'reads of one of 5 members without a cap, to a lone server',
+      'reads of the slowest of 5 members without a cap, to a lone server',
       '≥ 0.85',
       whole && { figure: whole.spread, isMet: whole.ratio >= 0.85 },
     ],

@@ -3,7 +3,7 @@ import * as capped from './capped-loads.js';
 import { chartOf } from './chart.js';
 import { cleanUp, etcdVersion } from './programs.js';
 import { standbySeconds, writesAmidFaults } from './replica-faults.js';
-import { attempt, compare, printRow, printTable, shown } from './report.js';
+import { attempt, printRow, printTable, shown } from './report.js';
 import { type Figures, goalRows, ratioOf, seriesOf } from './scaling-goals.js';
 import { chosen, type Settings } from './settings.js';
 
@@ -16,7 +16,7 @@ const measurements: Measurements = {
   'members-5': (settings) => capped.ownReads({ members: 5, replicas: 0 }, settings),
   'members-7': (settings) => capped.ownReads({ members: 7, replicas: 0 }, settings),
   replicas: (settings) => capped.ownReads({ members: 3, replicas: 4 }, settings),
-  'whole-core': async (settings) => compare(await capped.wholeCoreReads(5, settings), 'perSecond'),
+  'whole-core': (settings) => capped.wholeCoreReads(5, settings),
   'etcd-1': (settings) => capped.etcdReads(1, settings),
   'etcd-3': (settings) => capped.etcdReads(3, settings),
   'etcd-5': (settings) => capped.etcdReads(5, settings),
