@@ -29,6 +29,8 @@ const writesPerSecond = 10;
 /** With half as many, a capped replica waits for its member, and uses only nine tenths of its share. */
 const readsInFlight = 512;
 const writesInFlight = 128;
+/** The kernel's least quota is a millisecond. */
+const shareMin = 0.04;
 const connections = 4;
 /** Workers take whole connections. */
 const workerConnections = 16;
@@ -205,7 +207,8 @@ async function reads(
   await load(5 * writesPerSecond, { seconds: 1 + settings.warmUp });
   value = randomBytes(valueBytes);
   const rates = await capped(clusters, settings, (span) =>
-    load(writesPerSecond / settings.stretch, span),
+    // Only the counted load has a lead. Before it, more writes get their code hot.
+    load(writesPerSecond / (span.leadSeconds === undefined ? 1 : settings.stretch), span),
   );
   for (const server of servers) await mustHold(server, keyAt(0), value);
   return rates;
@@ -237,22 +240,26 @@ async function capped(clusters: readonly Lab[], settings: Settings, load: Load):
       used.set(pid, { all: after.all - all, main: after.main - main });
     }
   };
-  const underCap = async <Result>(work: () => Promise<Result>): Promise<Result> => {
-    const lifts = pids.map((pid) => capCpu(pid, share));
+  const underCap = async <Result>(cap: number, work: () => Promise<Result>): Promise<Result> => {
+    const lifts = pids.map((pid) => capCpu(pid, cap));
     return work().finally(() => {
       for (const lift of lifts) lift();
     });
   };
-  // The cap, and the first scrub after a minute, take paths of their own. V8 compiles them while the cap is lifted.
+  // The first scrub takes paths of its own, and so does the first read that is late enough to go to another server. A tighter cap makes
+  // such reads now, and V8 compiles their paths while it is lifted. With the default intervals it would cost the servers their places.
+  const tightShare = Math.max(shareMin, share / Math.min(3, settings.stretch));
   for (let round = 0; round < settings.warmUp / 2; round += 1) {
-    await allOk(clusters, async () => sumOf(await load({ seconds: 8 })));
-    await underCap(() => load({ seconds: 2 }));
+    const stall = sleep(2_000).then(() => underCap(tightShare, () => sleep(2_000)));
+    await Promise.all([allOk(clusters, async () => sumOf(await load({ seconds: 10 }))), stall]);
   }
   let answers: readonly number[] = [];
   await allOk(clusters, async () => {
     // Code that the scrape may have deoptimized is compiled again before the cap.
     await load({ seconds: 4 });
-    [answers] = await underCap(() => Promise.all([load({ seconds, leadSeconds }), watchShares()]));
+    [answers] = await underCap(share, () =>
+      Promise.all([load({ seconds, leadSeconds }), watchShares()]),
+    );
     return sumOf(answers);
   });
   const msOf = (threads: 'all' | 'main', of: readonly number[]): readonly number[] =>
