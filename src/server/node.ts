@@ -40,7 +40,12 @@ import type { Span } from '../telemetry/span.js';
 import type { NodeConfig, ServerConfig } from './config.js';
 import { askForPeer } from './damaged-stores.js';
 import type { Host } from './host.js';
-import { dropCopiesWhenWhole, makeRoomWhenOut } from './old-copies.js';
+import {
+  dropCopiesWhenWhole,
+  makeRoomToStart,
+  makeRoomWhenOut,
+  startBytesMin,
+} from './old-copies.js';
 import { type AcceptsCluster, ownCoordinators } from './stored-cluster.js';
 
 /** Milliseconds that a stopping node may take to leave the chain; then it ends anyway. */
@@ -157,7 +162,10 @@ export class NodeRole {
   }
 
   openStore(): Promise<EventLog> {
-    return openStore(this.#store);
+    const { id, dir, engine } = this.#plan.folder;
+    const open = (): Promise<EventLog> => openStore(this.#store);
+    if ((engine.space?.()?.freeBytes ?? Infinity) >= startBytesMin) return open();
+    return makeRoomToStart({ id, dir, verbs: this.#verbs }, this.#host).then(open);
   }
 
   /** Runs until `stop` is called, then closes the store. @param address host:port at which the others reach this node */
@@ -206,13 +214,16 @@ export class NodeRole {
     this.#onLeft(leaves ? this.#leaveChain() : undefined);
   }
 
-  #freeOldCopies(): readonly Cancel[] {
+  readonly #verbs = (): ClusterVerbs => {
     const { clock, network, handshake } = this.#host;
+    const cluster = (): Uint8Array => handshake.cluster.id;
+    return retriedVerbs({ addresses: this.#coordinators, clock, network, cluster });
+  };
+
+  #freeOldCopies(): readonly Cancel[] {
     const { dir } = this.#plan.folder;
     const state = (): NodeState | undefined => this.#current?.state;
-    const cluster = (): Uint8Array => handshake.cluster.id;
-    const verbs = (): ClusterVerbs =>
-      retriedVerbs({ addresses: this.#coordinators, clock, network, cluster });
+    const verbs = this.#verbs;
     const discard = (why: string): void => this.#current?.discardOutdated(why);
     let lineage: number | undefined;
     let polledStore: Uint8Array = noBytes;

@@ -13,6 +13,7 @@ import type { Host } from './host.js';
  * - A damaged store that was set aside is deleted when its replacement is whole.
  * - A node that stays out of the chain for lack of room (R31) gets no deletions, so it can't shrink by itself. It deletes its damaged
  *   copies, and then its outdated store if the chain's data would then fit. Both need a serving member that has checked its own store.
+ * - A node whose damaged copies have left no room for its start deletes them before it writes.
  */
 
 const pollMs = 3_000;
@@ -83,6 +84,28 @@ export function makeRoomWhenOut(node: CrampedNode, host: Host): Cancel {
         isBusy = false;
       });
   });
+}
+
+/** Free bytes below which a start may fail at its first write. */
+export const startBytesMin = 1 << 20;
+
+/** Call this on a full disk, before a node writes to its store. Never rejects: if nothing may be deleted, the start goes on as it would have. */
+export async function makeRoomToStart(
+  node: { readonly id: string } & Pick<CrampedNode, 'dir' | 'verbs'>,
+  host: Host,
+): Promise<void> {
+  try {
+    if ((await host.directories.copiesIn(node.dir)).length === 0) return;
+    const { view, nodes } = await node.verbs().chainStatus(pollMs);
+    // This process can't tell whether a copy is older than a recovery.
+    if (view === undefined || (view.recoveredEpoch ?? 0) > 0) return;
+    const serving = servingOf(view).map(({ id }) => id);
+    const peer = nodes.find((each) => serving.includes(each.id) && hasCheckedItself(each));
+    if (peer === undefined || serving.includes(node.id)) return;
+    await dropCopies(node.dir, `the disk is full, and ${peer.id} has checked its own store`, host);
+  } catch {
+    // No coordinator has answered: the next start asks again.
+  }
 }
 
 /** Every start checks a store. A later doubt is open until a self-check or an operator has settled it (R18). */

@@ -12,7 +12,11 @@ import {
 } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type { ClusterVerbs } from '../../src/retry/cluster-verbs.js';
 import type { Host } from '../../src/server/host.js';
-import { dropCopiesWhenWhole, makeRoomWhenOut } from '../../src/server/old-copies.js';
+import {
+  dropCopiesWhenWhole,
+  makeRoomToStart,
+  makeRoomWhenOut,
+} from '../../src/server/old-copies.js';
 import { resyncsWithoutRoom } from '../../tools/lab/sim/sick-members.js';
 import { ManualClock } from '../support/manual-clock.js';
 import { view } from '../support/views.js';
@@ -25,7 +29,7 @@ function hostWithCopy() {
   const [clock, done] = [new ManualClock(), [] as string[]];
   const dropDamagedCopies = async (): Promise<readonly string[]> =>
     done.includes('copy') ? [] : [String(done.push('copy'))];
-  const directories = { dropDamagedCopies, storeBytes: () => 0 };
+  const directories = { dropDamagedCopies, copiesIn: async () => ['copy'], storeBytes: () => 0 };
   const host = { clock, directories, telemetry: { log: { warn: () => undefined } } };
   return { host: host as unknown as Host, clock, done };
 }
@@ -119,6 +123,29 @@ t.test('a store that has served and catches up stays', async (t) => {
 t.test('after a recovery the damaged copy stays: it may hold the lost writes', async (t) => {
   t.same(await deleted({ checkedAt: 1, dataMebibytes: 80 }, { isRecovered: true }), []);
 });
+
+t.test(
+  'a start on a full disk deletes the damaged copy, if the chain surely has its data',
+  async (t) => {
+    const deletedAtStart = async ({ checkedAt = 1, serving = 'a', recoveredEpoch = 0 }) => {
+      const { host, done } = hostWithCopy();
+      const store = { ...StoreHealth.decode(noBytes), checkedAt };
+      const nodes = [{ ...NodeStatus.decode(noBytes), id: 'a', store }];
+      const verbs = {
+        chainStatus: async () => ({ view: { ...view(3, serving), recoveredEpoch }, nodes }),
+      };
+      await makeRoomToStart(
+        { id: 'c', dir: 'c', verbs: () => verbs as unknown as ClusterVerbs },
+        host,
+      );
+      return done;
+    };
+    t.same(await deletedAtStart({}), ['copy']);
+    t.same(await deletedAtStart({ checkedAt: 0 }), [], 'no member has checked its store');
+    t.same(await deletedAtStart({ serving: 'a c' }), [], 'the node still has its place');
+    t.same(await deletedAtStart({ recoveredEpoch: 2 }), [], 'the copy may hold lost writes');
+  },
+);
 
 t.test('a damaged copy stays until its replacement is whole', async (t) => {
   const { host, clock, done } = hostWithCopy();

@@ -37,6 +37,13 @@ export const log: readonly Mutant[] = [
     'if (number > lastingPlaces + 1_000) continue;',
   ),
   one(
+    'a start on a full disk deletes a copy from before a recovery',
+    'R31',
+    'server/old-copies.ts',
+    ' || (view.recoveredEpoch ?? 0) > 0',
+    '',
+  ),
+  one(
     'a node that is out for lack of room frees nothing',
     'R31',
     'server/old-copies.ts',
