@@ -162,4 +162,5 @@ t.test('a damaged copy stays until its replacement is whole', async (t) => {
 
 t.test('in a chain of two, a member whose damaged copy fills its disk heals', async (t) => {
   await t.resolves(resyncsWithoutRoom(1));
+  await t.resolves(resyncsWithoutRoom(1, true), 'also if it has no room for its start');
 });

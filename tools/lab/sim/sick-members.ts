@@ -235,8 +235,11 @@ export async function missesTheEmptying(seed: number): Promise<void> {
   await within(scenario, 60_000, 'the member returns', () => scenario.serving().length === 3);
 }
 
-/** A member of a chain of two is damaged. The chain's data does not fit beside its copy, so it must delete the copy first. */
-export async function resyncsWithoutRoom(seed: number): Promise<void> {
+/**
+ * A member of a chain of two is damaged. The chain's data does not fit beside its copy, so it must delete the copy first.
+ * @param startsFull it crashes before that, and has not even its reserve at the next start
+ */
+export async function resyncsWithoutRoom(seed: number, startsFull = false): Promise<void> {
   const scenario = new Scenario(seed, 2, { compaction: compactionDefault, compareMs: 300 });
   await scenario.upgrade();
   const { cluster } = scenario;
@@ -254,10 +257,29 @@ export async function resyncsWithoutRoom(seed: number): Promise<void> {
   damaged.fileSystem.hasLargeStore = true;
   await within(scenario, 10_000, 'the other goes on', () => scenario.serving().length === 1);
   cluster.start(damaged);
-  const hasDeleted = (): boolean => cluster.coverage.met.has('damaged copy deleted for room');
+  const { fileSystem } = damaged;
+  await within(
+    scenario,
+    10_000,
+    'the copy fills the disk',
+    () => fileSystem.space().freeBytes < 2 ** 20,
+  );
+  if (startsFull) {
+    cluster.crash(damaged, false);
+    fileSystem.fill({ takesReserve: true });
+    cluster.start(damaged);
+  }
+  const hasDeleted = (): boolean =>
+    startsFull
+      ? fileSystem.copies === 0
+      : cluster.coverage.met.has('damaged copy deleted for room');
   await within(scenario, 20_000, 'the damaged copy is deleted', hasDeleted);
   await within(scenario, 20_000, 'the member returns', () => scenario.serving().length === 2);
-  check(!cluster.coverage.met.has('write did not fit'), 'space', 'no resync fills a disk');
+  check(
+    startsFull || !cluster.coverage.met.has('write did not fit'),
+    'space',
+    'no resync fills a disk',
+  );
 }
 
 /** Runs one write to its end. Resolves with the reason of its refusal; '' if it was applied. */
