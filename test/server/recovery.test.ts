@@ -1,7 +1,7 @@
 import t, { type Test } from 'tap';
 import { KeychainError } from '../../src/base/errors.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
-import { LostQuorum } from '../../tools/lab/sim/lost-quorum.js';
+import { LostQuorum, serves } from '../../tools/lab/sim/lost-quorum.js';
 import { Script } from '../../tools/lab/sim/script.js';
 
 /* R36 in the simulator. SEED=N replays a run, and SEEDS=K runs more fresh ones. */
@@ -12,16 +12,18 @@ interface Layout {
   readonly voters: number;
   readonly replicas: number;
   readonly isListed: boolean;
+  /** Of the chain. Replicas fill it. */
+  readonly length?: number;
 }
 
 function simulated(
   title: string,
   seed: number,
-  { voters, replicas, isListed }: Layout,
+  { voters, replicas, isListed, length = 0 }: Layout,
   run: (world: Script, quorum: LostQuorum, t: Test) => Promise<void>,
 ): void {
   t.test(`${title} (seed ${seed})`, { timeout: 300_000 }, async (t) => {
-    const spares = { count: replicas, length: 0, zones: [] };
+    const spares = { count: replicas, length, zones: [] };
     const world = new Script(seed, { servers: { count: voters }, spares, isListed });
     await t.resolves(world.begin().then(() => run(world, new LostQuorum(world, world.clients), t)));
     if (!t.passing()) t.comment(world.lines.slice(-60).join('\n'));
@@ -96,6 +98,21 @@ simulated(
     for (const machine of lost) world.crash(machine, true);
     await quorum.recoverAt(world.named('s4'));
     await quorum.bringBack([]);
+  },
+);
+
+simulated(
+  'a member of the chain without a vote follows a recovery',
+  5,
+  { voters: 1, replicas: 2, isListed: true, length: 3 },
+  async (world, quorum, t) => {
+    const survivors = world.machines.slice(1);
+    await world.until('the replicas are members', () => survivors.every(serves));
+    await world.clients.disconnect();
+    world.crash(world.named('s1'), true);
+    const { kept } = await quorum.recoverAt(world.named('s2'));
+    await quorum.bringBack([]);
+    t.equal(survivors.find(({ id }) => id !== kept)?.quarantined.length, 1);
   },
 );
 

@@ -69,7 +69,7 @@ export class Recovery {
     let isAsking = false;
     let polls = 0;
     this.#stopPolling = every(this.#host.clock, pollMs, () => {
-      const isWell = coordinator === undefined ? node.isReady : this.#hasLeader;
+      const isWell = coordinator === undefined ? this.#hearsChain : this.#hasLeader;
       polls = isWell || isAsking ? 0 : polls + 1;
       if (polls * askedPerPoll <= (node.current?.view?.others.length ?? 0)) return;
       polls = 0;
@@ -122,6 +122,12 @@ export class Recovery {
   get #addresses(): readonly string[] {
     const { named, folder } = this.#parts;
     return [...named, ...(folder.contact?.coordinators ?? [])];
+  }
+
+  /** A member whose peers are lost still serves by its last view: only its read lease ends. */
+  get #hearsChain(): boolean {
+    const { node, describe } = this.#parts;
+    return node.isServing ? describe().hasReadLease : node.isReady;
   }
 
   /** A voter drops a silent leader at its next election. A learner stands for none, and names that leader for ever. */

@@ -177,7 +177,7 @@ export class LostQuorum {
   }
 }
 
-function serves({ node }: Machine): boolean {
+export function serves({ node }: Machine): boolean {
   const { active, self, removed } = node?.state ?? {};
   return active !== undefined && self !== undefined && !removed && servesIn(active, self);
 }

@@ -40,6 +40,13 @@ export const recovery: readonly Mutant[] = [
     'return mayLead(state) ||',
     'return mayLead(state) || state.leader !== "" ||',
   ),
+  one(
+    'a member without a vote never looks for a successor',
+    'R36',
+    'server/roles/recovery.ts',
+    'node.isServing ? describe().hasReadLease : node.isReady',
+    'node.isReady',
+  ),
   stores(
     'a server votes before it asks for a recovery',
     'successorIn(survey) === undefined',
