@@ -11,6 +11,7 @@ const ticksBeforeRest = 40;
 /** The inputs of a chain that works. */
 const routine = new Set<ChainInput['type']>([
   'PeerSaid',
+  'UpLinkArriving',
   'UpLinkBeat',
   'DownLinkBeat',
   'ReadsReceived',

@@ -12,7 +12,7 @@ import type { Acceptor, Channel, Dialer } from '../../wire/channel.js';
 import { isServing } from '../../wire/members.js';
 import { LinkHealth } from '../protocol/link-health.js';
 import type { NodeState } from '../protocol/state.js';
-import { everyoneIn, nameKey, servesIn } from '../protocol/views.js';
+import { everyoneIn, fedOf, nameKey, servesIn } from '../protocol/views.js';
 
 /** Fills a packet of any usual network, also a jumbo frame. */
 const padding = new Uint8Array(9_100);
@@ -117,7 +117,7 @@ export class LinkProbes {
 
   #send(link: Link, now: number): void {
     const pace = this.#isUrgent ? 'urgent' : 'usual';
-    const fed = this.#view?.members.at(-1);
+    const fed = this.#view && fedOf(this.#view);
     const isCatchingUp =
       fed?.state === MemberState.SYNCING &&
       [link.peer.id, this.#parts.state.self.id].includes(fed.id);
