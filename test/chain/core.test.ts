@@ -63,6 +63,20 @@ t.test('R14: a read that came after the query left is not answered by it', async
   t.equal(c.writeOf(w), 'waits');
 });
 
+t.test('R14: a tail whose read lease has ended answers no query', async (t) => {
+  const c = new PureCluster();
+  c.serve(view(1, 'a b c'));
+  c.put('a', 'k', 'v1');
+  c.hold = () => true;
+  c.put('a', 'k', 'v2');
+  c.get('a', 'k');
+  c.pass(promise);
+  const queries = c.held.filter((p) => p.text === 'watermarkQuery');
+  t.not(queries.length, 0);
+  c.arrive(...queries);
+  t.equal(c.node('c').state.counters.queriesAnswered, 0);
+});
+
 t.test('R14: only the tail can answer a query for the watermark', async (t) => {
   const c = new PureCluster();
   c.serve(view(1, 'a b c'));

@@ -1,8 +1,12 @@
-import t from 'tap';
+import { firstValueFrom, Subject } from 'rxjs';
+import t, { type Test } from 'tap';
+import { chunkOf } from '../../src/chain/store/base.js';
 import { Installer } from '../../src/chain/store/install.js';
 import { CommitChanges } from '../../src/chain/store/node-log.js';
 import { watermarkKey } from '../../src/chain/store/node-store.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
+import { put } from '../../src/log/engine.js';
+import { rangeOfPrefix, versionPrefix } from '../../src/log/keys.js';
 import { openLog } from '../../src/log/open-log.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 
@@ -10,7 +14,8 @@ const fatal = (error: unknown): void => {
   throw error;
 };
 
-t.test('R17: what was committed before a snapshot comes is not stored over it', async (t) => {
+/** A store that has committed one key. */
+async function committed(t: Test) {
   const { log } = await openLog({ engine: new MemoryEngine(), fatal });
   const versions = new VersionStore(log, { cacheBytes: 0 });
   const changes = new CommitChanges(log, versions);
@@ -28,10 +33,11 @@ t.test('R17: what was committed before a snapshot comes is not stored over it', 
     { watermark: { generation: 1, index: 1 }, historyFrom: 1, committedRevision: 0 },
     0,
   );
+  const inputs = new Subject<void>();
   const installer = new Installer({
     log,
     forget: () => changes.forgetAll(),
-    give: () => undefined,
+    give: () => inputs.next(),
     now: () => 0,
     versions,
     failed: (why) => t.fail(why),
@@ -47,9 +53,32 @@ t.test('R17: what was committed before a snapshot comes is not stored over it', 
     revision: 0,
     epochRanges: [],
   };
+  return { log, versions, changes, installer, base, inputs };
+}
+
+t.test('R17: what was committed before a snapshot comes is not stored over it', async (t) => {
+  const { log, versions, changes, installer, base } = await committed(t);
   installer.begin(1, base);
   await changes.stored();
   await installer.close();
   t.equal(await log.get(watermarkKey), undefined);
   t.equal(versions.index.live.keys, 0);
+});
+
+t.test('R17: the old versions are gone before the first chunk is stored', async (t) => {
+  const { log, changes, installer, base, inputs } = await committed(t);
+  const countVersions = async () => {
+    let count = 0;
+    for await (const page of log.sealedPages(rangeOfPrefix(versionPrefix))) count += page.length;
+    return count;
+  };
+  log.record([put(Buffer.concat([versionPrefix, Buffer.from('key')]), Buffer.from('old'))], {
+    sync: false,
+  });
+  await changes.stored();
+  t.equal(await countVersions(), 1);
+  installer.begin(1, base);
+  installer.store(1, chunkOf(base.at, 0, true, []));
+  await firstValueFrom(inputs);
+  t.equal(await countVersions(), 0);
 });
