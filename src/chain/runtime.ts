@@ -99,6 +99,7 @@ export interface NodeOptions {
   readonly spare?: boolean | undefined;
   /** As in `NodeVitals`. */
   readonly clientAuthUnset?: true | undefined;
+  readonly engineName?: string | undefined;
   /** Version of the program, for people. */
   readonly version?: string;
   /** The newest level of records that this node reads; by default that of this program. */
@@ -501,6 +502,7 @@ export class NodeHandle {
       life: this.#options.life?.(),
       archive: this.#options.archiveVitals?.(),
       clientAuthUnset: this.#options.clientAuthUnset,
+      engine: this.#options.engineName,
     });
     const { wall: wallMs, clockCorrectionMs } = this.#clusterClock.read();
     const own = { health: this.#options.health?.(), wallMs, clockCorrectionMs };

@@ -52,6 +52,8 @@ export interface DiskSpace {
  * must end the process: no operation may go on after it.
  */
 export interface StorageEngine {
+  /** RocksDB or LevelDB; an engine in memory has none. */
+  readonly name?: string;
   get(key: Uint8Array): Promise<Uint8Array | undefined>;
   /** Atomic. With `sync` it resolves when the batch is on the disk. Calls take effect in call order. */
   write(ops: readonly WriteOp[], options: { readonly sync: boolean }): Promise<void>;

@@ -15,6 +15,7 @@ import {
   type StoredRecord,
   type WriteOp,
 } from './engine.js';
+import { LevelDatabase } from './level-database.js';
 import {
   markDamaged,
   markToEmpty,
@@ -112,6 +113,10 @@ export class RocksEngine implements StorageEngine {
     if (this.#closed) return Number.NaN;
     const text = this.#db.getProperty(name);
     return text === '' ? Number.NaN : Number(text);
+  }
+
+  get name(): string {
+    return this.#db instanceof LevelDatabase ? 'LevelDB' : 'RocksDB';
   }
 
   get damage(): string | undefined {

@@ -420,6 +420,19 @@ t.test('a server from before a recovery is no stranger that needs another addres
   );
 });
 
+t.test('status names the engine, and the nodes if they differ', async (t) => {
+  const screen = (...engines: readonly (string | undefined)[]): string => {
+    const nodes = engines.map((engine, i) =>
+      node(`n${i}`, { vitals: { ...NodeVitals.decode(new Uint8Array()), engine } }),
+    );
+    const members = nodes.map(({ id }) => serving(id));
+    return statusScreen(reportOf(members, nodes));
+  };
+  t.match(screen('RocksDB', 'RocksDB'), 'Storage engine: RocksDB.');
+  t.match(screen('RocksDB', 'LevelDB', undefined), 'Storage engine: LevelDB at n1; RocksDB at n0.');
+  t.notMatch(screen(undefined), 'Storage engine');
+});
+
 t.test('status says how many copies a write has, and which server may be stopped', async (t) => {
   const of = (members: string, { down = '', damaged = '' } = {}) => {
     const ids = [...'abc'];

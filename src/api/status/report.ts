@@ -111,6 +111,8 @@ export interface NodeRow {
   readonly transferShare: number | null;
   /** How the node is slower than its peers; `null` if it is not. */
   readonly slow: Slowness | null;
+  /** RocksDB or LevelDB; `null` for a node that does not report it. */
+  readonly engine: string | null;
   /** The former stores in its data directory. */
   readonly quarantined: readonly QuarantineStatus[];
   readonly version: string;
@@ -272,6 +274,7 @@ function vitalsRow(vitals: NodeVitals | undefined) {
     syncMs: vitals?.syncMs ? Math.round(100 * vitals.syncMs) / 100 : null,
     uptimeMs: vitals?.uptimeMs ?? null,
     residentBytes: vitals?.residentBytes || null,
+    engine: vitals?.engine ?? null,
     quarantined: vitals?.life?.copies ?? [],
     transferShare: vitals?.transferShare ?? null,
   };

@@ -15,6 +15,7 @@ export function statusScreen(report: StatusReport, details?: string): string {
     wrap(headline(report), ''),
     details ?? overview(report),
     wrap(copiesText(report.copies), ''),
+    ...engineLines(report).map((line) => wrap(line, '')),
     ...checks(report),
     ...(report.archive ? [wrap(`Archive ${archiveText(report.archive)}.`, '')] : []),
     ...report.problems.map((problem) => problemText(problem, report.nodes)),
@@ -35,6 +36,16 @@ function headline({ servers, nodes, problems }: StatusReport): string {
   const more =
     replicas.length > 0 ? `; ${current.length} of ${replicas.length} replicas are current` : '';
   return `${state}: ${serving.length} of ${all.length - replicas.length} ${what} serve${more}.`;
+}
+
+/** Names the nodes only if they differ. Nothing if no node reports its engine. */
+export function engineLines({ nodes }: StatusReport): readonly string[] {
+  const engines = new Set(nodes.flatMap(({ engine }) => engine ?? []));
+  const texts = [...engines].sort().map((engine) => {
+    const ids = nodes.filter((node) => node.engine === engine).map(({ id }) => id);
+    return ids.length === nodes.length ? engine : `${engine} at ${ids.sort().join(', ')}`;
+  });
+  return texts.length === 0 ? [] : [`Storage engine: ${texts.join('; ')}.`];
 }
 
 /** Nothing before the first scrub has ended. */

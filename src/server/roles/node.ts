@@ -269,7 +269,7 @@ export class NodeRole {
     const { clock, random, usage, health, network, handshake, telemetry, fatal } = this.#host;
     const { timing, recordLevel: records = recordLevelKnown } = this.#config;
     const isUnset = this.#config.proxy !== undefined && this.#host.clientAuth === 'unset';
-    const { accepts, folder: _, dataDir: __, ...tuning } = this.#plan;
+    const { accepts, folder, dataDir: _, ...tuning } = this.#plan;
     const dialer = ownCoordinators(
       network.dialer(CoordinatorService.heartbeat),
       accepts,
@@ -280,6 +280,7 @@ export class NodeRole {
       ...tuning,
       version: version(),
       clientAuthUnset: isUnset || undefined,
+      engineName: folder.engine.name,
       identity,
       chainId: 1,
       clock,

@@ -492,6 +492,10 @@ export interface NodeVitals {
   readonly life?:
     | ServerLife
     | undefined;
+  /** RocksDB or LevelDB. Releases before 0.5.0 send none. */
+  readonly engine?:
+    | string
+    | undefined;
   /** The bytes of all kept versions, and their bound; 0: there is no quota. */
   readonly dataBytes: number;
   readonly quotaBytes: number;
@@ -531,7 +535,7 @@ export interface ServerLife {
 /** A former store of a node (R38). */
 export interface QuarantineStatus {
   readonly dir: string;
-  /** damaged, diverged, outdated, recovered or unknown. */
+  /** damaged, diverged, outdated, recovered, unreadable or unknown. */
   readonly reason: string;
   /** Wall milliseconds. */
   readonly at: number;
@@ -3512,6 +3516,9 @@ export const NodeVitals: MessageFns<NodeVitals> = {
     if (message.life !== undefined) {
       ServerLife.encode(message.life, writer.fork(410)).join();
     }
+    if (message.engine !== undefined) {
+      writer.string(418, message.engine);
+    }
     if (message.dataBytes !== 0) {
       writer.uint64(128, message.dataBytes);
     }
@@ -3569,6 +3576,7 @@ export const NodeVitals: MessageFns<NodeVitals> = {
         noSpace: "",
         noSpaceCause: undefined,
         life: undefined,
+        engine: undefined,
         dataBytes: 0,
         quotaBytes: 0,
         transferShare: undefined,
@@ -3718,6 +3726,14 @@ export const NodeVitals: MessageFns<NodeVitals> = {
             }
 
             message.life = ServerLife.decode(reader, reader.uint32());
+            continue;
+          }
+          case 52: {
+            if (tag !== 418) {
+              break;
+            }
+
+            message.engine = reader.string();
             continue;
           }
           case 16: {
