@@ -8,7 +8,7 @@ import { storeBytes } from './disk-space.js';
 import { everything, type Put, put } from './engine.js';
 import { metaPrefix } from './keys.js';
 import { engineFile } from './level-files.js';
-import { databaseAt } from './rocks-binding.js';
+import { databaseAt, lacksEngine } from './rocks-binding.js';
 import { damageError, isInUse, isLoss, openError, writeError } from './rocks-status.js';
 import { checkCatalogue, checkTables } from './store-files.js';
 
@@ -44,6 +44,15 @@ export interface Opened {
 /** Rejects as `openError` says. After CORRUPT from the check of the files, the engine has not touched them. */
 export async function openDatabase(dir: string, readOnly: boolean): Promise<Opened> {
   const location = join(dir, 'store');
+  const refuse = (error: unknown): never => {
+    throw openError(dir, error as Error);
+  };
+  // This comes first, because an emptied store may get another engine.
+  const kept = readOnly
+    ? undefined
+    : await restoreIfMarked(dir)
+        .then(() => emptyIfMarked(dir))
+        .catch(refuse);
   const db = databaseAt(location);
   const tuning = { compression: true, cacheSize: cacheBytes, writeBufferSize: writeBufferBytes };
   try {
@@ -51,8 +60,6 @@ export async function openDatabase(dir: string, readOnly: boolean): Promise<Open
       await openWith(db, { ...tuning, readOnly, createIfMissing: false, maxOpenFiles: allFiles });
       return { db, damage: undefined };
     }
-    await restoreIfMarked(dir);
-    const kept = await emptyIfMarked(dir);
     const damage = await checkFiles(dir).catch(async (error: unknown) => {
       await refuseIfInUse(location);
       throw error;
@@ -61,7 +68,7 @@ export async function openDatabase(dir: string, readOnly: boolean): Promise<Open
     if (kept !== undefined) await finishEmptying(dir, db, kept);
     return { db, damage };
   } catch (error) {
-    throw openError(dir, error as Error);
+    return refuse(error);
   }
 }
 
@@ -73,6 +80,7 @@ function openWith(db: RocksDatabase, options: RocksOptions): Promise<void> {
 
 /** The engine takes the lock, and then fails on these options whether the store exists or not. So it changes nothing. */
 async function refuseIfInUse(location: string): Promise<void> {
+  if (lacksEngine(location)) return;
   const options = { createIfMissing: false, errorIfExists: true };
   await openWith(databaseAt(location), options).catch((error: Error) => {
     if (isInUse(error)) throw error;

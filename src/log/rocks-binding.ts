@@ -16,17 +16,20 @@ const machine = `${process.platform}, ${process.arch}`;
 /** A store keeps the engine that made it. Throws BAD_REQUEST if this machine lacks that engine. */
 export function databaseAt(location: string): RocksDatabase {
   if (isLevelStore(location)) return leveldb()(location);
-  // Either file shows a store of RocksDB, also if the other one is lost.
-  const exists = ['CURRENT', 'IDENTITY'].some((name) => existsSync(join(location, name)));
-  const binding = exists ? rocksdb() : bindingOfNewStores();
-  if (binding !== undefined) return binding(location);
+  if (!lacksEngine(location)) return bindingOfNewStores()(location);
   const dir = dirname(location);
   throw new KeychainError(
     'BAD_REQUEST',
-    `the store in ${dir} was made by RocksDB, which has no binary for this machine (${machine}); nothing was changed.
-Use this folder on Linux with x64 and glibc. On this machine join the cluster with an empty data directory, or restore a backup.`,
-    { dir },
+    `the store in ${dir} was made by RocksDB, which has no binary for this machine (${machine}). It opens on Linux with x64 and glibc`,
+    { dir, missingEngine: 'RocksDB' },
   );
+}
+
+/** Has RocksDB made this store, and has no binary here? */
+export function lacksEngine(location: string): boolean {
+  // Either file shows a store of RocksDB, also if the other one is lost.
+  const exists = ['CURRENT', 'IDENTITY'].some((name) => existsSync(join(location, name)));
+  return exists && !isLevelStore(location) && rocksdb() === undefined;
 }
 
 /** RocksDB, or LevelDB where RocksDB has no binary. Throws BAD_REQUEST if neither runs. */

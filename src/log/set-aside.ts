@@ -30,10 +30,11 @@ const copyName = /^set-aside(-\d+)?$/;
  * - `diverged`: its data or log differs from the chain's, or may be the better side of a dispute.
  * - `outdated`: it is intact, and a state transfer replaces it.
  * - `recovered`: an operator has let the cluster go on without it.
+ * - `unreadable`: its engine does not run on this machine, so nobody knows what it holds.
  */
 export type QuarantineReason = (typeof reasons)[number];
 
-const reasons = ['damaged', 'diverged', 'outdated', 'recovered', 'unknown'] as const;
+const reasons = ['damaged', 'diverged', 'outdated', 'recovered', 'unreadable', 'unknown'] as const;
 
 /** The history that the data of a store belongs to. Absent: not known. */
 export interface Origin {

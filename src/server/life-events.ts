@@ -9,7 +9,7 @@ import type { MetricTable } from '../telemetry/metrics.js';
 
 /* What happens to a server outside its cores. Subscribers decide by the fields; `why` is only for people. Cluster ids are hex. */
 
-export type HaltCause = 'lastCopy' | 'repeated' | 'tooManyCopies';
+export type HaltCause = 'lastCopy' | 'repeated' | 'tooManyCopies' | 'noSource';
 export type DeletionCause = 'replaced' | 'noSpace';
 
 interface LifeEvents {

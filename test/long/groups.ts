@@ -58,6 +58,7 @@ export const groups: Readonly<Record<string, Group>> = {
       'full-heap',
       'hung-disk',
       'log-tools',
+      'missing-engine',
     ],
   },
   upgrade: {

@@ -44,6 +44,7 @@ t.test('what becomes of a faulty store', async (t) => {
     disk,
     dataBytes: mebibyte,
   };
+  const unreadable = { fault: 'unreadable', origin: {}, view: undefined } as const;
   const large = { fault: 'outdated', dataBytes: 80 * mebibyte } as const;
   const rows: readonly (readonly [string, Partial<FaultyStore>, string])[] = [
     ['damaged', {}, 'quarantine damaged'],
@@ -54,6 +55,9 @@ t.test('what becomes of a faulty store', async (t) => {
     ['a damaged table', { isUsable: true }, 'quarantine damaged'],
     ['the same with a silent peer', { isUsable: true, peer: 'unwell' }, 'keep'],
     ['a part of a snapshot', { fault: 'redundant', peer: 'none' }, 'discard'],
+    ['of a missing engine', unreadable, 'quarantine unreadable'],
+    ['the same with a silent peer', { ...unreadable, peer: 'unwell' }, 'halt noSource'],
+    ['the same without a leader', { ...unreadable, peer: 'unknown' }, 'halt noSource'],
     ['outvoted', { fault: 'diverged' }, 'quarantine diverged'],
     ['before a transfer', { fault: 'outdated' }, 'quarantine outdated'],
     ['without space for two', large, 'discard'],

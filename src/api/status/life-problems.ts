@@ -75,8 +75,10 @@ function copyAdvice(
     const text = 'wait: it is deleted when its replacement is whole';
     return transient('store-quarantined', id, `${copy}. The cluster has all of its writes`, text);
   }
+  const machine =
+    reason === 'unreadable' ? 'a machine that has its engine' : `the machine of ${id}`;
   return persistent('store-quarantined', id, `${copy}. It may hold writes that the cluster lacks`, [
-    step(`read it on the machine of ${id}`, commandLine(['log', 'dump', '--skip-damaged'], [dir])),
+    step(`read it on ${machine}`, commandLine(['log', 'dump', '--skip-damaged'], [dir])),
     irreversible('if nobody misses any write, delete that directory', ''),
   ]);
 }

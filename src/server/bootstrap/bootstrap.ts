@@ -8,7 +8,8 @@ import type { RaftOptions } from '../../raft/runtime.js';
 import type { FreshCoordinator } from '../admission.js';
 import { verbsOf } from '../host.js';
 import { adoptStored, type StoredCluster } from '../stored-cluster.js';
-import { findingOfUnopened } from '../stores/findings.js';
+import { askForPeer, findingOfUnopened, isUnreadable } from '../stores/findings.js';
+import { haltAdvice } from '../stores/keeper.js';
 import type { VoteStore } from '../stores/vote-store.js';
 import { type Admitted, EmptyServer } from './empty-server.js';
 import { inOrder } from './founding.js';
@@ -107,11 +108,24 @@ async function membershipOf(own: Starting, found: Found): Promise<Membership | '
   if (config.coordinator === undefined) return { coordinators: named };
   let { vote } = found;
   if (vote.state === 'damaged') {
-    await replaceVote(own, othersKnown(own, stored), vote.why);
+    if (isUnreadable(vote.error)) await requireSource(own, othersKnown(own, stored), vote.error);
+    await replaceVote(own, othersKnown(own, stored), vote.error.message);
     vote = await inspectVote(own);
   }
   if (own.isAutomatic) return automaticMembership(own, vote, stored);
   return own.isServer ? orderedMembership(own, { ...found, vote }) : separateCoordinator(own, vote);
+}
+
+/** A server on a machine without its engine keeps its vote unless its data can be refilled, too. So it can move back as it was. */
+async function requireSource(
+  { id, dirs, host }: Starting,
+  others: readonly string[],
+  { reason, message, metadata }: KeychainError,
+): Promise<void> {
+  if ((await askForPeer(id, verbsOf(others, host))) === 'healthy') return;
+  host.life$.next({ type: 'Halted', cause: 'noSource' });
+  const advice = haltAdvice.noSource({ id, dir: dirs.coordinator });
+  throw new KeychainError(reason, `${message}. ${advice}`, metadata);
 }
 
 /** R35: a server with data starts without asking anybody. An empty one first founds or joins a cluster. */

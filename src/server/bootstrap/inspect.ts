@@ -7,6 +7,7 @@ import { isBlank } from '../../raft/durable-record.js';
 import type { ServerConfig } from '../config.js';
 import type { Directories, Host } from '../host.js';
 import { type StoredCluster, storedCluster } from '../stored-cluster.js';
+import { isUnreadable } from '../stores/findings.js';
 import type { StoreKeeper } from '../stores/keeper.js';
 import { readVoteStore, type VoteStore } from '../stores/vote-store.js';
 import type { Intent } from './intent.js';
@@ -21,7 +22,7 @@ export interface Starting extends Intent {
 
 export type FoundVote =
   | { readonly state: 'absent' }
-  | { readonly state: 'damaged'; readonly why: string }
+  | { readonly state: 'damaged'; readonly error: KeychainError }
   /** `unused`: no group has had this coordinator, as far as its store knows. */
   | ({ readonly state: 'unused' | 'member' } & VoteStore);
 
@@ -71,7 +72,7 @@ export async function inspect(own: Starting): Promise<Found> {
 export async function inspectVote(own: Starting): Promise<FoundVote> {
   if (!(await hasStore('coordinator', own))) return { state: 'absent' };
   const store = await openVote(own).catch(repairable);
-  if (store instanceof KeychainError) return { state: 'damaged', why: store.message };
+  if (store instanceof KeychainError) return { state: 'damaged', error: store };
   const isMember = store.folder.clusterId.byteLength > 0 || !isBlank(store.durable);
   return { state: isMember ? 'member' : 'unused', ...store };
 }
@@ -107,9 +108,10 @@ function backupOf(node: DataFolder, vote: FoundVote): string | undefined {
     : undefined;
 }
 
-/** Returns the damage of a store of ours, and throws any other error. A store that may belong to another program is never touched. */
+/** Returns the damage or the missing engine of a store, and throws any other error. A store that may belong to another program is never touched. */
 function repairable(thrown: unknown): KeychainError {
   const error = KeychainError.from(thrown);
+  if (isUnreadable(error)) return error;
   if (error.reason === 'CORRUPT' && !('mayBeForeign' in error.metadata)) return error;
   throw thrown;
 }

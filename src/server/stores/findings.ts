@@ -66,11 +66,17 @@ export async function findingOfDamage(
  */
 export async function findingOfUnopened(
   { id, knowsOthers }: { readonly id: string; readonly knowsOthers: boolean },
-  { message: why }: KeychainError,
+  error: KeychainError,
   admin: ClusterVerbs,
 ): Promise<Finding> {
   const peer = await askForPeer(id, admin);
-  return { fault: 'damaged', why, origin: {}, view: undefined, knowsOthers, peer };
+  const fault = isUnreadable(error) ? 'unreadable' : 'damaged';
+  return { fault, why: error.message, origin: {}, view: undefined, knowsOthers, peer };
+}
+
+/** The store may be intact, but its engine does not run on this machine. */
+export function isUnreadable({ metadata }: KeychainError): boolean {
+  return 'missingEngine' in metadata;
 }
 
 function namesOtherCopy({ members, eligible }: View, own: string): boolean {
@@ -83,7 +89,7 @@ function namesOtherCopy({ members, eligible }: View, own: string): boolean {
 }
 
 /** Never rejects. */
-async function askForPeer(own: string, admin: ClusterVerbs): Promise<Peer> {
+export async function askForPeer(own: string, admin: ClusterVerbs): Promise<Peer> {
   try {
     const view = await admin.members(askMs);
     if (!namesOtherCopy(view, own)) return 'none';

@@ -153,9 +153,11 @@ export class StoreKeeper {
   }
 }
 
-const haltAdvice: Readonly<Record<HaltCause, (store: Unopened) => string>> = {
+export const haltAdvice: Readonly<Record<HaltCause, (store: Unopened) => string>> = {
   lastCopy: ({ id, dir }) =>
     `${id} is the last that served this chain, so no other member can repair it: nothing was changed, and nothing is served. If its files still open, \`${commandLine(['log', 'dump', '--skip-damaged'], [dir])}\` prints the writes that are left. To go on, start a member that has a whole store (\`keychaindb chain recover\` if it was not the last to serve), or move the data directory away and restore a backup (\`keychaindb snapshot restore\`)`,
+  noSource: ({ id }) =>
+    `Its data was not changed. ${id} can refill from its cluster only while another member serves and a majority of the coordinators runs. Start them, and then ${id}; or move ${id} back; or restore a backup`,
   repeated: ({ id }) =>
     `${id} would give up its store a second time without having served in between. Nothing was changed. Check its disk, and the other members with \`keychaindb status\`; then start ${id} again`,
   tooManyCopies: ({ id, dir }) =>

@@ -13,7 +13,8 @@ import type { DeletionCause, HaltCause } from '../life-events.js';
  *
  * Within one lineage of one cluster, every serving member has every acknowledged write. So data of the present lineage is redundant as
  * soon as a sound member is known to serve. Data of any other lineage or cluster may be the only copy of its writes. So may a store that
- * has diverged, because the majority can be wrong. Only an operator deletes these.
+ * has diverged, because the majority can be wrong, and one whose engine is missing, because its cluster can't be read. Only
+ * an operator deletes these.
  */
 
 /** Copies in one data directory. A crash loop must not fill the disk, and no copy may replace another. */
@@ -60,9 +61,13 @@ export function storeStep(store: FaultyStore): StoreStep {
   const { fault, origin, view, peer, disk, dataBytes } = store;
   if (fault === 'redundant' || (store.isEmpty && fault !== 'damaged')) return { type: 'discard' };
   if (store.isUsable && peer !== 'healthy') return { type: 'keep' };
+  if (fault === 'unreadable' && peer !== 'healthy') return { type: 'halt', cause: 'noSource' };
   if (peer === 'none' || (peer === 'unknown' && !store.knowsOthers))
     return { type: 'halt', cause: 'lastCopy' };
-  const reason = fault === 'damaged' || isOfLineage(origin, view) ? fault : 'recovered';
+  const reason =
+    fault === 'damaged' || fault === 'unreadable' || isOfLineage(origin, view)
+      ? fault
+      : 'recovered';
   if (reason === 'outdated' && disk !== undefined && !fits(dataBytes, disk))
     return { type: 'discard' };
   if (store.isReplacement && isDefect(reason)) return { type: 'halt', cause: 'repeated' };

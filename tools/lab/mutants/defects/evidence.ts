@@ -300,7 +300,7 @@ export const evidence: readonly Mutant[] = [
     'damage: a damaged table is given up for a peer that is unwell',
     'R18',
     'server/stores/policy.ts',
-    "peer !== 'healthy'",
-    "['none'].includes(peer)",
+    "store.isUsable && peer !== 'healthy'",
+    "store.isUsable && peer === 'none'",
   ),
 ];

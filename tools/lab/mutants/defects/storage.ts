@@ -72,6 +72,13 @@ export const log: readonly Mutant[] = [
     'store.checkedAt >= 0 &&',
   ),
   one(
+    'a store of a missing engine is emptied although no member serves',
+    'R38',
+    'server/stores/policy.ts',
+    "fault === 'unreadable' && peer !== 'healthy'",
+    "fault === 'unreadable' && peer === 'none'",
+  ),
+  one(
     'a checksum is not looked at',
     'log',
     'log/record.ts',
