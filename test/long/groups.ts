@@ -119,7 +119,7 @@ export const groups: Readonly<Record<string, Group>> = {
       'tools/lab/move',
       'docs/moving-from-etcd.md',
     ],
-    files: ['move', 'move-patroni'],
+    files: ['move', 'move-at-random', 'move-kubernetes', 'move-patroni'],
   },
   network: {
     paths: ['src/net', 'src/rpc', 'src/cmd/worker', 'docs/deploy.md'],
