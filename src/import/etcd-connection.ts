@@ -14,6 +14,7 @@ import { addressOf } from '../base/address.js';
 import { type Clock, pause } from '../base/clock.js';
 import { KeychainError, type Reason } from '../base/errors.js';
 import { AuthService } from '../gen/etcdserverpb/auth.js';
+import { BurstSender } from './burst.js';
 
 export interface EtcdAddress {
   /** host:port of members of one cluster. One is used until it fails. */
@@ -31,6 +32,7 @@ export interface EtcdAddress {
 const callMs = 20_000;
 const retryForMsDefault = 120_000;
 const retryMs = 200;
+const duringElection = /etcdserver: (no leader|leader changed|request timed out)/;
 const channelOptions = {
   'grpc.max_receive_message_length': -1,
   'grpc.max_reconnect_backoff_ms': 1_000,
@@ -42,6 +44,7 @@ const channelOptions = {
 interface Member {
   readonly address: string;
   readonly client: Client;
+  readonly bursts: BurstSender;
   /** Has the token of the user. */
   metadata?: Promise<Metadata> | undefined;
 }
@@ -55,11 +58,13 @@ export class EtcdConnection {
   #isSilent = false;
 
   constructor(options: EtcdAddress) {
-    const { addresses, tls } = options;
+    const { addresses, tls, clock } = options;
+    const files = tls && { ca: tls.ca, key: tls.key, cert: tls.certificate };
     this.#options = options;
     this.#members = addresses.map((address) => ({
       address,
       client: clientOf(address, tls),
+      bursts: new BurstSender(address, files, clock),
     }));
   }
 
@@ -88,6 +93,7 @@ export class EtcdConnection {
       } catch (thrown) {
         const error = KeychainError.from(thrown);
         if (error.status !== 'UNAVAILABLE') throw error;
+        this.#hasAnswered ||= duringElection.test(error.message);
         if (tries <= this.#members.length) continue;
         // The addresses may be wrong: say so at once.
         if (!this.#hasAnswered || clock.monotonic() > until) throw error;
@@ -103,10 +109,28 @@ export class EtcdConnection {
     method: MethodDefinition<Request, Response>,
     request: Request,
   ): Promise<Response> {
-    return this.#atMember(async (client, metadata) => {
+    return this.#atMember(async ({ client }, metadata) => {
       const answer = await this.#send(client, method, request, metadata);
       this.#hasAnswered = true;
       return answer;
+    });
+  }
+
+  /** Like `callOnce`, so many times at once. */
+  burst<Request, Response>(
+    { path, requestSerialize, responseDeserialize }: MethodDefinition<Request, Response>,
+    request: Request,
+    times: number,
+  ): Promise<readonly Response[]> {
+    return this.#atMember(async ({ bursts }, metadata) => {
+      const answers = await bursts.send({
+        path,
+        headers: metadata.toHttp2Headers(),
+        request: requestSerialize(request),
+        times,
+        timeoutMs: callMs,
+      });
+      return answers.map((bytes) => responseDeserialize(bytes));
     });
   }
 
@@ -114,23 +138,26 @@ export class EtcdConnection {
     { path, requestSerialize, responseDeserialize }: MethodDefinition<Request, Response>,
     options: CallOptions = {},
   ): Promise<ClientDuplexStream<Request, Response>> {
-    return this.#atMember(async (client, metadata) =>
+    return this.#atMember(async ({ client }, metadata) =>
       client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata, options),
     );
   }
 
   close(): void {
-    for (const { client } of this.#members) client.close();
+    for (const { client, bursts } of this.#members) {
+      client.close();
+      bursts.close();
+    }
   }
 
   /** After a failure the next call goes to the next member, and logs in again. */
   async #atMember<Result>(
-    work: (client: Client, metadata: Metadata) => Promise<Result>,
+    work: (member: Member, metadata: Metadata) => Promise<Result>,
   ): Promise<Result> {
     const member = this.#member;
     try {
       member.metadata ??= this.#authenticate(member.client);
-      return await work(member.client, await member.metadata);
+      return await work(member, await member.metadata);
     } catch (thrown) {
       const error = failureOf(thrown as ServiceError, member.address);
       if (error.status === 'UNAVAILABLE') {
