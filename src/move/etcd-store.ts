@@ -27,7 +27,6 @@ const keepAliveMs = 2_000;
 /** etcd's side of a move. */
 export class RemoteEtcd extends EtcdSource implements EtcdStore {
   readonly name = 'etcd';
-  readonly replaysMax = 16;
   protected override readonly showsFormerLeases = false;
   readonly #clock: Clock;
   /** Monotonic milliseconds. */
@@ -63,18 +62,16 @@ export class RemoteEtcd extends EtcdSource implements EtcdStore {
 
   /** Sends all requests at once, so that they share a sync. */
   async #apply(series: readonly Replay[]): Promise<void> {
-    const request = transactionOf(series);
-    const bytes = KVService.txn.requestSerialize(request);
-    const method = { ...KVService.txn, requestSerialize: () => bytes };
-    const sent = await Promise.allSettled(
-      series.map(() => this.connection.callOnce(method, request)),
+    const answers = await this.connection.burst(
+      KVService.txn,
+      transactionOf(series),
+      series.length,
     );
     const last = series.at(-1)?.revision ?? 0;
-    for (const each of sent) {
-      if (each.status === 'rejected') throw each.reason;
-      const applied = appliedBy(each.value, series);
-      if (applied !== undefined) checkRevision(each.value, applied);
-      else if ((each.value.header?.revision ?? 0) >= last)
+    for (const answer of answers) {
+      const applied = appliedBy(answer, series);
+      if (applied !== undefined) checkRevision(answer, applied);
+      else if ((answer.header?.revision ?? 0) >= last)
         throw new KeychainError('CONDITION_FAILED', `etcd has revision ${last} already`);
       else throw differs(`etcd is not in the state before revision ${last}`);
     }

@@ -27,14 +27,15 @@ import type { Replay } from './stores.js';
 /** etcd's default. It bounds the sum of the lengths along a path of nested transactions, not their product. */
 export const etcdOperationsMax = 128;
 const nestedLength = 32;
-/** etcd's log gets a series once for each of its revisions. */
+/** etcd decodes and logs a series once for each of its revisions. */
+const seriesLengthMax = 16;
 const seriesBytesMax = 16 << 10;
 
 /** The first revisions that can share a transaction; one at least. */
 export function seriesOf(revisions: readonly Replay[]): readonly Replay[] {
   const witnesses = new Set<string>();
   let [count, operations, bytes] = [0, 0, 0];
-  for (const replay of revisions) {
+  for (const replay of revisions.slice(0, seriesLengthMax)) {
     const { ranges, deletions, puts } = replay;
     operations += Math.max(
       comparisonsOf(replay).length,

@@ -22,6 +22,7 @@ const housekeepingMs = 5_000;
 const sampleKeys = 1_000;
 /** A follower that lacks no more revisions than this shows no progress. */
 const usualLagRevisions = 200;
+const batchRevisionsMax = 512;
 const transient: readonly Reason[] = [
   'CONDITION_FAILED',
   'LEASE_NOT_FOUND',
@@ -159,13 +160,9 @@ class Follower {
           housekeepingAt = clock.monotonic() + housekeepingMs;
         }
         // The mode is read after the revisions came, so these were not copied from the other store.
-        let count = Math.min(await backlog.arrived(clock, pollMs), 16 * copy.replaysMax);
+        const count = Math.min(await backlog.arrived(clock, pollMs), batchRevisionsMax);
         if (await this.#hasSwitched()) return;
-        while (count > 0) {
-          const batch = backlog.take(Math.min(count, copy.replaysMax));
-          await this.#write(direction, batch);
-          count -= batch.length;
-        }
+        if (count > 0) await this.#write(direction, backlog.take(count));
       }
     } finally {
       backlog.close();

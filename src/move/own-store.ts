@@ -26,7 +26,6 @@ export function ownStoreOf(client: KeychainClient): OwnStore {
   return {
     ...readsOf(client),
     name: 'KeychainDB',
-    replaysMax: 512,
     state,
     newestRevision: async () => (await state()).revision,
     async replay(revisions) {

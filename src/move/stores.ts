@@ -13,8 +13,6 @@ export type Replay = Omit<ReplayRequest, 'request'>;
 /** Either store can be read, and can be the copy. */
 export interface Store extends Source {
   readonly name: 'etcd' | 'KeychainDB';
-  /** Revisions that one call of `replay` takes. */
-  readonly replaysMax: number;
   /** The keys of a range in order, without their values. */
   keysIn(range: Keys, revision: number): AsyncIterable<Pick<KeyValue, 'key'>>;
   /** Applies consecutive revisions, each only if it is the next one. After a rejection the first ones may be applied. */

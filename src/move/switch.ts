@@ -201,8 +201,10 @@ async function drain(
     const message = `${direction.copy.name} has not got revision ${revision} within ${drainMs / 1_000} s: see that \`keychaindb move follow\` runs`;
     throw new KeychainError('MEMBER_BEHIND', message);
   }
-  await compareChanges(options, { after: compared, through: revision });
-  await copyLeases(direction, term, options);
+  await Promise.all([
+    compareChanges(options, { after: compared, through: revision }),
+    copyLeases(direction, term, options),
+  ]);
   if ((await revisionsIn(direction)).newest === revision) return revision;
   throw new KeychainError(
     'CONDITION_FAILED',

@@ -14,7 +14,7 @@ import { openWithoutEtcd, switchToEtcd, switchToKeychainDB } from '../../move/sw
 import { type Exit, type FlagsOf, group } from '../flags/command.js';
 import { hostPorts } from '../flags/parsers.js';
 import { print, table } from '../terminal/output.js';
-import { stopSignal } from '../terminal/process.js';
+import { optimizeEarly, stopSignal } from '../terminal/process.js';
 import { clientCommand } from './client-command.js';
 import { etcdAddressOf, etcdLoginFlags } from './etcd-login.js';
 
@@ -72,8 +72,10 @@ const followVerb = clientCommand('follow', {
       variable: false,
     },
   },
-  run: (client, _, flags) =>
-    withStores(client, flags, (options) => follow(options, flags.etcdIsClosed === true)),
+  run: (client, _, flags) => {
+    optimizeEarly();
+    return withStores(client, flags, (options) => follow(options, flags.etcdIsClosed === true));
+  },
 });
 
 const statusVerb = clientCommand('status', {
