@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { setTimeout } from 'node:timers/promises';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { until } from '../../tools/lab/base/until.js';
+import type { EtcdClient } from '../../tools/lab/etcd-api/client.js';
+import { succeed } from '../../tools/lab/etcd-api/snapshots.js';
 import { Pair, revisionOf, type Tool } from '../../tools/lab/move/pair.js';
 import { RandomWrites } from '../../tools/lab/move/random-writes.js';
 import { needs } from '../support/programs.js';
@@ -11,8 +13,18 @@ import { needs } from '../support/programs.js';
 
 const seed = Number(process.env['SEED'] ?? Math.floor(Math.random() * 2 ** 31));
 const runs = Number(process.env['RUNS'] ?? 4);
-const options = { ...needs('etcd'), timeout: 120_000 * (runs + 1) };
+/** Of each store in a move. */
+const members = Number(process.env['MEMBERS'] ?? 3);
+const options = () => ({ ...needs('etcd'), timeout: 120_000 * (runs + 1) });
 t.setTimeout(0);
+
+function stopAfter(t: Test, pair: Pair, writes: RandomWrites): void {
+  t.teardown(async () => {
+    if (!t.passing()) process.stderr.write(pair.transcript.slice(-5_000));
+    await writes.stop();
+    await pair.stop();
+  });
+}
 
 function written(writes: RandomWrites): Promise<unknown> {
   const wanted = writes.acknowledged.length + 3;
@@ -25,18 +37,38 @@ async function restartLeader(pair: Pair, ofEtcd: boolean): Promise<void> {
   for (const id of ofEtcd ? lab.ids : [])
     if (/^etcd_server_is_leader 1/m.test(await lab.metrics(id))) leader = id;
   await lab.kill(leader);
-  await lab.launch(leader);
+  if (!ofEtcd) return lab.launch(leader);
+  lab.start(leader);
+  // A fenced etcd fails its health check.
+  await until('etcd answers', async () => (await lab.fetch(leader, '/version')).ok);
+}
+
+/** Resolves shortly before or after the fence of this switch, or when it has exited. */
+async function nearFence(tool: Tool, active: EtcdClient, random: SeededRandom): Promise<void> {
+  await until('the comparison', () => /are equal/.test(tool.output) || !tool.isRunning, 60_000, 2);
+  const refuses = async (): Promise<boolean> =>
+    'error' in (await active.call('DeleteRange', { key: Buffer.from('absent') }));
+  if (random.chance(0.7)) await until('the fence', () => !tool.isRunning || refuses(), 60_000, 5);
+  await setTimeout(random.int(100));
+}
+
+async function lostWrites(writes: RandomWrites, active: EtcdClient): Promise<readonly string[]> {
+  const acknowledged = [...writes.acknowledged];
+  const range = { key: Buffer.from('once/'), range_end: Buffer.from('once0') };
+  const { kvs } = await until('the active store answers', () => succeed(active, 'Range', range));
+  const present = new Set((kvs as { key: Buffer }[]).map(({ key }) => `${key}`));
+  return acknowledged.filter((key) => !present.has(key));
 }
 
 t.test(
   `after each switch the stores are equal, and have every write (seed ${seed})`,
-  options,
+  options(),
   async (t) => {
     const random = new SeededRandom(seed);
-    const pair = await Pair.start({ count: 3 });
+    const pair = await Pair.start({ count: members });
     // The way back needs a follower within each TTL.
-    const writes = new RandomWrites(random.fork(), [20, 60]);
-    t.teardown(() => writes.stop().then(() => pair.stop()));
+    const writes = new RandomWrites(random.fork(), [60, 120]);
+    stopAfter(t, pair, writes);
     const [etcd, ours] = [await pair.client(pair.etcd), await pair.client(pair.ours)];
     writes.start(etcd);
     await written(writes);
@@ -45,7 +77,6 @@ t.test(
     for (let run = 0; run < runs; run += 1) {
       const isBack = run % 2 === 1;
       const restartFollower = async (): Promise<void> => {
-        assert(follower?.isRunning !== false, follower?.output);
         await follower?.kill();
         follower = await pair
           .move('follow', ...(isBack ? ['--etcd-is-closed'] : []))
@@ -55,21 +86,15 @@ t.test(
       // Both stores get writes, unless the operator has closed etcd.
       await writes.stop();
       writes.start(...(isBack ? [ours] : [etcd, ours]));
-      await restartFollower();
+      // After a switch to etcd the follower turns around by itself.
+      if (isBack || run === 0) await restartFollower();
       await written(writes);
 
       const first = switching();
-      // The fence follows this line.
-      await until(
-        'the comparison',
-        () => /are equal/.test(first.output) || !first.isRunning,
-        60_000,
-        2,
-      );
-      await setTimeout(random.int(120));
+      await nearFence(first, isBack ? ours : etcd, random);
       const faults = {
         switch: () => first.kill(),
-        follower: restartFollower,
+        follower: () => follower?.kill(),
         head: () => restartLeader(pair, false),
         leader: () => restartLeader(pair, true),
       };
@@ -78,6 +103,7 @@ t.test(
         ([name]) => run < 2 || random.chance(name === 'switch' ? 0.6 : 0.25),
       );
       await Promise.all(chosen.map(([, fault]) => fault()));
+      if (chosen.some(([name]) => name === 'follower')) await restartFollower();
       let last = first;
       for (let tries = 0; (await last.exited) !== 0; tries += 1) {
         assert(tries < 4, `${last.output}\n${follower?.output}`);
@@ -90,27 +116,22 @@ t.test(
       await pair.assertEqualAt(revision);
       writes.open = [etcd, ours];
       await written(writes);
-      const acknowledged = [...writes.acknowledged];
-      const { kvs } = await (isBack ? etcd : ours).call('Range', {
-        key: Buffer.from('once/'),
-        range_end: Buffer.from('once0'),
-      });
-      const present = new Set((kvs as { key: Buffer }[]).map(({ key }) => `${key}`));
       t.same(
-        acknowledged.filter((key) => !present.has(key)),
+        await lostWrites(writes, isBack ? etcd : ours),
         [],
         `revision ${revision}; killed: ${chosen.map(([name]) => name)}${/earlier switch/.test(last.output) ? '; behind the fence' : ''}`,
       );
+      assert(follower?.isRunning, follower?.output);
       writes.compactsBelow = revision;
     }
   },
 );
 
-t.test(`an import that exits with 0 leaves equal stores (seed ${seed})`, options, async (t) => {
+t.test(`an import that exits with 0 leaves equal stores (seed ${seed})`, options(), async (t) => {
   const random = new SeededRandom(seed);
   const pair = await Pair.start({ count: 1 });
   const writes = new RandomWrites(random.fork(), [2, 3_600]);
-  t.teardown(() => writes.stop().then(() => pair.stop()));
+  stopAfter(t, pair, writes);
   writes.compactsBelow = Number.POSITIVE_INFINITY;
   await pair.ours.launch();
   const etcd = await pair.client(pair.etcd);

@@ -34,8 +34,8 @@ try {
   }
   run('etcdctl', `--endpoints=${pair.etcd.named('s1').grpc}`, 'snapshot', 'save', ofEtcd);
   await pair.etcd.wipe('s1');
-  const printsPeak =
-    '--import=data:text/javascript,process.on("exit",()=>console.log(process.resourceUsage().maxRSS>>10))';
+  const printsUsage =
+    '--import=data:text/javascript,process.on("exit",()=>console.log(JSON.stringify(process.resourceUsage())))';
   const place = [
     '--id=s1',
     `--peer-listen=${pair.ours.peer('s1')}`,
@@ -43,17 +43,13 @@ try {
   ];
   for (const file of [ofEtcd, own]) {
     const began = performance.now();
-    const peak = run(
-      process.execPath,
-      printsPeak,
-      main,
-      'snapshot',
-      'restore',
-      file,
-      ...place,
-    ).trim();
+    const usage = run(process.execPath, printsUsage, main, 'snapshot', 'restore', file, ...place);
     const seconds = ((performance.now() - began) / 1_000).toFixed(1);
-    process.stdout.write(`${file}: ${statSync(file).size} bytes, ${seconds} s, ${peak} MiB\n`);
+    const { maxRSS, userCPUTime, systemCPUTime }: NodeJS.ResourceUsage = JSON.parse(usage);
+    const cpuSeconds = ((userCPUTime + systemCPUTime) / 1e6).toFixed(1);
+    process.stdout.write(
+      `${file}: ${statSync(file).size} bytes, ${seconds} s, ${cpuSeconds} s of CPU, ${maxRSS >> 10} MiB\n`,
+    );
     if (file === own) break;
     await pair.ours.launch();
     run(

@@ -3,6 +3,8 @@ import type { SeededRandom } from '../base/seeded-random.js';
 import type { EtcdClient, Fields } from '../etcd-api/client.js';
 import { revisionOf } from './pair.js';
 
+const leasesMax = 5;
+
 /** Sends random puts, deletions, transactions, leases and compactions to the stores that are open to it, whether they take them or not. */
 export class RandomWrites {
   open: readonly EtcdClient[] = [];
@@ -13,7 +15,7 @@ export class RandomWrites {
   readonly acknowledged: string[] = [];
   readonly #random: SeededRandom;
   readonly #ttlSeconds: readonly number[];
-  readonly #leases: string[] = ['0'];
+  readonly #leases: string[] = [];
   #count = 0;
   #running: Promise<unknown> | undefined;
 
@@ -27,7 +29,7 @@ export class RandomWrites {
     const write = async (): Promise<void> => {
       while (this.open.length > 0) {
         await this.#send(this.#pick(this.open));
-        await setTimeout(this.#random.int(60));
+        await setTimeout(this.#random.int(240));
       }
     };
     this.#running = Promise.all([write(), write(), write()]);
@@ -40,14 +42,13 @@ export class RandomWrites {
 
   async #send(client: EtcdClient): Promise<void> {
     this.#count += 1;
-    const once = this.#random.chance(0.2) ? `once/${this.#count}` : undefined;
+    const once = this.#random.chance(0.3) ? `once/${this.#count}` : undefined;
     const [method, request] = once ? ['Put', { key: Buffer.from(once) }] : this.#request();
     const answer = await client.call(method, request);
     if (answer['error']) return;
     this.newest = Math.max(this.newest, revisionOf(answer));
     if (once) this.acknowledged.push(once);
-    if (method === 'LeaseGrant' && this.#leases.push(String(answer['ID'])) > 5)
-      this.#leases.shift();
+    if (method === 'LeaseGrant') this.#leases.push(String(answer['ID']));
   }
 
   #request(): readonly [string, Fields] {
@@ -56,7 +57,7 @@ export class RandomWrites {
     const put = (): Fields => ({
       key: key(),
       value: Buffer.from(random.bytes(random.int(200))),
-      lease: random.chance(0.5) ? this.#pick(this.#leases) : '0',
+      lease: random.chance(0.5) ? this.#pick(['0', ...this.#leases]) : '0',
     });
     const range = (): Fields => {
       const from = key();
@@ -67,8 +68,13 @@ export class RandomWrites {
       { request_delete_range: range() },
       { request_put: put() },
     ];
-    if (random.chance(0.02))
+    if (random.chance(0.04))
       return ['Compact', { revision: Math.min(this.newest, this.compactsBelow - 1) }];
+    if (random.chance(0.2)) {
+      return this.#leases.length < leasesMax
+        ? ['LeaseGrant', { TTL: this.#pick(this.#ttlSeconds) }]
+        : ['LeaseRevoke', { ID: this.#leases.splice(random.int(leasesMax), 1)[0] }];
+    }
     return this.#pick<readonly [string, Fields]>([
       ['Put', put()],
       ['Put', put()],
@@ -76,8 +82,6 @@ export class RandomWrites {
       ['Put', put()],
       ['Txn', { success }],
       ['DeleteRange', range()],
-      ['LeaseGrant', { TTL: this.#pick(this.#ttlSeconds) }],
-      ['LeaseRevoke', { ID: this.#pick(this.#leases) }],
     ]);
   }
 
