@@ -16,7 +16,10 @@ export interface FileBytes {
   read(position: number, length: number): Buffer;
 }
 
-export type Pair = readonly [key: Buffer, value: Buffer];
+export type Pair = readonly [key: Buffer, value: Buffer, valuePosition: number];
+
+/** A page or a bucket, and its position in the file. */
+type Located = readonly [bytes: Buffer, position: number];
 
 const magic = 0xed0cdaed;
 const formatVersion = 2;
@@ -56,7 +59,7 @@ export class BboltFile {
   readonly #file: FileBytes;
   readonly #pageBytes: number;
   readonly #pages: number;
-  readonly #buckets = new Map<string, Buffer>();
+  readonly #buckets = new Map<string, Located>();
 
   constructor(file: FileBytes) {
     this.#file = file;
@@ -65,22 +68,24 @@ export class BboltFile {
     this.#pages = uint64(meta, metaField.pages);
     const bytes = this.#pages * this.#pageBytes;
     this.#check(bytes <= file.size, `it is cut, and has ${file.size} of ${bytes} bytes`);
-    for (const [name, bucket] of this.#tree(this.#page(uint64(meta, metaField.root))))
+    for (const [name, ...bucket] of this.#tree(this.#page(uint64(meta, metaField.root))))
       this.#buckets.set(name.toString(), bucket);
   }
 
   /** The pairs of a bucket, from the last key to the first. */
   descending(name: string): Iterable<Pair> {
-    const bucket = this.#buckets.get(name);
+    const [bucket, position = 0] = this.#buckets.get(name) ?? [];
     if (bucket === undefined || bucket.length < headerBytes)
       throw damaged(this.#file, `it lacks the bucket ${name}`);
     const root = uint64(bucket, 0);
-    return this.#tree(root === 0 ? bucket.subarray(headerBytes) : this.#page(root));
+    return this.#tree(
+      root === 0 ? [bucket.subarray(headerBytes), position + headerBytes] : this.#page(root),
+    );
   }
 
-  *#tree(root: Buffer): Iterable<Pair> {
+  *#tree(root: Located): Iterable<Pair> {
     let above: Buffer | undefined;
-    for (const leaf of this.#leaves(root, 0)) {
+    for (const [leaf, position] of this.#leaves(root, 0)) {
       for (let at = headerBytes * leaf.readUInt16LE(pageField.count); at > 0; at -= headerBytes) {
         const keyAt = at + leaf.readUInt32LE(at + 4);
         const valueAt = keyAt + leaf.readUInt32LE(at + 8);
@@ -89,19 +94,19 @@ export class BboltFile {
         const key = leaf.subarray(keyAt, valueAt);
         this.#check(above === undefined || key.compare(above) < 0, 'its keys are out of order');
         above = key;
-        yield [key, leaf.subarray(valueAt, end)];
+        yield [key, leaf.subarray(valueAt, end), position + valueAt];
       }
     }
   }
 
-  *#leaves(page: Buffer, depth: number): Iterable<Buffer> {
+  *#leaves([page, position]: Located, depth: number): Iterable<Located> {
     this.#check(page.length >= headerBytes && depth < depthMax, 'a tree is malformed');
     const flags = page.readUInt16LE(pageField.flags);
     const last = headerBytes * page.readUInt16LE(pageField.count);
     this.#check(last + headerBytes <= page.length, 'a page has more entries than fit');
     this.#check(last > 0 || (depth === 0 && flags === leafFlag), 'a page is empty');
     if (flags === leafFlag) {
-      yield page;
+      yield [page, position];
       return;
     }
     this.#check(flags === branchFlag, 'a page is neither branch nor leaf');
@@ -109,7 +114,7 @@ export class BboltFile {
       yield* this.#leaves(this.#page(uint64(page, at + 8)), depth + 1);
   }
 
-  #page(id: number): Buffer {
+  #page(id: number): Located {
     this.#check(id >= 2 && id < this.#pages, 'a page lies outside the file');
     const position = id * this.#pageBytes;
     const first = this.#file.read(position, this.#pageBytes);
@@ -118,7 +123,7 @@ export class BboltFile {
     const pages = 1 + first.readUInt32LE(pageField.overflow);
     const bytes = pages * this.#pageBytes;
     this.#check(id + pages <= this.#pages && bytes <= nodeBytesMax, 'a page is too long');
-    return pages === 1 ? first : this.#file.read(position, bytes);
+    return [pages === 1 ? first : this.#file.read(position, bytes), position];
   }
 
   #check(holds: boolean, otherwise: string): void {

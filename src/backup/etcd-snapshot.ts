@@ -31,6 +31,16 @@ export interface EtcdFileOptions {
 const putNameBytes = 17;
 const partKeysMax = 2_000;
 const hashedBytes = 1 << 20;
+/** Memory of the keys that are sorted together, and of one of them besides its name. */
+const runBytesMax = 64 << 20;
+const liveKeyBytes = 100;
+
+/** Where the file has the newest record of a key. */
+interface LiveKey {
+  readonly name: string;
+  readonly position: number;
+  readonly length: number;
+}
 
 /**
  * Throws CORRUPT, and BAD_REQUEST if no flag lets a server take a key or value.
@@ -46,7 +56,7 @@ export function* etcdPartsOf(
   try {
     const version = `etcd ${valueIn(bolt, 'cluster', 'clusterVersion') ?? ''}`.replace(/\.0$/, '');
     yield { $case: 'begin', value: { clusterId: noBytes, version, strictFlags: true } };
-    const keys = yield* keyParts(bolt, options);
+    const keys = yield* keyParts(inKeyOrder(file, liveKeys(bolt)), options);
     const leases = Array.from(bolt.descending('lease'), ([, bytes]) => Lease.decode(bytes));
     if (leases.some(({ id, ttlSeconds }) => id === '0' || ttlSeconds < 1))
       throw new Error('a lease is malformed');
@@ -78,7 +88,10 @@ function checkHash(file: FileBytes): void {
 }
 
 /** Returns the number of keys. */
-function* keyParts(bolt: BboltFile, { warn }: EtcdFileOptions): Generator<Part, number> {
+function* keyParts(
+  entries: Iterable<RangeEntry>,
+  { warn }: EtcdFileOptions,
+): Generator<Part, number> {
   const limits = [
     new SizeLimit('key', keyBytesFlag, { usual: keyBytesMaxDefault, ceiling: keyBytesCeiling }),
     new SizeLimit('value', valueBytesFlag, {
@@ -88,13 +101,12 @@ function* keyParts(bolt: BboltFile, { warn }: EtcdFileOptions): Generator<Part, 
   ];
   let put: RangeEntry[] = [];
   let [keys, bytes] = [0, 0];
-  for (const entry of liveKeys(bolt)) {
+  for (const entry of entries) {
     for (const limit of limits) limit.check(entry);
     put.push(entry);
     keys += 1;
-    // The entry keeps its whole page in memory.
-    if (entry.key.buffer !== put.at(-2)?.key.buffer) bytes += entry.key.buffer.byteLength;
-    if (bytes < 2 * pageBytesMax && put.length < partKeysMax) continue;
+    bytes += entry.key.length + entry.value.length;
+    if (bytes < pageBytesMax && put.length < partKeysMax) continue;
     yield { $case: 'keys', value: { put, deleted: [] } };
     [put, bytes] = [[], 0];
   }
@@ -107,9 +119,9 @@ function* keyParts(bolt: BboltFile, { warn }: EtcdFileOptions): Generator<Part, 
  * Walks history from the newest write to the oldest, so the first record of a key decides. A key is remembered only until its version
  * 1: the record before that one can only be a deletion.
  */
-function* liveKeys(bolt: BboltFile): Iterable<RangeEntry> {
+function* liveKeys(bolt: BboltFile): Iterable<LiveKey> {
   const decided = new Set<string>();
-  for (const [place, bytes] of bolt.descending('key')) {
+  for (const [place, bytes, position] of bolt.descending('key')) {
     const stored = KeyValue.decode(bytes);
     const name = toMapKey(stored.key);
     const isPut = place.length === putNameBytes;
@@ -117,10 +129,32 @@ function* liveKeys(bolt: BboltFile): Iterable<RangeEntry> {
       ? stored.modRevision === revisionIn(place) && stored.version > 0 && stored.createRevision > 0
       : place.length === putNameBytes + 1;
     if (!isValid || name === '') throw new Error(`revision ${revisionIn(place)} is malformed`);
-    if (isPut && !decided.has(name)) yield entryOf(stored);
+    if (isPut && !decided.has(name)) yield { name, position, length: bytes.length };
     if (isPut && stored.version === 1) decided.delete(name);
     else decided.add(name);
   }
+}
+
+/** Reads the keys in sorted runs. In the order of their revisions, RocksDB's compactions would write each value several times. */
+function* inKeyOrder(file: FileBytes, keys: Iterable<LiveKey>): Iterable<RangeEntry> {
+  for (const run of runsOf(keys)) {
+    run.sort((a, b) => (a.name < b.name ? -1 : 1));
+    for (const { position, length } of run)
+      yield entryOf(KeyValue.decode(file.read(position, length)));
+  }
+}
+
+function* runsOf(keys: Iterable<LiveKey>): Iterable<LiveKey[]> {
+  let run: LiveKey[] = [];
+  let bytes = 0;
+  for (const key of keys) {
+    run.push(key);
+    bytes += liveKeyBytes + key.name.length;
+    if (bytes < runBytesMax) continue;
+    yield run;
+    [run, bytes] = [[], 0];
+  }
+  yield run;
 }
 
 /** Finds the largest key or value, if a server needs a flag for it. */

@@ -34,7 +34,6 @@ for (const version of ['3.4', '3.5', '3.6', '3.7']) {
       const parts = partsOf(fixture(`${version}.db`), { warn: (text) => warnings.push(text) });
       const kvs = parts
         .flatMap((part) => (part.$case === 'keys' ? part.value.put : []))
-        .sort((a, b) => Buffer.compare(a.key, b.key))
         .map((entry) => ({
           key: Buffer.from(entry.key),
           create_revision: `${entry.createRevision}`,
