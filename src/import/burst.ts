@@ -29,6 +29,7 @@ export class BurstSender {
   readonly #tls: SecureClientSessionOptions | undefined;
   readonly #clock: Clock;
   #session: ClientHttp2Session | undefined;
+  #usedAt = 0;
 
   constructor(address: string, tls: SecureClientSessionOptions | undefined, clock: Clock) {
     this.#address = address;
@@ -62,12 +63,14 @@ export class BurstSender {
   }
 
   #connected(): ClientHttp2Session {
+    const now = this.#clock.monotonic();
+    // A firewall may have dropped an idle connection in silence.
+    if (now - this.#usedAt > idleMs) this.close();
+    this.#usedAt = now;
     if (this.#session?.closed === false && !this.#session.destroyed) return this.#session;
     const session = connect(`${this.#tls ? 'https' : 'http'}://${this.#address}`, this.#tls);
     // The calls get the error, too.
     session.on('error', () => undefined);
-    // A firewall may drop an idle connection in silence.
-    session.setTimeout(idleMs, () => session.close());
     this.#session = session;
     return session;
   }
