@@ -5,9 +5,11 @@ import { exitCodes } from '../../base/exit-codes.js';
 import { say } from '../../base/terminal-text.js';
 import type { ClientTls, KeychainClient } from '../../client/client.js';
 import { connect } from '../../client/client.js';
+import { clusterVerbs } from '../../client/cluster-verbs.js';
 import { tcpProber } from '../../net/dial/probe.js';
 import { isPem } from '../../net/tls/certificates.js';
 import { clientConnector, type SecureConnector } from '../../net/tls/secure-connector.js';
+import type { ClusterVerbs } from '../../retry/cluster-verbs.js';
 import type { Prober } from '../../wire/probe.js';
 import type {
   ArgumentsOf,
@@ -31,6 +33,11 @@ export const outputFlags = {
     choices: ['table', 'json'],
     default: 'table',
   },
+} as const;
+
+/** It has no variable: an answer holds for one command. */
+export const yesFlags = {
+  '-y, --yes': { help: 'Do not ask for confirmation at a terminal.', variable: false },
 } as const;
 
 /** Where to ask, as whom, and for how long. */
@@ -186,6 +193,22 @@ export function connectorOf(flags: ClientFlags): SecureConnector | undefined {
   return tls && clientConnector(tls);
 }
 
+/** Asks the coordinators, as the user of the client. */
+export async function ask<Answer>(
+  client: KeychainClient,
+  flags: ClientFlags,
+  question: (verbs: ClusterVerbs) => Promise<Answer>,
+): Promise<Answer> {
+  const token = await client.token();
+  const verbs = clusterVerbs({
+    addresses: flags.endpoints,
+    clock: systemClock,
+    connector: connectorOf(flags),
+    token: () => token,
+  });
+  return question(verbs).finally(() => verbs.close());
+}
+
 /** Ends the process if there is no cluster to ask, or none to trust: the command would go on trying until its time is up. */
 export function exitIfUnreachable(flags: ClientFlags): void {
   // The shell has looked for the cluster when it began.
@@ -199,7 +222,7 @@ export function exitIfUnreachable(flags: ClientFlags): void {
 }
 
 /** Resolves with an error if no endpoint can be trusted, otherwise with undefined. */
-async function untrustedCluster(flags: ClientFlags): Promise<unknown> {
+export async function untrustedCluster(flags: ClientFlags): Promise<unknown> {
   const connector = connectorOf(flags);
   if (connector === undefined) return undefined;
   const answers = await Promise.all(

@@ -1,13 +1,10 @@
 import { membersJson, statusJson } from '../../api/json/json.js';
 import { encodeSnapshot, saveNew } from '../../backup/cluster-snapshot.js';
-import { systemClock } from '../../base/clock.js';
 import { say } from '../../base/terminal-text.js';
 import type { ChangeOptions, KeychainClient } from '../../client/client.js';
-import { clusterVerbs } from '../../client/cluster-verbs.js';
 import { targetCopies } from '../../coordinator/registry/min-copies.js';
 import type { CoordinatorStatus, View } from '../../gen/keychaindb/v1/coordinator.js';
 import { MemberState } from '../../gen/keychaindb/v1/coordinator.js';
-import type { ClusterVerbs } from '../../retry/cluster-verbs.js';
 import { removeServer } from '../../retry/remove-server.js';
 import { stateName } from '../../telemetry/view-spans.js';
 import type { FlagsOf } from '../flags/command.js';
@@ -17,7 +14,8 @@ import { checkOwner, sayOwner } from '../host/file-owner.js';
 import { confirm } from '../terminal/input.js';
 import { print, table } from '../terminal/output.js';
 import type { ClientFlags } from './client-command.js';
-import { clientCommand, connectorOf } from './client-command.js';
+import { ask, clientCommand, yesFlags } from './client-command.js';
+import { trim } from './trim-verb.js';
 
 /* `keychaindb chain …` is about the nodes, `keychaindb cluster …` about the coordinators, `keychaindb member …` about whole servers. */
 
@@ -27,11 +25,6 @@ const changeFlags = {
     help: 'Fail unless the chain is in this epoch.',
     parse: wholeNumber(1),
   },
-} as const;
-
-/** It has no variable: an answer holds for one command. */
-const yesFlags = {
-  '-y, --yes': { help: 'Do not ask for confirmation at a terminal.', variable: false },
 } as const;
 
 export const chain = group('chain', 'List and change the nodes of the chain.', [
@@ -279,23 +272,8 @@ export const member = group('member', 'List and remove servers.', [
       }
     },
   }),
+  trim,
 ]);
-
-/** Asks the coordinators, as the user of the client. */
-async function ask<Answer>(
-  client: KeychainClient,
-  flags: ClientFlags,
-  question: (verbs: ClusterVerbs) => Promise<Answer>,
-): Promise<Answer> {
-  const token = await client.token();
-  const verbs = clusterVerbs({
-    addresses: flags.endpoints,
-    clock: systemClock,
-    connector: connectorOf(flags),
-    token: () => token,
-  });
-  return question(verbs).finally(() => verbs.close());
-}
 
 function epochOf({ expectedEpoch }: FlagsOf<typeof changeFlags>): ChangeOptions {
   return expectedEpoch === undefined ? {} : { expectedEpoch };

@@ -1,0 +1,106 @@
+import { isUnanswered, KeychainError } from '../../base/errors.js';
+import { exitCodes } from '../../base/exit-codes.js';
+import { say } from '../../base/terminal-text.js';
+import { tcpProber } from '../../net/dial/probe.js';
+import type { ClusterVerbs } from '../../retry/cluster-verbs.js';
+import { removeServer } from '../../retry/remove-server.js';
+import { command } from '../flags/command.js';
+import { confirm } from '../terminal/input.js';
+import { print } from '../terminal/output.js';
+import { failed } from '../terminal/process.js';
+import {
+  ask,
+  type ClientFlags,
+  clientFlags,
+  connectorAs,
+  untrustedCluster,
+  yesFlags,
+} from './client-command.js';
+
+/* The Helm chart runs this command around each change that may shrink a StatefulSet. */
+
+/** By the name of each set, the number of its servers that stay. */
+type Sizes = ReadonlyMap<string, number>;
+
+type TrimFlags = ClientFlags & { readonly ifRunning: boolean; readonly yes?: boolean };
+
+export const trim = command('trim', {
+  help: 'Remove numbered servers, as of a StatefulSet: db=3 removes db-3, db-4 and so on.',
+  examples: ['member trim db=3 db-replica=0'],
+  args: { '<sizes...>': { help: 'Each size is NAME=COUNT.' } },
+  flags: {
+    ...clientFlags,
+    '--if-running': { help: 'Succeed without a change if no cluster answers.', default: false },
+    ...yesFlags,
+  },
+  async run({ sizes }, flags) {
+    try {
+      const removed = await trimCluster(new Map(sizes.map(sizeOf)), flags);
+      if (removed === undefined) say('no cluster answers, so no server was removed');
+      else if (removed.length === 0) say('the cluster has no such servers');
+      if (flags.output === 'json') print(JSON.stringify({ removed: removed ?? [] }));
+      return exitCodes.ok;
+    } catch (error) {
+      return failed(error);
+    }
+  },
+});
+
+function sizeOf(text: string): readonly [string, number] {
+  const [, name, count] = /^([^=]+)=(\d+)$/.exec(text) ?? [];
+  if (name !== undefined) return [name, Number(count)];
+  throw new KeychainError('BAD_REQUEST', `"${text}" is not NAME=COUNT, such as db=3`);
+}
+
+/** Resolves with the removed servers; undefined: no cluster answers. */
+async function trimCluster(sizes: Sizes, given: TrimFlags): Promise<readonly string[] | undefined> {
+  // Before the first installation there are no certificates either.
+  const probes = await Promise.all(given.endpoints.map((at) => tcpProber.probe(at, given.timeout)));
+  const endpoints = given.endpoints.filter((_, i) => probes[i] === 'accepted');
+  if (endpoints.length === 0 && given.ifRunning) return undefined;
+  const flags = endpoints.length === 0 ? given : { ...given, endpoints };
+  const distrust = await untrustedCluster(flags);
+  if (distrust !== undefined) throw distrust;
+  const client = (await connectorAs(flags))();
+  return ask(client, flags, async (verbs) => {
+    const ids = await surplusServers(verbs, sizes, flags.timeout).catch((error: unknown) => {
+      if (flags.ifRunning && isUnanswered(error)) return undefined;
+      throw error;
+    });
+    if (ids?.length) await confirm(`The cluster loses ${ids.join(', ')} for good.`, flags);
+    for (const id of ids ?? []) {
+      await removeServer(verbs, id, flags.timeout);
+      say(`${id} was removed: stop it, and delete its data directory`);
+    }
+    return ids;
+  }).finally(() => client.close());
+}
+
+/** Servers that are down come first, because their removal never costs the majority. */
+async function surplusServers(
+  verbs: ClusterVerbs,
+  sizes: Sizes,
+  timeoutMs: number,
+): Promise<readonly string[]> {
+  // A cluster without a leader can remove nobody, but it can still show that nobody has to leave.
+  const view = await verbs.members(timeoutMs).catch(() => verbs.members(timeoutMs, true));
+  const { coordinators } = await verbs.status(timeoutMs);
+  const nodes = [...view.others, ...view.members];
+  // An interrupted join or removal leaves a coordinator without a node. That of db-2 may be called db-2-3.
+  const lone = coordinators.filter(({ address }) =>
+    nodes.every((node) => node.address !== address),
+  );
+  const surplus = [
+    ...nodes.filter(({ id }) => isSurplus(id, sizes)),
+    ...lone.filter(({ id }) => isSurplus(id, sizes) || isSurplus(id.replace(/-\d+$/, ''), sizes)),
+  ];
+  const down = surplus.filter(({ address }) =>
+    coordinators.some((each) => each.address === address && !each.answered),
+  );
+  return [...new Set([...down, ...surplus].map(({ id }) => id))];
+}
+
+function isSurplus(id: string, sizes: Sizes): boolean {
+  const [, name = '', number] = /^(.+)-(\d+)$/.exec(id) ?? [];
+  return Number(number) >= (sizes.get(name) ?? Infinity);
+}
