@@ -157,6 +157,14 @@ const demo = command('demo', {
   },
 });
 
+const lifetimeFlags = {
+  '--days <count>': {
+    help: 'Make the certificates valid for this many days.',
+    parse: wholeNumber(1, 3_650),
+    default: 365,
+  },
+} as const;
+
 const certs = command('certs', {
   help: 'Make a CA, and certificates that it signs.',
   examples: ['certs server/s1=10.0.0.1,db1.example.com operator/root client/app'],
@@ -170,15 +178,30 @@ const certs = command('certs', {
       help: 'Write the files into this directory. If it has a CA, that one signs.',
       default: 'certs',
     },
-    '--days <count>': {
-      help: 'Make the certificates valid for this many days.',
-      parse: wholeNumber(1, 3_650),
-      default: 365,
-    },
+    ...lifetimeFlags,
   },
   async run({ 'role/name=host,…': holders }, flags) {
     const { makeCerts } = await import('./verbs/certs.js');
     print([join(flags.dir, 'ca.crt'), ...(await makeCerts(holders, flags))].join('\n'));
+  },
+});
+
+const certSecrets = command('cert-secrets', {
+  help: 'Make and renew certificates in Kubernetes secrets.',
+  examples: ['cert-secrets --ca-secret db-ca db-tls:server=db.shop.svc db-app:app'],
+  args: {
+    '<secret:name=host,…...>': {
+      help: 'Name each secret, its common name, and the hosts of a server. The command runs in a pod that may get, create and patch these secrets.',
+    },
+  },
+  flags: {
+    '--ca-secret <name>': { help: 'Keep the CA in this secret.', required: true },
+    ...lifetimeFlags,
+  },
+  async run({ 'secret:name=host,…': requests }, flags) {
+    const { podSecrets } = await import('./host/kubernetes-secrets.js');
+    const { ensureCertSecrets } = await import('./verbs/cert-secrets.js');
+    await ensureCertSecrets(podSecrets, requests, flags);
   },
 });
 
@@ -187,7 +210,7 @@ const commands: Readonly<Record<string, readonly CommandSpec[]>> = {
   'Servers:': [server, coordinator, node, proxy, demo],
   'Keys:': [get, ls, history, watch, put, del, cas, incr, append, txn],
   'Leases and locks:': [lease, lock, elect],
-  'Users and certificates:': [user, role, auth, certs],
+  'Users and certificates:': [user, role, auth, certs, certSecrets],
   'Backups and data:': [undo, compact, move, importVerb, exportVerb, snapshot, archive],
   'Cluster:': [status, wait, recover, chain, cluster, member, endpoint],
   'Diagnosis:': [trace, logLevel, log, check],

@@ -80,12 +80,15 @@ function nameIn(name: string, text: string): Name {
   throw new KeychainError('BAD_REQUEST', `${text}: wanted is ${wanted}`);
 }
 
+export function newAuthority(): Promise<Authority> {
+  // Where two CAs have one name, programs can't tell which of them signed a certificate.
+  return Authority.make(`KeychainDB ${randomBytes(4).toString('hex')}`, lifetimeOf(authorityDays));
+}
+
 async function authorityIn(dir: string): Promise<Authority> {
   const files = { cert: join(dir, 'ca.crt'), key: join(dir, 'ca.key') };
   if (!existsSync(files.cert)) {
-    // Where two CAs have one name, programs can't tell which of them signed a certificate.
-    const name = `KeychainDB ${randomBytes(4).toString('hex')}`;
-    const made = await Authority.make(name, lifetimeOf(authorityDays));
+    const made = await newAuthority();
     await write(dir, 'ca', made.own);
     return made;
   }
