@@ -1,3 +1,4 @@
+import { existsSync, realpathSync } from 'node:fs';
 import { readdir, readFile, readlink, realpath } from 'node:fs/promises';
 import { basename, delimiter, dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -83,7 +84,14 @@ export function ownName(): string {
   if (isOnPath(process.argv[1] ?? '', process.env['PATH'] ?? '')) return 'keychaindb';
   const home = resolve(root);
   if (/\/node_modules\/[^/]+$/.test(home)) return 'npx keychaindb';
+  if (isLauncherOnPath(home)) return 'keychaindb';
   return process.cwd() === home ? './keychaindb' : quoted(`${home}/keychaindb`);
+}
+
+function isLauncherOnPath(home: string): boolean {
+  const folders = (process.env['PATH'] ?? '').split(delimiter);
+  const first = folders.map((folder) => resolve(folder, 'keychaindb')).find(existsSync);
+  return first !== undefined && realpathSync(first) === join(home, 'keychaindb');
 }
 
 /** npx and npm's scripts put `node_modules/.bin` on the PATH of their own command only. */
