@@ -1,7 +1,7 @@
-/* Runs each block of docs/install.md in an empty directory, with the real build, and then the main job. */
+/* Runs each npm block of docs/install.md in an empty directory, with the real build, and then the main job. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -11,8 +11,10 @@ import { needsHistory, root } from '../support/release-builds.js';
 
 const page = readFileSync(join(root, 'docs/install.md'), 'utf8');
 const blocks = [...page.matchAll(/^```sh\n([\s\S]*?)\n```/gm)].map(([, text = '']) => text);
-const ways = blocks.filter((block) => block.endsWith('keychaindb demo'));
+const ways = blocks.filter((block) => /^npm install.*\n.*keychaindb demo$/.test(block));
 const packing = blocks.find((block) => block.endsWith('npm pack')) ?? 'false';
+const [, example = ''] =
+  /^```js\n([\s\S]*?)^```/m.exec(readFileSync(join(root, 'README.md'), 'utf8')) ?? [];
 const tarball = `keychaindb-${version()}.tgz`;
 
 /** An empty directory, with a place of its own for `--global`. */
@@ -52,6 +54,10 @@ async function mustServe(
     run(`${command} put greeting hello --endpoints ${grpc}`);
     t.match(run(`${command} get greeting --endpoints ${grpc}`), /^hello/);
     t.match(await (await fetch(`http://${grpc}/`)).text(), /<script/, 'the console');
+    // Node imports no global package.
+    if (command === 'keychaindb') return;
+    writeFileSync(join(cwd, 'example.mjs'), example.replace('127.0.0.1:7400', grpc));
+    t.equal(run('node example.mjs'), 'hello\n', 'the example of the README');
   } finally {
     if (child.exitCode === null) process.kill(-(child.pid ?? Number.NaN), 'SIGINT');
     await closed;

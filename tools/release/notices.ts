@@ -11,6 +11,8 @@ const allowed = [
   '(Apache-2.0 AND BSD-3-Clause)',
 ];
 
+const apacheText = new URL('../../../node_modules/@grpc/grpc-js/LICENSE', import.meta.url);
+
 /**
  * The licences of the packages that a bundle contains. Throws if one has no text, or a licence that nobody has looked at.
  * @param files the sources of the bundle
@@ -36,6 +38,9 @@ function noticeOf(folder: string, sources: readonly string[]): string {
     .filter((file) => file.isFile() && /^(licen[cs]e|notice)/i.test(file.name))
     .map((file) => readFileSync(join(folder, file.name), 'utf8').trim());
   const found = texts.length > 0 ? texts : [...new Set(sources.flatMap(headingOf))];
+  // This licence names no holder, so one text serves all packages.
+  if (found.length === 0 && license === 'Apache-2.0')
+    found.push(readFileSync(apacheText, 'utf8').trim());
   if (found.length === 0) throw new Error(`${name} has no text of its licence`);
   return `## ${name} ${version}\n\nLicence: ${license}\n\n${found.join('\n\n')}\n`;
 }

@@ -1,0 +1,118 @@
+/* The files of a release with Node inside. The tarball, the .deb and the image hold this folder. */
+import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { noticesOf } from './notices.js';
+
+export const root = fileURLToPath(new URL('../../..', import.meta.url));
+
+export const nodeVersion = '24.21.0';
+/** `npm view node-linux-ARCH@VERSION dist.integrity` prints the checksum of a Node. */
+export const architectures = {
+  x64: {
+    debian: 'amd64',
+    nodeChecksum:
+      'sha512-3nULszZ5X0fciYpG0t6TrdApJzAn8+FlINP6OiMX7V8HrvpATPN936U1LlReOJriLRa4e8yEqQBYCnLyPNAs7Q==',
+  },
+  arm64: {
+    debian: 'arm64',
+    nodeChecksum:
+      'sha512-FpJRPEz2OvvTLfjIOlNGFY9JLPMKgl5m+d4oGYBLg24kJ1mmvN1Zl/HPJgF4HDaJ51ISev1l1cRZ/DM+keXW5g==',
+  },
+} as const;
+export type Architecture = keyof typeof architectures;
+
+/** Code that is compiled into the bindings. RocksDB offers two licences, and we take it under Apache's. */
+const nativeLicences = {
+  RocksDB: 'rocksdb/deps/rocksdb/rocksdb/LICENSE.Apache',
+  'LevelDB, in RocksDB': 'rocksdb/deps/rocksdb/rocksdb/LICENSE.leveldb',
+  'Snappy, in RocksDB': 'rocksdb/deps/snappy/snappy-1.1.7/COPYING',
+  LevelDB: 'classic-level/deps/leveldb/leveldb-1.20/LICENSE',
+  'Snappy, in LevelDB': 'classic-level/deps/snappy/snappy/COPYING',
+};
+
+const read = (file: string): string => readFileSync(join(root, file), 'utf8');
+
+/** Makes the folder from the built checkout. npm fetches Node, unless its cache has it. */
+export function buildFolder(folder: string, arch: Architecture): void {
+  const packages = packageFiles(arch);
+  for (const file of [...ownFiles(), ...packages]) {
+    mkdirSync(dirname(join(folder, file)), { recursive: true });
+    copyFileSync(join(root, file), join(folder, file));
+  }
+  unpackNode(join(folder, 'runtime'), arch);
+  const notices = [
+    '# Software in this release\n',
+    `## Node.js ${nodeVersion}\n\n${readFileSync(join(folder, 'runtime/LICENSE'), 'utf8')}`,
+    ...Object.entries(nativeLicences).map(
+      ([name, file]) => `## ${name}\n\n${read(`node_modules/${file}`)}`,
+    ),
+    noticesOf(packages.map((file) => join(root, file))),
+    `# Software in the web console\n\n${read('dist/src/console/page/licences.txt')}`,
+  ];
+  writeFileSync(join(folder, 'NOTICES.md'), notices.join('\n'));
+  // The checkout may be private, and a service runs as another user.
+  execFileSync('chmod', ['-R', 'u=rwX,go=rX', folder]);
+}
+
+/** The files of the npm package without types, and the launcher. */
+function ownFiles(): readonly string[] {
+  const words = ['pack', '--dry-run', '--json', '--ignore-scripts'];
+  const listing = execFileSync('npm', words, { cwd: root, encoding: 'utf8' });
+  const [{ files }] = JSON.parse(listing) as [{ files: readonly { path: string }[] }];
+  return ['keychaindb', ...files.map(({ path }) => path).filter((path) => !path.endsWith('.d.ts'))];
+}
+
+/** Workers and the client load modules and not the bundle, so a release has every production dependency. */
+function packageFiles(arch: Architecture): readonly string[] {
+  const { packages } = JSON.parse(read('package-lock.json')) as {
+    packages: Record<string, { dev?: boolean }>;
+  };
+  const unused = new RegExp(
+    `(\\.(map|[cm]?ts|musl\\.node)|/(README|CHANGELOG)\\.md|/node_modules|/(rocksdb|classic-level)/deps)$|/prebuilds/(?!linux-${arch})`,
+  );
+  return Object.entries(packages).flatMap(([path, { dev }]) => {
+    if (path === '' || dev) return [];
+    if (!existsSync(join(root, path)))
+      throw new Error(`${path} is missing: run npm ci --include=optional`);
+    return filesAt(path, unused);
+  });
+}
+
+/** Paths are relative to the checkout. */
+function filesAt(path: string, unused: RegExp): readonly string[] {
+  if (unused.test(path)) return [];
+  if (!statSync(join(root, path)).isDirectory()) return [path];
+  return readdirSync(join(root, path)).flatMap((name) => filesAt(join(path, name), unused));
+}
+
+function unpackNode(cwd: string, arch: Architecture): void {
+  mkdirSync(cwd);
+  const name = `node-linux-${arch}`;
+  execFileSync('npm', ['pack', '--loglevel=error', '--prefer-offline', `${name}@${nodeVersion}`], {
+    cwd,
+  });
+  const file = join(cwd, `${name}-${nodeVersion}.tgz`);
+  const checksum = `sha512-${createHash('sha512').update(readFileSync(file)).digest('base64')}`;
+  if (checksum !== architectures[arch].nodeChecksum)
+    throw new Error(
+      `${name} ${nodeVersion} has the checksum ${checksum}, and not the pinned one: check your npm registry`,
+    );
+  execFileSync(
+    'tar',
+    ['-xzf', file, '--no-same-owner', '--transform=s,.*/,,', 'package/bin/node', 'package/LICENSE'],
+    { cwd },
+  );
+  rmSync(file);
+}
