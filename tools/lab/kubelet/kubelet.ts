@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { Command, Containers } from '../processes/containers.js';
 import type { ControlPlane } from '../programs/control-plane.js';
+import { apiVariables, giveApiAccess } from './api-access.js';
 import type { Claim, Data, EndpointSlice, Pod, Texts } from './objects.js';
 import { MissingObject, PodInputs, type Sources } from './pod-inputs.js';
 import { RunningPod, removePod } from './running-pod.js';
@@ -108,7 +109,9 @@ export class Kubelet {
     else {
       const host = this.#running.size + 1;
       await containers.addHost(host);
-      this.#running.set(uid, new RunningPod(pod, command, { plane, containers, host }));
+      const place = { plane, containers, host };
+      await giveApiAccess(pod, place, this.#options.dir);
+      this.#running.set(uid, new RunningPod(pod, command, place));
     }
   }
 
@@ -124,6 +127,7 @@ export class Kubelet {
       return {
         ...command,
         build,
+        env: { ...apiVariables, ...command.env },
         readOnly: { ...command.readOnly, '/etc/hosts': this.#hostsFile(namespace) },
       };
     } catch (error) {

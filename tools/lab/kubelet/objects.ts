@@ -59,12 +59,16 @@ export interface Volume {
   readonly name: string;
   readonly secret?: Projection & { readonly secretName: string };
   readonly configMap?: Projection & { readonly name: string };
+  readonly emptyDir?: object;
+  /** That of the service account. */
+  readonly projected?: object;
   readonly persistentVolumeClaim?: { readonly claimName: string };
 }
 
 export interface Pod extends Named {
   readonly spec: {
     readonly nodeName?: string;
+    readonly serviceAccountName?: string;
     readonly containers: readonly [ContainerSpec, ...ContainerSpec[]];
     readonly initContainers?: readonly ContainerSpec[];
     readonly volumes?: readonly Volume[];

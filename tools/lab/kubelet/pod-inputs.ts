@@ -80,18 +80,22 @@ export class PodInputs {
   }
 
   #folder(
-    { name, secret, configMap, persistentVolumeClaim: claim }: Volume,
+    { name, secret, configMap, emptyDir, projected, persistentVolumeClaim: claim }: Volume,
     sources: Sources,
   ): string {
     if (claim !== undefined)
       return join(this.#dir, this.#find(sources.claims, claim.claimName).metadata.uid);
+    const folder = join(this.#dir, this.#pod.metadata.uid, name);
+    if (emptyDir !== undefined || projected !== undefined) {
+      mkdirSync(folder, { recursive: true });
+      return folder;
+    }
     const { items, defaultMode } =
       secret ?? configMap ?? assert.fail(`${name}: unknown kind of volume`);
     const data = this.#data(sources, { secret: secret?.secretName, configMap: configMap?.name });
     const files = items
       ? Object.fromEntries(items.map(({ key, path }) => [path, data[key] ?? '']))
       : data;
-    const folder = join(this.#dir, this.#pod.metadata.uid, name);
     if (!isDeepStrictEqual(files, this.#projected.get(name))) project(folder, files, defaultMode);
     this.#projected.set(name, files);
     return folder;

@@ -1,5 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
 import type { Command, Container, Containers, Ended } from '../processes/containers.js';
+import { addressOf } from '../processes/containers.js';
 import type { ControlPlane } from '../programs/control-plane.js';
 import type { Pod, Probe } from './objects.js';
 
@@ -100,7 +101,7 @@ export class RunningPod {
     const { containers, host } = this.#place;
     const { scheme, port, path } = probe.httpGet;
     const named = this.pod.spec.containers[0].ports?.find(({ name }) => name === port);
-    const url = `${scheme}://10.0.0.${host}:${named?.containerPort ?? port}${path}`;
+    const url = `${scheme}://${addressOf(host)}:${named?.containerPort ?? port}${path}`;
     const words = ['curl', '--fail', '--insecure', '--max-time', `${probe.timeoutSeconds}`, url];
     let failures = 0;
     let last: boolean | undefined;
@@ -133,7 +134,7 @@ export class RunningPod {
   }
 
   async #report(phase: string, isReady: boolean): Promise<void> {
-    const podIP = `10.0.0.${this.#place.host}`;
+    const podIP = addressOf(this.#place.host);
     const ready = {
       type: 'Ready',
       status: isReady ? 'True' : 'False',

@@ -8,8 +8,8 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
 /*
- * Containers without an engine: each has its own address, a user without rights, a read-only root, and the files that our Dockerfile
- * copies. Node and the system's libraries are those of this machine. Needs bubblewrap, iproute2 and user namespaces.
+ * Containers without an engine: each has its own address, a user without rights, a read-only root, and the program's files where our
+ * image has them. Node and the system's libraries are those of this machine. Needs bubblewrap, iproute2 and user namespaces.
  */
 
 const root = fileURLToPath(new URL('../../../..', import.meta.url));
@@ -44,10 +44,14 @@ function networkScript(hosts: number): string {
   return ['mount -t tmpfs none /run', 'ip link add hub up type bridge', ...scripts].join('\n');
 }
 
+export function addressOf(host: number): string {
+  return `10.0.${host >> 8}.${host & 255}`;
+}
+
 function hostScript(i: number): string {
   return `ip netns add host${i}
     ip link add to${i} master hub up type veth peer name eth0 netns host${i}
-    ip -n host${i} address add 10.0.0.${i}/24 dev eth0
+    ip -n host${i} address add ${addressOf(i)}/16 dev eth0
     ip -n host${i} link set eth0 up
     ip -n host${i} link set lo up`;
 }
@@ -74,7 +78,7 @@ export class Containers {
 
   /** The folder `dir` must exist. `names` has the names of the hosts, in order. */
   static async start(dir: string, names: readonly string[]): Promise<Containers> {
-    const hosts = names.map((name, i) => `10.0.0.${i + 1} ${name}\n`);
+    const hosts = names.map((name, i) => `${addressOf(i + 1)} ${name}\n`);
     writeFileSync(join(dir, 'hosts'), `127.0.0.1 localhost\n${hosts.join('')}`);
     const script = `${networkScript(names.length)}; echo ready; exec cat`;
     const network = spawn('unshare', [...ownNetwork, 'sh', '-ec', script], {
@@ -87,6 +91,11 @@ export class Containers {
 
   async addHost(host: number): Promise<void> {
     await promisify(execFile)('nsenter', [...this.#inside(), 'sh', '-ec', hostScript(host)]);
+  }
+
+  /** The file of a host's network namespace, for a container that another runtime starts. */
+  networkOf(host: number): string {
+    return `/proc/${this.#network.pid}/root/run/netns/host${host}`;
   }
 
   /** Its address goes silent. */
@@ -161,8 +170,7 @@ export class Containers {
 
 /** The files of the image, by their places. */
 function imageFiles(build: string): Readonly<Record<string, string>> {
-  const dockerfile = readFileSync(join(build, 'packaging/docker/Dockerfile'), 'utf8');
-  const copied = [...dockerfile.matchAll(/ \/source\/(\S+)/g)].map(([, name = '']) => name);
+  const copied = ['package.json', 'node_modules', 'dist/program', 'dist/src', 'dist/tools/log'];
   const system = ['/usr', '/bin', '/lib', '/lib64', dirname(process.execPath)].filter(existsSync);
   return Object.fromEntries([
     ...system.map((place) => [place, place]),

@@ -96,6 +96,11 @@ export class ControlPlane {
     );
   }
 
+  /** The API server's port on loopback, and the certificate to trust. */
+  get endpoint(): { readonly port: number; readonly caFile: string } {
+    return { port: this.#port, caFile: this.#file('apiserver.crt') };
+  }
+
   get kubeconfig(): string {
     return this.#file('kubeconfig');
   }
