@@ -8,6 +8,7 @@ x-container: &container
   pull_policy: never
   init: true
   read_only: true
+  tmpfs: [/tmp]
   cap_drop: [ALL]
   security_opt: [no-new-privileges:true]
 

@@ -108,6 +108,8 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: { app.kubernetes.io/name: keychaindb }
+                # Otherwise this pod would also repel those of an upgrade to spread.nodes=preferred.
+                matchExpressions: [{ key: keychaindb/shares-node, operator: DoesNotExist }]
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
@@ -174,9 +176,11 @@ spec:
               memory: 512Mi
           volumeMounts:
             - { name: data, mountPath: /var/lib/keychaindb }
+            - { name: keychaindb-tmp, mountPath: /tmp }
             # A mount with a subPath would never see a renewed certificate.
             - { name: certs, mountPath: /certs, readOnly: true }
       volumes:
+        - { name: keychaindb-tmp, emptyDir: {} }
         - name: certs
           secret: { secretName: "keychaindb-certs", defaultMode: 0440 }
   volumeClaimTemplates:

@@ -3,11 +3,18 @@
 {{- $name := include "keychaindb.name" . }}
 {{- $isMember := eq .set $name }}
 {{- $file := ternary "$(NAME)" "tls" .Values.tls.perPod }}
+{{- $needsTmp := true }}
+{{- range .Values.extraVolumeMounts }}
+  {{- $needsTmp = and $needsTmp (ne (clean (toString .mountPath)) "/tmp") }}
+{{- end }}
 {{- $archive := .Values.archive -}}
 metadata:
   labels:
     app.kubernetes.io/name: {{ .set }}
     {{- include "keychaindb.labels" . | nindent 4 }}
+    {{- if eq .Values.spread.nodes "preferred" }}
+    keychaindb/shares-node: "true"
+    {{- end }}
     {{- with omit (.Values.podLabels | default dict) "app.kubernetes.io/name" "app.kubernetes.io/part-of" "app.kubernetes.io/instance" }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
@@ -25,6 +32,8 @@ spec:
         - topologyKey: kubernetes.io/hostname
           labelSelector:
             matchLabels: { app.kubernetes.io/name: {{ .set }} }
+            # Otherwise this pod would also repel those of an upgrade to spread.nodes=preferred.
+            matchExpressions: [{ key: keychaindb/shares-node, operator: DoesNotExist }]
   {{- else }}
   affinity:
     podAntiAffinity:
@@ -110,6 +119,9 @@ spec:
       resources: {{- toYaml .Values.resources | nindent 8 }}
       volumeMounts:
         - { name: data, mountPath: /var/lib/keychaindb }
+        {{- if $needsTmp }}
+        - { name: keychaindb-tmp, mountPath: /tmp }
+        {{- end }}
         # A mount with a subPath would never see a renewed certificate.
         - { name: certs, mountPath: /certs, readOnly: true }
         {{- if $archive.keySecret }}
@@ -124,6 +136,9 @@ spec:
   volumes:
     {{- with .Values.extraVolumes }}
     {{- toYaml . | nindent 4 }}
+    {{- end }}
+    {{- if $needsTmp }}
+    - { name: keychaindb-tmp, emptyDir: {} }
     {{- end }}
     - name: certs
       secret: { secretName: {{ include "keychaindb.serverSecret" . | quote }}, defaultMode: 0440 }
