@@ -157,6 +157,6 @@ export const groups: Readonly<Record<string, Group>> = {
       'README.md',
       'docs/install.md',
     ],
-    files: ['install', 'packaging', 'release'],
+    files: ['install', 'packaging', 'release', 'image'],
   },
 };

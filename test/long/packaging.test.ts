@@ -23,7 +23,7 @@ const skip = whyNoContainers() ?? false;
 const read = (file: string): string =>
   readFileSync(fileURLToPath(new URL(`../../../packaging/${file}`, import.meta.url)), 'utf8');
 const hosts = [1, 2, 3];
-// The Dockerfile and npm make this file executable; the build does not.
+// npm makes this file executable; the build does not.
 chmodSync(main, 0o755);
 
 function folder(dir: string, name: string): string {
@@ -108,6 +108,28 @@ t.test('the services of Compose form one cluster with TLS', { skip }, async (t) 
   };
   await formCluster(t, containers, { names, probe, certs: join(dir, 'certs') });
 });
+
+t.test(
+  'SIGTERM ends the first process of a container before its server runs',
+  { skip },
+  async (t) => {
+    const { dir, containers } = await network(t, ['s1']);
+    const hook = `export async function load(url, context, next) {
+    if (!url.endsWith('/program.js')) return next(url, context);
+    const source = 'console.log("loading"); await new Promise((end) => setTimeout(end, 60000))';
+    return { format: 'module', source, shortCircuit: true };
+  }`;
+    writeFileSync(join(dir, 'slow-disk.mjs'), hook);
+    const container = containers.serve(1, {
+      words: ['keychaindb', 'server'],
+      env: { NODE_OPTIONS: '--max-old-space-size=512 --no-warnings --loader=/work/slow-disk.mjs' },
+      readOnly: { '/work': dir },
+    });
+    await until('the modules load', () => containers.logOf(1).includes('loading'));
+    await container.signal('SIGTERM');
+    t.equal(await container.exitCode, 143);
+  },
+);
 
 /** Runs a script as root in a copy of a folder, on a machine with an /etc of its own. Returns that /etc. */
 function administer(machine: string, source: string, script: string): string {

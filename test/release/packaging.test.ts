@@ -102,13 +102,8 @@ t.test('the image has what the program needs', async (t) => {
   const text = read('docker/Dockerfile');
   for (const [, places = ''] of text.matchAll(/^COPY (?!--from|\.)(.*) \S+$/gm))
     for (const place of places.split(' ')) t.ok(existsSync(join(root, place)), place);
-  const { bin, files } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
-    bin: { keychaindb: string };
-    files: readonly string[];
-  };
-  t.match(text, `ln -s ../${bin.keychaindb} bin/keychaindb`);
-  for (const code of files.filter((file) => file.startsWith('dist/')))
-    t.match(text, `COPY --from=build /source/${code} ${code}`);
+  const [, folder] = /^RUN npm run release -- --unpacked --out (\S+)$/m.exec(text) ?? [];
+  t.match(text, `COPY --from=build ${folder} /opt/keychaindb\n`);
 });
 
 t.test('kv.proto compiles alone, and has every call of KV', async (t) => {
