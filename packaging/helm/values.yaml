@@ -22,8 +22,8 @@ resources:
   limits: { memory: 1Gi }
 
 # Certificates come from `existingSecret`, or from cert-manager, or else from Helm. Helm keeps its CA in the secret NAME-ca for
-# ten years, and issues all other certificates again at each upgrade. `helm template`, and so Argo CD, can't read that secret
-# and would make a new CA each time: choose one of the other sources there. A later change of the source must keep the CA and the
+# ten years, and issues all other certificates again at each upgrade. `helm template`, and so Argo CD, can't read that secret:
+# there a job in the cluster makes and renews the same secrets. A later change of the source must keep the CA and the
 # common name, or restarted servers can't reach the others.
 tls:
   # Each name gets the secret NAME-client-<name> with ca.crt, tls.crt and tls.key, except with `existingSecret`.
@@ -34,6 +34,8 @@ tls:
   days: 365
   # All servers share one certificate with this common name. Its holder may do everything.
   commonName: keychaindb-server
+  # `helm template` prints a new CA and its certificates, in place of that job. Applying a second rendering locks the clients out.
+  renderOnce: false
   # A secret with ca.crt, tls.crt and tls.key. The certificate needs `commonName`, the usages serverAuth and clientAuth, and the
   # hosts localhost, NAME.<namespace>.svc and *.NAME-servers.<namespace>.svc.
   existingSecret: ""

@@ -8,15 +8,24 @@ import type { Test } from 'tap';
 import type { StatusReport } from '../../src/api/status/report.js';
 import { version } from '../../src/base/version.js';
 import { Kubelet } from '../../tools/lab/kubelet/kubelet.js';
-import type { Pod, Texts } from '../../tools/lab/kubelet/objects.js';
+import type { Data, Pod, Texts } from '../../tools/lab/kubelet/objects.js';
 import type { RunningPod } from '../../tools/lab/kubelet/running-pod.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
 import { filesOf } from '../../tools/lab/processes/command-lines.js';
-import { Containers } from '../../tools/lab/processes/containers.js';
+import { Containers, whyNoContainers } from '../../tools/lab/processes/containers.js';
 import { ControlPlane } from '../../tools/lab/programs/control-plane.js';
-import { programPath } from '../support/programs.js';
-import { root } from '../support/release-builds.js';
+import { needs, programPath } from '../support/programs.js';
+import { built, needsHistory, root } from '../support/release-builds.js';
 
+const programs = needs(
+  'helm',
+  'kubectl',
+  'curl',
+  'kube-apiserver',
+  'kube-controller-manager',
+  'kube-scheduler',
+);
+export const skip = programs.skip || needsHistory.skip || (whyNoContainers() ?? false);
 const waitMs = 240_000;
 const controllers = [
   'statefulset',
@@ -158,7 +167,7 @@ export class Namespace {
 
   /** Resolves when every pod is up to date and ready, and the cluster is healthy with exactly these servers. */
   async settled(members: number, replicas = 0): Promise<StatusReport> {
-    await this.shell('kubectl rollout status statefulset');
+    await this.shell('exec kubectl rollout status statefulset');
     await this.until(`${members + replicas} ready pods`, async () => {
       const pods = await this.list<Pod>('pods?labelSelector=app.kubernetes.io/name');
       return pods.length === members + replicas && pods.every(isReady);
@@ -192,6 +201,14 @@ export class Namespace {
     return this.#cluster.plane
       .until(what, isSo, waitMs)
       .catch(() => this.#fail(`not seen: ${what}`));
+  }
+
+  /** Makes the secret `app` from the present client certificate of a release. No upgrade renews it. */
+  async copyCertificate(store: Namespace): Promise<void> {
+    const [secret] = await store.list<Data>(
+      'secrets?fieldSelector=metadata.name=keychaindb-client-app',
+    );
+    await this.create('secrets', 'app', { data: secret?.data });
   }
 
   /** Starts a pod that writes with the certificate in the secret `app`. */
@@ -238,9 +255,79 @@ export class Namespace {
   }
 }
 
-export function isReady({ metadata, status: { conditions = [] } }: Pod): boolean {
+function isReady({ metadata, status: { conditions = [] } }: Pod): boolean {
   return (
     !metadata.deletionTimestamp &&
     conditions.some(({ type, status }) => type === 'Ready' && status === 'True')
   );
+}
+
+/** Starts Kubernetes. Resolves with a function that runs a subtest in a namespace of its own, two at a time. */
+export async function onOneNode(t: Test) {
+  const images = { [`keychaindb:${version()}`]: root, 'keychaindb:0.4.0': built('0.4.0') };
+  const cluster = await startKubernetes(t, images);
+  await cluster.kubelet.addNode('n1');
+  t.jobs = 2;
+  return (name: string, title: string, work: (t: Test, store: Namespace) => Promise<void>) =>
+    t.test(title, { buffered: true }, async (t) => {
+      const store = await Namespace.create(cluster, name);
+      await work(t, store).finally(() =>
+        store.shell('kubectl delete statefulset,cronjob,job,pod --all --wait=false'),
+      );
+    });
+}
+
+/** Starts a client in the namespace of its release. */
+export async function startWriter(store: Namespace): Promise<void> {
+  await store.copyCertificate(store);
+  await store.startWriter('writer', `keychaindb.${store.name}.svc:7400`);
+}
+
+/** The namespaces of a release, and of its client. */
+export interface Places {
+  readonly store: Namespace;
+  readonly shop: Namespace;
+}
+
+export async function nothingIsLost(t: Test, { store, shop }: Places): Promise<void> {
+  await shop.nextWrite();
+  const { acknowledged } = shop;
+  const stored = new Set((await store.keychaindb('ls app/')).split('\n'));
+  t.same(
+    acknowledged.filter((key) => !stored.has(key)),
+    [],
+    `all ${acknowledged.length} acknowledged writes are there`,
+  );
+}
+
+async function nothingIsDisturbed(t: Test, { store, shop }: Places): Promise<void> {
+  await nothingIsLost(t, { store, shop });
+  t.same(
+    shop.started.flatMap(({ log }) => log.match(/^failed: .*/gm) ?? []),
+    [],
+    'no write has failed',
+  );
+  t.same(
+    store.started.filter(({ restarts }) => restarts > 0).map(({ log }) => log.slice(-3_000)),
+    [],
+    'no container has crashed',
+  );
+}
+
+/** Runs the deletions that Helm has printed. */
+export async function follow(store: Namespace, advice: string): Promise<void> {
+  for (const line of advice.match(/(?<=^ +)kubectl delete .*/gm) ?? []) await store.shell(line);
+}
+
+export type Steps = Readonly<Record<string, (t: Test, places: Places) => Promise<void>>>;
+
+/** Each step builds on the one before, so the first failure ends them. */
+export async function run(t: Test, steps: Steps, places: Places): Promise<void> {
+  for (const [name, step] of Object.entries(steps)) {
+    await t.test(name, (t) => step(t, places).then(() => nothingIsDisturbed(t, places)));
+    if (!t.passing()) break;
+  }
+  for (const { log } of places.shop.started) {
+    for (const line of log.match(/^waited .*/gm) ?? []) t.comment(`a write ${line}`);
+  }
 }

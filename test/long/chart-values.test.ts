@@ -55,7 +55,7 @@ t.test('wrong values are refused, by their names', helm, async (t) => {
 });
 
 t.test('cert-manager makes the secrets that Helm would', helm, async (t) => {
-  const secrets = render('monitoring.serviceMonitor=true')('Secret').map(
+  const secrets = render('monitoring.serviceMonitor=true,tls.renderOnce=true')('Secret').map(
     ({ metadata }) => metadata.name,
   );
   const all = render('monitoring.serviceMonitor=true,tls.certManager.enabled=true');
@@ -101,8 +101,28 @@ t.test('pods take labels and volumes, and OpenShift chooses their user', helm, a
   t.same([spec.securityContext.runAsUser, spec.securityContext.fsGroup], [undefined, 7]);
 });
 
+t.test("an own volume at /tmp replaces the chart's", helm, async (t) => {
+  const [set] = render('extraVolumeMounts[0].name=own,extraVolumeMounts[0].mountPath=/tmp')(
+    'StatefulSet',
+  );
+  t.notMatch(JSON.stringify(set), 'keychaindb-tmp');
+});
+
+t.test('a rendering without a cluster is repeatable, and holds no key', helm, async (t) => {
+  const [first, second] = [render('members=1'), render('members=1')];
+  t.same(first('Secret'), []);
+  for (const kind of ['StatefulSet', 'Role', 'Job', 'CronJob']) t.same(first(kind), second(kind));
+  t.match(
+    first('Job').map(({ spec }) => spec.template.spec.containers[0].args.join(' ')),
+    [/^cert-secrets .*-client-app:app .*,127.0.0.1$/, /trim db-keychaindb=1 .*--if-running/],
+  );
+  t.same(render('tls.existingSecret=own')('Role'), []);
+});
+
 t.test('an address among the extra hosts is certified as an address', helm, async (t) => {
-  const secret = render('tls.extraHosts={db.example,192.0.2.7,2001:db8::7}')('Secret').at(-1);
+  const secret = render('tls.renderOnce=true,tls.extraHosts={db.example,192.0.2.7,2001:db8::7}')(
+    'Secret',
+  ).at(-1);
   const certificate = new X509Certificate(Buffer.from(secret.data['tls.crt'], 'base64'));
   t.ok(certificate.checkHost('db.example'));
   for (const address of ['127.0.0.1', '192.0.2.7', '2001:db8::7'])

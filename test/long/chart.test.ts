@@ -4,21 +4,19 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import type { StatusReport } from '../../src/api/status/report.js';
 import { version } from '../../src/base/version.js';
-import type { Data, Pod } from '../../tools/lab/kubelet/objects.js';
-import { whyNoContainers } from '../../tools/lab/processes/containers.js';
-import { needs } from '../support/programs.js';
-import { built, needsHistory, root } from '../support/release-builds.js';
-import { isReady, type Kubernetes, Namespace, startKubernetes } from './chart-cluster.js';
+import type { Pod } from '../../tools/lab/kubelet/objects.js';
+import { built, root } from '../support/release-builds.js';
+import {
+  follow,
+  type Kubernetes,
+  Namespace,
+  type Places,
+  run,
+  type Steps,
+  skip,
+  startKubernetes,
+} from './chart-cluster.js';
 
-const programs = needs(
-  'helm',
-  'kubectl',
-  'curl',
-  'kube-apiserver',
-  'kube-controller-manager',
-  'kube-scheduler',
-);
-const skip = programs.skip || needsHistory.skip || (whyNoContainers() ?? false);
 const manifest = 'packaging/kubernetes/keychaindb.yaml';
 const manifestSteps = (
   readFileSync(join(root, manifest), 'utf8').match(/(?<=^# {3}).*/gm) ?? []
@@ -30,39 +28,6 @@ const users = `--set-json 'auth=${JSON.stringify({
   users: { app: { roles: ['app'] }, ann: { roles: ['root'], passwordSecret: 'ann' } },
   roles: { app: [{ access: 'both', prefix: 'app/' }] },
 })}'`;
-
-/** The namespaces of a release, and of its client. */
-interface Places {
-  readonly store: Namespace;
-  readonly shop: Namespace;
-}
-
-async function nothingIsLost(t: Test, { store, shop }: Places): Promise<void> {
-  await shop.nextWrite();
-  const { acknowledged } = shop;
-  const stored = new Set((await store.keychaindb('ls app/')).split('\n'));
-  t.same(
-    acknowledged.filter((key) => !stored.has(key)),
-    [],
-    `all ${acknowledged.length} acknowledged writes are there`,
-  );
-  t.same(
-    shop.started.flatMap(({ log }) => log.match(/^failed: .*/gm) ?? []),
-    [],
-    'no write has failed',
-  );
-  t.same(
-    store.started.filter(({ restarts }) => restarts > 0).map(({ log }) => log.slice(-3_000)),
-    [],
-    'no container has crashed',
-  );
-}
-
-/** Runs the commands for shrinking that Helm has printed. */
-async function follow(store: Namespace, advice: string): Promise<void> {
-  for (const line of advice.match(/(?<=^ +)kubectl .*(remove|pvc).*/gm) ?? [])
-    await store.shell(line);
-}
 
 /** An HTTP request from the writer's pod. @param flags of curl */
 async function request(
@@ -91,10 +56,7 @@ async function install(t: Test, { kubelet }: Kubernetes, { store, shop }: Places
   t.same((await store.settled(3)).nodes.map(({ zone }) => zone).sort(), ['a', 'b', 'c']);
   for (const name of ['n4', 'n5']) await kubelet.addNode(name);
 
-  const [secret] = await store.list<Data>(
-    'secrets?fieldSelector=metadata.name=keychaindb-client-app',
-  );
-  await shop.create('secrets', 'app', { data: secret?.data });
+  await shop.copyCertificate(store);
   await shop.startWriter('writer', endpoint);
   t.match(await request(shop, `${endpoint}/metrics`, '--include'), /CERTIFICATE_NEEDED/);
   await store.shell("kubectl wait pdb/keychaindb --for 'jsonpath={.status.disruptionsAllowed}=1'");
@@ -122,7 +84,7 @@ async function renew(
   t.equal(store.started.length, before);
 }
 
-const secondDay: Readonly<Record<string, (t: Test, places: Places) => Promise<void>>> = {
+const secondDay: Steps = {
   async 'a volume and its pod are deleted'(t, { store }) {
     await store.shell('kubectl delete pvc/data-keychaindb-0 pod/keychaindb-0');
     t.ok((await store.settled(3)).coordinators.some(({ id }) => id === 'keychaindb-0-2'));
@@ -143,7 +105,7 @@ const secondDay: Readonly<Record<string, (t: Test, places: Places) => Promise<vo
     );
   },
 
-  async 'the notes say how to finish shrinking'(_, { store }) {
+  async 'an upgrade removes members and replicas, and the notes name their volumes'(_, { store }) {
     await follow(store, await store.upgrade('--set members=3,readReplicas=0'));
     await store.settled(3);
   },
@@ -188,7 +150,7 @@ const secondDay: Readonly<Record<string, (t: Test, places: Places) => Promise<vo
   },
 };
 
-const fromManifest: typeof secondDay = {
+const fromManifest: Steps = {
   async 'a cluster of the manifest of 0.3.0 is upgraded'(_, { store }) {
     await store.shell(manifestSteps.replace(manifest, join(built('0.3.0'), manifest)));
     await store.shell(
@@ -216,16 +178,7 @@ const fromManifest: typeof secondDay = {
     t.equal(store.started.length, before);
   },
 
-  async 'shrinking below the quorum is refused until the members are removed'(t, { store }) {
-    const refusal = await store.upgrade('--set members=1').catch(String);
-    t.match(refusal, /members=1 may cost the quorum/);
-    await follow(store, refusal);
-    await store.until(
-      'one ready member',
-      async () =>
-        (await store.list<Pod>('pods?labelSelector=app.kubernetes.io/name')).filter(isReady)
-          .length === 1,
-    );
+  async 'an upgrade shrinks it below the former quorum'(_, { store }) {
     await store.upgrade('--set members=1');
     await store.settled(1);
   },
@@ -235,17 +188,6 @@ const fromManifest: typeof secondDay = {
     await store.settled(3);
   },
 };
-
-/** Each step builds on the one before, so the first failure ends them. */
-async function run(t: Test, steps: typeof secondDay, places: Places): Promise<void> {
-  for (const [name, step] of Object.entries(steps)) {
-    await t.test(name, (t) => step(t, places).then(() => nothingIsLost(t, places)));
-    if (!t.passing()) break;
-  }
-  for (const { log } of places.shop.started) {
-    for (const line of log.match(/^waited .*/gm) ?? []) t.comment(`a write ${line}`);
-  }
-}
 
 t.test('the chart', { skip }, async (t) => {
   const images = {

@@ -20,7 +20,7 @@ export function monitoringFiles(): Readonly<Record<string, string>> {
 /** The content of kubernetes/keychaindb.yaml. It begins with the comments of its values. */
 export function manifest(helm = 'helm'): string {
   const values = 'kubernetes/values.yaml';
-  const words = ['template', 'keychaindb', './helm', `--values=${values}`];
+  const words = ['template', 'keychaindb', './helm', '--no-hooks', `--values=${values}`];
   const rendered = execFileSync(helm, words, { cwd: packaging, encoding: 'utf8' });
   return read(values).replace(/^[^#].*\n/gm, '') + rendered.replace(/^(# Source: .*)?\n/gm, '');
 }

@@ -12,6 +12,11 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{ .Values.tls.existingSecret | default (print (include "keychaindb.name" .) "-tls") }}
 {{- end }}
 
+{{/* Empty under `helm template`, and so under Argo CD. A cluster answers with a list, even if that has no items. */}}
+{{- define "keychaindb.seesCluster" -}}
+{{- if or (lookup "apps/v1" "StatefulSet" .Release.Namespace (include "keychaindb.name" .)) (lookup "v1" "Secret" .Release.Namespace "") }}true{{ end }}
+{{- end }}
+
 {{/* Not empty if the servers of another release may get a certificate that makes them servers here. */}}
 {{- define "keychaindb.sharedNameWarning" -}}
 {{- with .Values.tls }}
@@ -21,7 +26,7 @@ Each release that takes certificates from this issuer with the default tls.commo
 {{- end }}
 {{- end }}
 
-{{/* The fields that the pods of servers and of the job share. */}}
+{{/* The fields that the pods of servers and of jobs share. */}}
 {{- define "keychaindb.pod" -}}
 enableServiceLinks: false
 automountServiceAccountToken: false
@@ -62,8 +67,11 @@ securityContext:
 kubectl exec -n {{ .Release.Namespace }} {{ include "keychaindb.name" . }}-0 -- keychaindb
 {{- end }}
 
-{{/* The pods of the StatefulSet `set` that go when it shrinks to `count`, each after a space. */}}
+{{/* The pods that this upgrade stops, each after a space. */}}
 {{- define "keychaindb.leaving" -}}
-{{- $present := lookup "apps/v1" "StatefulSet" .namespace .set | dig "spec" "replicas" 0 }}
-{{- range untilStep (int .count) (int $present) 1 }} {{ $.set }}-{{ . }}{{ end }}
+{{- $name := include "keychaindb.name" . }}
+{{- range $set, $count := dict $name .Values.members (print $name "-replica") .Values.readReplicas }}
+{{- $present := lookup "apps/v1" "StatefulSet" $.Release.Namespace $set | dig "spec" "replicas" 0 }}
+{{- range untilStep (int $count) (int $present) 1 }} {{ $set }}-{{ . }}{{ end }}
+{{- end }}
 {{- end }}

@@ -1,6 +1,7 @@
 {{- $name := include "keychaindb.name" . }}
 {{- $tls := .Values.tls }}
 {{- $namespace := .Release.Namespace }}
+{{- $seesCluster := include "keychaindb.seesCluster" . }}
 
 {{- $hosts := list "localhost" }}
 {{- $addresses := list "127.0.0.1" }}
@@ -76,6 +77,9 @@ spec:
   {{- end }}
 {{- end }}
 
+{{- else if not (or $tls.existingSecret $seesCluster $tls.renderOnce) }}
+{{ include "keychaindb.certificateJobs" (dict "Values" .Values "Release" .Release "Capabilities" .Capabilities "holders" $holders) }}
+
 {{- else if not $tls.existingSecret }}
 {{- $ca := "" }}
 {{- with (lookup "v1" "Secret" $namespace (print $name "-ca")).data }}
@@ -96,16 +100,25 @@ data:
   tls.key: {{ b64enc $ca.Key }}
 {{- range $secret, $holder := $holders }}
 {{- $issued := genSignedCertWithKey .commonName .addresses .hosts (int $tls.days) $ca (genPrivateKey "ecdsa") }}
+{{- /* A rollback brings this revision's certificates back. Its job first tries a copy of the servers' one (trim.yaml). */}}
+{{- range ternary (list (print $name "-rollback") $secret) (list $secret) (all .hosts $seesCluster) }}
 ---
 apiVersion: v1
 kind: Secret
 type: kubernetes.io/tls
 metadata:
-  name: {{ $secret }}
+  name: {{ . }}
   labels: {{- include "keychaindb.labels" $ | nindent 4 }}
+  {{- if ne . $secret }}
+  annotations:
+    helm.sh/hook: pre-rollback,post-rollback
+    helm.sh/hook-weight: "-1"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  {{- end }}
 data:
   ca.crt: {{ b64enc $ca.Cert }}
   tls.crt: {{ b64enc $issued.Cert }}
   tls.key: {{ b64enc $issued.Key }}
+{{- end }}
 {{- end }}
 {{- end }}

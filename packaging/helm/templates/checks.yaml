@@ -51,17 +51,3 @@
     {{- fail "/metrics needs a certificate: with tls.existingSecret, set monitoring.clientSecret" }}
   {{- end }}
 {{- end }}
-
-{{- /* Up to five members vote, and a majority of them must stay. A removed one runs on and is not ready, so each ready one still has its vote. */}}
-{{- $members := int .Values.members }}
-{{- $leaving := include "keychaindb.leaving" (dict "namespace" .Release.Namespace "set" $name "count" $members) }}
-{{- $pods := splitList " " $leaving | compact }}
-{{- if ge (len $pods) (min $members 3) }}
-  {{- range $pods }}
-    {{- range lookup "v1" "Pod" $.Release.Namespace . | dig "status" "conditions" list }}
-      {{- if and (eq .type "Ready") (eq .status "True") }}
-        {{- fail (printf "members=%d may cost the quorum. Run this first, and upgrade when those pods are no longer ready:\n  %s member remove%s" $members (include "keychaindb.exec" $) $leaving) }}
-      {{- end }}
-    {{- end }}
-  {{- end }}
-{{- end }}
