@@ -7,6 +7,7 @@ import { promisify } from 'node:util';
 import type { Test } from 'tap';
 import type { StatusReport } from '../../src/api/status/report.js';
 import { version } from '../../src/base/version.js';
+import { until } from '../../tools/lab/base/until.js';
 import { Kubelet } from '../../tools/lab/kubelet/kubelet.js';
 import type { Data, Pod, Texts } from '../../tools/lab/kubelet/objects.js';
 import type { RunningPod } from '../../tools/lab/kubelet/running-pod.js';
@@ -172,10 +173,7 @@ export class Namespace {
       const pods = await this.list<Pod>('pods?labelSelector=app.kubernetes.io/name');
       return pods.length === members + replicas && pods.every(isReady);
     });
-    const output = await this.keychaindb('wait --for healthy -o json').catch((error: Error) =>
-      this.#fail(error.message),
-    );
-    const report: StatusReport = JSON.parse(output.split('\n', 1).join());
+    const report = await this.#healthy(members);
     const spares = report.nodes.filter(({ spare }) => spare).length;
     assert.deepEqual(
       [report.nodes.length - spares, report.coordinators.length, spares],
@@ -245,6 +243,22 @@ export class Namespace {
   nextWrite(): Promise<void> {
     const before = this.acknowledged.length;
     return this.until('a write', async () => this.acknowledged.length > before);
+  }
+
+  /** Outlasts the probation of a server that was slow. Two members always have one problem: they tolerate no failure. */
+  #healthy(members: number): Promise<StatusReport> {
+    const poll = async (): Promise<StatusReport> => {
+      const output = await this.keychaindb(
+        `wait --for ${members === 2 ? 'serving' : 'healthy'} -o json`,
+      );
+      const report: StatusReport = JSON.parse(output.split('\n', 1).join());
+      if (report.healthy || report.problems.every(({ kind }) => kind === 'coordinators-few'))
+        return report;
+      throw new Error(JSON.stringify(report.problems));
+    };
+    return until('a healthy cluster', poll, waitMs, 2_000).catch((error: Error) =>
+      this.#fail(error.message),
+    );
   }
 
   #fail(message: string): never {

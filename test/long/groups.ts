@@ -141,8 +141,10 @@ export const groups: Readonly<Record<string, Group>> = {
       'tools/lab/kubelet',
       'tools/lab/programs',
       'test/long/chart-cluster.ts',
+      'src/cmd/host/kubernetes-secrets.ts',
+      'src/cmd/verbs/trim-verb.ts',
     ],
-    files: ['chart-values', 'kubernetes', 'chart'],
+    files: ['chart-values', 'kubernetes', 'chart', 'chart-bad-days', 'chart-sequences'],
   },
   monitoring: {
     paths: ['src/telemetry', 'src/console', 'src/api/status', 'monitoring'],

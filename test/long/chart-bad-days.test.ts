@@ -1,0 +1,123 @@
+/* Rollbacks, renderings and corrections with real Helm, under a writing client. */
+import t, { type Test } from 'tap';
+import { built } from '../support/release-builds.js';
+import {
+  follow,
+  type Namespace,
+  onOneNode,
+  run,
+  type Steps,
+  skip,
+  startWriter,
+} from './chart-cluster.js';
+
+const fromOlderChart: Steps = {
+  async 'a release of the chart of 0.4.0 is upgraded, and its client stays in'(_, { store }) {
+    await store.shell(
+      `helm install keychaindb ${built('0.4.0')}/packaging/helm --set members=1,spread.nodes=preferred`,
+    );
+    await store.settled(1);
+    await startWriter(store);
+    await store.upgrade(`--set-json 'auth={"enabled":true,"users":{"app":{"roles":["root"]}}}'`);
+    await store.settled(1);
+  },
+
+  async 'after a rollback from three members to one, that one restarts'(_, { store }) {
+    await store.upgrade('--set members=3');
+    await store.settled(3);
+    await store.shell('helm rollback keychaindb; kubectl delete pod keychaindb-0');
+    await store.settled(1);
+  },
+};
+
+function applyRendering(store: Namespace, values = '', chart = 'packaging/helm'): Promise<string> {
+  return store.shell(
+    `helm template keychaindb ${chart} --set members=1 ${values} | kubectl apply -f -`,
+  );
+}
+
+/** Resolves with the content of the secret, when the job that renews it has run. */
+async function afterRenewal(store: Namespace, secret: string): Promise<string> {
+  await store.shell(`kubectl create job renewal --from=cronjob/keychaindb-certs
+    kubectl wait job --all --for condition=complete --timeout=3m; kubectl delete job renewal`);
+  return store.shell(`kubectl get secret ${secret} -o 'jsonpath={.data}'`);
+}
+
+/** The writer keeps its first certificate, and must connect again. */
+async function restart(store: Namespace): Promise<void> {
+  await store.shell('kubectl delete pod keychaindb-0');
+  await store.settled(1);
+}
+
+const rendered: Steps = {
+  async 'a job makes the certificates, and has rights to no other secret'(t, { store }) {
+    await applyRendering(store);
+    await store.settled(1);
+    await startWriter(store);
+    const as = `--as system:serviceaccount:${store.name}:keychaindb-certs`;
+    for (const words of ['get secret app', 'create secret generic other'])
+      await t.rejects(store.shell(`kubectl ${words} ${as}`), /forbidden/);
+  },
+
+  async 'later renderings keep them, and add a client'(t, { store }) {
+    const before = await afterRenewal(store, 'keychaindb-tls');
+    await applyRendering(store);
+    await applyRendering(store, "--set 'tls.clients={app,ann}'");
+    t.equal(await afterRenewal(store, 'keychaindb-tls'), before);
+    await store.shell('kubectl get secret keychaindb-client-ann');
+    await restart(store);
+  },
+};
+
+const renderedByOlderChart: Steps = {
+  async 'the job renews the certificates under their former CA'(t, { store }) {
+    await applyRendering(store, '', `${built('0.4.0')}/packaging/helm`);
+    await store.settled(1);
+    await startWriter(store);
+    await applyRendering(store);
+    await store.until('the renewal', async () =>
+      store.started.some(({ log }) => log.includes('keychaindb-tls has a new certificate')),
+    );
+    await store.settled(1);
+    await restart(store);
+    t.notMatch(store.started.map(({ log }) => log).join(), 'has a new CA');
+  },
+};
+
+async function refusesFormerCa(t: Test, store: Namespace): Promise<void> {
+  await store.shell('kubectl delete pod/writer secret/keychaindb-ca');
+  await store.upgrade('--set auth.enabled=false,auth.users=null');
+  const certificate = () => store.shell("kubectl get secret keychaindb-tls -o 'jsonpath={.data}'");
+  await restart(store);
+  const before = await certificate();
+  await t.rejects(store.shell('helm rollback keychaindb'), /keychaindb-rollback/);
+  t.match(store.started.at(-1)?.log, /is not trusted/);
+  t.equal(await certificate(), before);
+}
+
+t.test('the chart on one node', { skip }, async (t) => {
+  const inNamespace = await onOneNode(t);
+  await Promise.all([
+    inNamespace('older', 'rollbacks', async (t, store) => {
+      await run(t, fromOlderChart, { store, shop: store });
+      if (t.passing())
+        await t.test('a rollback to a former CA is refused', (t) => refusesFormerCa(t, store));
+    }),
+    inNamespace('rendered', '`helm template`', (t, store) =>
+      run(t, rendered, { store, shop: store }),
+    ),
+    inNamespace('adopted', '`helm template` after that of 0.4.0', (t, store) =>
+      run(t, renderedByOlderChart, { store, shop: store }),
+    ),
+    inNamespace('first', 'a first installation is corrected as its notes say', async (t, store) => {
+      t.match(
+        await store.shell('helm install keychaindb packaging/helm'),
+        'set spread.nodes=preferred',
+      );
+      await store.until('the first pod', async () => store.started.length === 1);
+      await follow(store, await store.upgrade('--set spread.nodes=preferred'));
+      await store.settled(3);
+      await t.resolves(store.shell('kubectl exec keychaindb-0 -- touch /tmp/file'));
+    }),
+  ]);
+});
