@@ -19,6 +19,8 @@ import {
 
 /* The Helm chart runs this command around each change that may shrink a StatefulSet. */
 
+const attemptsMax = 5;
+
 /** By the name of each set, the number of its servers that stay. */
 type Sizes = ReadonlyMap<string, number>;
 
@@ -68,12 +70,35 @@ async function trimCluster(sizes: Sizes, given: TrimFlags): Promise<readonly str
       throw error;
     });
     if (ids?.length) await confirm(`The cluster loses ${ids.join(', ')} for good.`, flags);
-    for (const id of ids ?? []) {
-      await removeServer(verbs, id, flags.timeout);
-      say(`${id} was removed: stop it, and delete its data directory`);
-    }
+    await removeAll(
+      ids ?? [],
+      async (id) => {
+        await removeServer(verbs, id, flags.timeout);
+        say(`${id} was removed: stop it, and delete its data directory`);
+      },
+      () => surplusServers(verbs, sizes, flags.timeout),
+    );
     return ids;
   }).finally(() => client.close());
+}
+
+/** If the answer to a removal is lost, as when the leader changes, the cluster shows who is left. */
+export async function removeAll(
+  ids: readonly string[],
+  remove: (id: string) => Promise<void>,
+  listLeft: () => Promise<readonly string[]>,
+): Promise<void> {
+  for (let [left, attempt] = [ids, 1]; ; attempt += 1) {
+    try {
+      for (const id of left) await remove(id);
+      return;
+    } catch (error) {
+      if (KeychainError.from(error).reason !== 'OUTCOME_UNKNOWN' || attempt === attemptsMax)
+        throw error;
+      say('the outcome of a removal is unknown: asking who is left');
+      left = await listLeft().catch(() => Promise.reject(error));
+    }
+  }
 }
 
 /** Servers that are down come first, because their removal never costs the majority. */
