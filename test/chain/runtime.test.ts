@@ -54,8 +54,7 @@ function hangingDisk() {
 }
 
 /** Node b of {a b}, on a disk that writes when the test says so. */
-async function startB() {
-  const { engine, hang, free } = hangingDisk();
+async function startB({ engine, hang, free } = hangingDisk()) {
   const fatal = (error: unknown): void => void t.fail(String(error));
   const { log } = await openLog({ engine, fatal });
   const clock = new MovingClock();
@@ -315,4 +314,12 @@ t.test('only a proxy can say which user a certificate names', async (t) => {
   t.equal(await answerTo(true), 'AUTH_OFF', 'this cluster needs no user yet');
   t.match(await node.execute(login), { result: { value: { reason: 'LOGIN_FAILED' } } });
   await node.close();
+});
+
+t.test('R31: a node knows the space of its disk before its first tick', async (t) => {
+  const disk = hangingDisk();
+  const space = { freeBytes: 2 ** 20, totalBytes: 2 ** 30 };
+  disk.engine.space = () => space;
+  const { node } = await startB(disk);
+  t.same(node.state.space.reading.disk, space);
 });
