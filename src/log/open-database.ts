@@ -1,6 +1,6 @@
 import { existsSync, writeFileSync } from 'node:fs';
-import { open, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { mkdtemp, open, readdir, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
 import type { RocksDatabase, RocksOptions } from 'rocksdb';
 import { asBuffer, fromHex, noBytes, toHex } from '../base/bytes.js';
 import { memoryBounds } from '../base/memory-bounds.js';
@@ -53,6 +53,7 @@ export async function openDatabase(dir: string, readOnly: boolean): Promise<Open
     : await restoreIfMarked(dir)
         .then(() => emptyIfMarked(dir))
         .catch(refuse);
+  if (!readOnly && lacksEngine(location)) await refuseIfLockIsHeld(location).catch(refuse);
   const db = databaseAt(location);
   const tuning = { compression: true, cacheSize: cacheBytes, writeBufferSize: writeBufferBytes };
   try {
@@ -80,11 +81,22 @@ function openWith(db: RocksDatabase, options: RocksOptions): Promise<void> {
 
 /** The engine takes the lock, and then fails on these options whether the store exists or not. So it changes nothing. */
 async function refuseIfInUse(location: string): Promise<void> {
-  if (lacksEngine(location)) return;
+  if (lacksEngine(location)) return refuseIfLockIsHeld(location);
   const options = { createIfMissing: false, errorIfExists: true };
   await openWith(databaseAt(location), options).catch((error: Error) => {
     if (isInUse(error)) throw error;
   });
+}
+
+/** For a store whose engine is missing. Both engines lock alike, so the other one tries the lock through a link, in a folder of its own. */
+async function refuseIfLockIsHeld(location: string): Promise<void> {
+  const probe = await mkdtemp(`${location}-lock-`);
+  try {
+    await symlink(join('..', basename(location), 'LOCK'), join(probe, 'LOCK'));
+    await refuseIfInUse(probe);
+  } finally {
+    await rm(probe, { recursive: true });
+  }
 }
 
 /** Rejects if the store must not be opened. Returns the damage with which it may. */

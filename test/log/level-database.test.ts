@@ -44,6 +44,15 @@ t.test('a machine without RocksDB refuses a store of RocksDB, and changes no byt
   t.same(contentOf(dir), before);
 });
 
+t.test('a machine without RocksDB sees that a store of RocksDB is in use', async (t) => {
+  const dir = t.testdir();
+  const engine = await RocksEngine.open(dir);
+  const before = readdirSync(dir);
+  t.match(openWithoutRocks(dir), /^BAD_REQUEST .* is in use by another process/);
+  t.same(readdirSync(dir), before);
+  await engine.close();
+});
+
 t.test('a reader beside the writer sees one moment, and leaves no file behind', async (t) => {
   const dir = t.testdir({ temporary: {} });
   const writer = await written(dir);
