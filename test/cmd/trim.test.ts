@@ -32,3 +32,12 @@ t.test('trim gives up at a refusal, and after five lost answers', async (t) => {
     t.equal(attempts, wanted);
   }
 });
+
+t.test('trim removes no server that has joined since the confirmation', async (t) => {
+  const asked: string[] = [];
+  const remove = async (id: string): Promise<void> => {
+    if (asked.push(id) === 1) throw lost;
+  };
+  await removeAll(['db-3'], remove, async () => ['db-3-2', 'db-4']);
+  t.same(asked, ['db-3', 'db-3-2']);
+});

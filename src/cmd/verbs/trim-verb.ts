@@ -96,7 +96,8 @@ export async function removeAll(
       if (KeychainError.from(error).reason !== 'OUTCOME_UNKNOWN' || attempt === attemptsMax)
         throw error;
       say('the outcome of a removal is unknown: asking who is left');
-      left = await listLeft().catch(() => Promise.reject(error));
+      const listed = await listLeft().catch(() => Promise.reject(error));
+      left = listed.filter((id) => ids.includes(id) || ids.includes(serverOf(id)));
     }
   }
 }
@@ -111,18 +112,23 @@ async function surplusServers(
   const view = await verbs.members(timeoutMs).catch(() => verbs.members(timeoutMs, true));
   const { coordinators } = await verbs.status(timeoutMs);
   const nodes = [...view.others, ...view.members];
-  // An interrupted join or removal leaves a coordinator without a node. That of db-2 may be called db-2-3.
+  // An interrupted join or removal leaves a coordinator without a node.
   const lone = coordinators.filter(({ address }) =>
     nodes.every((node) => node.address !== address),
   );
   const surplus = [
     ...nodes.filter(({ id }) => isSurplus(id, sizes)),
-    ...lone.filter(({ id }) => isSurplus(id, sizes) || isSurplus(id.replace(/-\d+$/, ''), sizes)),
+    ...lone.filter(({ id }) => isSurplus(id, sizes) || isSurplus(serverOf(id), sizes)),
   ];
   const down = surplus.filter(({ address }) =>
     coordinators.some((each) => each.address === address && !each.answered),
   );
   return [...new Set([...down, ...surplus].map(({ id }) => id))];
+}
+
+/** The coordinator of db-2 may be called db-2-3. */
+function serverOf(coordinator: string): string {
+  return coordinator.replace(/-\d+$/, '');
 }
 
 function isSurplus(id: string, sizes: Sizes): boolean {
