@@ -9,10 +9,11 @@ RUN npm run release -- --unpacked --out /opt/keychaindb
 FROM debian:bookworm-slim
 ENV NODE_ENV=production PATH=/opt/keychaindb/bin:$PATH
 COPY --from=build /opt/keychaindb /opt/keychaindb
+# Commands and images that build on a released image know the user as `node`.
 RUN mkdir -p /opt/keychaindb/bin /var/lib/keychaindb \
   && ln -s ../keychaindb ../runtime/node /opt/keychaindb/bin/ \
-  && echo 'keychaindb:x:1000:1000::/var/lib/keychaindb:/usr/sbin/nologin' >> /etc/passwd \
-  && echo 'keychaindb:x:1000:' >> /etc/group \
+  && echo 'node:x:1000:1000::/var/lib/keychaindb:/usr/sbin/nologin' >> /etc/passwd \
+  && echo 'node:x:1000:' >> /etc/group \
   && chown 1000:1000 /var/lib/keychaindb
 # By number: Kubernetes can then see that it is not root.
 USER 1000:1000
