@@ -4,6 +4,8 @@ import type { Operation, SessionRequest, SessionResponse } from '../../src/gen/k
 import { NodeLink } from '../../src/proxy/node-link.js';
 import { FakeDialer } from '../support/fake-channel.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
+import { putOf } from '../support/operations.js';
+import { view } from '../support/views.js';
 
 const get = (id: number): Operation => ({
   id,
@@ -12,7 +14,8 @@ const get = (id: number): Operation => ({
   operation: { $case: 'get', value: { key: Buffer.from('k'), node: '' } },
 });
 
-t.test('a cancelled read that has not left yet is taken back', async (t) => {
+function dial() {
+  const unsent: number[] = [];
   const dialer = new FakeDialer<SessionRequest, SessionResponse>();
   const link = new NodeLink({
     address: 'a',
@@ -22,9 +25,29 @@ t.test('a cancelled read that has not left yet is taken back', async (t) => {
     isOurs: () => true,
     connected: () => undefined,
     message: () => undefined,
-    lost: () => undefined,
+    lost: (ids) => unsent.push(...ids),
   });
-  const channel = dialer.to('a');
+  return { link, channel: dialer.to('a'), unsent };
+}
+
+t.test('R34: nothing goes to a node that shows no view', async (t) => {
+  const { link, channel, unsent } = dial();
+  channel.handler.message({ results: [], view: undefined });
+  link.send(get(1), 10);
+  link.send({ ...putOf('k', 'v'), id: 2 }, 10);
+  await settled();
+  channel.handler.message({ results: [], view: undefined });
+  await settled();
+  t.same(
+    channel.sent.flatMap(({ operations }) => operations),
+    [],
+  );
+  t.same(unsent, [1, 2]);
+});
+
+t.test('a cancelled read that has not left yet is taken back', async (t) => {
+  const { link, channel } = dial();
+  channel.handler.message({ results: [], view: view(1, 'a') });
   channel.isSlow = true;
   channel.sent.length = 0;
   link.send(get(1), 10);

@@ -13,7 +13,7 @@ import { ManualClock } from '../support/manual-clock.js';
 import { putOf } from '../support/operations.js';
 import { view } from '../support/views.js';
 
-const greeting: SessionResponse = { results: [], view: undefined };
+const greeting: SessionResponse = { results: [], view: view(1, 'a c') };
 const ignore = (): undefined => undefined;
 
 t.test('a proxy goes round a cut, and returns to the direct way', async (t) => {

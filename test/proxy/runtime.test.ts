@@ -42,8 +42,8 @@ async function startUp(...serving: readonly string[]): Promise<Fake> {
   return fake;
 }
 
-function greet({ nodes }: Fake, id: string): void {
-  nodes.to(`${id}:1`).handler.message({ results: [], view: undefined });
+function greet({ nodes, proxy }: Fake, id: string): void {
+  nodes.to(`${id}:1`).handler.message({ results: [], view: proxy.view });
 }
 
 /** The operations of the newest message to a node. */
@@ -142,11 +142,14 @@ t.test('while a message is on its way the next one collects, up to its bound', a
   t.equal((await Promise.all(rest)).length, messageLimits.itemsMax + 1);
 });
 
-t.test('a link that never speaks is taken for connected after a while', async (t) => {
+t.test('a node that greets late gets the operations that have waited', async (t) => {
   const fake = startFake();
   fake.views.to('c1:1').handler.message(viewOf(1, ['a']));
   const result = fake.proxy.execute(getOf('k'));
   await fake.clock.pass(100);
+  t.same(newest(fake, 'a'), []);
+  greet(fake, 'a');
+  await settled();
   answer(fake, 'a');
   t.equal(wordOf(await result), 'get 5');
 });
@@ -290,6 +293,7 @@ t.test('while nobody waits the only timer is the one that watches the links', as
   fake.views.to('c1:1').handler.message(viewOf(1, ['a']));
   await fake.clock.pass(1_000);
   t.equal(fake.clock.timers, 1);
+  greet(fake, 'a');
   const result = fake.proxy.execute(getOf('k'));
   await settled();
   answer(fake, 'a');

@@ -2,6 +2,13 @@ import { type Mutant, one } from './mutant.js';
 
 export const ownCluster: readonly Mutant[] = [
   one(
+    'a write goes to a node that has shown no view',
+    'R34',
+    'proxy/node-link.ts',
+    'writes: sender(), held: [] }',
+    'writes: sender(), held: undefined }',
+  ),
+  one(
     'a watch follows any node at the address of a member',
     'R34',
     'server/stored-cluster.ts',
