@@ -65,6 +65,7 @@ t.test('frequent retransmissions count like outages, and rare ones do not', asyn
     return link.run(50)?.symptom;
   };
   t.equal(symptomOf(800), LinkSymptom.FLAPS);
+  t.equal(symptomOf(2_000), LinkSymptom.FLAPS, 'one ping in 18, as at a loss of 3 %');
   t.equal(symptomOf(3_000), undefined);
   t.equal(symptomOf(800, 200), undefined, 'a busy peer explains them');
   t.equal(symptomOf(800, 0, false), undefined, 'so does a node that catches up');

@@ -21,10 +21,10 @@ export type Probe = 'ping' | 'out' | 'in';
 const lostProbesMin = 3;
 /** A link flaps with so many outages within `flapDetections`. */
 const outagesMin = 3;
-/** Or with so many delays within `delayDetections`, which takes a loss of about 5 % of the packets. */
+/** Or with so many delays within `delayDetections`, which takes a loss of 2 to 3 % of the packets. At 5 %, many writes take over a second. */
 const delaysMin = 7;
 /** The following times are multiples of the detection time. */
-const delayDetections = 10;
+const delayDetections = 20;
 const flapDetections = 30;
 const largeProbeDetections = 3;
 const dialDetections = 3;

@@ -55,7 +55,7 @@ const kinds: readonly Readonly<Record<string, LinkFault>>[] = [
   { 'cut-to-one': drop(outOf, 'one'), mute: drop(outOf, 'all'), deaf: drop(into, 'all') },
   { 'cut-with-one': drop(bothWays, 'one'), isolated: drop(bothWays, 'all') },
   Object.fromEntries(
-    [1, 5, 10, 20].map((percent) => [`loss-${percent}`, drop(bothWays, 'all', { percent })]),
+    [1, 3, 5, 10, 20].map((percent) => [`loss-${percent}`, drop(bothWays, 'all', { percent })]),
   ),
   {
     mtu: drop(bothWays, 'all', { aboveBytes: 1_400 }),
