@@ -201,10 +201,13 @@ async function drain(
     const message = `${direction.copy.name} has not got revision ${revision} within ${drainMs / 1_000} s: see that \`keychaindb move follow\` runs`;
     throw new KeychainError('MEMBER_BEHIND', message);
   }
-  await Promise.all([
+  const steps = [
     compareChanges(options, { after: compared, through: revision }),
     copyLeases(direction, term, options),
-  ]);
+  ];
+  // A failure lifts the fence, and no step may still run then.
+  await Promise.allSettled(steps);
+  await Promise.all(steps);
   if ((await revisionsIn(direction)).newest === revision) return revision;
   throw new KeychainError(
     'CONDITION_FAILED',
