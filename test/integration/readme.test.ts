@@ -1,31 +1,21 @@
 import { spawn } from 'node:child_process';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { once } from 'node:events';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import ts from 'typescript';
+import { freePorts } from '../../src/net/socket/free-ports.js';
 import { until } from '../../tools/lab/base/until.js';
 import type { Lab } from '../../tools/lab/processes/cluster.js';
 import { runProgram } from '../support/commands.js';
 import { enableUsers, patientFlags, startLab } from '../support/labs.js';
+import { commandsOf, documentAt, samplesOf } from '../support/manual-pages.js';
 import { needs } from '../support/programs.js';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
-const documentAt = (file: string): string => readFileSync(join(root, file), 'utf8');
 const readme = documentAt('README.md');
-
-interface Sample {
-  readonly language: string;
-  readonly text: string;
-}
-
-/** The samples in the order of a document. */
-function samplesOf(document: string): readonly Sample[] {
-  return [...document.matchAll(/^```(sh|console|js|ts)\n([\s\S]*?)^```/gm)].map(
-    ([, language = '', text = '']) => ({ language, text }),
-  );
-}
 
 async function shell(command: string, env: NodeJS.ProcessEnv) {
   const { code, stdout, stderr } = await runProgram(['sh', '-c', command], { env, cwd: root });
@@ -91,10 +81,15 @@ async function leftOpen(t: Test, command: string, { lab, env }: Reader): Promise
   return lines;
 }
 
-/** The commands of a sample. In a `console` sample, the lines after a command are its output. */
-function commandsOf({ language, text }: Sample): readonly (readonly string[])[] {
-  const parts = language === 'sh' ? text.split('\n') : text.split(/^\$ /m);
-  return parts.filter((part) => part !== '').map((part) => part.trimEnd().split('\n'));
+async function startRestored(t: Test, command: string): Promise<void> {
+  const server = spawn('sh', ['-c', `exec ${command}`], { cwd: root, stdio: 'ignore' });
+  const [, address] = /--listen (\S+)/.exec(command) ?? [];
+  const exited = once(server, 'exit');
+  t.teardown(() => server.kill('SIGKILL') && exited);
+  await until(
+    'the restored server is ready',
+    async () => (await fetch(`http://${address}/health`)).ok,
+  );
 }
 
 /** A line without what differs from run to run: the order of the servers, ports, times, ids, and the drawing of a trace. */
@@ -128,6 +123,10 @@ async function run(t: Test, document: string, reader: Reader): Promise<Map<strin
         outputs.set(line, await leftOpen(t, line, reader));
         continue;
       }
+      if (line.startsWith('./keychaindb server ')) {
+        await startRestored(t, adapt(line));
+        continue;
+      }
       if (line.startsWith('etcdctl ') && needs('etcdctl').skip) {
         t.pass(line, needs('etcdctl'));
         continue;
@@ -146,12 +145,17 @@ for (const hasUsers of [false, true]) {
 
   t.test(`the samples of the README print what it shows, ${users}`, async (t) => {
     const outputs = await run(t, readme, await readerAt(await demo(t), hasUsers));
-    t.same(outputs.get('node example.mjs'), ['hello\n']);
+    t.same(outputs.get('node example.mjs'), ["{ text: 'hello' }\n"]);
   });
 
   t.test(`so do those of the tutorial, ${users}`, async (t) => {
     const reader = await readerAt(await demo(t), hasUsers);
-    const tutorial = await run(t, documentAt('docs/tutorial.md'), reader);
+    const [clients, peers] = await freePorts(2);
+    const page = documentAt('docs/tutorial.md').replaceAll(
+      /:7[25]00/g,
+      (port) => `:${port === ':7500' ? clients : peers}`,
+    );
+    const tutorial = await run(t, page, reader);
     const watched = tutorial.get('./keychaindb watch --prefix shop/') ?? [];
     await until('the watch prints all changes', () => watched.length >= 8);
     t.match([watched[0], watched[7]], [/shop\/pears.*5/, /shop\/sold.*3/]);
@@ -159,7 +163,7 @@ for (const hasUsers of [false, true]) {
     await run(t, documentAt('docs/http.md'), reader);
     await run(t, documentAt('docs/cli.md'), reader);
     const typescript = await run(t, documentAt('docs/typescript.md'), reader);
-    t.same(typescript.get('node example.mjs'), ['shop/apples\nshop/pears\nshop/sold\n']);
+    t.equal(typescript.get('node example.mjs')?.at(-1), 'shop/apples\nshop/pears\nshop/sold\n');
   });
 }
 

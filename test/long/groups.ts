@@ -150,6 +150,10 @@ export const groups: Readonly<Record<string, Group>> = {
     paths: ['src/telemetry', 'src/console', 'src/api/status', 'monitoring'],
     files: ['alerts', 'console', 'tracing', 'jaeger'],
   },
+  manual: {
+    paths: ['docs', 'src/cmd', 'src/api/status', 'packaging/systemd'],
+    files: ['manual'],
+  },
   packaging: {
     paths: [
       'packaging',
