@@ -50,4 +50,11 @@ export const standby: readonly Mutant[] = [
     'rows.revision.of(row) < watch.next',
     'rows.revision.of(row) <= watch.next',
   ),
+  one(
+    'move: a series deletes a key that it has put',
+    'M4',
+    'move/etcd-txn.ts',
+    'for (const { key } of puts) written.add(toMapKey(key));',
+    'written.add(toMapKey(witnessOf(replay)));',
+  ),
 ];
