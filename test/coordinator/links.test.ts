@@ -62,6 +62,10 @@ t.test('of the ends of a bad link, the one with more bad links is evicted', asyn
   );
   t.equal(decide('a b c', { a: links('bc', FLAPS) }), 'evict a');
   t.equal(decide('a b c', { a: links('bc', FLAPS), b: links('c', FLAPS) }), '', 'all links flap');
+  const beside = (b: Said): string => decide('a b c', { a: links('bc', FLAPS), b });
+  t.equal(beside(links('c', FLAPS, { symptomMs: 100 })), '', 'one of them has just begun');
+  t.equal(beside(links('c', UNSPECIFIED, { proofMs: 20_000 })), '', 'or just ended');
+  t.equal(beside(links('c', UNSPECIFIED, { proofMs: 5_000 })), 'evict a', 'one outage is no flap');
 });
 
 t.test(
@@ -97,6 +101,11 @@ t.test(
     t.equal(decide('a b c~sync', { b, c: proving }), '');
     const lossy = links('b', FLAPS);
     t.equal(decide('a b c~sync', { a: lossy, b, c: lossy }), 'startJoin c', 'so that b can leave');
+    t.equal(
+      decide('a b c~sync', { a: lossy, b, c: links('ab', FLAPS) }),
+      'startJoin c',
+      'all flap',
+    );
     t.equal(decide('b c~sync', { b, c: proving }), 'startJoin c');
     t.equal(decide('a b c~sync|d', { b, c: proving }), 'evict c', 'it keeps no other node out');
     t.equal(decide('a b|c', { c: links('a', SILENT) }), 'startSync c', 'it follows meanwhile');

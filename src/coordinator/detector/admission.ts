@@ -24,14 +24,14 @@ export class Admission {
   readonly #serving: readonly Member[];
   /** Otherwise no node is held back: another copy is worth more than a quiet or a fast chain. */
   readonly #hasCopies: boolean;
-  readonly #badlyLinked: Member | undefined;
+  readonly #badlyLinked: readonly Member[];
 
   constructor(
     view: View,
     state: DetectorState,
     timing: Timing,
     now: number,
-    badlyLinked: Member | undefined,
+    badlyLinked: readonly Member[],
   ) {
     this.#badlyLinked = badlyLinked;
     this.#view = view;
@@ -83,7 +83,8 @@ export class Admission {
   /** A member whose links flap may be unable to leave before another node serves. It must not keep that node out. */
   #unprovedLinks(node: Member): readonly LinkReport[] {
     const links = linksTo(this.#serving, this.#beatOf(node));
-    return links.filter((link) => link.peer !== this.#badlyLinked?.id || isBroken(link));
+    const excused = this.#badlyLinked.map(({ id }) => id);
+    return links.filter((link) => !excused.includes(link.peer) || isBroken(link));
   }
 
   /** While copies are missing, a link that works now is good enough. */

@@ -19,6 +19,8 @@ import { copiesToKeep } from './limits.js';
 const symptomDetections = 2;
 /** Detection times without a commit after which a link that holds entries up is bad, whatever its probes say. */
 const stallDetections = 10;
+/** A longer proof than this follows three outages or more (N3). */
+const flapProofDetections = 16;
 
 /** The newest heartbeat of a node that is heard. */
 type BeatOf = (member: Member) => NodeHeartbeat | undefined;
@@ -69,26 +71,30 @@ export class BadLinks {
     this.#links = [...probed, ...this.#withoutProgress()];
   }
 
-  /** The member with the most bad links. Of two with as many, it is the one nearer the tail. */
-  get worst(): Member | undefined {
+  /** The members with the most bad links, in the order of the chain. */
+  get worst(): readonly Member[] {
     const causes = this.#causes;
     const ends = this.#view.members.filter((m) => causes.some(({ ends }) => ends.includes(m)));
-    return ends.sort((a, b) => this.#countAt(a) - this.#countAt(b)).at(-1);
+    const most = Math.max(...ends.map((m) => this.#countAt(m)));
+    return ends.filter((m) => this.#countAt(m) === most);
   }
 
   get #causes(): readonly BadLink[] {
     return this.#links.filter(({ weight }) => weight !== 'witness');
   }
 
-  /** The member to evict. */
+  /** The member to evict. In a tie, links that are only witnesses do not count; then it is the one nearer the tail. */
   culprit(): Member | undefined {
-    const [causes, worst] = [this.#causes, this.worst];
+    const causes = this.#causes;
+    const causesAt = (m: Member): number => this.#countAt(m, causes);
+    const worst = this.worst.toSorted((a, b) => causesAt(a) - causesAt(b)).at(-1);
     if (worst === undefined) return this.#lateJoiner();
     const rest = this.#serving.filter((m) => m !== worst);
     const canSpare = rest.length >= copiesToKeep(this.#view);
     if (!causes.some(({ ends, weight }) => weight === 'blocks' && ends.includes(worst))) {
       // If all links flap, the machines are probably starved.
-      const isAlone = causes.every(({ ends }) => ends.includes(worst));
+      const isAlone =
+        causes.every(({ ends }) => ends.includes(worst)) && !this.#hasFlappedAmong(rest);
       return canSpare && isAlone && this.#timing.slowMemberMs !== 0 ? worst : undefined;
     }
     const isNeeded = this.#stalledMs >= this.#timing.detectionMs && this.#canGoOn(rest);
@@ -106,8 +112,15 @@ export class BadLinks {
     return this.#links.length > 0;
   }
 
-  #countAt(member: Member): number {
-    return new Set(this.#links.flatMap(({ ends }) => (ends.includes(member) ? ends : []))).size;
+  #countAt(member: Member, links: readonly BadLink[] = this.#links): number {
+    return new Set(links.flatMap(({ ends }) => (ends.includes(member) ? ends : []))).size;
+  }
+
+  /** A fault of all links does not begin or end at each of them at the same time. */
+  #hasFlappedAmong(members: readonly Member[]): boolean {
+    const hasFlapped = ({ symptom, proofMs }: LinkReport): boolean =>
+      symptom === LinkSymptom.FLAPS || proofMs > flapProofDetections * this.#timing.detectionMs;
+    return members.some((m) => linksTo(members, this.#beatOf(m)).some(hasFlapped));
   }
 
   /** C5: a view may get short only if a node that reaches the remaining members can fill it. */

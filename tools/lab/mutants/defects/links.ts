@@ -19,8 +19,8 @@ export const links: readonly Mutant[] = [
     'links: the end with fewer bad links is evicted',
     'N1',
     'coordinator/detector/links.ts',
-    'this.#countAt(a) - this.#countAt(b)',
-    'this.#countAt(b) - this.#countAt(a)',
+    'Math.max(...ends.map(',
+    'Math.min(...ends.map(',
   ),
   one(
     'links: commits that stand still are no evidence',
@@ -83,7 +83,7 @@ export const links: readonly Mutant[] = [
     'N3',
     'coordinator/detector/admission.ts',
     'this.#badlyLinked = badlyLinked;',
-    'this.#badlyLinked = undefined;',
+    'this.#badlyLinked = [];',
   ),
   one(
     'links: the parts of a message keep no stream open',
@@ -142,4 +142,11 @@ export const links: readonly Mutant[] = [
     'this.#lostStreams < 0',
   ),
   one('links: a relay lends its certificate', 'N5', 'proxy/relay.ts', ' && isAllowed)', ')'),
+  one(
+    'links: a fault of all links evicts whoever shows it first',
+    'N1',
+    'coordinator/detector/links.ts',
+    '!this.#hasFlappedAmong(rest)',
+    '!this.#hasFlappedAmong([])',
+  ),
 ];
