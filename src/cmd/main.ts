@@ -16,9 +16,6 @@ for (const [signal, number] of Object.entries(
     if (process.listenerCount(signal) === 1) process.exit(128 + number);
   });
 }
-// RocksDB reads and syncs on libuv's pool: with four threads, too few are left during a sync.
-// Node 20 has started the pool before this line, so the launcher and the systemd unit set the variable, too.
-process.env['UV_THREADPOOL_SIZE'] ??= '8';
 if (['server', 'node'].includes(process.argv[2] ?? ''))
   (await import('./host/heap-limit.js')).fitHeapToMemory();
 const { programFile } = await import('./program-file.js');

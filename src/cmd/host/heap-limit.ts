@@ -33,5 +33,7 @@ export function fitHeapToMemory(): void {
   if (wanted <= getHeapStatistics().heap_size_limit) return;
   const { execPath, execArgv, argv, env } = process;
   const limit = `--max-old-space-size=${Math.floor(wanted / 2 ** 20)}`;
-  execve(execPath, [execPath, ...execArgv, limit, ...argv.slice(1)], env);
+  // As in bin.cts, for a main.js that was started directly.
+  const variables = { UV_THREADPOOL_SIZE: '8', ...env };
+  execve(execPath, [execPath, ...execArgv, limit, ...argv.slice(1)], variables);
 }

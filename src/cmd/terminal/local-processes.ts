@@ -30,7 +30,7 @@ async function processOf(pid: number): Promise<LocalProcess> {
 
 /** The first word behind this program's name, e.g. `node`; undefined for another program. */
 export function verbOf({ argv }: LocalProcess): string | undefined {
-  const at = argv.findIndex((word) => /(^|\/)(cmd\/main\.js|keychaindb)$/.test(word));
+  const at = argv.findIndex((word) => /(^|\/)(cmd\/main\.js|cmd\/bin\.cjs|keychaindb)$/.test(word));
   return at < 0 ? undefined : argv[at + 1];
 }
 

@@ -33,6 +33,9 @@ import {
 } from './command-lines.js';
 import { Relay } from './relay.js';
 
+/** The `keychaindb` command sets this before it starts main.js. */
+const threadPool = { UV_THREADPOOL_SIZE: '8' };
+
 /** What a process gets besides its `argv`. A change takes effect at its next start. */
 export interface Extras {
   /** The flags that name its cluster, such as --cluster. */
@@ -176,7 +179,7 @@ export class Lab {
     const demo = spawn(options.execPath ?? process.execPath, [options.from ?? main, ...args], {
       // Over IPC the demo notices the end of its parent, and ends with all of its processes.
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
-      env: { ...process.env, ...options.env },
+      env: { ...threadPool, ...process.env, ...options.env },
     });
     let errors = '';
     demo.stderr?.on('data', (chunk: Buffer) => {
@@ -484,7 +487,7 @@ export class Lab {
     const log = output ?? openSync(join(this.dir, `${id}.log`), 'a');
     const child = spawn(command, args, {
       stdio: ['ignore', log, log, 'ipc'],
-      env: { ...process.env, ...this.#options.env, ...env },
+      env: { ...threadPool, ...process.env, ...this.#options.env, ...env },
       detached,
     });
     if (output === undefined) closeSync(log);
