@@ -9,6 +9,8 @@ const lab = await Lab.plan({ ids: ['db-0', 'db-1', 'db-2'], isSecure: true });
 t.teardown(() => lab.stop());
 const { ca, cert, key } = filesOf(lab, 'admin');
 
+const listed = '--cluster=db-0=127.0.0.1:1,db-1=127.0.0.1:2,db-2=127.0.0.1:3';
+
 const trim = (...words: readonly string[]) => asAdmin(['member', 'trim', ...words]);
 
 function asAdmin(words: readonly string[], input = '') {
@@ -21,6 +23,13 @@ function asAdmin(words: readonly string[], input = '') {
   return runProgram([process.execPath, main, ...words], { env, input });
 }
 
+t.test('silence passes only if no listed server has to leave', async (t) => {
+  t.match(await trim('db=3', '--if-running', listed), { code: 0 });
+  const { code, stderr } = await trim('db=1', '--if-running', listed);
+  t.not(code, 0);
+  t.match(stderr, "db-1, db-2 can't be removed");
+});
+
 t.test('only --if-running succeeds before the cluster exists', async (t) => {
   const passes = { code: 0, stderr: /no cluster answers/ };
   t.match(await trim('db'), { code: 2, stderr: /not NAME=COUNT/ });
@@ -28,7 +37,7 @@ t.test('only --if-running succeeds before the cluster exists', async (t) => {
   t.match(await trim('db=1', '--if-running', '--cert=absent'), passes);
   lab.start('db-0');
   await lab.logs('db-0', /db-0 waits/);
-  t.match(await trim('db=1', '--if-running', '--timeout=1s'), passes);
+  t.match(await trim('db=1', '--if-running', listed, '--timeout=1s'), passes);
   await lab.launch('db-1', 'db-2');
   await lab.status('db-0', ({ healthy }) => healthy);
 });

@@ -5,6 +5,7 @@ import { tcpProber } from '../../net/dial/probe.js';
 import type { ClusterVerbs } from '../../retry/cluster-verbs.js';
 import { removeServer } from '../../retry/remove-server.js';
 import { command } from '../flags/command.js';
+import { initialCluster } from '../flags/parsers.js';
 import { confirm } from '../terminal/input.js';
 import { print } from '../terminal/output.js';
 import { failed } from '../terminal/process.js';
@@ -13,9 +14,11 @@ import {
   type ClientFlags,
   clientFlags,
   connectorAs,
+  connectorOf,
   untrustedCluster,
   yesFlags,
 } from './client-command.js';
+import { waitReasons } from './waiting-servers.js';
 
 /* The Helm chart runs this command around each change that may shrink a StatefulSet. */
 
@@ -24,7 +27,11 @@ const attemptsMax = 5;
 /** By the name of each set, the number of its servers that stay. */
 type Sizes = ReadonlyMap<string, number>;
 
-type TrimFlags = ClientFlags & { readonly ifRunning: boolean; readonly yes?: boolean };
+type TrimFlags = ClientFlags & {
+  readonly ifRunning: boolean;
+  readonly cluster?: ReadonlyMap<string, string>;
+  readonly yes?: boolean;
+};
 
 export const trim = command('trim', {
   help: 'Remove numbered servers, as of a StatefulSet: db=3 removes db-3, db-4 and so on.',
@@ -33,6 +40,10 @@ export const trim = command('trim', {
   flags: {
     ...clientFlags,
     '--if-running': { help: 'Succeed without a change if no cluster answers.', default: false },
+    '--cluster <id=host:port,…>': {
+      help: 'List the present servers. If one of them must leave, --if-running needs an answer.',
+      parse: initialCluster,
+    },
     ...yesFlags,
   },
   async run({ sizes }, flags) {
@@ -59,15 +70,17 @@ async function trimCluster(sizes: Sizes, given: TrimFlags): Promise<readonly str
   // Before the first installation there are no certificates either.
   const probes = await Promise.all(given.endpoints.map((at) => tcpProber.probe(at, given.timeout)));
   const endpoints = given.endpoints.filter((_, i) => probes[i] === 'accepted');
-  if (endpoints.length === 0 && given.ifRunning) return undefined;
+  if (endpoints.length === 0 && given.ifRunning) return passUnanswered(sizes, given);
   const flags = endpoints.length === 0 ? given : { ...given, endpoints };
   const distrust = await untrustedCluster(flags);
   if (distrust !== undefined) throw distrust;
   const client = (await connectorAs(flags))();
   return ask(client, flags, async (verbs) => {
-    const ids = await surplusServers(verbs, sizes, flags.timeout).catch((error: unknown) => {
-      if (flags.ifRunning && isUnanswered(error)) return undefined;
-      throw error;
+    const ids = await surplusServers(verbs, sizes, flags.timeout).catch(async (error: unknown) => {
+      if (!flags.ifRunning || !isUnanswered(error)) throw error;
+      // Servers that wait for their bootstrap have no quorum to lose, and a shorter list may be what they need.
+      const waiting = await waitReasons(endpoints, connectorOf(flags));
+      return waiting.length === endpoints.length ? undefined : passUnanswered(sizes, flags);
     });
     if (ids?.length) await confirm(`The cluster loses ${ids.join(', ')} for good.`, flags);
     await removeAll(
@@ -80,6 +93,16 @@ async function trimCluster(sizes: Sizes, given: TrimFlags): Promise<readonly str
     );
     return ids;
   }).finally(() => client.close());
+}
+
+/** A silent cluster may be down or behind a firewall. Either way, it would go on counting the votes of stopped servers. */
+function passUnanswered(sizes: Sizes, { cluster, endpoints }: TrimFlags): undefined {
+  const leaving = [...(cluster?.keys() ?? [])].filter((id) => isSurplus(id, sizes));
+  if (leaving.length === 0) return;
+  throw new KeychainError(
+    'NOT_SERVING',
+    `no cluster answers at ${endpoints.join(', ')}, so ${leaving.join(', ')} can't be removed, and stopping them may cost the quorum. Nothing was changed. Repair the cluster at its present size first, or check the network policies`,
+  );
 }
 
 /** If the answer to a removal is lost, as when the leader changes, the cluster shows who is left. */
