@@ -11,6 +11,10 @@ function namespace() {
   const secrets: Secrets = {
     get: async (name) => stored.get(name),
     set: async (name, secret) => void stored.set(name, secret),
+    async annotate(name, added) {
+      const { files, annotations } = stored.get(name) ?? assert.fail();
+      stored.set(name, { files, annotations: { ...annotations, ...added } });
+    },
     async create(name, secret) {
       assert(!stored.has(name), 'conflict');
       stored.set(name, secret);
@@ -46,6 +50,16 @@ t.test(
     t.ok(certificate('db-app').verify(certificate('db-ca').publicKey));
   },
 );
+
+t.test('an adopted CA is protected from pruning, and keeps its key and options', async (t) => {
+  const { stored, ensure } = namespace();
+  const key = 'argocd.argoproj.io/sync-options';
+  await ensure();
+  const { files } = stored.get('db-ca') ?? assert.fail();
+  stored.set('db-ca', { files, annotations: { [key]: 'Delete=false' } });
+  t.same(await ensure(), ['db-ca']);
+  t.has(stored.get('db-ca'), { files, annotations: { [key]: 'Prune=false,Delete=false' } });
+});
 
 t.test('of two first runs, only one makes a CA', async (t) => {
   const { ensure, certificate } = namespace();

@@ -142,6 +142,7 @@ export const groups: Readonly<Record<string, Group>> = {
       'tools/lab/programs',
       'test/long/chart-cluster.ts',
       'src/cmd/host/kubernetes-secrets.ts',
+      'src/cmd/verbs/cert-secrets.ts',
       'src/cmd/verbs/trim-verb.ts',
     ],
     files: ['chart-values', 'kubernetes', 'chart', 'chart-bad-days', 'chart-sequences'],

@@ -19,6 +19,14 @@ export interface Secrets {
   /** Rejects if the secret exists with other content. */
   create(name: string, secret: Secret): Promise<void>;
   set(name: string, secret: Secret): Promise<void>;
+  /** Leaves the files and all other annotations as they are. */
+  annotate(name: string, annotations: Texts): Promise<void>;
+}
+
+interface Patch {
+  readonly type: 'apply-patch+yaml' | 'merge-patch+json';
+  readonly query: string;
+  readonly body: object;
 }
 
 const accountDir = '/var/run/secrets/kubernetes.io/serviceaccount';
@@ -27,7 +35,7 @@ const timeoutMs = 30_000;
 /** The secrets in the namespace of this pod. Writes use server-side apply: unlike a POST, a role can limit it to named secrets. */
 export const podSecrets: Secrets = {
   async get(name) {
-    const found = await call('GET', name);
+    const found = await call(name);
     if (found === undefined) return undefined;
     const { data = {}, metadata } = JSON.parse(found) as {
       data?: Texts;
@@ -38,25 +46,25 @@ export const podSecrets: Secrets = {
   // A new manager conflicts with every earlier writer.
   create: (name, secret) => apply(name, secret, `fieldManager=keychaindb-${randomUUID()}`),
   set: (name, secret) => apply(name, secret, 'fieldManager=keychaindb&force=true'),
+  async annotate(name, annotations) {
+    await call(name, { type: 'merge-patch+json', query: '', body: { metadata: { annotations } } });
+  },
 };
 
 async function apply(name: string, { files, annotations }: Secret, query: string): Promise<void> {
-  await call('PATCH', name, query, {
+  const body = {
     apiVersion: 'v1',
     kind: 'Secret',
     type: 'kubernetes.io/tls',
     metadata: { name, annotations, labels: { 'app.kubernetes.io/part-of': 'keychaindb' } },
     data: recoded(files, 'utf8', 'base64'),
-  });
+  };
+  await call(name, { type: 'apply-patch+yaml', query, body });
 }
 
 /** Resolves with the body of the response; undefined: the secret to read does not exist. */
-async function call(
-  method: 'GET' | 'PATCH',
-  name: string,
-  query = '',
-  body?: object,
-): Promise<string | undefined> {
+async function call(name: string, patch?: Patch): Promise<string | undefined> {
+  const method = patch === undefined ? 'GET' : 'PATCH';
   const { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port } = process.env;
   if (!host)
     throw new KeychainError(
@@ -68,14 +76,14 @@ async function call(
     host,
     port,
     method,
-    path: `/api/v1/namespaces/${own('namespace')}/secrets/${encodeURIComponent(name)}?${query}`,
+    path: `/api/v1/namespaces/${own('namespace')}/secrets/${encodeURIComponent(name)}?${patch?.query ?? ''}`,
     ca: own('ca.crt'),
     headers: {
       authorization: `Bearer ${own('token')}`,
-      'content-type': 'application/apply-patch+yaml',
+      ...(patch && { 'content-type': `application/${patch.type}` }),
     },
     signal: AbortSignal.timeout(timeoutMs),
-  }).end(JSON.stringify(body));
+  }).end(JSON.stringify(patch?.body));
   const [response] = (await once(sent, 'response').catch(({ message }: Error) => {
     throw new KeychainError(
       method === 'GET' ? 'NOT_SERVING' : 'OUTCOME_UNKNOWN',

@@ -13,6 +13,12 @@ export interface CertSecretsFlags {
 /** This annotation records what a certificate was issued for. */
 const requestKey = 'keychaindb/issued-for';
 
+/** Renderings of the 0.4.0 chart held the secrets. Without these options, Argo CD deletes them when a rendering lacks them. */
+const argoOptions = {
+  'argocd.argoproj.io/sync-options': 'Prune=false',
+  'argocd.argoproj.io/compare-options': 'IgnoreExtraneous',
+};
+
 /**
  * Issues each certificate that is missing, differs from its request, or has lived half its life. Never replaces the CA.
  * @param requests `SECRET:COMMON_NAME`, of a server with `=HOST,…` behind it
@@ -43,6 +49,16 @@ export async function ensureCertSecrets(
     const files = { 'ca.crt': authority.own.cert, 'tls.crt': cert, 'tls.key': key };
     await secrets.set(name, { files, annotations: { [requestKey]: request } });
     say(`${name} has a new certificate for ${days} days`);
+  }
+  for (const name of [caSecret, ...holders.keys()]) await preventPruning(secrets, name);
+}
+
+async function preventPruning(secrets: Secrets, name: string): Promise<void> {
+  const secret = await secrets.get(name);
+  for (const [key, option] of Object.entries(argoOptions)) {
+    const options = secret?.annotations[key]?.split(/\s*,\s*/) ?? [];
+    if (!options.includes(option))
+      await secrets.annotate(name, { [key]: [option, ...options].join() });
   }
 }
 
