@@ -2,6 +2,8 @@
 
 # Built from packaging/docker/Dockerfile.
 image: keychaindb:0.5.0
+# For the jobs that remove servers and make certificates, which need 0.5.0 or later. Empty: `image`.
+jobImage: ""
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 

@@ -1,5 +1,6 @@
 /* Rollbacks, renderings and corrections with real Helm, under a writing client. */
 import t, { type Test } from 'tap';
+import { version } from '../../src/base/version.js';
 import { built } from '../support/release-builds.js';
 import {
   follow,
@@ -81,6 +82,8 @@ const renderedByOlderChart: Steps = {
     await store.settled(1);
     await restart(store);
     t.notMatch(store.started.map(({ log }) => log).join(), 'has a new CA');
+    for (const name of ['ca', 'tls', 'client-app'])
+      t.match(await store.shell(`kubectl describe secret keychaindb-${name}`), 'Prune=false');
   },
 };
 
@@ -93,6 +96,18 @@ async function refusesFormerCa(t: Test, store: Namespace): Promise<void> {
   await t.rejects(store.shell('helm rollback keychaindb'), /keychaindb-rollback/);
   t.match(store.started.at(-1)?.log, /is not trusted/);
   t.equal(await certificate(), before);
+}
+
+async function shrinksOlderImage(t: Test, store: Namespace): Promise<void> {
+  const values = 'image=keychaindb:0.4.0,members=2,spread.nodes=preferred';
+  t.match(
+    await store.shell(`helm install keychaindb packaging/helm --set ${values}`),
+    /WARNING.*jobImage/,
+  );
+  await store.settled(2);
+  await t.rejects(store.upgrade('--set members=1'), /lacks the commands/);
+  await store.upgrade(`--set members=1,jobImage=keychaindb:${version()}`);
+  await restart(store);
 }
 
 t.test('the chart on one node', { skip }, async (t) => {
@@ -119,5 +134,6 @@ t.test('the chart on one node', { skip }, async (t) => {
       await store.settled(3);
       await t.resolves(store.shell('kubectl exec keychaindb-0 -- touch /tmp/file'));
     }),
+    inNamespace('pinned', 'servers of 0.4.0 are removed with jobImage', shrinksOlderImage),
   ]);
 });

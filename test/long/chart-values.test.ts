@@ -36,6 +36,7 @@ t.test('the manifest is as `node dist/tools/release/chart.js` writes it', helm, 
 t.test('wrong values are refused, by their names', helm, async (t) => {
   const refusals: Readonly<Record<string, RegExp>> = {
     'replicas=5': /replicas.* not allowed/,
+    'image=registry.example:5000/db:0.4.0': /lacks the commands.*jobImage/,
     'members=0': /members.*(minimum|greater)/,
     'archive.restore=2026-12-28T10:00:00': /restore.* not match/,
     'archive.restore=2026-12-28T10Z': /restore.* not match/,
@@ -117,6 +118,16 @@ t.test('a rendering without a cluster is repeatable, and holds no key', helm, as
     [/^cert-secrets .*-client-app:app .*,127.0.0.1$/, /trim db-keychaindb=1 .*--if-running/],
   );
   t.same(render('tls.existingSecret=own')('Role'), []);
+});
+
+t.test('Argo CD runs the job with jobImage, in a wave before it prunes', helm, async (t) => {
+  const all = render('image=db:0.4.0,jobImage=db:0.40.0');
+  const images = (kind: string) =>
+    all(kind).map(({ spec }) => spec.template.spec.containers[0].image);
+  t.same([images('StatefulSet'), images('Job')], [['db:0.4.0'], ['db:0.40.0', 'db:0.40.0']]);
+  t.doesNotThrow(() => render('image=db:0.40.0'));
+  for (const kind of ['ServiceAccount', 'Role', 'RoleBinding', 'Job'])
+    t.equal(all(kind)[0].metadata.annotations['argocd.argoproj.io/sync-wave'], '-1', kind);
 });
 
 t.test('an address among the extra hosts is certified as an address', helm, async (t) => {

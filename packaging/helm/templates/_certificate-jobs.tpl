@@ -1,6 +1,9 @@
 {{/*
-Jobs that keep the certificates, for a rendering that can't read the CA: one runs at once, and one renews. They are no hooks, because
-some tools drop those. `holders` has the holder of each secret.
+Jobs that keep the certificates, for a rendering that can't read the CA: one runs at once, and one renews. They are no hooks of Helm,
+because some tools drop those. `holders` has the holder of each secret.
+
+Argo CD prunes the secrets of a 0.4.0 rendering in wave 0, so the job protects them in wave -1. There it must be a hook: Argo CD
+reverses the waves of all that it prunes, so an outdated ordinary job would move the secrets into wave -1.
 */}}
 {{- define "keychaindb.certificateJobs" -}}
 {{- $name := include "keychaindb.name" . }}
@@ -10,12 +13,14 @@ kind: ServiceAccount
 metadata:
   name: {{ $name }}-certs
   labels: {{- include "keychaindb.labels" . | nindent 4 }}
+  annotations: { argocd.argoproj.io/sync-wave: "-1" }
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}-certs
   labels: {{- include "keychaindb.labels" . | nindent 4 }}
+  annotations: { argocd.argoproj.io/sync-wave: "-1" }
 rules:
   - apiGroups: [""]
     resources: [secrets]
@@ -27,6 +32,7 @@ kind: RoleBinding
 metadata:
   name: {{ $name }}-certs
   labels: {{- include "keychaindb.labels" . | nindent 4 }}
+  annotations: { argocd.argoproj.io/sync-wave: "-1" }
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-certs }
 subjects:
   - { kind: ServiceAccount, name: {{ $name }}-certs }
@@ -37,6 +43,10 @@ metadata:
   # A job can't be changed, so other values give another job.
   name: {{ $name }}-certs-{{ sha256sum $job | trunc 8 }}
   labels: {{- include "keychaindb.labels" . | nindent 4 }}
+  annotations:
+    argocd.argoproj.io/hook: Sync
+    argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
+    argocd.argoproj.io/sync-wave: "-1"
 spec: {{- $job | nindent 2 }}
 ---
 apiVersion: batch/v1
@@ -62,7 +72,7 @@ template:
     restartPolicy: Never
     containers:
       - name: certs
-        {{- include "keychaindb.container" . | nindent 8 }}
+        {{- include "keychaindb.jobContainer" . | nindent 8 }}
         args:
           - cert-secrets
           - --ca-secret={{ $name }}-ca

@@ -21,6 +21,13 @@
   {{- end }}
 {{- end }}
 
+{{- /* A change that runs no job only warns. */}}
+{{- if or (include "keychaindb.leaving" .) (not (include "keychaindb.seesCluster" .)) }}
+  {{- with include "keychaindb.oldImageWarning" . }}
+    {{- fail . }}
+  {{- end }}
+{{- end }}
+
 {{- if and .Values.auth.certificateOptional (not .Values.auth.enabled) }}
   {{- fail "auth.certificateOptional needs auth.enabled, or everybody could read and write all keys" }}
 {{- else if and .Values.auth.users (not .Values.auth.enabled) }}

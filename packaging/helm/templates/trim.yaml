@@ -46,7 +46,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: trim
-          {{- include "keychaindb.container" $ | nindent 10 }}
+          {{- include "keychaindb.jobContainer" $ | nindent 10 }}
           args:
             - member
             - trim
@@ -56,6 +56,9 @@ spec:
             {{- if not (and (eq $job "upgrade") $isServing) }}
             - --if-running
             {{- end }}
+          # Before the change, this lists the present members. If some must leave, the job needs an answer.
+          envFrom:
+            - configMapRef: { name: {{ $name }}, optional: true }
           env: {{- include "keychaindb.clientEnv" (dict "host" (join ":7400," $hosts) "file" (ternary (print $name "-0") "tls" $tls.perPod)) | nindent 12 }}
           resources:
             requests: { cpu: 100m, memory: 128Mi }
