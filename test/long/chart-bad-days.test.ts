@@ -5,6 +5,7 @@ import { built } from '../support/release-builds.js';
 import {
   follow,
   type Namespace,
+  nothingIsLost,
   onOneNode,
   run,
   type Steps,
@@ -110,6 +111,32 @@ async function shrinksOlderImage(t: Test, store: Namespace): Promise<void> {
   await restart(store);
 }
 
+/** The release has three members. */
+async function survivesWrongShrinking(t: Test, store: Namespace): Promise<void> {
+  await startWriter(store);
+  const notes = await store.upgrade('--set members=1 --no-hooks');
+  await Promise.all([1, 2].map((i) => store.pod(`keychaindb-${i}`).ended));
+  await t.rejects(follow(store, notes), /member trim/, 'the notes delete no volume of a voter');
+  await store.shell('helm rollback keychaindb');
+  await store.settled(3);
+
+  await store.upgrade("--set 'extraArgs={--history-age=soon}'");
+  await store.shell('kubectl delete pod -l app.kubernetes.io/name=keychaindb');
+  await t.rejects(store.shell('helm rollback keychaindb 3'), /keychaindb-rollback/);
+  t.match(
+    store.started.map(({ log }) => log).join(),
+    "keychaindb-1, keychaindb-2 can't be removed",
+  );
+  await store.shell(
+    'helm rollback keychaindb 4; kubectl delete pod -l app.kubernetes.io/name=keychaindb',
+  );
+  await store.settled(3);
+  await follow(store, await store.upgrade('--set members=1'));
+  await store.settled(1);
+  t.equal((await store.list('persistentvolumeclaims')).length, 1);
+  await nothingIsLost(t, { store, shop: store });
+}
+
 t.test('the chart on one node', { skip }, async (t) => {
   const inNamespace = await onOneNode(t);
   await Promise.all([
@@ -133,6 +160,9 @@ t.test('the chart on one node', { skip }, async (t) => {
       await follow(store, await store.upgrade('--set spread.nodes=preferred'));
       await store.settled(3);
       await t.resolves(store.shell('kubectl exec keychaindb-0 -- touch /tmp/file'));
+      await t.test('shrinking without hooks, or while all are down, loses nothing', (t) =>
+        survivesWrongShrinking(t, store),
+      );
     }),
     inNamespace('pinned', 'servers of 0.4.0 are removed with jobImage', shrinksOlderImage),
   ]);

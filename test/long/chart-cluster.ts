@@ -328,9 +328,10 @@ async function nothingIsDisturbed(t: Test, { store, shop }: Places): Promise<voi
   );
 }
 
-/** Runs the deletions that Helm has printed. */
+/** Runs the deletions that Helm has printed, and the checks before them. */
 export async function follow(store: Namespace, advice: string): Promise<void> {
-  for (const line of advice.match(/(?<=^ +)kubectl delete .*/gm) ?? []) await store.shell(line);
+  for (const line of advice.match(/(?<=^ +)kubectl (delete .*|.*(?= &&$))/gm) ?? [])
+    await store.shell(line);
 }
 
 export type Steps = Readonly<Record<string, (t: Test, places: Places) => Promise<void>>>;
