@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import {
   existsSync,
@@ -28,7 +29,7 @@ const nothingAmiss = { wrong: [], refused: [] };
 
 /** The data of s1 is in a table. @param largeValues of 100 KB each, beside the keys of the model */
 async function filled(t: Test, options: ServersOptions, largeValues = 0) {
-  const cluster = await Lab.found({ ...options, dir: t.testdir() });
+  const cluster = await Lab.found(options);
   t.teardown(() => cluster.stop());
   const [model, s1] = [new Model(), cluster.named('s1')];
   await model.change(s1, new SeededRandom(1), 40);
@@ -42,26 +43,25 @@ async function filled(t: Test, options: ServersOptions, largeValues = 0) {
   return { cluster, model, s1 };
 }
 
-function fileOf({ dataDir }: LabProcess, role: string, part: string): string {
+function filesOf({ dataDir }: LabProcess, role: string, part: string): readonly string[] {
   const store = join(dataDir, role, 'store');
-  return join(
-    store,
-    readdirSync(store)
-      .sort()
-      .find((name) => name.includes(part)) ?? '',
-  );
+  return readdirSync(store).flatMap((name) => (name.includes(part) ? join(store, name) : []));
 }
 
 function cutManifest(server: LabProcess, role: string): void {
-  const file = fileOf(server, role, 'MANIFEST');
-  truncateSync(file, statSync(file).size - 3);
+  for (const file of filesOf(server, role, 'MANIFEST')) truncateSync(file, statSync(file).size - 3);
 }
 
+/** A kill during a compaction of RocksDB leaves the data in two tables, and either may be the one that counts. */
 function flipInTable(server: LabProcess, at = 2_000): void {
-  const file = fileOf(server, 'node', '.sst');
-  const bytes = readFileSync(file);
-  bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
-  writeFileSync(file, bytes);
+  const holdsData = (file: string): boolean => statSync(file).size > Math.max(at, 50_000);
+  const tables = filesOf(server, 'node', '.sst').filter(holdsData);
+  assert.notEqual(tables.length, 0);
+  for (const file of tables) {
+    const bytes = readFileSync(file);
+    bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
+    writeFileSync(file, bytes);
+  }
 }
 
 for (const [members, id, founding] of [
