@@ -2,7 +2,7 @@
 #   docker compose -f packaging/docker/compose.yaml up -d --build
 #   docker compose -f packaging/docker/compose.yaml cp s1:/certs .
 #   keychaindb status --endpoints 127.0.0.1:7401 --cacert certs/ca.crt --cert certs/admin.crt --key certs/admin.key
-# The servers share one volume with all keys, also that of the CA. For separate machines see docs/security.md.
+# The servers share one volume with all keys, also that of the CA. For separate machines see docs/deploy.md.
 x-container: &container
   image: keychaindb:0.5.0
   pull_policy: never

@@ -57,7 +57,7 @@ async function mustServe(
     // Node imports no global package.
     if (command === 'keychaindb') return;
     writeFileSync(join(cwd, 'example.mjs'), example.replace('127.0.0.1:7400', grpc));
-    t.equal(run('node example.mjs'), 'hello\n', 'the example of the README');
+    t.equal(run('node example.mjs'), "{ text: 'hello' }\n", 'the example of the README');
   } finally {
     if (child.exitCode === null) process.kill(-(child.pid ?? Number.NaN), 'SIGINT');
     await closed;
