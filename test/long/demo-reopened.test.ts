@@ -28,5 +28,7 @@ for (const [name, optionsOf] of Object.entries(formerDemos)) {
       t.ok(argv.includes('--cluster'));
       t.ok(await lab.clientOf(id).get('greeting'), id);
     }
+    // tap removes the directory before the teardown, and fails if a server still writes there.
+    await lab.stop();
   });
 }
