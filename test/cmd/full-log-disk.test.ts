@@ -3,6 +3,7 @@ import { closeSync, existsSync, openSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import type { ReadyNotice } from '../../src/cmd/terminal/process.js';
+import { testDir } from '../support/test-dir.js';
 
 const main = fileURLToPath(new URL('../../src/cmd/main.js', import.meta.url));
 
@@ -12,7 +13,7 @@ t.test('a process whose log can not be written goes on, and counts the lines', a
   const full = openSync('/dev/full', 'w');
   t.teardown(() => closeSync(full));
   const free = '127.0.0.1:0';
-  const at = ['--listen', free, '--http', free, '--data-dir', t.testdir()];
+  const at = ['--listen', free, '--http', free, '--data-dir', testDir(t)];
   const founds = ['--initial-cluster', 'c1=127.0.0.1:1'];
   const child = spawn(process.execPath, [main, 'coordinator', '--id', 'c1', ...at, ...founds], {
     stdio: ['ignore', 'ignore', full, 'ipc'],

@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
+import { testDir } from '../support/test-dir.js';
 
 const main = fileURLToPath(new URL('../../src/cmd/main.js', import.meta.url));
 
@@ -8,7 +9,7 @@ t.test(
   'a terminal that closes ends a process in order, and SIGUSR1 opens no debugger',
   async (t) => {
     const free = '127.0.0.1:0';
-    const at = ['--listen', free, '--http', free, '--data-dir', t.testdir()];
+    const at = ['--listen', free, '--http', free, '--data-dir', testDir(t)];
     const founds = ['--initial-cluster', 'c1=127.0.0.1:1'];
     const child = spawn(process.execPath, [main, 'coordinator', '--id', 'c1', ...at, ...founds], {
       stdio: ['ignore', 'ignore', 'pipe'],

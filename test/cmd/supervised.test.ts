@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { testDir } from '../support/test-dir.js';
 
 function evaluated(script: string, env: NodeJS.ProcessEnv): string {
   const options = {
@@ -13,7 +14,7 @@ function evaluated(script: string, env: NodeJS.ProcessEnv): string {
 }
 
 t.test('a process notifies systemd, if that waits for it', async (t) => {
-  const dir = t.testdir({ 'systemd-notify': '#!/bin/sh\necho "$@" > "$0.args"' });
+  const dir = testDir(t, { 'systemd-notify': '#!/bin/sh\necho "$@" > "$0.args"' });
   const args = join(dir, 'systemd-notify.args');
   chmodSync(join(dir, 'systemd-notify'), 0o755);
   const script = `(await import('./terminal/process.js')).notifySystemd({ warn: console.log })`;

@@ -15,10 +15,11 @@ import { LogFolder } from '../../tools/log/folder.js';
 import { runCommand } from '../support/commands.js';
 import { clientFor, startLab } from '../support/labs.js';
 import { refusal } from '../support/refusal.js';
+import { testDir } from '../support/test-dir.js';
 
 /* All data of a cluster is saved while clients write, and restored on other addresses. */
 
-const dir = t.testdir({ password: 'secret', other: 'other' });
+const dir = testDir(t, { password: 'secret', other: 'other' });
 const file = join(dir, 'backup');
 const lab = await startLab(t, { servers: 1 });
 const endpoint = lab.of('proxy')[0]?.grpc ?? '';

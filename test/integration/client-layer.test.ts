@@ -9,6 +9,7 @@ import { until } from '../../tools/lab/base/until.js';
 import { runProgram } from '../support/commands.js';
 import { clientFor, enableUsers } from '../support/labs.js';
 import { refusal } from '../support/refusal.js';
+import { testDir } from '../support/test-dir.js';
 
 const server = await startTestServer();
 t.teardown(server.stop);
@@ -168,7 +169,7 @@ t.test('a watch has the writes that follow the call, before its loop begins', as
 t.test(
   'a test server leaves nothing behind, even if its process forgets it or is killed',
   async (t) => {
-    const TMPDIR = t.testdir();
+    const TMPDIR = testDir(t);
     const start = `const { startTestServer } = await import('keychaindb/testing'); console.log((await startTestServer()).endpoints[0]);`;
     for (const end of ['', 'process.kill(process.pid, 9)']) {
       const { stdout } = await runProgram(

@@ -12,6 +12,7 @@ import { program } from '../../src/cmd/program.js';
 import { until } from '../../tools/lab/base/until.js';
 import { isRunning, Lab } from '../../tools/lab/processes/cluster.js';
 import { runCommand } from '../support/commands.js';
+import { testDir } from '../support/test-dir.js';
 
 /* The demo recognizes another demo, or another program, by /proc. */
 const hasProc = existsSync('/proc/self/cmdline');
@@ -176,7 +177,7 @@ t.test('a demo passes on every flag that its processes take', async (t) => {
     '0.1',
   ];
   const flags = parsed('demo', [...given, '--grpc-port', '0', '--base-port', '0']);
-  const [server] = await plan(flags as DemoFlags, t.testdir());
+  const [server] = await plan(flags as DemoFlags, testDir(t));
   const taken = parsed('server', server?.argv.slice(3) ?? []);
   const known = program().commands.find((each) => each.name() === 'server')?.options ?? [];
   const shared = known.map((option) => option.attributeName()).filter((name) => name in flags);

@@ -9,8 +9,9 @@ import t from 'tap';
 import { until } from '../../tools/lab/base/until.js';
 import { restoreInto, runVerb } from '../../tools/lab/processes/restored.js';
 import { planLab, startLab } from '../support/labs.js';
+import { testDir } from '../support/test-dir.js';
 
-const bin = t.testdir({ 'systemd-notify': '#!/bin/sh\necho "$@" > "$NOTIFY_SOCKET"' });
+const bin = testDir(t, { 'systemd-notify': '#!/bin/sh\necho "$@" > "$NOTIFY_SOCKET"' });
 chmodSync(join(bin, 'systemd-notify'), 0o755);
 const lab = await planLab(t, { env: { PATH: [bin, process.env['PATH']].join(delimiter) } });
 lab.named('s3').flags = ['--workers=2'];

@@ -4,10 +4,11 @@ import type { KeychainClient } from '../../src/client/client.js';
 import { until } from '../../tools/lab/base/until.js';
 import { restoredLab, runVerb } from '../../tools/lab/processes/restored.js';
 import { startLab } from '../support/labs.js';
+import { testDir } from '../support/test-dir.js';
 
 /* A large deletion names only its range in the log. Every reader of the log still finds its keys. */
 
-const dir = t.testdir();
+const dir = testDir(t);
 const file = join(dir, 'backup');
 const lab = await startLab(t, { servers: 1 });
 const { id: server = '', grpc = '', dataDir = '' } = lab.processes[0] ?? {};

@@ -13,6 +13,7 @@ import { runProgram } from '../support/commands.js';
 import { enableUsers, patientFlags, startLab } from '../support/labs.js';
 import { commandsOf, documentAt, samplesOf } from '../support/manual-pages.js';
 import { needs } from '../support/programs.js';
+import { testDir } from '../support/test-dir.js';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const readme = documentAt('README.md');
@@ -190,7 +191,7 @@ function demoOfExamples(): Promise<Lab> {
 
 t.test('the example programs run', async (t) => {
   const lab = await demoOfExamples();
-  const dir = t.testdir();
+  const dir = testDir(t);
   const typed = samplesOf(documentAt('docs/typescript.md'))[0]?.text ?? '';
   const options = { target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.ES2022 };
   const prints = async (command: string, file: string, text: string): Promise<string> => {

@@ -10,6 +10,7 @@ import { wordsOf } from '../../src/cmd/shell/words.js';
 import { main } from '../../tools/lab/processes/cluster.js';
 import { startLab } from '../support/labs.js';
 import { needs } from '../support/programs.js';
+import { testDir } from '../support/test-dir.js';
 
 t.test('a line is split as in a POSIX shell', async (t) => {
   const cases: readonly (readonly [string, ...string[]])[] = [
@@ -48,7 +49,7 @@ t.test('Tab completes verbs, flags, their values and keys', async (t) => {
 });
 
 t.test('only the user can read the history', async (t) => {
-  const file = historyFile({ XDG_STATE_HOME: t.testdir() });
+  const file = historyFile({ XDG_STATE_HOME: testDir(t) });
   t.same(readHistory(file), []);
   writeHistory(file, ['newest', 'oldest']);
   t.same(readHistory(file), ['newest', 'oldest']);
@@ -88,7 +89,7 @@ function talk(
 
 t.test('a shell', async (t) => {
   const lab = await startLab(t, { servers: 1 });
-  const home = t.testdir();
+  const home = testDir(t);
   const env = {
     ...process.env,
     KEYCHAINDB_ENDPOINTS: lab.of('proxy')[0]?.grpc,

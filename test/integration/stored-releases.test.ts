@@ -10,6 +10,7 @@ import { restoreInto, runVerb } from '../../tools/lab/processes/restored.js';
 import { planLab } from '../support/labs.js';
 import { restoreServer, serverIn, startServer } from '../support/lone-server.js';
 import { releases } from '../support/release-builds.js';
+import { testDir } from '../support/test-dir.js';
 
 const root = fileURLToPath(new URL('../../../test/fixtures', import.meta.url));
 const versions = readdirSync(root).filter((name) => existsSync(join(root, name, 'server-1')));
@@ -35,7 +36,7 @@ t.test('the releases since 0.3.0 have fixtures', async (t) =>
 
 for (const version of versions) {
   t.test(`a server of ${version} opens with its keys, history, lease and users`, async (t) => {
-    const dataDir = join(t.testdir(), 'data');
+    const dataDir = join(testDir(t), 'data');
     cpSync(join(root, version, 'server-1'), dataDir, { recursive: true });
     const connectAs = startServer(t, await serverIn(dataDir));
     await hasAllData(t, connectAs);
@@ -46,7 +47,7 @@ for (const version of versions) {
   });
 
   t.test(`a backup of ${version} restores its keys, lease and users`, async (t) => {
-    const server = await restoreServer(join(root, version, 'backup'), join(t.testdir(), 'data'));
+    const server = await restoreServer(join(root, version, 'backup'), join(testDir(t), 'data'));
     await hasAllData(t, startServer(t, server));
   });
 }
@@ -54,7 +55,7 @@ for (const version of versions) {
 // 0.3.0 has no archive.
 for (const version of versions.slice(1)) {
   t.test(`both timelines of an encrypted archive of ${version} restore`, async (t) => {
-    const [archive, archiveKeyFile] = [t.testdir(), join(root, version, 'archive.key')];
+    const [archive, archiveKeyFile] = [testDir(t), join(root, version, 'archive.key')];
     cpSync(join(root, version, 'archive'), archive, { recursive: true });
     const source = [archive, '--archive-key-file', archiveKeyFile];
     t.match(await runVerb('archive', 'verify', ...source), { stderr: /no damage/ });

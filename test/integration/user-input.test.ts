@@ -10,6 +10,7 @@ import { leaseId } from '../../src/cmd/verbs/lease-verbs.js';
 import { main } from '../../tools/lab/processes/cluster.js';
 import { filled } from '../../tools/log/text.js';
 import { clientFor, startLab } from '../support/labs.js';
+import { testDir } from '../support/test-dir.js';
 
 t.test('a password file means its first line in every encoding, and is never empty', async (t) => {
   const files = {
@@ -17,7 +18,7 @@ t.test('a password file means its first line in every encoding, and is never emp
     utf16: Buffer.from('\ufeffexample\r\n', 'utf16le'),
     empty: '',
   };
-  const dir = t.testdir(files);
+  const dir = testDir(t, files);
   const read = (name: string) => passwordFrom(join(dir, name), '--password-file', 'u');
   t.same([await read('bom'), await read('utf16')], ['example', 'example']);
   await t.rejects(read('empty'), /the file is empty/);
@@ -43,7 +44,7 @@ t.test('commands against a server', async (t) => {
   const lab = await startLab(t, { servers: 1 });
   const url = `http://${lab.of('proxy')[0]?.grpc}/`;
   const client = clientFor(t, { endpoints: [url] });
-  const cwd = t.testdir({
+  const cwd = testDir(t, {
     'server.json': '{"id": "s1", "listen": "127.0.0.1:1"}',
     old: '',
     link: t.fixture('symlink', 'old'),
@@ -97,7 +98,7 @@ t.test('what a shell would hand over wrongly is refused by name', async (t) => {
   const lab = await startLab(t, { servers: 1 });
   const client = lab.client();
   const url = `http://${lab.of('proxy')[0]?.grpc}/`;
-  const [cwd, env] = [t.testdir(), { ...process.env, KEYCHAINDB_ENDPOINTS: url }];
+  const [cwd, env] = [testDir(t), { ...process.env, KEYCHAINDB_ENDPOINTS: url }];
   const typed = (line: string) => {
     const program = `keychaindb() { '${process.execPath}' '${main}' "$@"; }`;
     const { stdout, stderr } = spawnSync('bash', ['--norc', '-c', `${program}; ${line}`], {

@@ -14,6 +14,7 @@ import { Lab, type LabOptions, main } from '../../tools/lab/processes/cluster.js
 import { restoredLab } from '../../tools/lab/processes/restored.js';
 import { newestRecordOf } from '../log-tools/support.js';
 import { needs } from '../support/programs.js';
+import { testDir } from '../support/test-dir.js';
 
 /*
  * Each step that `status` offers, followed as it is printed, in the situation in which it is offered. The steps for `version-unknown` and
@@ -237,7 +238,7 @@ t.test('a server that the others cannot reach', { timeout }, async (t) => {
 t.test('a new cluster of separate processes', { timeout }, async (t) => {
   const [port, otherPort] = await freePorts(2);
   const address = `127.0.0.1:${port}`;
-  const operator = new Operator(Lab.around([], t.testdir()), t, address);
+  const operator = new Operator(Lab.around([], testDir(t)), t, address);
   const { lab } = operator;
   const start = (id: string, grpc: string, ...flags: string[]): void => {
     const dataDir = join(lab.dir, id);
@@ -285,7 +286,7 @@ t.test('the last copy is lost', { timeout }, async (t) => {
   await operator.step('store-damaged', /^restore a backup/);
   await lab.kill('node-1');
   await operator.step('last-serving', /lost for good, restore a backup/);
-  const restored = new Operator(await restoredLab(backup, t.testdir(), 1), t);
+  const restored = new Operator(await restoredLab(backup, testDir(t), 1), t);
   restored.sees('restored-1', 'a backup is restored');
   t.match(restored.type('get greeting'), 'hello');
 

@@ -1,6 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import t from 'tap';
 import { needs } from '../support/programs.js';
+import { testDir } from '../support/test-dir.js';
 
 const mayMount = spawnSync('unshare', ['-Urm', 'true']).status === 0;
 const skip = needs('unshare', 'mount').skip || (!mayMount && 'needs user namespaces');
@@ -21,7 +22,7 @@ function fill(cwd: string, dataDir: string): string {
 }
 
 t.test('an archive may fill its own disk, but not that of the data', { skip }, async (t) => {
-  const dir = t.testdir({ disk: {} });
+  const dir = testDir(t, { disk: {} });
   t.match(fill(dir, 'disk'), /^6 .*shares a disk with the data directory/);
   t.match(fill(dir, '.'), /^8 .*ENOSPC.*free space there/, 'no partial file stays');
 });

@@ -16,6 +16,7 @@ import { runVerb } from '../../tools/lab/processes/restored.js';
 import { ControlPlane } from '../../tools/lab/programs/control-plane.js';
 import { urlsOf } from '../../tools/lab/programs/secure-servers.js';
 import { needs, programPath } from '../support/programs.js';
+import { testDir } from '../support/test-dir.js';
 
 const programs = needs('kube-apiserver', 'kubectl');
 const maps = '/api/v1/namespaces/shop/configmaps';
@@ -34,7 +35,7 @@ async function createMaps(plane: ControlPlane): Promise<readonly string[]> {
 }
 
 t.test('Kubernetes outlives the loss of all disks, and a deletion', programs, async (t) => {
-  const dir = t.testdir();
+  const dir = testDir(t);
   const url = join(dir, 'archive');
   useArchiveKey(dir);
   const lab = await planArchived(url, { isSecure: true, flags: ['--detection-ms=5000'] });
@@ -132,7 +133,7 @@ t.test(
   "the manual's procedure brings back a namespace with owners and claims",
   withControllers,
   async (t) => {
-    const dir = t.testdir();
+    const dir = testDir(t);
     const url = join(dir, 'archive');
     useArchiveKey(dir);
     const lab = await planArchived(url, {

@@ -13,9 +13,10 @@ import { until } from '../../tools/lab/base/until.js';
 import { runVerb } from '../../tools/lab/processes/restored.js';
 import { startS3Server } from '../../tools/lab/programs/s3-server.js';
 import { needs, programPath } from '../support/programs.js';
+import { testDir } from '../support/test-dir.js';
 
 t.test('an archive in SeaweedFS', needs('weed'), async (t) => {
-  const dir = t.testdir();
+  const dir = testDir(t);
   const archiveKeyFile = useArchiveKey(dir);
   const s3 = await startS3Server(programPath('weed'));
   t.teardown(() => s3.stop());

@@ -11,8 +11,9 @@ import {
 import type { Lab } from '../../tools/lab/processes/cluster.js';
 import { runVerb } from '../../tools/lab/processes/restored.js';
 import { mainOf, needsHistory } from '../support/release-builds.js';
+import { testDir } from '../support/test-dir.js';
 
-const dir = t.testdir({ short: 'abcd\n' });
+const dir = testDir(t, { short: 'abcd\n' });
 useArchiveKey(dir);
 
 async function keysOf(lab: Lab): Promise<string> {

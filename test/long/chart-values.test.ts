@@ -7,6 +7,7 @@ import t from 'tap';
 import { parseAllDocuments } from 'yaml';
 import { manifest, packaging } from '../../tools/release/chart-files.js';
 import { needs, programPath } from '../support/programs.js';
+import { testDir } from '../support/test-dir.js';
 
 const helm = needs('helm');
 
@@ -178,7 +179,7 @@ t.test(
         },
       ],
     };
-    const cwd = t.testdir({
+    const cwd = testDir(t, {
       'rules.yml': JSON.stringify(all('PrometheusRule')[0].spec),
       'test.yml': JSON.stringify({ rule_files: ['rules.yml'], tests: [test] }),
     });

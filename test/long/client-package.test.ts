@@ -8,6 +8,7 @@ import { noticesOf } from '../../tools/release/notices.js';
 
 const program = `
 import { connect, KeychainError, type KeychainClient } from 'keychaindb-client';
+import { testDir } from '../support/test-dir.js';
 const client: KeychainClient = connect({ endpoints: ['127.0.0.1:7400'] });
 export async function main(): Promise<bigint> {
   const found = await client.get('greeting');
@@ -20,7 +21,7 @@ export async function main(): Promise<bigint> {
 }`;
 
 t.test('the package of the client', async (t) => {
-  const app = t.testdir({ 'new.mts': program, 'old.cts': program });
+  const app = testDir(t, { 'new.mts': program, 'old.cts': program });
   const folder = join(app, 'node_modules/keychaindb-client');
   mkdirSync(folder, { recursive: true });
   await buildClient(folder);
@@ -63,6 +64,6 @@ t.test('the package of the client', async (t) => {
 
 t.test('a bundle is refused if it contains a package with an unknown licence', async (t) => {
   const manifest = JSON.stringify({ name: 'odd', version: '1.0.0', license: 'ODD' });
-  const dir = t.testdir({ node_modules: { odd: { 'package.json': manifest } } });
+  const dir = testDir(t, { node_modules: { odd: { 'package.json': manifest } } });
   t.throws(() => noticesOf([`${dir}/node_modules/odd/index.js`]), /odd: look at its licence, ODD/);
 });

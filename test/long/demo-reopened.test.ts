@@ -3,6 +3,7 @@ import t from 'tap';
 import { Lab, type LabOptions } from '../../tools/lab/processes/cluster.js';
 import { startLab } from '../support/labs.js';
 import { mainOf, needsHistory } from '../support/release-builds.js';
+import { testDir } from '../support/test-dir.js';
 
 const formerDemos: Record<string, () => LabOptions> = {
   'one server': () => ({ servers: 1 }),
@@ -13,7 +14,7 @@ const formerDemos: Record<string, () => LabOptions> = {
 
 for (const [name, optionsOf] of Object.entries(formerDemos)) {
   t.test(`a demo of ${name} opens as three servers`, needsHistory, async (t) => {
-    const dataDir = t.testdir();
+    const dataDir = testDir(t);
     const former = await Lab.start({ ...optionsOf(), dataDir });
     await former
       .client()

@@ -4,6 +4,7 @@ import { freePorts } from '../../src/net/socket/free-ports.js';
 import { jaegerJson } from '../../src/telemetry/jaeger-json.js';
 import { until } from '../../tools/lab/base/until.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
+import { testDir } from '../support/test-dir.js';
 
 interface Span {
   readonly name: string;
@@ -34,7 +35,7 @@ function below(spans: readonly Span[], parent: string): readonly Span[] {
 
 t.test('a real Jaeger has a write through HTTP as one tree of 16 spans', { skip }, async (t) => {
   const [otlpPort = 0, pagePort = 0, grpcPort = 0] = await freePorts(3);
-  const jaeger = await startJaeger({ dir: t.testdir(), env, otlpPort, pagePort, grpcPort });
+  const jaeger = await startJaeger({ dir: testDir(t), env, otlpPort, pagePort, grpcPort });
   t.teardown(() => jaeger.stop());
   const lab = await Lab.start({ servers: 3, args: ['--otlp', jaeger.otlp] });
   t.teardown(() => lab.stop());

@@ -10,11 +10,12 @@ import { writeSampleLog } from '../../tools/lab/samples/sample-log.js';
 import { flipByte } from '../log-tools/support.js';
 import { runCommand } from '../support/commands.js';
 import { startLab } from '../support/labs.js';
+import { testDir } from '../support/test-dir.js';
 import { writeFor } from '../support/writers.js';
 
 /* `keychaindb log …` beside a running cluster, and as a program: exit codes, pipes, streams. */
 
-const root = t.testdir();
+const root = testDir(t);
 
 const run = (...args: readonly string[]) => runCommand(['log', ...args]);
 

@@ -4,6 +4,7 @@ import { makeCerts } from '../../src/cmd/verbs/certs.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
 import { filesOf } from '../../tools/lab/processes/command-lines.js';
 import { runProgram } from '../support/commands.js';
+import { testDir } from '../support/test-dir.js';
 
 const lab = await Lab.plan({ ids: ['db-0', 'db-1', 'db-2'], isSecure: true });
 t.teardown(() => lab.stop());
@@ -43,7 +44,7 @@ t.test('only --if-running succeeds before the cluster exists', async (t) => {
 });
 
 t.test('a wrong certificate does not pass for a cluster that is down', async (t) => {
-  const dir = t.testdir();
+  const dir = testDir(t);
   await makeCerts(['operator/admin'], { dir, days: 1 });
   await makeCerts(['operator/old'], { dir: dirname(ca), days: -0.01 });
   const expired = join(dirname(ca), 'old');

@@ -7,6 +7,7 @@ import { until } from '../../tools/lab/base/until.js';
 import { type Lab, main } from '../../tools/lab/processes/cluster.js';
 import { runCommand as run } from '../support/commands.js';
 import { startLab } from '../support/labs.js';
+import { testDir } from '../support/test-dir.js';
 
 /** The arguments of a process of the lab, with some of them changed. */
 function argsOf(lab: Lab, id: string, changes: Readonly<Record<string, string>> = {}): string[] {
@@ -214,7 +215,7 @@ t.test('a process that cannot take its place says why, and ends', async (t) => {
     t.teardown(() => server.close());
     const address = server.address();
     const used = `127.0.0.1:${typeof address === 'object' ? address?.port : 0}`;
-    const dir = t.testdir();
+    const dir = testDir(t);
     for (const id of ['coordinator-1', 'node-1', 'proxy-1']) {
       const folder: Record<string, string> =
         id === 'proxy-1' ? {} : { '--data-dir': join(dir, id) };

@@ -5,6 +5,7 @@ import { until } from '../../tools/lab/base/until.js';
 import { main } from '../../tools/lab/processes/cluster.js';
 import { runCommand as run } from '../support/commands.js';
 import { startLab } from '../support/labs.js';
+import { testDir } from '../support/test-dir.js';
 import { type CollectedSpan, startCollector } from '../telemetry/collector.js';
 
 /* The spans that the processes of a real demo export, as a collector with OpenTelemetry's own definitions reads them. */
@@ -332,7 +333,7 @@ for (const port of ports) {
 t.test(
   'demo --jaeger starts what is called jaeger, and links to the trace of a first write',
   async (t) => {
-    const dir = t.testdir({ jaeger: standIn, 'package.json': '{}' });
+    const dir = testDir(t, { jaeger: standIn, 'package.json': '{}' });
     await chmod(`${dir}/jaeger`, 0o755);
     const args = ['demo', '--jaeger', '--json', '--data-dir', `${dir}/data`, '--nodes', '1'];
     const ports = [
@@ -370,7 +371,7 @@ t.test(
 
 t.test('demo --jaeger says what is missing', async (t) => {
   const env = { PATH: '/nowhere', JAEGER_BIN: undefined };
-  const none = await run(['demo', '--jaeger', '--data-dir', t.testdir()], { env });
+  const none = await run(['demo', '--jaeger', '--data-dir', testDir(t)], { env });
   t.equal(none.code, 2);
   t.match(none.stderr, /there is no `jaeger`.*JAEGER_BIN/);
 });
