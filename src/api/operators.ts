@@ -16,6 +16,11 @@ import type { AuditLog } from '../telemetry/audit-log.js';
 /** Milliseconds that the nodes may take to identify the caller. Clients wait 1.5 s for the whole call (retry/cluster-verbs.ts). */
 const timeoutMs = 1_000;
 
+const polledPaths: readonly string[] = [
+  TelemetryService.getTrace.path,
+  TelemetryService.getLoad.path,
+];
+
 /** Keeps the verbs of operators for operators. Coordinators know no users, so the proxy asks a node. */
 export class Operators implements OperatorCheck {
   readonly #proxy: Pick<ProxyHandle, 'execute' | 'state' | 'logins'>;
@@ -41,8 +46,8 @@ export class Operators implements OperatorCheck {
       this.#report({ ...caller, reason: KeychainError.from(thrown).reason });
       throw thrown;
     }
-    // The console asks for traces again and again: without a name these lines would tell nothing.
-    if (caller.user === '' && path === TelemetryService.getTrace.path) return;
+    // The console asks for traces and the load again and again: without a name these lines would tell nothing.
+    if (caller.user === '' && polledPaths.includes(path)) return;
     this.#report({ ...caller, reason: '' });
   }
 

@@ -22,7 +22,7 @@ import type { ProxyWatches } from '../proxy/watches.js';
 import type { ClusterVerbs } from '../retry/cluster-verbs.js';
 import { type Definition, type Method, stream, unary } from '../rpc/method.js';
 import { OperationStream, proxyPolicy } from '../rpc/operation-stream.js';
-import { executeWithin, operationMethods } from '../rpc/operations.js';
+import { type Edge, executeWithin, operationMethods } from '../rpc/operations.js';
 import type { ResponseBudget } from '../rpc/response-budget.js';
 import type { Channel, ChannelHandler } from '../wire/channel.js';
 import { errorResult } from '../wire/operation-error.js';
@@ -42,7 +42,7 @@ export function kvMethods({ proxy, watches, clock, limits }: ApiParts): readonly
   return [
     ...operationMethods(proxy, limits),
     stream({ ...KVService.session, requestDeserialize: decodeOperations }, (call, channel) =>
-      acceptSession(proxy, clock, call.connection.budget, channel),
+      acceptSession(proxy, clock, call.connection.budget, channel, call),
     ),
     stream({ ...KVService.watch, requestDeserialize: decodeWatches }, (_call, channel) =>
       watches.accept(channel),
@@ -75,6 +75,7 @@ export function acceptSession(
   clock: Clock,
   budget: ResponseBudget,
   channel: Channel<SessionResponse>,
+  edge?: Edge,
 ): OperationStream {
   /** Frees the memory of each large result that has not left yet. */
   const held = new Map<OperationResult, Cancel>();
@@ -82,9 +83,9 @@ export function acceptSession(
     // Clients that open the stream with a token need not repeat it.
     const { token = channel.token } = given;
     const asked = token === given.token ? given : { ...given, token };
-    if (!showsValues(asked.operation)) return proxy.execute(asked).then(answer);
+    if (!showsValues(asked.operation)) return proxy.execute(asked, edge).then(answer);
     const caller = new SessionCaller(channel);
-    return executeWithin(budget, caller, proxy, asked).then(
+    return executeWithin(budget, caller, proxy, asked, edge).then(
       (result) => {
         if (caller.onGone !== undefined) held.set(result, caller.onGone);
         answer(result);

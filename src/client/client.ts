@@ -59,7 +59,7 @@ export type {
   TxnResponse,
   TxnResult,
 } from '../gen/keychaindb/v1/kv.js';
-export type { GetTraceResponse, Span } from '../gen/keychaindb/v1/telemetry.js';
+export type { GetLoadResponse, GetTraceResponse, Span } from '../gen/keychaindb/v1/telemetry.js';
 export type * from '../locks/lock-client.js';
 export type * from './keychain-client.js';
 

@@ -30,7 +30,11 @@ import type {
   RevokeLeaseResponse,
   TxnResponse,
 } from '../gen/keychaindb/v1/kv.js';
-import type { GetTraceResponse, SetLogLevelResponse } from '../gen/keychaindb/v1/telemetry.js';
+import type {
+  GetLoadResponse,
+  GetTraceResponse,
+  SetLogLevelResponse,
+} from '../gen/keychaindb/v1/telemetry.js';
 import type { HeldLease, LockClient } from '../locks/lock-client.js';
 
 /** PEM text, or paths of files in PEM. Files are read again for each connection, so certificates can be replaced at any time. */
@@ -390,6 +394,8 @@ export interface KeychainClient extends AsyncDisposable {
    * `silent`: the processes that could not be asked.
    */
   trace(trace: string | number, options?: OperationOptions): Promise<GetTraceResponse>;
+  /** The heaviest clients and prefixes of the last minute, of each server. `silent`: the servers that did not answer. */
+  load(options?: OperationOptions): Promise<GetLoadResponse>;
   /** Changes the log level of a process; without a name, of the proxy that answers. Resolves to the previous level. */
   setLogLevel(
     level: string,

@@ -356,7 +356,9 @@ export function chainMethods(
   };
 }
 
-export function telemetryMethods(operations: Operations): Methods<'trace' | 'setLogLevel'> {
+export function telemetryMethods(
+  operations: Operations,
+): Methods<'trace' | 'load' | 'setLogLevel'> {
   return {
     async trace(trace, options) {
       const isId = typeof trace === 'string';
@@ -370,6 +372,7 @@ export function telemetryMethods(operations: Operations): Methods<'trace' | 'set
         options,
       );
     },
+    load: (options) => operations.call(TelemetryService.getLoad, {}, options),
     async setLogLevel(level, process = '', options = {}) {
       checkedSize(SetLogLevelRequest, { level, process });
       return operations.call(TelemetryService.setLogLevel, { level, process }, options);

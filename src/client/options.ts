@@ -105,6 +105,7 @@ export const clientSignatures: Signatures<Omit<KeychainClient, 'json' | 'text'>>
   recoverChain: call(['id', 'lostIds'], 'expectedEpoch'),
   chooseCopy: call(['id'], 'expectedEpoch'),
   trace: call(['trace']),
+  load: call([]),
   setLogLevel: call(['level', 'process']),
 };
 

@@ -38,6 +38,7 @@ import { get, history, ls, watch } from './verbs/read-verbs.js';
 import { recover } from './verbs/recover-verb.js';
 import { snapshot } from './verbs/snapshot-verbs.js';
 import { endpoint, status, wait } from './verbs/status.js';
+import { top } from './verbs/top-verb.js';
 import { logLevel, trace } from './verbs/trace-verbs.js';
 import { undo } from './verbs/undo-verb.js';
 import { append, cas, compact, del, incr, put, txn } from './verbs/write-verbs.js';
@@ -213,7 +214,7 @@ const commands: Readonly<Record<string, readonly CommandSpec[]>> = {
   'Users and certificates:': [user, role, auth, certs, certSecrets],
   'Backups and data:': [undo, compact, move, importVerb, exportVerb, snapshot, archive],
   'Cluster:': [status, wait, recover, chain, cluster, member, endpoint],
-  'Diagnosis:': [trace, logLevel, log, check],
+  'Diagnosis:': [top, trace, logLevel, log, check],
   'Other:': [
     shell(program),
     command('version', {

@@ -119,21 +119,22 @@ export class EtcdCall {
     const isPage = verb === 'range';
     const ownMs = isPage ? timeoutOf(this.leftMs) : this.#until - clock.monotonic();
     const operation = askedOf(verb, request);
-    const { result, withheldBytes } = await handler.execute({
+    const asked = {
       id: 0,
       timeoutMs: Math.max(1, Math.round(Math.min(ownMs, withinMs))),
       trace: this.#origin?.trace ?? noBytes,
       token: this.token,
       operation,
       valueBytesMax: isRead(operation) ? this.memory?.valueBytesMax : undefined,
-    });
+    };
+    const { result, withheldBytes } = await handler.execute(asked, this.#origin);
     if (withheldBytes !== undefined) throw new LacksMemory(withheldBytes);
     const response = responseTo(verb, result);
     if (response !== undefined) return response;
     const error = failureOf(result);
     const substitute =
       error.reason === 'BAD_REQUEST' &&
-      onOlderNode((other, asked) => this.run(other, asked, withinMs), operation);
+      onOlderNode((other, request) => this.run(other, request, withinMs), operation);
     if (!substitute) throw error;
     return substitute as Promise<ResponseOf<V>>;
   }

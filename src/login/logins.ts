@@ -3,9 +3,9 @@ import type { Clock } from '../base/clock.js';
 import { deadlineMsDefault } from '../base/limits.js';
 import type { Random } from '../base/random.js';
 import { whyNotCertified } from '../data/login.js';
-import type { Operation, OperationResult, WatchStart } from '../gen/keychaindb/v1/kv.js';
+import type { KeyChange, Operation, OperationResult, WatchStart } from '../gen/keychaindb/v1/kv.js';
 import type { OpenWatch, ResumingWatches, WatchReader } from '../retry/watches.js';
-import { callerWaits } from '../rpc/call.js';
+import { type Call, callerWaits } from '../rpc/call.js';
 import { certifiedUser } from '../rpc/certified-user.js';
 import type { Edge } from '../rpc/operations.js';
 import { errorResult } from '../wire/operation-error.js';
@@ -19,10 +19,23 @@ import { hasSecret, Secrets } from './secrets.js';
  */
 export type Resend = (result: OperationResult) => Promise<Operation | OperationResult> | undefined;
 
+/** Counts what the routing does not see: the time for passwords, and the changes for watches. */
+export interface LoginsMeter {
+  answered(
+    call: Call,
+    asked: Operation,
+    result: OperationResult['result'],
+    ms: number,
+    now: number,
+  ): void;
+  told(start: WatchStart, changes: readonly KeyChange[]): void;
+}
+
 export interface LoginsOptions extends Pick<CertifiedUsersOptions, 'namesUsers'> {
   readonly clock: Clock;
   readonly random: Random;
   readonly audit: Audit | undefined;
+  readonly meter?: LoginsMeter | undefined;
   /** Takes an operation to a node as it is. */
   route(operation: Operation, edge: Edge, resend?: Resend): Promise<OperationResult>;
 }
@@ -48,7 +61,7 @@ export class Logins {
   }
 
   execute(asked: Operation, edge: Edge): Promise<OperationResult> {
-    if (hasSecret(asked.operation)) return this.#secrets.run(asked, callerWaits(asked));
+    if (hasSecret(asked.operation)) return this.#withSecret(asked, edge);
     const claimed = whyNotCertified(asked);
     if (claimed === undefined) return this.#asCaller(asked, edge);
     this.#options.audit?.answered(asked, claimed.reason);
@@ -56,10 +69,13 @@ export class Logins {
   }
 
   watch(watches: Pick<ResumingWatches, 'open'>, start: WatchStart, reader: WatchReader): OpenWatch {
-    const { audit } = this.#options;
+    const { audit, meter } = this.#options;
     const audited: WatchReader = {
       isFull: (changes) => reader.isFull(changes),
-      tell: (changes, revision) => reader.tell(changes, revision),
+      tell: (changes, revision) => {
+        meter?.told(start, changes);
+        reader.tell(changes, revision);
+      },
       refuse: (error) => {
         audit?.watchEnded(start.token, error.reason);
         reader.refuse(error);
@@ -81,6 +97,16 @@ export class Logins {
   /** Call this with the result of every routed operation. */
   observe(result: OperationResult): void {
     this.needsUsers = needsUsersBy(result) ?? this.needsUsers;
+  }
+
+  async #withSecret(asked: Operation, edge: Edge): Promise<OperationResult> {
+    const { clock, meter } = this.#options;
+    const call = typeof edge === 'string' ? undefined : edge;
+    const beganAt = clock.monotonic();
+    const result = await this.#secrets.run(asked, callerWaits(asked));
+    const now = clock.monotonic();
+    if (call !== undefined) meter?.answered(call, asked, result.result, now - beganAt, now);
+    return result;
   }
 
   #asCaller(asked: Operation, edge: Edge): Promise<OperationResult> {

@@ -149,6 +149,7 @@ class RunningProxy implements ProxyHandle {
       clock,
       random: options.random,
       audit: options.telemetry?.audit,
+      meter: options.telemetry?.clients,
       namesUsers: options.certificateNamesUser,
       route: (operation, edge, resend) => this.#route(operation, edge, resend),
     });

@@ -1,5 +1,6 @@
 import { merge, type Observable, Subject, switchMap, take, tap } from 'rxjs';
 import { reasonStatus } from '../base/errors.js';
+import { LineLimit } from '../base/line-limit.js';
 import type { Random } from '../base/random.js';
 import { isRead, keysOf, revisionIn, verbOf } from '../data/lookup.js';
 import type { Events } from '../flow/loop.js';
@@ -13,6 +14,7 @@ import { type Instance, type Span, SpanKind, type SpanSink, spanOf } from '../te
 import { FreshIds } from '../telemetry/span-ids.js';
 import { keysText, requestAttributes } from '../telemetry/write-spans.js';
 import { contextOf, isSampled, parentIdOf, traceIdOf } from '../wire/trace-context.js';
+import type { ClientMeter, RequestFields } from './client-meter.js';
 import { attemptTrace } from './routing/core.js';
 import type { Attempt, Pending, ProxyEvent, ProxyInput } from './routing/state.js';
 
@@ -40,6 +42,8 @@ export interface ProxyTelemetry {
   ) => void;
   /** Absent: no audit log is written. */
   readonly audit?: Audit;
+  /** Absent: clients are not counted. */
+  readonly clients?: ClientMeter;
   /** Told of a write that failed or was slow. */
   readonly noted: (write: NotedWrite) => void;
 }
@@ -50,6 +54,8 @@ export interface NotedWrite {
   readonly milliseconds: number;
   /** '' if the write was only slow. */
   readonly reason: string;
+  /** Of a slow write of a client. */
+  readonly request?: RequestFields;
   /** Failed or slow writes since the last reported one that were not reported. */
   readonly unsaid: number;
 }
@@ -67,13 +73,6 @@ export interface Caller {
   readonly resend?: Resend | undefined;
 }
 
-/**
- * This many failed or slow writes are logged at once, and kept if they weren't sampled; after them, one in so many milliseconds. Keeping
- * one costs a call to every member: more would keep an overloaded cluster slow.
- */
-const notedMax = 10;
-const noteEveryMs = 1_000;
-
 /** The spans of operations at a proxy. */
 export class ProxyTracing {
   readonly #telemetry: ProxyTelemetry;
@@ -82,9 +81,8 @@ export class ProxyTracing {
   /** The attempt that each sampled operation waits for. */
   readonly #open = new Map<Pending, { readonly attempt: Attempt; readonly number: number }>();
   readonly #sampled = new Subject<void>();
-  /** When the reports so far are paid for. */
-  #notedUntil = Number.NEGATIVE_INFINITY;
-  #unsaid = 0;
+  /** For failed or slow writes. Keeping one costs a call to every member: more would keep an overloaded cluster slow. */
+  readonly #notes = new LineLimit();
 
   constructor(telemetry: ProxyTelemetry, random: Random) {
     this.#telemetry = telemetry;
@@ -147,23 +145,27 @@ export class ProxyTracing {
 
   /** An operation is over. Records its span if the operation was sampled, or if it is a write that failed or was slow. */
   answered(caller: Caller, result: OperationResult['result'], now: number): void {
-    const { meter, sink, slowMs } = this.#telemetry;
-    const { operation, beganAt } = caller;
+    const { meter, clients, sink, slowMs } = this.#telemetry;
+    const { operation, edge, beganAt } = caller;
     const verb = verbOf(operation);
     const reason = result?.$case === 'error' ? result.value.reason : '';
     const milliseconds = now - beganAt;
     meter.observe(verb, reasonStatus(reason), reason, milliseconds);
     this.#telemetry.answered(verb, reason, milliseconds, operation.trace);
     this.#telemetry.audit?.answered(operation, reason);
+    if (typeof edge !== 'string') clients?.answered(edge, operation, result, milliseconds, now);
     const isFailed = reason !== '' && reasonStatus(reason) !== 'INVALID_ARGUMENT';
     const isNoted =
-      !isRead(operation.operation) && (isFailed || milliseconds >= slowMs) && this.#mayNote(now);
-    if (isSampled(operation.trace)) {
-      sink.record(this.#span(caller, result, now, operation.trace));
-      if (isNoted) this.#note({ traceId: traceIdOf(operation.trace), verb, milliseconds, reason });
-    } else if (isNoted) {
-      void this.#keep(caller, result, now, { verb, milliseconds, reason });
-    }
+      !isRead(operation.operation) &&
+      (isFailed || milliseconds >= slowMs) &&
+      this.#notes.allows(now);
+    if (isSampled(operation.trace)) sink.record(this.#span(caller, result, now, operation.trace));
+    if (!isNoted) return;
+    const isNamed = milliseconds >= slowMs && typeof edge !== 'string';
+    const request = isNamed ? clients?.describe(edge, operation, result) : undefined;
+    const write = { verb, milliseconds, reason, ...(request && { request }) };
+    if (isSampled(operation.trace)) this.#note({ traceId: traceIdOf(operation.trace), ...write });
+    else void this.#keep(caller, result, now, write);
   }
 
   /** Keeps the trace of a failed or slow write that wasn't sampled: an operator will ask about it. */
@@ -182,17 +184,7 @@ export class ProxyTracing {
   }
 
   #note(write: Omit<NotedWrite, 'unsaid'>): void {
-    this.#telemetry.noted({ ...write, unsaid: this.#unsaid });
-    this.#unsaid = 0;
-  }
-
-  /** May this write be reported? If everything is slow at once, a few reports are enough. */
-  #mayNote(now: number): boolean {
-    const until = Math.max(this.#notedUntil, now) + noteEveryMs;
-    const may = until - now <= notedMax * noteEveryMs;
-    if (may) this.#notedUntil = until;
-    else this.#unsaid += 1;
-    return may;
+    this.#telemetry.noted({ ...write, unsaid: this.#notes.takeUnsaid() });
   }
 
   #span(caller: Caller, result: OperationResult['result'], now: number, context: Uint8Array): Span {
@@ -217,7 +209,7 @@ export class ProxyTracing {
       attributes: {
         'rpc.status_code': code,
         'db.operation.name': verb,
-        'keychaindb.edge': edge,
+        'keychaindb.edge': interfaceOf(edge),
         'keychaindb.attempts': attempts,
         'keychaindb.revision': revisionIn(answer),
         'keychaindb.epoch': answer?.served?.epoch ?? 0,
@@ -260,4 +252,9 @@ export class ProxyTracing {
       }),
     );
   }
+}
+
+function interfaceOf(edge: Edge): string {
+  if (typeof edge === 'string') return edge;
+  return edge.transport === 'http' ? 'http' : 'grpc';
 }

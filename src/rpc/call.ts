@@ -2,6 +2,7 @@ import { noBytes } from '../base/bytes.js';
 import type { Cancel } from '../base/clock.js';
 import type { KeychainError } from '../base/errors.js';
 import { deadlineMsDefault, deadlineMsMax } from '../base/limits.js';
+import type { Asked } from '../data/operation.js';
 import type { Peer } from './identity.js';
 import type { ResponseBudget } from './response-budget.js';
 
@@ -9,6 +10,25 @@ import type { ResponseBudget } from './response-budget.js';
 export interface Connection {
   readonly peer: Peer;
   readonly budget: ResponseBudget;
+}
+
+/** The address of a caller without its port, which differs for each connection. An IPv4 address has its usual form. */
+export function hostOf({ address }: Peer): string {
+  return address.replace(/:\d+$/, '').replace(/^::ffff:(?=\d+\.)/, '');
+}
+
+/** The operations of a call that counts as one request (proxy/client-meter.ts). */
+export interface CallSum {
+  /** Monotonic milliseconds. */
+  readonly beganAt: number;
+  /** The first one that names keys, or else the last one. */
+  asked: Asked | undefined;
+  bytes: number;
+  operationMs: number;
+  /** Of the last one; '': it succeeded. */
+  reason: string;
+  hasSlowWrite: boolean;
+  isOver: boolean;
 }
 
 export type Transport = 'grpc' | 'http' | 'frames' | 'local';
@@ -23,6 +43,9 @@ export abstract class Call {
   trace: Uint8Array = noBytes;
   /** How this end has closed the stream of the call; undefined: it has not. Set by the transport. */
   ending: KeychainError | 'complete' | undefined;
+  sum: CallSum | undefined;
+  /** The transport tells it the bytes of each message of a stream. */
+  onSent: ((bytes: number) => void) | undefined;
   #isGone = false;
   #listeners: Set<() => void> | undefined;
 

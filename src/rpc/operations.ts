@@ -27,13 +27,13 @@ import {
   type Waiter,
 } from './response-budget.js';
 
-/** The interface that an operation came in by. */
-export type Edge = 'grpc' | 'http' | 'session';
+/** Where an operation came in: the call of a client, or only an interface if the process itself asks. */
+export type Edge = Call | 'grpc' | 'http' | 'session';
 
 /** Runs our operations: a proxy, or a node. */
 export interface Executor {
   /** May reject, and throw, with KeychainError. */
-  execute(operation: Operation, edge?: 'grpc' | 'http'): Promise<OperationResult>;
+  execute(operation: Operation, edge?: Edge): Promise<OperationResult>;
 }
 
 /** The unary methods of KV: each is one operation. */
@@ -62,7 +62,7 @@ export function execute(
   operation: Asked,
 ): Promise<OperationResult> {
   const { trace, token, timeoutMs } = call;
-  const edge = call.transport === 'http' ? 'http' : 'grpc';
+  const edge: Edge = call;
   const asked = { id: 0, timeoutMs, trace, operation, token };
   if (!showsValues(operation)) return executor.execute(asked, edge);
   return executeWithin(call.connection.budget, call, executor, asked, edge);
@@ -86,7 +86,7 @@ export function executeWithin(
   caller: Waiter & Pick<Call, 'isGone'>,
   executor: Executor,
   asked: Operation,
-  edge?: 'grpc' | 'http',
+  edge?: Edge,
 ): Promise<OperationResult> {
   const { id, trace, operation, token } = asked;
   const kind = isRead(operation) ? readResult : writeResult;

@@ -142,6 +142,7 @@ const rules: ReadonlyMap<string, Rule> = new Map([
 
   rule(TelemetryService.getTrace, forOperators),
   rule(TelemetryService.setLogLevel, forOperators),
+  rule(TelemetryService.getLoad, { ...forOperators, answerers: ['coordinator', 'node', 'proxy'] }),
 
   rule(KVService.get, forData),
   rule(KVService.range, forData),

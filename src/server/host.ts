@@ -18,6 +18,7 @@ import type { CallMemory } from '../rpc/guard.js';
 import type { Handshake } from '../rpc/handshake.js';
 import type { Network } from '../rpc/network.js';
 import type { AuditLog } from '../telemetry/audit-log.js';
+import type { RecentLoad } from '../telemetry/load.js';
 import type { Logger } from '../telemetry/log.js';
 import type { Metrics } from '../telemetry/metrics.js';
 import type { TelemetrySiblings } from '../telemetry/service.js';
@@ -94,6 +95,7 @@ export interface ProcessTelemetry {
   readonly traces: Traces;
   readonly metrics: Metrics;
   readonly traffic: Traffic;
+  readonly load: RecentLoad;
   readonly wall: WallTime;
   /** Part of the operations that is traced if the caller hasn't decided. */
   readonly ratio: number;

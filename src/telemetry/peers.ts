@@ -1,6 +1,7 @@
 import { KeychainError } from '../base/errors.js';
 import { type DescribeResponse, ServerService } from '../gen/keychaindb/v1/server.js';
 import {
+  type GetLoadResponse,
   type GetTraceRequest,
   type GetTraceResponse,
   type SetLogLevelRequest,
@@ -41,6 +42,25 @@ export class TelemetryPeers {
     return { spans: answers.flatMap(({ spans }) => spans), silent };
   }
 
+  /** Asks each address once: the node and the coordinator of a server may have different ids. */
+  async getLoad(): Promise<GetLoadResponse> {
+    const ids = new Map([...(await this.#addresses())].reverse().map(([id, at]) => [at, id]));
+    const answers = await Promise.all(
+      [...ids].map(([address, process]) =>
+        this.#call(address, TelemetryService.getLoad, {}).catch(
+          (thrown): GetLoadResponse => ({
+            processes: [],
+            silent: [{ process, why: whySilent(thrown) }],
+          }),
+        ),
+      ),
+    );
+    return {
+      processes: answers.flatMap(({ processes }) => processes),
+      silent: answers.flatMap(({ silent }) => silent),
+    };
+  }
+
   async setLogLevel(request: SetLogLevelRequest): Promise<SetLogLevelResponse> {
     const address = (await this.#addresses()).get(request.process);
     if (address === undefined) {
@@ -60,4 +80,9 @@ export class TelemetryPeers {
   #call<In, Out>(address: string, method: Definition<In, Out>, request: In): Promise<Out> {
     return this.#network.call(address, method, request, { timeoutMs: askMs });
   }
+}
+
+function whySilent(thrown: unknown): string {
+  const { message } = KeychainError.from(thrown);
+  return message.includes('UNIMPLEMENTED') ? 'it runs a release before 0.5.0' : message;
 }

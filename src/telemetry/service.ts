@@ -1,6 +1,7 @@
 import { toHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import {
+  type GetLoadResponse,
   type GetTraceRequest,
   type GetTraceResponse,
   type SetLogLevelRequest,
@@ -8,6 +9,7 @@ import {
   TelemetryService,
 } from '../gen/keychaindb/v1/telemetry.js';
 import { type Method, unary } from '../rpc/method.js';
+import { type Load, reportedMax, sumOfLoads } from './load.js';
 import type { Logger } from './log.js';
 import { isLogLevel, type LogLevel, logLevels } from './log-levels.js';
 import type { TelemetryPeers } from './peers.js';
@@ -22,8 +24,10 @@ export interface TelemetryServiceOptions {
   readonly traces: Traces;
   /** Makes spans on request; a node makes them from its hop records. */
   readonly find?: ((request: GetTraceRequest) => Promise<readonly Span[]>) | undefined;
+  /** Set if the process serves clients. */
+  readonly load?: (() => Load) | undefined;
   /** Set at a proxy: the other processes of the cluster. */
-  readonly others?: Pick<TelemetryPeers, 'getTrace' | 'setLogLevel'>;
+  readonly others?: Pick<TelemetryPeers, 'getTrace' | 'getLoad' | 'setLogLevel'>;
   /** Set at a worker: the workers that share its id. */
   readonly siblings?: TelemetrySiblings | undefined;
 }
@@ -33,6 +37,8 @@ export interface TelemetrySiblings {
   spansOf(traceId: string): Promise<readonly Span[]>;
   noted(slowMs: number): Promise<readonly Span[]>;
   setLogLevel(level: LogLevel): Promise<void>;
+  /** Of each process; null: it has not answered. */
+  loads(): Promise<readonly (Load | null)[]>;
 }
 
 /** The service that every process offers. */
@@ -40,7 +46,29 @@ export function telemetryMethods(options: TelemetryServiceOptions): readonly Met
   return [
     unary(TelemetryService.getTrace, (_call, request) => getTrace(options, request)),
     unary(TelemetryService.setLogLevel, (_call, request) => setLogLevel(options, request)),
+    unary(TelemetryService.getLoad, () => getLoad(options)),
   ];
+}
+
+/** A worker finds its own server among the others, too. */
+export async function getLoad(options: TelemetryServiceOptions): Promise<GetLoadResponse> {
+  const [own, elsewhere] = await Promise.all([ownLoad(options), options.others?.getLoad()]);
+  const others = elsewhere?.processes.filter(({ process }) => process !== options.id) ?? [];
+  return {
+    processes: [...own.processes, ...others],
+    silent: [...own.silent, ...(elsewhere?.silent ?? [])],
+  };
+}
+
+async function ownLoad({ id, load, siblings }: TelemetryServiceOptions): Promise<GetLoadResponse> {
+  if (load === undefined) return { processes: [], silent: [] };
+  const loads = (await siblings?.loads().catch(() => [load(), null])) ?? [load()];
+  const answered = loads.filter((each) => each !== null);
+  const worker = { process: `a worker of ${id}`, why: 'it did not answer in time' };
+  return {
+    processes: [{ process: id, ...sumOfLoads(answered, reportedMax) }],
+    silent: answered.length < loads.length ? [worker] : [],
+  };
 }
 
 export async function getTrace(

@@ -88,6 +88,7 @@ export async function startFake(
     traces: tracesOf(backend),
     archive: { timelines: async () => ({ timelines: [] }) },
     recent: async () => recentReport([], [], 0),
+    load: async () => ({ processes: [], silent: [] }),
     servers: async () => [],
     checks: () => proxyChecks(proxy),
     metrics: { text: () => Promise.resolve('') },

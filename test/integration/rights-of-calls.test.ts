@@ -169,6 +169,7 @@ const ofCluster: Readonly<Record<string, Rule>> = {
   takeSnapshot: ['root', {}],
   listTimelines: ['none', {}],
   getTrace: ['root', { entry: { generation: 0, index: 1 } }],
+  getLoad: ['root', {}],
   setLogLevel: ['root', { level: 'info' }],
 };
 

@@ -58,6 +58,7 @@ const handlers = (heard: string[]): { raft: RaftServer; telemetry: TelemetryServ
   },
   telemetry: {
     getTrace: (_call, callback) => callback(null, { spans: [], silent: [] }),
+    getLoad: (_call, callback) => callback(null, { processes: [], silent: [] }),
     setLogLevel: (call, callback) => {
       heard.push(call.request.level);
       callback(null, { process: call.request.process, before: 'info' });

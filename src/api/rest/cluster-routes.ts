@@ -1,4 +1,5 @@
 import { TLSSocket } from 'node:tls';
+import { Type } from '@sinclair/typebox';
 import { endpointOf } from '../../base/address.js';
 import { fromHex, noBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
@@ -7,6 +8,8 @@ import { CoordinatorService as verbs } from '../../gen/keychaindb/v1/coordinator
 import { type GetTraceResponse, TelemetryService } from '../../gen/keychaindb/v1/telemetry.js';
 import { readJsonBody } from '../../net/http/body.js';
 import { type HttpReply, json } from '../../net/http/route.js';
+import { reportedMax } from '../../telemetry/load.js';
+import { topOrders, topReport } from '../../telemetry/top.js';
 import { parseTraceId } from '../../wire/trace-context.js';
 import { badRequest, percentDecoded, textOf, wholeOf } from '../json/fields.js';
 import { membersJson, statusJson } from '../json/json.js';
@@ -199,6 +202,18 @@ export const clusterRoutes: readonly ApiRoute[] = [
       const { id = '' } = await request.body();
       const leader = await request.cluster.transferLeadership(id, request.timeoutMs);
       return json(JSON.stringify({ leader }));
+    },
+  }),
+  route('GET', '/v1/top', {
+    says: 'Show the heaviest clients and prefixes of the last minute',
+    call: TelemetryService.getLoad,
+    query: partial({
+      by: schema.oneOf(...topOrders),
+      limit: Type.Integer({ minimum: 1, maximum: reportedMax }),
+    }),
+    answer: anyObject,
+    async run({ context, query: { by, limit } }) {
+      return json(JSON.stringify(topReport([await context.load()], by, limit)));
     },
   }),
   route('GET', '/v1/traces', {

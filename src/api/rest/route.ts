@@ -9,10 +9,15 @@ import { askedOf, responseTo } from '../../data/lookup.js';
 import type { RequestOf, ResponseOf, Verb } from '../../data/operation.js';
 import type { OperationResult } from '../../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
-import type { GetTraceRequest, GetTraceResponse } from '../../gen/keychaindb/v1/telemetry.js';
+import type {
+  GetLoadResponse,
+  GetTraceRequest,
+  GetTraceResponse,
+} from '../../gen/keychaindb/v1/telemetry.js';
 import { readJsonBody } from '../../net/http/body.js';
 import type { HealthParts } from '../../net/http/health.js';
 import type { HttpCall, HttpReply, Route } from '../../net/http/route.js';
+import type { ClientMeter } from '../../proxy/client-meter.js';
 import type { ClusterVerbs } from '../../retry/cluster-verbs.js';
 import type { ClientWatches, ListedWatch } from '../../retry/watches.js';
 import { traceAskedHeader } from '../../rpc/guard.js';
@@ -35,6 +40,8 @@ export interface RouteContext extends HealthParts {
   readonly traces: TraceReader;
   readonly archive: Pick<ArchiveRelay, 'timelines'>;
   recent(): Promise<RecentReport>;
+  load(): Promise<GetLoadResponse>;
+  readonly meter?: Pick<ClientMeter, 'opened'>;
   /** Empty if the roles run as separate processes. */
   servers(): Promise<readonly { readonly id: string; readonly clientUrls: readonly string[] }[]>;
   /** As in `ChainStatusResponse`. */

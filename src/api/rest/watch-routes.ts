@@ -13,6 +13,7 @@ import {
 } from '../../net/http/route.js';
 import { beginStream, outletOf, sendHeartbeats } from '../../net/http/streamed-answer.js';
 import type { WatchReader } from '../../retry/watches.js';
+import type { Call } from '../../rpc/call.js';
 import { SendWindow } from '../../wire/send-window.js';
 import { byRevision } from '../../wire/watch-parts.js';
 import { badRequest, keyIn, keysIn, wholeOf } from '../json/fields.js';
@@ -107,7 +108,8 @@ function watch({ context, call, query, encodedQuery }: ApiRequest<typeof watchQu
         return;
       }
       const window = new SendWindow(outletOf(response), watches.memory, () => open.resume());
-      const reader = new HttpReader(response, isEvents ? events : lines, window);
+      context.meter?.opened(call);
+      const reader = new HttpReader(response, isEvents ? events : lines, window, call.onSent);
       const open = watches.open(start, reader);
       sendHeartbeats(response, clock, () => reader.progress());
       response.on('close', () => open.close());
@@ -157,10 +159,12 @@ class HttpReader implements WatchReader {
   readonly #response: HttpResponse;
   readonly #format: Format;
   readonly #window: SendWindow;
+  readonly #onSent: Call['onSent'];
   /** The client was sent every change through this revision. */
   #revision = 0;
 
-  constructor(response: HttpResponse, format: Format, window: SendWindow) {
+  constructor(response: HttpResponse, format: Format, window: SendWindow, onSent: Call['onSent']) {
+    this.#onSent = onSent;
     this.#window = window;
     this.#response = response;
     this.#format = format;
@@ -176,6 +180,7 @@ class HttpReader implements WatchReader {
     beginStream(response, format.contentType);
     this.#revision = revision;
     const text = changes.length === 0 ? this.progress() : textOf(format, changes);
+    this.#onSent?.(text.length);
     if (!response.write(text)) this.#window.sent(text.length);
   }
 

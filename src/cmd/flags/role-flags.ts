@@ -231,7 +231,7 @@ export const telemetryFlags = {
     default: 0,
   },
   '--slow <time>': {
-    help: 'Trace and log writes that take this long, even if they are not sampled.',
+    help: 'Log reads and writes that take this long. Trace such writes, even if they are not sampled.',
     parse: duration,
     default: 500,
     defaultText: '500ms',

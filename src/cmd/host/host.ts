@@ -16,6 +16,7 @@ import { ResponseMemory } from '../../rpc/response-budget.js';
 import type { Host, ProcessHost, ProcessTelemetry } from '../../server/host.js';
 import { startAuditLog } from '../../telemetry/audit-log.js';
 import { CollectorExporter } from '../../telemetry/exporter.js';
+import { RecentLoad } from '../../telemetry/load.js';
 import { startLog } from '../../telemetry/log.js';
 import { Metrics, type MetricTable } from '../../telemetry/metrics.js';
 import { Traces } from '../../telemetry/traces.js';
@@ -186,6 +187,7 @@ function startTelemetry({ role, flags, worker, server }: HostOptions): ProcessTe
     traces,
     metrics,
     traffic: new Traffic(),
+    load: new RecentLoad(),
     wall: new WallTime(systemClock, performance.timeOrigin),
     ratio: traceRatio ?? (otlp === undefined ? 0 : 1),
     slowMs: slow,

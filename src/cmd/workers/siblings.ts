@@ -1,6 +1,7 @@
 import { systemClock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import type { Host, ProcessTelemetry } from '../../server/host.js';
+import type { Load } from '../../telemetry/load.js';
 import type { LogLevel } from '../../telemetry/log-levels.js';
 import type { MetricSamples } from '../../telemetry/metrics-sum.js';
 import type { Span } from '../../telemetry/span.js';
@@ -15,6 +16,7 @@ import type { TrafficSlot } from '../../telemetry/traffic.js';
 export type Question =
   | { readonly kind: 'metrics' }
   | { readonly kind: 'traffic' }
+  | { readonly kind: 'load' }
   | { readonly kind: 'spans'; readonly traceId: string }
   | { readonly kind: 'noted'; readonly slowMs: number }
   | { readonly kind: 'log-level'; readonly level: LogLevel };
@@ -27,6 +29,8 @@ export interface Answer {
   readonly metrics?: string;
   readonly spans?: readonly Span[];
   readonly traffic?: readonly TrafficSlot[];
+  /** Of each process; null: it has not answered. */
+  readonly loads?: readonly (Load | null)[];
 }
 
 export type Exchange =
@@ -80,7 +84,7 @@ export class Channel {
 /** The answer of this process alone. */
 export async function ownAnswer(
   question: Question,
-  { log, metrics, traces, traffic }: ProcessTelemetry,
+  { log, metrics, traces, traffic, load }: ProcessTelemetry,
 ): Promise<Answer> {
   try {
     switch (question.kind) {
@@ -88,6 +92,8 @@ export async function ownAnswer(
         return { samples: await metrics.samples() };
       case 'traffic':
         return { traffic: traffic.slots };
+      case 'load':
+        return { loads: [load.report(systemClock.monotonic())] };
       case 'spans':
         return { spans: traces.spansOf(question.traceId) };
       case 'noted':
@@ -113,6 +119,7 @@ export function siblingsOf(askAll: Ask): NonNullable<Host['siblings']> {
     spansOf: async (traceId) => (await ask({ kind: 'spans', traceId })).spans ?? [],
     noted: async (slowMs) => (await ask({ kind: 'noted', slowMs })).spans ?? [],
     traffic: async () => (await ask({ kind: 'traffic' })).traffic ?? [],
+    loads: async () => (await ask({ kind: 'load' })).loads ?? [],
     setLogLevel: async (level) => void (await ask({ kind: 'log-level', level })),
     text: async () => {
       const { metrics } = await ask({ kind: 'metrics' });

@@ -138,10 +138,12 @@ export class Workers {
     const asked = Promise.all(workers.map(({ channel }) => channel.ask(question)));
     const own = this.#own && (await ownAnswer(question, this.#own));
     if (own?.samples !== undefined) this.#metrics.seen(primary, own.samples);
-    const answers = [own, ...(await asked)];
+    const answers: (Answer | undefined)[] = [own ?? {}, ...(await asked)];
     const spans = answers.flatMap((answer) => answer?.spans ?? []);
     const traffic = answers.flatMap((answer) => answer?.traffic ?? []);
     this.#gatherings -= 1;
+    if (question.kind === 'load')
+      return { loads: answers.flatMap((answer) => (answer ? (answer.loads ?? []) : [null])) };
     if (question.kind !== 'metrics') return { spans, traffic };
     return this.#metrics.text().then(
       (metrics) => ({ metrics }),

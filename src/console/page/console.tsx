@@ -10,6 +10,7 @@ import { linkTo, place, titles, type ViewName, views } from './place.js';
 import { setUser, user } from './request.js';
 import { ServersView } from './servers-view.js';
 import { ThemeButton } from './theme.js';
+import { TopView } from './top-view.js';
 import { UsageView } from './usage-view.js';
 import { WatchesView } from './watches-view.js';
 import { WritesView } from './writes-view.js';
@@ -19,6 +20,7 @@ const contents: Readonly<Record<ViewName, () => ComponentChild>> = {
   servers: () => <ServersView />,
   keys: () => <WithLogin view={(readable) => <KeysView readable={readable} />} />,
   usage: () => <WithLogin view={(readable) => <UsageView readable={readable} />} />,
+  top: () => <TopView />,
   writes: () => <WritesView />,
   locks: () => <WithLogin view={(readable) => <LocksView readable={readable} />} />,
   leases: () => <LeasesView />,

@@ -1,19 +1,12 @@
-const whole = new Intl.NumberFormat('en');
-const few = new Intl.NumberFormat('en', { maximumSignificantDigits: 3 });
+import { numberText } from '../../base/number-text.js';
+
+export { bytesText, numberText, roughText, spentText } from '../../base/number-text.js';
+
 const clock = new Intl.DateTimeFormat('en-GB', {
   hour: '2-digit',
   minute: '2-digit',
   second: '2-digit',
 });
-
-export function numberText(number: number | string): string {
-  return whole.format(Number(number));
-}
-
-/** With three digits at most. */
-export function roughText(number: number): string {
-  return number >= 1_000 ? whole.format(Math.round(number)) : few.format(number);
-}
 
 export function clockText(at: number): string {
   return clock.format(at);
@@ -24,12 +17,6 @@ export function timeText(at: number | string): string {
   const date = new Date(at);
   const local = new Date(date.getTime() - date.getTimezoneOffset() * 60_000);
   return local.toJSON().slice(0, 19).replace('T', ' ');
-}
-
-export function bytesText(bytes: number): string {
-  if (bytes < 1_024) return `${bytes} ${bytes === 1 ? 'byte' : 'bytes'}`;
-  const power = Math.min(4, Math.floor(Math.log2(bytes) / 10));
-  return `${roughText(bytes / 1_024 ** power)} ${' KMGT'[power]}iB`;
 }
 
 /** The two largest units: `42 s`, `5 min 3 s`, `2 d 7 h`. */
@@ -43,7 +30,7 @@ export function durationText(milliseconds: number): string {
   ] as const;
   const first = parts.findIndex(([count]) => count > 0);
   const shown = parts.slice(first, first + 2).filter(([count]) => count > 0);
-  return shown.map(([count, unit]) => `${whole.format(count)} ${unit}`).join(' ') || '0 s';
+  return shown.map(([count, unit]) => `${numberText(count)} ${unit}`).join(' ') || '0 s';
 }
 
 /** A lease id as etcdctl prints it. */
@@ -54,5 +41,5 @@ export function leaseHex(id: string): string {
 }
 
 export function countText(count: number, name: string, plural = `${name}s`): string {
-  return `${whole.format(count)} ${count === 1 ? name : plural}`;
+  return `${numberText(count)} ${count === 1 ? name : plural}`;
 }

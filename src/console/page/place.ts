@@ -7,6 +7,7 @@ export const titles = {
   servers: 'Servers',
   keys: 'Keys',
   usage: 'Usage',
+  top: 'Top',
   writes: 'Writes',
   locks: 'Locks',
   leases: 'Leases',

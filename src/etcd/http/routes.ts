@@ -126,6 +126,7 @@ async function serveStream(
         write: (message, taken) => {
           beginStream(response, 'application/json');
           const bytes = responseSerialize(message);
+          call.onSent?.(bytes.byteLength);
           response.write(`{"result":${decodeResponse(path, bytes)}}\n`, taken);
         },
         end: (_reason, error) => {

@@ -112,6 +112,7 @@ export class GrpcCall extends Call {
       this.break(status.INTERNAL, 'Error serializing response');
       return;
     }
+    this.onSent?.(bytes.byteLength);
     if (bytes.byteLength <= bytesMax) this.#send(bytes, taken);
     else {
       const why = `Sent message larger than max (${bytes.byteLength} vs. ${bytesMax})`;

@@ -33,6 +33,7 @@ import { Audit } from '../../login/audit.js';
 import type { Listener } from '../../net/http/endpoint.js';
 import { firstFailure, type HealthCheck } from '../../net/http/health.js';
 import type { Route } from '../../net/http/route.js';
+import { ClientMeter } from '../../proxy/client-meter.js';
 import { proxyMetrics } from '../../proxy/metrics.js';
 import type { NodePlace } from '../../proxy/routing/state.js';
 import { type ProxyHandle, startProxy, strangerNotice } from '../../proxy/runtime.js';
@@ -50,6 +51,7 @@ import type { Method } from '../../rpc/method.js';
 import { TelemetryPeers } from '../../telemetry/peers.js';
 import { RequestMeter } from '../../telemetry/request-meter.js';
 import {
+  getLoad,
   getTrace,
   notedRequests,
   type TelemetryServiceOptions,
@@ -99,7 +101,8 @@ export class ProxyRole {
   readonly #near: NodePlace | undefined;
   readonly #strictFlags$ = new BehaviorSubject<StrictFlags>(undefined);
   readonly #meter = new RequestMeter();
-  /** The other processes of the cluster, for traces. */
+  readonly #clients: ClientMeter;
+  /** The other processes of the cluster, for traces and their load. */
   readonly #peers: TelemetryPeers;
   readonly #following: Subscription;
   readonly #watching: WatchesOptions;
@@ -113,6 +116,7 @@ export class ProxyRole {
     this.#host = host;
     this.#near = near;
     const nearReady$ = here?.node.serving$ ?? plan.nearReady$;
+    this.#clients = clientMeter(host);
     this.cluster = verbsOf(coordinators, host);
     this.#peers = new TelemetryPeers(network, () => this.#processes());
 
@@ -130,6 +134,7 @@ export class ProxyRole {
     const telemetry = operationTelemetry(
       host.telemetry,
       this.#meter,
+      this.#clients,
       new TelemetryPeers(network, async () => this.#elsewhere(this.proxy.view?.members ?? [])),
     );
     const watched = watchedViews(network.dialer(CoordinatorService.watchViews), clock, timing);
@@ -193,12 +198,12 @@ export class ProxyRole {
     this.#following.add(sampleTraffic(this.#host, this.#meter));
     const archive = new ArchiveRelay(proxy, this.#host.network);
     const methods = [
-      ...kvMethods(parts),
+      ...this.#clients.withStreams(kvMethods(parts)),
       ...relayedMethods(parts),
       this.#plan.here?.recover ?? relayedRecover(this.#host.network, this.#near?.address),
       ...archive.methods,
       ...telemetryMethods(traced),
-      ...etcd.methods,
+      ...this.#clients.withCalls(etcd.methods),
     ];
     const rest = restRoutes({
       ...parts,
@@ -206,6 +211,8 @@ export class ProxyRole {
       metrics: siblings ?? metrics,
       archive,
       recent: async () => askRecent(this.#host, Object.values((await this.#group()) ?? {})),
+      load: () => getLoad(traced),
+      meter: this.#clients,
       servers: () => etcd.directory.list(this.#near && proxy.view),
       traces: {
         find: (request) => getTrace(traced, request),
@@ -373,14 +380,24 @@ function calmer(timing: Timing): Timing {
   return { ...timing, heartbeatMs: 2 * heartbeatMs, detectionMs: detectionMs + heartbeatMs };
 }
 
+function clientMeter({ clock, telemetry: { load, slowMs, log } }: Host): ClientMeter {
+  return new ClientMeter({
+    load,
+    clock,
+    slowMs,
+    slow: (request, kind) => log.warn(request, `a ${kind} was slow`),
+  });
+}
+
 /** Traces and logs the operations of clients. */
 function operationTelemetry(
   { own, log, audit, traces, ratio, slowMs, contentBytes, wall }: ProcessTelemetry,
   meter: RequestMeter,
+  clients: ClientMeter,
   peers: TelemetryPeers,
 ): ProxyTelemetry {
   return {
-    ...{ meter, own, sink: traces, ratio, slowMs, contentBytes },
+    ...{ meter, clients, own, sink: traces, ratio, slowMs, contentBytes },
     micros: (ms) => wall.micros(ms),
     audit: new Audit(audit, contentBytes),
     keep: async (request, traceId) => {
@@ -392,8 +409,9 @@ function operationTelemetry(
       if (!log.isLevelEnabled('debug')) return;
       log.debug({ verb, reason, ms, trace_id: traceIdOf(trace) || undefined }, 'answered');
     },
-    noted: ({ traceId, verb, milliseconds, reason, unsaid }) => {
-      const fields = { trace_id: traceId, verb, ms: Math.round(milliseconds), reason, unsaid };
+    noted: ({ traceId, verb, milliseconds, reason, request, unsaid }) => {
+      const ms = Math.round(milliseconds);
+      const fields = { trace_id: traceId, verb, ...request, ms, reason, unsaid };
       log.warn(fields, reason === '' ? 'a write was slow' : 'a write failed');
     },
   };

@@ -252,6 +252,7 @@ class Server {
       log: telemetry.log,
       traces: telemetry.traces,
       find: node?.findSpans,
+      load: this.#proxy && (() => telemetry.load.report(this.#host.clock.monotonic())),
       siblings: workers?.siblings ?? this.#host.siblings,
     };
     const peers = await this.#listenForPeers(own);

@@ -10,6 +10,7 @@ import { type CallOptions, type Network, TransportError } from '../../../src/rpc
 import { RequestMemory } from '../../../src/rpc/request-memory.js';
 import { ResponseMemory } from '../../../src/rpc/response-budget.js';
 import type { ProcessHost, ProcessTelemetry, RoleObserver } from '../../../src/server/host.js';
+import { RecentLoad } from '../../../src/telemetry/load.js';
 import { Metrics } from '../../../src/telemetry/metrics.js';
 import type { SpanSink } from '../../../src/telemetry/span.js';
 import { Traces } from '../../../src/telemetry/traces.js';
@@ -244,6 +245,7 @@ function telemetryOf({ process, spans, logged }: SimHostOptions): ProcessTelemet
   return {
     own,
     traffic: new Traffic(),
+    load: new RecentLoad(),
     log: pino({ level: 'warn', base: null, timestamp: false }, { write }),
     audit: () => undefined,
     traces,

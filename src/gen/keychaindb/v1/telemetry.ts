@@ -20,7 +20,7 @@ import {
 import { Struct } from "../../google/protobuf/struct.js";
 import { EntryId, RequestId } from "./log.js";
 
-/** What a process tells of its work: the spans that it remembers, the level of its log. */
+/** What a process tells of its work: the spans that it remembers, its heaviest clients, the level of its log. */
 
 export const SpanKind = { UNSPECIFIED: 0, INTERNAL: 1, SERVER: 2, CLIENT: 3, PRODUCER: 4, CONSUMER: 5 } as const;
 
@@ -95,6 +95,54 @@ export interface SetLogLevelRequest {
 export interface SetLogLevelResponse {
   readonly process: string;
   readonly before: string;
+}
+
+export interface GetLoadRequest {
+}
+
+export interface GetLoadResponse {
+  /** Of each server or proxy that has answered. */
+  readonly processes: readonly ProcessLoad[];
+  readonly silent: readonly SilentProcess[];
+}
+
+/** A process whose load is missing. */
+export interface SilentProcess {
+  readonly process: string;
+  readonly why: string;
+}
+
+/** The rows have no order. Their weights may be too low, and are never too high. */
+export interface ProcessLoad {
+  readonly process: string;
+  /** Of all clients. */
+  readonly total: LoadWeights | undefined;
+  readonly clients: readonly ClientLoad[];
+  readonly prefixes: readonly PrefixLoad[];
+}
+
+export interface LoadWeights {
+  readonly requests: number;
+  /** Of the keys and values that were read, written or sent to watches. */
+  readonly bytes: number;
+  /** The sum of the durations of the requests. */
+  readonly milliseconds: number;
+}
+
+export interface ClientLoad {
+  /** The host, without a port. */
+  readonly address: string;
+  /** Empty: there is none. */
+  readonly user: string;
+  /** The common name; empty: there is none. */
+  readonly certificate: string;
+  readonly weights: LoadWeights | undefined;
+}
+
+export interface PrefixLoad {
+  /** With \xNN for each byte that is no printable UTF-8, and two backslashes for one. Empty: the keys without a prefix. */
+  readonly prefix: string;
+  readonly weights: LoadWeights | undefined;
 }
 
 export const GetTraceRequest: MessageFns<GetTraceRequest> = {
@@ -584,6 +632,424 @@ export const SetLogLevelResponse: MessageFns<SetLogLevelResponse> = {
   },
 };
 
+export const GetLoadRequest: MessageFns<GetLoadRequest> = {
+  encode(_: GetLoadRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GetLoadRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = {} as any;
+      while (reader.pos < end) {
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+export const GetLoadResponse: MessageFns<GetLoadResponse> = {
+  encode(message: GetLoadResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.processes) {
+      ProcessLoad.encode(v!, writer.fork(10)).join();
+    }
+    for (const v of message.silent) {
+      SilentProcess.encode(v!, writer.fork(18)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GetLoadResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = { processes: [], silent: [] } as any;
+      while (reader.pos < end) {
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.processes.push(ProcessLoad.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.silent.push(SilentProcess.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+export const SilentProcess: MessageFns<SilentProcess> = {
+  encode(message: SilentProcess, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.process !== "") {
+      writer.string(10, message.process);
+    }
+    if (message.why !== "") {
+      writer.string(18, message.why);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SilentProcess {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = { process: "", why: "" } as any;
+      while (reader.pos < end) {
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.process = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.why = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+export const ProcessLoad: MessageFns<ProcessLoad> = {
+  encode(message: ProcessLoad, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.process !== "") {
+      writer.string(10, message.process);
+    }
+    if (message.total !== undefined) {
+      LoadWeights.encode(message.total, writer.fork(18)).join();
+    }
+    for (const v of message.clients) {
+      ClientLoad.encode(v!, writer.fork(26)).join();
+    }
+    for (const v of message.prefixes) {
+      PrefixLoad.encode(v!, writer.fork(34)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProcessLoad {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = { process: "", total: undefined, clients: [], prefixes: [] } as any;
+      while (reader.pos < end) {
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.process = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.total = LoadWeights.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.clients.push(ClientLoad.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.prefixes.push(PrefixLoad.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+export const LoadWeights: MessageFns<LoadWeights> = {
+  encode(message: LoadWeights, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.requests !== 0) {
+      writer.uint64(8, message.requests);
+    }
+    if (message.bytes !== 0) {
+      writer.uint64(16, message.bytes);
+    }
+    if (message.milliseconds !== 0) {
+      writer.double(25, message.milliseconds);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LoadWeights {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = { requests: 0, bytes: 0, milliseconds: 0 } as any;
+      while (reader.pos < end) {
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.requests = reader.uint64Number();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.bytes = reader.uint64Number();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.milliseconds = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+export const ClientLoad: MessageFns<ClientLoad> = {
+  encode(message: ClientLoad, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.string(10, message.address);
+    }
+    if (message.user !== "") {
+      writer.string(18, message.user);
+    }
+    if (message.certificate !== "") {
+      writer.string(26, message.certificate);
+    }
+    if (message.weights !== undefined) {
+      LoadWeights.encode(message.weights, writer.fork(34)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ClientLoad {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = { address: "", user: "", certificate: "", weights: undefined } as any;
+      while (reader.pos < end) {
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.user = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.certificate = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.weights = LoadWeights.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+export const PrefixLoad: MessageFns<PrefixLoad> = {
+  encode(message: PrefixLoad, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix !== "") {
+      writer.string(10, message.prefix);
+    }
+    if (message.weights !== undefined) {
+      LoadWeights.encode(message.weights, writer.fork(18)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PrefixLoad {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = { prefix: "", weights: undefined } as any;
+      while (reader.pos < end) {
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.weights = LoadWeights.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 /** Served by every process. */
 export type TelemetryService = typeof TelemetryService;
 export const TelemetryService = {
@@ -607,6 +1073,16 @@ export const TelemetryService = {
     responseSerialize: (value: SetLogLevelResponse): Buffer => encoded(SetLogLevelResponse, value),
     responseDeserialize: (value: Buffer): SetLogLevelResponse => SetLogLevelResponse.decode(value),
   },
+  /** The heaviest clients and prefixes of the last minute. A proxy asks every server too. From release 0.5.0 on. */
+  getLoad: {
+    path: "/keychaindb.v1.Telemetry/GetLoad" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: GetLoadRequest): Buffer => encoded(GetLoadRequest, value),
+    requestDeserialize: (value: Buffer): GetLoadRequest => GetLoadRequest.decode(value),
+    responseSerialize: (value: GetLoadResponse): Buffer => encoded(GetLoadResponse, value),
+    responseDeserialize: (value: Buffer): GetLoadResponse => GetLoadResponse.decode(value),
+  },
 } as const;
 
 export interface TelemetryServer extends UntypedServiceImplementation {
@@ -614,6 +1090,8 @@ export interface TelemetryServer extends UntypedServiceImplementation {
   getTrace: handleUnaryCall<GetTraceRequest, GetTraceResponse>;
   /** Changes what is logged while the process runs. A proxy passes it on to the process that is named. */
   setLogLevel: handleUnaryCall<SetLogLevelRequest, SetLogLevelResponse>;
+  /** The heaviest clients and prefixes of the last minute. A proxy asks every server too. From release 0.5.0 on. */
+  getLoad: handleUnaryCall<GetLoadRequest, GetLoadResponse>;
 }
 
 export interface TelemetryClient extends Client {
@@ -648,6 +1126,22 @@ export interface TelemetryClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: SetLogLevelResponse) => void,
+  ): ClientUnaryCall;
+  /** The heaviest clients and prefixes of the last minute. A proxy asks every server too. From release 0.5.0 on. */
+  getLoad(
+    request: GetLoadRequest,
+    callback: (error: ServiceError | null, response: GetLoadResponse) => void,
+  ): ClientUnaryCall;
+  getLoad(
+    request: GetLoadRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: GetLoadResponse) => void,
+  ): ClientUnaryCall;
+  getLoad(
+    request: GetLoadRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: GetLoadResponse) => void,
   ): ClientUnaryCall;
 }
 

@@ -180,6 +180,13 @@ export const users: readonly Mutant[] = [
 /** The way from a client to the chain: guard, etcd's API, locks, proxy, and the assembly of a server. */
 export const serving: readonly Mutant[] = [
   one(
+    'a refused token names its user in top and in the log',
+    'a token that a node has refused names nobody',
+    'proxy/client-meter.ts',
+    "=== 'UNAUTHENTICATED' ? undefined : given",
+    "=== 'UNAUTHENTICATED' ? given : given",
+  ),
+  one(
     'a put of etcd names the revision before it',
     'R21',
     'etcd/writes.ts',

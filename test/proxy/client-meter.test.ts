@@ -1,0 +1,33 @@
+import t from 'tap';
+import { noBytes } from '../../src/base/bytes.js';
+import { askedOf } from '../../src/data/lookup.js';
+import { Operation, RangeRequest } from '../../src/gen/keychaindb/v1/kv.js';
+import { ClientMeter, type SlowRequest } from '../../src/proxy/client-meter.js';
+import { type Connection, PlainCall } from '../../src/rpc/call.js';
+import { RecentLoad } from '../../src/telemetry/load.js';
+import { ManualClock } from '../support/manual-clock.js';
+
+t.test('slow reads are reported with caller and range, at a bounded rate', async (t) => {
+  const lines: SlowRequest[] = [];
+  const load = new RecentLoad();
+  const slow = (line: SlowRequest): void => void lines.push(line);
+  const meter = new ClientMeter({ load, clock: new ManualClock(), slowMs: 500, slow });
+  const peer = { address: '::ffff:10.0.0.7:4711', hasTls: false };
+  const call = new PlainCall('grpc', { peer } as Connection);
+  const range = { ...RangeRequest.decode(noBytes), prefix: Buffer.from('a\n/') };
+  const token = `${Buffer.from('ann').toString('base64url')}.1.1.${'x'.repeat(43)}`;
+  const read = { ...Operation.decode(noBytes), token, operation: askedOf('range', range) };
+  meter.answered(call, read, undefined, 499, 0);
+  for (let n = 0; n < 30; n += 1) meter.answered(call, read, undefined, 500, 0);
+  t.equal(lines.length, 10);
+  t.has(lines[0], { verb: 'range', client: peer.address, user: 'ann', prefix: 'a\\x0a/', ms: 500 });
+
+  const value = { reason: 'TOKEN_INVALID', message: '', metadata: {} };
+  meter.answered(call, read, { $case: 'error', value }, 500, 1_000);
+  t.equal(lines[10]?.unsaid, 20);
+  t.equal(lines[10]?.user, undefined, 'a refused token names nobody');
+  t.has(load.report(1_000).clients, [
+    { address: '10.0.0.7', user: 'ann', weights: { requests: 31 } },
+    { address: '10.0.0.7', user: '', weights: { requests: 1 } },
+  ]);
+});
