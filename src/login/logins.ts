@@ -5,7 +5,7 @@ import type { Random } from '../base/random.js';
 import { whyNotCertified } from '../data/login.js';
 import type { KeyChange, Operation, OperationResult, WatchStart } from '../gen/keychaindb/v1/kv.js';
 import type { OpenWatch, ResumingWatches, WatchReader } from '../retry/watches.js';
-import { type Call, callerWaits } from '../rpc/call.js';
+import { type Call, callerWaits, hostOf } from '../rpc/call.js';
 import { certifiedUser } from '../rpc/certified-user.js';
 import type { Edge } from '../rpc/operations.js';
 import { errorResult } from '../wire/operation-error.js';
@@ -103,7 +103,8 @@ export class Logins {
     const { clock, meter } = this.#options;
     const call = typeof edge === 'string' ? undefined : edge;
     const beganAt = clock.monotonic();
-    const result = await this.#secrets.run(asked, callerWaits(asked));
+    const source = call && hostOf(call.connection.peer);
+    const result = await this.#secrets.run(asked, callerWaits(asked), source);
     const now = clock.monotonic();
     if (call !== undefined) meter?.answered(call, asked, result.result, now - beganAt, now);
     return result;

@@ -19,7 +19,7 @@ import type {
 import { failureOf } from '../rpc/operations.js';
 import { errorResult } from '../wire/operation-error.js';
 import type { Audit } from './audit.js';
-import { LoginThrottle, newPasswords } from './throttle.js';
+import { LoginThrottle, newPasswords, type Tried } from './throttle.js';
 
 const tokenKeyBytes = 32;
 
@@ -51,6 +51,7 @@ interface Given {
   readonly operation: Operation;
   /** Monotonic milliseconds. */
   readonly until: number;
+  readonly source: string;
 }
 
 /** The logins in progress with one name and password, as of the pods of a deployment. scrypt runs once for them all. */
@@ -70,9 +71,9 @@ export class Secrets {
     this.#throttle = new LoginThrottle(options.clock);
   }
 
-  /** Runs an operation that has a secret, with `timeoutMs` for all of it. */
-  async run(operation: Operation, timeoutMs: number): Promise<OperationResult> {
-    const given = { operation, until: this.#options.clock.monotonic() + timeoutMs };
+  /** Runs an operation that has a secret, with `timeoutMs` for all of it. @param source the client's address, without its port */
+  async run(operation: Operation, timeoutMs: number, source = ''): Promise<OperationResult> {
+    const given = { operation, source, until: this.#options.clock.monotonic() + timeoutMs };
     try {
       const asked = operation.operation;
       if (asked?.$case === 'login') return await this.#login(given, asked.value);
@@ -108,33 +109,37 @@ export class Secrets {
     const { clock } = this.#options;
     const now = clock.monotonic();
     const until = now + (given.until - now) / 2;
-    const strong = await this.#loginWith({ ...given, until }, request, equal, false).catch(
-      (thrown) => errorResult(given.operation.id, KeychainError.from(thrown)),
-    );
-    const isAway = strong.result?.$case === 'error' && isUnanswered(failureOf(strong.result));
-    return isAway ? this.#loginWith(given, request, equal, true) : strong;
+    const attempt = { user: request.user, source: given.source, until: given.until };
+    const ask = (within: Given, local: boolean, tried: Tried): Promise<OperationResult> =>
+      this.#loginWith(within, request, equal, { local, tried });
+    const first = await this.#throttle.run(attempt, async (tried) => {
+      // A login that has waited this long must not lose its turn.
+      if (clock.monotonic() >= until) return ask(given, true, tried);
+      const strong = await ask({ ...given, until }, false, tried).catch((thrown) =>
+        errorResult(given.operation.id, KeychainError.from(thrown)),
+      );
+      const isAway = strong.result?.$case === 'error' && isUnanswered(failureOf(strong.result));
+      return isAway ? undefined : strong;
+    });
+    return first ?? this.#throttle.run(attempt, (tried) => ask(given, true, tried));
   }
 
-  #loginWith(
+  async #loginWith(
     given: Given,
     { user, password, key: sent }: LoginRequest,
     equal: EqualLogins,
-    local: boolean,
+    { local, tried }: { readonly local: boolean; readonly tried: Tried },
   ): Promise<OperationResult> {
-    return this.#throttle.run(user, async () => {
-      const { salt } = await this.#ask(given, 'getSalt', { user, local });
-      if (salt === undefined) throw new KeychainError('INTERNAL', 'the node names no salt');
-      if (password !== '' && !isDeepStrictEqual(equal.made?.salt, salt))
-        equal.made = { salt, key: await loginKeyOf(password, salt) };
-      const key = equal.made?.key ?? sent;
-      const result = await this.#send(given, askedOf('login', { user, password: '', key, local }));
-      const { result: answer } = result;
-      if (answer?.$case === 'login') this.#throttle.tried(user, true);
-      else if (answer?.$case === 'error' && answer.value.reason === 'LOGIN_FAILED') {
-        this.#throttle.tried(user, false);
-      }
-      return result;
-    });
+    const { salt } = await this.#ask(given, 'getSalt', { user, local });
+    if (salt === undefined) throw new KeychainError('INTERNAL', 'the node names no salt');
+    if (password !== '' && !isDeepStrictEqual(equal.made?.salt, salt))
+      equal.made = { salt, key: await loginKeyOf(password, salt) };
+    const key = equal.made?.key ?? sent;
+    const result = await this.#send(given, askedOf('login', { user, password: '', key, local }));
+    const { result: answer } = result;
+    if (answer?.$case === 'login') tried(true);
+    else if (answer?.$case === 'error' && answer.value.reason === 'LOGIN_FAILED') tried(false);
+    return result;
   }
 
   async #change(given: Given, request: ChangeAuthRequest): Promise<OperationResult> {
@@ -146,18 +151,18 @@ export class Secrets {
     if (refusal !== undefined || change === undefined) {
       throw refusal ?? new KeychainError('BAD_REQUEST', 'change: it is missing');
     }
-    const hidden = { ...request, change: { change: await this.#hidden(change) } };
+    const hidden = { ...request, change: { change: await this.#hidden(given, change) } };
     return this.#send(given, askedOf('changeAuth', hidden));
   }
 
-  async #hidden(change: UsersChange): Promise<UsersChange> {
+  async #hidden({ source, until }: Given, change: UsersChange): Promise<UsersChange> {
     const { random } = this.#options;
     if (change.$case === 'enable') {
       return { $case: 'enable', value: { tokenKey: random.bytes(tokenKeyBytes) } };
     }
     if (change.$case !== 'addUser' && change.$case !== 'setPassword') return change;
     const { name, password: { text } = { text: '' } } = change.value;
-    const hash = await this.#throttle.run(newPasswords, () =>
+    const hash = await this.#throttle.run({ user: newPasswords, source, until }, () =>
       hashOf(text, random.bytes(saltBytes)),
     );
     return { $case: change.$case, value: { name, password: { text: '', hash } } };

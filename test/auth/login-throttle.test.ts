@@ -3,58 +3,85 @@ import { LoginThrottle } from '../../src/login/throttle.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
 import { refusal } from '../support/refusal.js';
 
-t.test('the pause after a wrong password doubles, and other users do not wait', async (t) => {
+function start() {
   const clock = new ManualClock();
-  const turns = new LoginThrottle(clock);
-  const guess = (user: string): Promise<number> =>
-    turns.run(user, async () => {
-      turns.tried(user, false);
+  const throttle = new LoginThrottle(clock);
+  /** Resolves with the time of the try. */
+  const login = (user: string, source: string, isRight: boolean, until = 60_000): Promise<number> =>
+    throttle.run({ user, source, until }, async (tried) => {
+      tried(isRight);
       return clock.monotonic();
     });
-  const times = Promise.all([...Array.from({ length: 6 }, () => guess('root')), guess('ann')]);
+  return { clock, throttle, login };
+}
+
+function many<Item>(length: number, make: (n: number) => Promise<Item>): Promise<Item[]> {
+  return Promise.all(Array.from({ length }, (_, n) => make(n)));
+}
+
+t.test('the pause after a wrong password doubles, and hits only its source', async (t) => {
+  const { clock, login } = start();
+  const guesses = many(6, () => login('root', 'bad', false));
+  await clock.pass(2_000);
+  const others = Promise.all([login('root', 'good', true), login('ann', 'bad', true)]);
   await clock.pass(10_000);
-  t.same(await times, [0, 250, 750, 1_750, 3_750, 5_750, 0]);
+  t.same(await guesses, [0, 250, 750, 1_750, 3_750, 5_750]);
+  t.same(await others, [2_000, 2_000]);
 });
 
-t.test('guesses at many names do not hold up a user who has logged in before', async (t) => {
-  const turns = new LoginThrottle(new ManualClock());
-  await turns.run('ann', async () => turns.tried('ann', true));
-  const running: (() => void)[] = [];
-  const guess = (user: string): Promise<void> =>
-    turns.run(user, () => new Promise((end) => running.push(end)));
-  for (let i = 0; i < 258; i += 1) void guess(`invented-${i}`);
-  await t.rejects(guess('one-more'), refusal('OVERLOADED'));
-  const ann = turns.run('ann', async () => running.length);
-  await settled();
-  running[0]?.();
-  t.equal(await ann, 2, 'she gets the first free thread');
+t.test('guesses from many sources are slow, and do not delay a known source', async (t) => {
+  const { clock, login } = start();
+  await login('root', 'good', true);
+  const guesses = many(6, (n) => login('root', `bad-${n}`, false));
+  await clock.pass(2_000);
+  const known = login('root', 'good', true);
+  await clock.pass(10_000);
+  t.same(await guesses, [0, 250, 750, 1_750, 3_750, 5_750]);
+  t.equal(await known, 2_000);
 });
 
-t.test('many known users do not hold up the first login of another user', async (t) => {
-  const turns = new LoginThrottle(new ManualClock());
-  const known = [...'abcdefgh'];
-  for (const user of known) turns.tried(user, true);
+t.test('guesses at many users from one source are slow', async (t) => {
+  const { clock, login } = start();
+  const guesses = many(12, (n) => login(`user-${n}`, 'bad', false));
+  await clock.pass(30_000);
+  t.ok(Math.max(...(await guesses)) > 6_000);
+});
+
+t.test('right passwords wait and are not refused, also after wrong ones', async (t) => {
+  const { clock, login } = start();
+  const guesses = many(4, () => login('app', 'nat', false));
+  await clock.pass(2_000);
+  const logins = many(600, (n) => login('app', n % 2 === 0 ? 'nat' : `pod-${n}`, true));
+  await clock.pass(2_000);
+  await guesses;
+  t.ok((await logins).every((at) => at >= 3_750 && at <= 4_000));
+});
+
+t.test('a try waits until its deadline, and the tries of a source are bounded', async (t) => {
+  const { clock, login } = start();
+  await login('root', 'bad', false);
+  const late = many(4_096, () => login('root', 'bad', false, 100).catch(({ reason }) => reason));
+  await t.rejects(login('root', 'bad', false), refusal('OVERLOADED'));
+  await clock.pass(1_000);
+  t.same(new Set(await late), new Set(['DEADLINE']));
+  t.equal(await login('root', 'bad', true), 1_000);
+});
+
+t.test('known clients and others take turns at the threads', async (t) => {
+  const { throttle, login } = start();
+  for (const user of 'abc') await login(user, user, true);
   const order: string[] = [];
-  await Promise.all(
-    [...known, 'root'].map((user) => turns.run(user, async () => order.push(user))),
-  );
-  t.same(order.slice(0, 4), ['a', 'b', 'c', 'root']);
+  const running: (() => void)[] = [];
+  for (const user of 'vwxyzabc') {
+    void throttle.run({ user, source: user, until: 1 }, () => {
+      order.push(user);
+      return new Promise<void>((end) => running.push(end));
+    });
+    await settled();
+  }
+  for (const end of running) {
+    end();
+    await settled();
+  }
+  t.equal(order.join(''), 'vwaxbycz');
 });
-
-t.test(
-  'many right passwords of one user wait, and a flood of wrong ones is cut short',
-  async (t) => {
-    const tried = async (isRight: boolean): Promise<number> => {
-      const clock = new ManualClock();
-      const turns = new LoginThrottle(clock);
-      const logins = Array.from({ length: 300 }, () =>
-        turns.run('app', async () => turns.tried('app', isRight)),
-      );
-      const all = Promise.allSettled(logins);
-      await clock.pass(30_000);
-      return (await all).filter(({ status }) => status === 'fulfilled').length;
-    };
-    t.equal(await tried(true), 300);
-    t.equal(await tried(false), 11);
-  },
-);

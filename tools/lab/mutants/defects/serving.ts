@@ -98,6 +98,13 @@ export const wire: readonly Mutant[] = [
 
 export const users: readonly Mutant[] = [
   one(
+    'guesses from many sources do not wait for each other',
+    'guessing stays slow',
+    'login/throttle.ts',
+    '{user}`, 1);',
+    '{user}`, triesMax);',
+  ),
+  one(
     'a range is permitted where its beginning is',
     'a range must be covered completely',
     'auth/rights.ts',
