@@ -1,5 +1,5 @@
 import t from 'tap';
-import type { TopReport } from '../../src/telemetry/top.js';
+import type { TopReport } from '../../src/telemetry/top-report.js';
 import { until } from '../../tools/lab/base/until.js';
 import { ask } from '../support/asking.js';
 import { runCommand } from '../support/commands.js';

@@ -184,6 +184,7 @@ const callersOf: Readonly<Record<string, string>> = {
   'Recovery/Recover': forOperators,
   'Telemetry/GetTrace': forOperators,
   'Telemetry/SetLogLevel': forOperators,
+  'Telemetry/GetLoad': forOperators,
   'KV/Get': forData,
   'KV/Range': forData,
   'KV/History': forData,

@@ -9,7 +9,8 @@ import { type GetTraceResponse, TelemetryService } from '../../gen/keychaindb/v1
 import { readJsonBody } from '../../net/http/body.js';
 import { type HttpReply, json } from '../../net/http/route.js';
 import { reportedMax } from '../../telemetry/load.js';
-import { topOrders, topReport } from '../../telemetry/top.js';
+import { topReport } from '../../telemetry/top.js';
+import { topOrders } from '../../telemetry/top-report.js';
 import { parseTraceId } from '../../wire/trace-context.js';
 import { badRequest, percentDecoded, textOf, wholeOf } from '../json/fields.js';
 import { membersJson, statusJson } from '../json/json.js';

@@ -4,13 +4,8 @@ import { plain, say } from '../../base/terminal-text.js';
 import type { GetLoadResponse } from '../../gen/keychaindb/v1/telemetry.js';
 import type { Weights } from '../../telemetry/heavy-hitters.js';
 import { reportedMax } from '../../telemetry/load.js';
-import {
-  shareOf,
-  type TopReport,
-  topLimitDefault,
-  topOrders,
-  topReport,
-} from '../../telemetry/top.js';
+import { topReport } from '../../telemetry/top.js';
+import { shareOf, type TopReport, topLimitDefault, topOrders } from '../../telemetry/top-report.js';
 import { command } from '../flags/command.js';
 import { wholeNumber } from '../flags/parsers.js';
 import { print, table } from '../terminal/output.js';

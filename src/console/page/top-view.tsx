@@ -1,5 +1,5 @@
 import type { Weights } from '../../telemetry/heavy-hitters.js';
-import { shareOf, type TopReport, topOrders } from '../../telemetry/top.js';
+import { shareOf, type TopReport, topOrders } from '../../telemetry/top-report.js';
 import { useAsked } from './asked.js';
 import { tick } from './live.js';
 import { ErrorNote } from './login.js';
