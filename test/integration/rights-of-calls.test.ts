@@ -411,6 +411,7 @@ const ofRoutes: Readonly<
   'POST /v1/cluster/leader': ['root', () => ['', json({ id: 'nobody' })]],
   'GET /v1/watches': ['root', () => ['']],
   'GET /v1/traces': ['root', () => ['']],
+  'GET /v1/top': ['root', () => ['']],
   'GET /v1/traces/': ['root', () => ['1']],
   'GET /v1/openapi.json': ['none', () => ['']],
   'GET /': ['none', () => ['']],
