@@ -5,10 +5,10 @@ import t from 'tap';
 import ts from 'typescript';
 import { buildClient } from '../../tools/release/client-folder.js';
 import { noticesOf } from '../../tools/release/notices.js';
+import { testDir } from '../support/test-dir.js';
 
 const program = `
 import { connect, KeychainError, type KeychainClient } from 'keychaindb-client';
-import { testDir } from '../support/test-dir.js';
 const client: KeychainClient = connect({ endpoints: ['127.0.0.1:7400'] });
 export async function main(): Promise<bigint> {
   const found = await client.get('greeting');
