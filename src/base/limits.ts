@@ -1,5 +1,3 @@
-import { memoryBounds } from './memory-bounds.js';
-
 /** Limits on what clients send. Configurable by flags of the same name (docs/limits.md). */
 export const keyBytesMaxDefault = 4 << 10;
 /** The longest that a flag may allow. */
@@ -17,7 +15,7 @@ export const messageBytesMax = 24 << 20;
 /** Milliseconds: the deadline if the caller names none, and the longest that is allowed. */
 export const deadlineMsDefault = 5_000;
 export const deadlineMsMax = 60_000;
-/** Bytes of objects that a node keeps in memory. */
-export const objectCacheBytesDefault = memoryBounds.valueCache.all;
+/** Bytes of values that a node keeps in memory, unless its caller names a limit. */
+export const objectCacheBytesDefault = 64 << 20;
 /** Operations on one stream of a client that wait for their answer. A proxy refuses further ones; our client holds them back. */
 export const streamOperationsMax = 4_096;

@@ -1,6 +1,12 @@
+import { memoryLimitBytes } from './process-usage.js';
+
 /*
- * The buffers of a server that grow with its load, and their bounds in bytes. docs/limits.md shows this table and its sum
- * (`npm run docs`). The index and the queues that count items are not in it: they grow with the data, and with the number of clients.
+ * The memory budget of a server. All of it follows from one number, the limit of its container or machine, which is fixed for the
+ * life of a process.
+ *
+ * The buffers that grow with the load have their full size from `ampleBytes` on, and shrink with the limit. docs/limits.md shows their
+ * table (`npm run docs`). No load fills all of them at once, so their sum may exceed a small limit. The resident size decides the
+ * rest: as it nears the limit, the heap is collected earlier, the value cache shrinks, and costly requests run one at a time.
  */
 
 export interface MemoryBound {
@@ -12,44 +18,72 @@ export interface MemoryBound {
 }
 
 const MiB = 1 << 20;
-/** The proxy and the node of a server each have send windows of their own. */
-const windowsBytes = 64 * MiB;
+/** With less memory a server does not start. */
+export const memoryBytesMin = 128 * MiB;
+export const ampleBytes = 2_048 * MiB;
 
 /** The open streams of HTTP/2 share a quarter of the heap, and at most 1 GiB: about 250,000 streams. */
 export function streamPoolBytes(heapBytes: number): number {
   return Math.min(heapBytes / 4, 1_024 * MiB);
 }
 
-export const memoryBounds = {
-  streams: { what: 'open streams (with a 512 MiB heap)', all: streamPoolBytes(512 * MiB) },
-  requests: { what: 'requests still being received', all: 64 * MiB },
-  operations: { what: 'requests queued to run', all: 128 * MiB },
-  responses: { what: 'large responses', all: 128 * MiB, each: 16 * MiB },
-  streamedPages: { what: '`RangeStream` responses (counted as large responses)', each: 64 * MiB },
-  overdraft: {
-    what: 'responses to writes, once large responses use their limit',
-    all: 128 * MiB,
-    each: 64 * MiB,
-  },
-  unsentFrames: { what: 'unsent HTTP/2 frames', each: MiB },
-  nodeResults: { what: 'responses that a node has yet to send to a proxy', each: 16 * MiB },
-  watchWindows: { what: 'watch events queued for slow clients', all: windowsBytes, each: MiB },
-  watchReserve: { what: "more such events, on etcd's API only", all: 128 * MiB },
-  watchReplays: { what: 'past events for watches that catch up', all: 16 * MiB, each: 4 * MiB },
-  nodeWindows: { what: 'watch events queued for slow proxies', all: windowsBytes },
-  staged: { what: 'uncommitted writes', all: 64 * MiB },
-  link: { what: 'writes on their way to the next member', each: 16 * MiB },
-  raftUncommitted: { what: 'uncommitted Raft entries', all: 4 * MiB },
-  raftLink: { what: 'Raft entries on their way to a follower', each: 4 * MiB },
-  backupChanges: { what: 'writes made during a backup', each: 16 * MiB },
-  logLines: { what: 'unwritten log lines', all: MiB },
-  recentBlocks: { what: 'cache of the newest writes', all: 4 * MiB },
-  writeBuffers: { what: 'write buffers of the store', all: 32 * MiB },
-  valueCache: { what: 'value cache (if `--object-cache-bytes` is 64MiB)', all: 64 * MiB },
-} as const satisfies Record<string, MemoryBound>;
+/** The most that the heap may have. V8 allows 256 MiB even in a container of that size, and Node and RocksDB need memory, too. */
+export function heapBudgetBytes(limitBytes: number): number {
+  return Math.floor(Math.max(64 * MiB, 0.7 * (limitBytes - memoryBytesMin)));
+}
 
-/** No load fills all buffers at once, but their sum must stay below the memory that docs/deploy.md asks for. */
-export const memoryBoundsSum: number = Object.values<MemoryBound>(memoryBounds).reduce(
-  (sum, { all = 0 }) => sum + all,
-  0,
-);
+/** The part of the limit that is resident, from which on the value cache shrinks, and from which on costly requests wait. */
+export const cacheShrinksShare = 0.75;
+export const requestsWaitShare = 0.85;
+
+/** Bytes that the events of one revision may have. On their way to a client, they take up to five times as much. */
+export function revisionBytesMax(residentBytes: number, limitBytes: number): number {
+  // A change of the largest value fits in any case, and gRPC takes no message above 2 GiB.
+  return Math.floor(Math.min(1_536 * MiB, Math.max(12 * MiB, (limitBytes - residentBytes) / 5)));
+}
+
+export function boundsFor(limitBytes: number) {
+  const scale = Math.min(1, limitBytes / ampleBytes);
+  /** Both in MiB. */
+  const scaled = (ample: number, least: number): number =>
+    MiB * Math.max(least, Math.floor(scale * ample));
+  /** The proxy and the node of a server each have send windows of their own. */
+  const windowsBytes = scaled(64, 4);
+  return {
+    streams: {
+      what: 'open streams',
+      all: streamPoolBytes(Math.min(limitBytes / 2, heapBudgetBytes(limitBytes))),
+    },
+    requests: { what: 'requests still being received', all: scaled(64, 16) },
+    waiting: { what: 'requests that wait for their turn', all: scaled(128, 16) },
+    operations: { what: 'requests under way', all: scaled(128, 24) },
+    responses: { what: 'large responses', all: scaled(128, 16), each: 16 * MiB },
+    streamedPages: { what: '`RangeStream` responses (counted as large responses)', each: 64 * MiB },
+    overdraft: {
+      what: 'responses to writes, once large responses use their limit',
+      all: scaled(128, 24),
+      each: 64 * MiB,
+    },
+    unsentFrames: { what: 'unsent HTTP/2 frames', each: MiB },
+    nodeResults: { what: 'responses that a node has yet to send to a proxy', each: scaled(16, 4) },
+    watchWindows: { what: 'watch events queued for slow clients', all: windowsBytes, each: MiB },
+    watchReserve: { what: "more such events, on etcd's API only", all: 2 * windowsBytes },
+    watchReplays: {
+      what: 'past events for watches that catch up',
+      all: scaled(16, 4),
+      each: 4 * MiB,
+    },
+    nodeWindows: { what: 'watch events queued for slow proxies', all: windowsBytes },
+    staged: { what: 'uncommitted writes', all: scaled(64, 16) },
+    link: { what: 'writes on their way to the next member', each: scaled(16, 8) },
+    raftUncommitted: { what: 'uncommitted Raft entries', all: 4 * MiB },
+    raftLink: { what: 'Raft entries on their way to a follower', each: 4 * MiB },
+    backupChanges: { what: 'writes made during a backup', each: 16 * MiB },
+    logLines: { what: 'unwritten log lines', all: MiB },
+    recentBlocks: { what: 'cache of the newest writes', all: 4 * MiB },
+    writeBuffers: { what: 'write buffers of the store', all: Math.min(32 * MiB, scaled(64, 16)) },
+    valueCache: { what: 'value cache, by default', all: Math.min(limitBytes / 4, 2_048 * MiB) },
+  } as const satisfies Record<string, MemoryBound>;
+}
+
+export const memoryBounds = boundsFor(memoryLimitBytes());

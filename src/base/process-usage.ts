@@ -7,6 +7,13 @@ export interface ProcessUsage {
   uptimeMs(): number;
   /** 0: not known. */
   residentBytes(): number;
+  /** As in `memoryLimitBytes`. */
+  readonly limitBytes: number;
+}
+
+/** The part of its memory limit that a process uses; 0: not known. */
+export function residentShare(usage: ProcessUsage | undefined): number {
+  return usage === undefined ? 0 : usage.residentBytes() / usage.limitBytes;
 }
 
 export const systemUsage: ProcessUsage = {
@@ -14,6 +21,7 @@ export const systemUsage: ProcessUsage = {
     const { user, system } = process.cpuUsage();
     return (user + system) / 1_000;
   },
+  limitBytes: memoryLimitBytes(),
   uptimeMs: () => process.uptime() * 1_000,
   residentBytes() {
     try {

@@ -24,6 +24,7 @@ import { checkOpenAddress } from './flags/tls-flags.js';
 import { archiveOf, beforeFoundingOf } from './host/archive.js';
 import { directories, warnIfReadable } from './host/directories.js';
 import { checkOwner } from './host/file-owner.js';
+import { checkMemory } from './host/heap-limit.js';
 import { type HostOptions, realHost } from './host/host.js';
 import { announce, notifySystemd, untilStopped } from './terminal/process.js';
 import { siblingsOf } from './workers/siblings.js';
@@ -35,6 +36,7 @@ import { Workers } from './workers/workers.js';
 /** With --workers other processes serve the clients. Resolves with the exit code. */
 export async function runServer(flags: ServerFlags): Promise<number> {
   checkOrigin(flags);
+  checkMemory();
   const signal = untilStopped();
   for (;;) {
     const end = await runServerOnce(flags, signal);
@@ -121,6 +123,7 @@ export async function runCoordinator(flags: CoordinatorFlags): Promise<void> {
 export async function runNode(flags: NodeFlags, protocol?: ProtocolVersion): Promise<void> {
   const { id, listen, advertise, http, coordinators } = flags;
   checkSpare(flags.spare, flags.join);
+  checkMemory();
   dialableAddress(flags);
   const peers = { listen, advertise, http };
   const signal = untilStopped();

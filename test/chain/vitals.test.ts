@@ -8,7 +8,12 @@ function setUp() {
   const probes: number[] = [];
   const space = () => ({ freeBytes: 3, totalBytes: 10 });
   const log = { last: entry, synced: entry, space, record: () => probes.push(time.now) };
-  const usage = { cpuMs: () => time.cpuMs, uptimeMs: () => time.now, residentBytes: () => 7 };
+  const usage = {
+    cpuMs: () => time.cpuMs,
+    uptimeMs: () => time.now,
+    residentBytes: () => 7,
+    limitBytes: 2 ** 30,
+  };
   const clock = { monotonic: () => time.now };
   const vitals = new Vitals({ clock, timing: timingDefault, log, usage }, []);
   const tick = (ms: number, cpuMs = 0): void => {

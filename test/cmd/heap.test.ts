@@ -54,6 +54,19 @@ t.test(
   },
 );
 
+t.test('garbage may take only half of the free memory', async (t) => {
+  const policy = new HeapPolicy();
+  for (const now of [0, 1_000]) policy.collectedAll(now);
+  const after = (bufferMb: number, freeMb: number) => [
+    policy.isCrowded({ heapBytes: 50 << 20, bufferBytes: bufferMb << 20 }, freeMb << 20),
+    policy.flags[1]?.split('=')[1],
+  ];
+  t.same(after(0, 1_000), [false, '200']);
+  t.same(after(40, 100), [false, '100']);
+  t.same(after(40, 60), [true, '60']);
+  t.same(after(44, 0), [false, '10'], 'little has come since the last collection');
+});
+
 t.test('the heap shrinks only after a load, and not during one', async (t) => {
   const policy = new HeapPolicy();
   const after = (mebibytes: number, idleShare: number): boolean => {

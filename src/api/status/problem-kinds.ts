@@ -174,7 +174,7 @@ const rows = {
     severity: 'unhealthy',
     alert: 'HeapHigh',
     meaning:
-      "The JavaScript heap is nearly 75 % full, the level at which puts are refused. By default, the heap may grow to half of the machine's memory. Node.js before 22.15 caps the heap at 4 GiB.",
+      "The JavaScript heap is nearly 75 % full, the level at which puts are refused. The heap's limit [follows the memory](limits.md#memory) of the container or machine. Node.js before 22.15 caps the heap at 4 GiB.",
   },
   'version-unknown': {
     severity: 'unhealthy',

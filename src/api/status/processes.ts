@@ -100,7 +100,9 @@ function heapProblem({ id, health }: NodeStatus): Problem | undefined {
   if (!health?.heapBytesMax || health.heapBytes < nearShare * fullBytes) return undefined;
   const message = `the heap of ${id} holds ${mebibytes(health.heapBytes)}; from ${mebibytes(fullBytes)} on a head refuses writes that add data`;
   return persistent('heap-low', id, message, [
-    step(`restart ${id} with a larger heap: NODE_OPTIONS=--max-old-space-size=MEBIBYTES`),
+    step(
+      `restart ${id} with a larger heap: give it more memory, or raise --max-old-space-size in NODE_OPTIONS`,
+    ),
     step('or delete keys, and then compact the history'),
   ]);
 }

@@ -184,7 +184,7 @@ function whatIsShort(
     return { cause: NoSpaceCause.QUOTA, why };
   }
   if (space.reading.isHeapFull === true) {
-    const why = `the heap of ${state.self.id} is nearly full (NODE_OPTIONS=--max-old-space-size)`;
+    const why = `the heap of ${state.self.id} is nearly full (its memory limit, or NODE_OPTIONS=--max-old-space-size)`;
     return { cause: NoSpaceCause.HEAP, why };
   }
   const short = active?.members.find(

@@ -5,7 +5,7 @@ import { type KeyIndex, noRow, type Row } from './key-index.js';
  * the oldest segment is used again: the newest versions of keys slide to its front, and replaced versions go. So busy keys can't push
  * quiet keys out. If the live data is larger than the ring, the oldest segment is simply emptied.
  *
- * Writes alone fill a quarter of the limit. Only cache misses let the ring grow further.
+ * Writes alone fill a quarter of the limit. Only cache misses let the ring grow further. It shrinks when the process is short of memory.
  */
 
 const segmentBytesMax = 4 << 20;
@@ -33,6 +33,7 @@ export class ValueCache {
   #current: Segment | undefined;
   /** Bytes that the ring may have now; misses raise it to the limit. */
   #allowed: number;
+  #isShrinking = false;
 
   /** @param limit bytes; 0: nothing is kept */
   constructor(index: KeyIndex, limit: number) {
@@ -73,8 +74,20 @@ export class ValueCache {
 
   /** Takes a record that a read has loaded from the disk. */
   putMissed(row: Row, record: Uint8Array): void {
-    this.#allowed = Math.min(this.#limit, this.#allowed + growthByMiss * record.length);
+    if (!this.#isShrinking) {
+      this.#allowed = Math.min(this.#limit, this.#allowed + growthByMiss * record.length);
+    }
     this.put(row, record);
+  }
+
+  /** While memory is short, each call frees a quarter of the ring, down to one segment, and the ring does not grow. */
+  fit(isMemoryShort: boolean): void {
+    this.#isShrinking = isMemoryShort;
+    if (!isMemoryShort) return;
+    const kept = Math.max(1, Math.floor(0.75 * this.#segments.length));
+    for (const segment of this.#segments.splice(kept)) this.#reuse(segment, false);
+    if ((this.#current?.number ?? 0) >= kept) this.#current = this.#segments.at(-1);
+    this.#allowed = Math.min(this.#allowed, kept * this.#segmentBytes);
   }
 
   get #wantedBytes(): number {

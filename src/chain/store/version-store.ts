@@ -100,6 +100,11 @@ export class VersionStore {
     return this.#cache.bytes;
   }
 
+  /** As `ValueCache.fit`. */
+  fitCache(isMemoryShort: boolean): void {
+    this.#cache.fit(isMemoryShort);
+  }
+
   /** Forgets all versions: the content of the store is being replaced. */
   clear(): void {
     this.index = new KeyIndex(this.#options.leafKeys);

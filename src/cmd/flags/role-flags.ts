@@ -4,6 +4,7 @@ import {
   valueBytesCeiling,
   valueBytesMaxDefault,
 } from '../../base/limits.js';
+import { memoryBounds } from '../../base/memory-bounds.js';
 import { memoryLimitBytes } from '../../base/process-usage.js';
 import type { Timing } from '../../base/timing.js';
 import { slowMemberMsDefault, timingDefault } from '../../base/timing.js';
@@ -105,7 +106,7 @@ export const limitFlags = {
   },
 } as const;
 
-/** The value cache may take this many bytes, and so may the history in the index. */
+/** The history in the index may take this many bytes. */
 export function quarterOfMemory(): number {
   return Math.floor(memoryLimitBytes() / 4);
 }
@@ -114,7 +115,7 @@ export const cacheFlags = {
   '--object-cache-bytes <bytes>': {
     help: 'Limit the value cache to this size; 0 turns it off. Above a quarter of the limit, only cache misses make it grow.',
     parse: size(0, 16 * 2 ** 30),
-    default: Math.min(quarterOfMemory(), 2 * 2 ** 30),
+    default: Math.floor(memoryBounds.valueCache.all),
     defaultText: 'a quarter of the memory, at most 2GiB',
   },
 } as const;

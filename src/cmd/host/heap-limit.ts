@@ -1,4 +1,6 @@
 import { getHeapStatistics } from 'node:v8';
+import { KeychainError } from '../../base/errors.js';
+import { memoryBytesMin } from '../../base/memory-bounds.js';
 import { memoryLimitBytes } from '../../base/process-usage.js';
 
 /*
@@ -36,4 +38,14 @@ export function fitHeapToMemory(): void {
   // As in bin.cts, for a main.js that was started directly.
   const variables = { UV_THREADPOOL_SIZE: '8', ...env };
   execve(execPath, [execPath, ...execArgv, limit, ...argv.slice(1)], variables);
+}
+
+/** For a process with a store. With less memory the kernel would kill it under its first load, and all members together. */
+export function checkMemory(limitBytes = memoryLimitBytes()): void {
+  if (limitBytes >= memoryBytesMin) return;
+  const message = `this process may use ${Math.floor(limitBytes / 2 ** 20)} MiB of memory, and needs at least ${memoryBytesMin / 2 ** 20} MiB: raise the limit of its container or unit`;
+  throw new KeychainError('BAD_REQUEST', message, {
+    limit: String(memoryBytesMin),
+    actual: String(limitBytes),
+  });
 }

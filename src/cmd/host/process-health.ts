@@ -2,7 +2,8 @@ import { X509Certificate } from 'node:crypto';
 import { constants, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics } from 'node:v8';
 import type { Clock } from '../../base/clock.js';
-import { heapFullShare } from '../../base/process-usage.js';
+import { heapBudgetBytes } from '../../base/memory-bounds.js';
+import { heapFullShare, memoryLimitBytes } from '../../base/process-usage.js';
 import type { ProcessHealth } from '../../gen/keychaindb/v1/coordinator.js';
 import type { Certificates } from '../../net/tls/certificates.js';
 import type { MetricTable } from '../../telemetry/metrics.js';
@@ -14,6 +15,8 @@ import { heapBytesMax } from './heap-limit.js';
 const readingMs = 250;
 /** Milliseconds between two forced collections while the heap is full. */
 const collectMs = 10_000;
+/** Milliseconds until the collection that shows whether the heap stays full. */
+const confirmMs = 500;
 
 export interface HealthSources {
   readonly clock: Pick<Clock, 'monotonic'>;
@@ -60,8 +63,10 @@ export function processHealth(sources: HealthSources): () => ProcessHealth {
 
 /** The heap after the last full collection. Its present size says little: most of that may be garbage. */
 class LiveHeap {
-  readonly bytesMax = heapBytesMax();
+  readonly bytesMax = Math.min(heapBytesMax(), heapBudgetBytes(memoryLimitBytes()));
   #bytes = 0;
+  /** After the collection before the last one. */
+  #bytesBefore = 0;
   #collectedAt = 0;
 
   constructor() {
@@ -69,19 +74,23 @@ class LiveHeap {
       const kinds = list
         .getEntries()
         .map((entry) => (entry as { detail?: { kind: number } }).detail?.kind);
-      if (kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) this.#bytes = oldBytes();
+      if (!kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) return;
+      [this.#bytesBefore, this.#bytes] = [this.#bytes, oldBytes()];
     }).observe({ entryTypes: ['gc'] });
   }
 
   /** @param now monotonic milliseconds */
   bytes(now: number): number {
+    const fullBytes = heapFullShare * this.bytesMax;
+    // One large request may fill the heap for a moment. So it counts as full only after two collections in a row.
+    const isUnconfirmed = this.#bytes >= fullBytes && this.#bytesBefore < fullBytes;
     // While writes are refused, little is allocated: V8 would not collect the keys that were deleted meanwhile.
-    if (this.#bytes < heapFullShare * this.bytesMax) this.#collectedAt = now;
-    else if (now - this.#collectedAt >= collectMs) {
+    if (this.#bytes < fullBytes) this.#collectedAt = now;
+    else if (now - this.#collectedAt >= (isUnconfirmed ? confirmMs : collectMs)) {
       this.#collectedAt = now;
       collect('all');
     }
-    return this.#bytes;
+    return isUnconfirmed ? Math.floor(fullBytes) - 1 : this.#bytes;
   }
 }
 

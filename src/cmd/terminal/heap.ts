@@ -1,6 +1,7 @@
 import { constants, PerformanceObserver, performance } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import { systemUsage } from '../../base/process-usage.js';
 import { setV8Flags } from './process.js';
 
 /*
@@ -18,6 +19,8 @@ import { setV8Flags } from './process.js';
  *
  * Now and then V8 shrinks the heap of a calm process. That drops most optimized code, and compiling it again takes a second or two. So V8
  * may shrink it only after a load has ended and has left much of it unused. Node 20 and 22 have no flag for this.
+ *
+ * All of this gives way to the memory limit. Garbage may take only half of the memory that is still free.
  */
 
 /** The young generation may grow while it is collected more than so often within so many milliseconds. */
@@ -45,6 +48,10 @@ const idleShareMin = 0.8;
 /** V8 starts a full collection when buffers have grown by more than this. */
 const pressureBytes = 64 << 20;
 
+/** The heap may always grow by this many per cent, and garbage may always take so many bytes: else V8 would do little but collect. */
+const leastPercent = 10;
+const garbageBytesMin = 8 << 20;
+
 interface HeapUse {
   readonly heapBytes: number;
   readonly bufferBytes: number;
@@ -62,15 +69,21 @@ export class HeapPolicy {
   /** The most memory that the heap has had since it last shrank. V8 keeps the pages that it no longer counts. */
   #peakBytes = 0;
   #mayShrink = false;
+  /** By this many per cent the heap could grow in the free memory. */
+  #fittingPercent = Number.POSITIVE_INFINITY;
+  /** The least memory of heap and buffers since the last full collection. */
+  #leastBytes = Number.POSITIVE_INFINITY;
 
   get mayShrink(): boolean {
     return this.#mayShrink;
   }
 
   get flags(): readonly string[] {
+    const mayYoungGrow = this.#mayYoungGrow && this.#fittingPercent >= calmPercent;
+    const percent = Math.min(this.#isBusy ? busyPercent : calmPercent, this.#fittingPercent);
     return [
-      `--semi-space-growth-factor=${this.#mayYoungGrow ? 2 : 1}`,
-      `--heap-growing-percent=${this.#isBusy ? busyPercent : calmPercent}`,
+      `--semi-space-growth-factor=${mayYoungGrow ? 2 : 1}`,
+      `--heap-growing-percent=${percent}`,
     ];
   }
 
@@ -85,6 +98,7 @@ export class HeapPolicy {
     this.#isBusy = now - this.#fullAt < (this.#isBusy ? calmGapMs : busyGapMs);
     this.#fullAt = now;
     this.#least = undefined;
+    this.#leastBytes = Number.POSITIVE_INFINITY;
     if (this.#mayShrink) this.#peakBytes = 0;
     this.#mayShrink = false;
   }
@@ -96,6 +110,22 @@ export class HeapPolicy {
   measured(bytes: number, idleShare: number): void {
     this.#peakBytes = Math.max(this.#peakBytes, bytes);
     this.#mayShrink ||= this.#peakBytes - bytes >= emptyBytesMin && idleShare >= idleShareMin;
+  }
+
+  /**
+   * Takes the sizes after each collection. True: the caller should start a full one, because garbage threatens the memory limit.
+   * @param freeBytes the limit less the resident size
+   */
+  isCrowded({ heapBytes, bufferBytes }: Omit<HeapUse, 'idleMs'>, freeBytes: number): boolean {
+    const steps = Math.floor((100 * freeBytes) / 2 / heapBytes / leastPercent);
+    this.#fittingPercent = leastPercent * Math.max(1, steps);
+    const bytes = heapBytes + bufferBytes;
+    this.#leastBytes = Math.min(this.#leastBytes, bytes);
+    const grownBytes = bytes - this.#leastBytes;
+    const isCrowded =
+      grownBytes > Math.max(garbageBytesMin, heapBytes / leastPercent, freeBytes / 2);
+    if (isCrowded) this.#leastBytes = bytes;
+    return isCrowded;
   }
 
   /** Takes the sizes after each collection. True: the caller should start a full one, to free the buffers that have grown old. */
@@ -186,8 +216,12 @@ export function sizeHeapByWork(): void {
     const { utilization } = performance.eventLoopUtilization(loop);
     loop = performance.eventLoopUtilization();
     policy.measured(heap.total_physical_size, 1 - utilization);
+    const freeBytes = systemUsage.limitBytes - systemUsage.residentBytes();
+    const isCrowded = policy.isCrowded({ heapBytes, bufferBytes }, freeBytes);
     apply();
-    if (policy.wantsFull({ heapBytes, bufferBytes, idleMs: loop.idle })) startFullCollection();
+    if (policy.wantsFull({ heapBytes, bufferBytes, idleMs: loop.idle }) || isCrowded) {
+      startFullCollection();
+    }
   }).observe({ entryTypes: ['gc'] });
   // Node's pool of 8 KiB holds three values of Kubernetes, and each new pool is work for the collector.
   Buffer.poolSize = 64 << 10;

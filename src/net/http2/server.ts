@@ -1,7 +1,8 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { getHeapStatistics } from 'node:v8';
-import { memoryBounds, streamPoolBytes } from '../../base/memory-bounds.js';
+import { heapBudgetBytes, memoryBounds, streamPoolBytes } from '../../base/memory-bounds.js';
+import { memoryLimitBytes } from '../../base/process-usage.js';
 import { endGently, OpenConnections, takeOver, write } from '../socket/sockets.js';
 import type { StreamPool } from './call-slots.js';
 import { type ConnectionPort, Http2Connection } from './connection.js';
@@ -10,8 +11,12 @@ import type { Http2Stream, StreamOwner } from './stream.js';
 
 /** Like etcd, the server names no limit of streams: memory bounds them (call-slots.ts). */
 const limits = { slots: 4_096, headerBytesMax: 64 << 10, headersMax: 128 };
+const heapBytes = Math.min(
+  getHeapStatistics().heap_size_limit,
+  heapBudgetBytes(memoryLimitBytes()),
+);
 /** All connections of the process share it. */
-const pool: StreamPool = { freeBytes: streamPoolBytes(getHeapStatistics().heap_size_limit) };
+const pool: StreamPool = { freeBytes: streamPoolBytes(heapBytes) };
 /** While more bytes wait in a socket, messages wait in their streams. */
 const unsentBytesMax = 64 << 10;
 /** A client that takes nothing is not read any more when so many bytes wait for it. */
