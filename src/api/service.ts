@@ -16,6 +16,7 @@ import {
   SessionRequest,
   type SessionResponse,
   WatchRequest,
+  WatchResponse,
 } from '../gen/keychaindb/v1/kv.js';
 import type { ProxyHandle } from '../proxy/runtime.js';
 import type { ProxyWatches } from '../proxy/watches.js';
@@ -26,6 +27,8 @@ import { type Edge, executeWithin, operationMethods } from '../rpc/operations.js
 import type { ResponseBudget } from '../rpc/response-budget.js';
 import type { Channel, ChannelHandler } from '../wire/channel.js';
 import { errorResult } from '../wire/operation-error.js';
+import { sharingList } from '../wire/shared-encoding.js';
+import { bytesOfChange } from '../wire/watch-parts.js';
 
 export interface ApiParts {
   readonly proxy: ProxyHandle;
@@ -44,14 +47,17 @@ export function kvMethods({ proxy, watches, clock, limits }: ApiParts): readonly
     stream({ ...KVService.session, requestDeserialize: decodeOperations }, (call, channel) =>
       acceptSession(proxy, clock, call.connection.budget, channel, call),
     ),
-    stream({ ...KVService.watch, requestDeserialize: decodeWatches }, (_call, channel) =>
-      watches.accept(channel),
-    ),
+    stream(watchDefinition, (_call, channel) => watches.accept(channel)),
   ];
 }
 
 const decodeOperations = batchDecoder(SessionRequest, ({ operations }) => operations);
 const decodeWatches = batchDecoder(WatchRequest, ({ start }) => start);
+const watchDefinition: Definition<WatchRequest, WatchResponse> = {
+  ...KVService.watch,
+  requestDeserialize: decodeWatches,
+  responsePieces: sharingList(WatchResponse, 'changes', bytesOfChange),
+};
 
 /** A number that is too large fails only its own request, unless it is the id, which the refusal would have to name. */
 function batchDecoder<Batch>(

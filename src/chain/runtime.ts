@@ -5,7 +5,8 @@ import { noBytes } from '../base/bytes.js';
 import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { objectCacheBytesDefault } from '../base/limits.js';
-import { heapFullShare, type ProcessUsage } from '../base/process-usage.js';
+import { cacheShrinksShare } from '../base/memory-bounds.js';
+import { heapFullShare, type ProcessUsage, residentShare } from '../base/process-usage.js';
 import type { Random } from '../base/random.js';
 import { recordLevelKnown } from '../base/record-level.js';
 import type { Timing } from '../base/timing.js';
@@ -79,6 +80,9 @@ import { type NodeTelemetry, NodeTracing } from './telemetry/tracing.js';
 import { Ticks } from './ticks.js';
 import { needsProbes, Vitals } from './vitals.js';
 import { Watches } from './watches/watches.js';
+
+/** Milliseconds between two steps in which the value cache shrinks: the resident size falls only after a collection. */
+const fitCacheMs = 1_000;
 
 export interface NodeOptions {
   readonly identity: NodeIdentity;
@@ -198,6 +202,7 @@ export class NodeHandle {
   readonly #stored = (): Promise<void> => this.#changes.stored();
   #onRemoved: (removal: Removal) => void = () => undefined;
   #closed: Promise<void> | undefined;
+  #fitCacheAt = 0;
 
   constructor(options: NodeOptions, remembered: Remembered, versions: VersionStore) {
     const { identity, chainId, clock, log, timing, limits, notice, coordinators } = options;
@@ -233,7 +238,8 @@ export class NodeHandle {
     this.#pending = new PendingRequests(parts, (of, result) => this.tracing.answered(of, result));
     this.#reads = new Reads(parts, this.#pending);
     this.#writes = new Writes(parts, this.#pending, options.random);
-    this.watches = new Watches({ ...parts, history: versions, traces: this.tracing });
+    const { usage } = options;
+    this.watches = new Watches({ ...parts, history: versions, traces: this.tracing, usage });
     this.#peers = new Peers(watch.dialer(options.peers, pings.peer));
     this.links = new Links(parts, watch.dialer(options.links, pings.follow), this.#hops);
     const probing = { dialer: options.probes, memory: this.#meter.links, vitals: this.#vitals };
@@ -429,6 +435,9 @@ export class NodeHandle {
     this.watches.look();
     this.#compaction.look();
     this.#scrubber.look(now);
+    if (now < this.#fitCacheAt) return;
+    this.#fitCacheAt = now + fitCacheMs;
+    this.versions.fitCache(residentShare(this.#options.usage) > cacheShrinksShare);
   }
 
   #own<Out, In>(accept: Acceptor<Out, In>): Acceptor<Out, In> {

@@ -1,10 +1,11 @@
 import { noBytes } from '../base/bytes.js';
 import type { KeychainError } from '../base/errors.js';
 import type { ResponseHeader } from '../gen/etcdserverpb/header.js';
-import type { WatchCreateRequest, WatchResponse } from '../gen/etcdserverpb/watch.js';
+import { type WatchCreateRequest, WatchResponse } from '../gen/etcdserverpb/watch.js';
 import type { KeyChange, WatchStart } from '../gen/keychaindb/v1/kv.js';
 import { type Event, Event_EventType as Type } from '../gen/mvccpb/kv.js';
 import type { OpenWatch, Watching, WatchReader } from '../retry/watches.js';
+import { onceForItems, sharingList, unsharedBytesMax } from '../wire/shared-encoding.js';
 import { byRevision, bytesOfChanges, partsOf } from '../wire/watch-parts.js';
 import { isAboutUser, refusalText, toEtcdError } from './errors.js';
 import { keyValueOf } from './keys.js';
@@ -168,7 +169,8 @@ export class Watcher implements WatchReader, Positioned {
     sent(changes.at(-1)?.revision ?? 0);
     const bytes = bytesOfChanges(changes);
     if (!request.fragment || bytes <= fragmentBytesMax) {
-      sender.send(answerOf(header(revision), id, changes.map(eventOf)), bytes);
+      const events = bytes > unsharedBytesMax ? sharedEvents(changes) : changes.map(eventOf);
+      sender.send(answerOf(header(revision), id, events), bytes);
       return;
     }
     for (const part of fragmentsOf(answerOf(header(revision), id), changes))
@@ -236,6 +238,17 @@ export function answerOf(
   };
 }
 
+const sharedEvents = onceForItems((changes: readonly KeyChange[]) => changes.map(eventOf));
+
+export const watchResponsePieces = sharingList(WatchResponse, 'events', bytesOfEvent);
+
+/** Bytes of an encoded event besides its key and its values, about. */
+const eventBytes = 32;
+
+function bytesOfEvent({ kv, prevKv }: Event): number {
+  return eventBytes + (kv?.key.length ?? 0) + (kv?.value.length ?? 0) + (prevKv?.value.length ?? 0);
+}
+
 function eventOf(change: KeyChange): Event {
   const { key, revision, deleted, previous } = change;
   const prevKv = previous && keyValueOf(key, previous);
@@ -259,7 +272,7 @@ export function fragmentsOf(
   const parts = partsOf({ changes, revision: 0 }, fragmentBytesMax);
   return parts.map((part, at) => ({
     ...answer,
-    events: part.changes.map(eventOf),
+    events: sharedEvents(part.changes),
     fragment: at < parts.length - 1,
   }));
 }

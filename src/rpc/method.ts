@@ -5,7 +5,13 @@ import type { Call } from './call.js';
 import { type Rule, ruleFor } from './rules.js';
 
 /** The path and the codecs of a method, as ts-proto generates them. */
-export type Definition<Request = unknown, Response = unknown> = MethodDefinition<Request, Response>;
+export type Definition<Request = unknown, Response = unknown> = MethodDefinition<
+  Request,
+  Response
+> & {
+  /** For a stream: the encoding in pieces that other streams may share (wire/shared-encoding.ts). Undefined: the message is small. */
+  responsePieces?(response: Response): readonly Uint8Array[] | undefined;
+};
 
 /** A row of the table that a role offers. Every transport serves the same rows, through the guard. */
 export type Method = UnaryMethod | StreamMethod;

@@ -59,6 +59,7 @@ export const groups: Readonly<Record<string, Group>> = {
       'full-heap',
       'hung-disk',
       'log-tools',
+      'memory-limit',
       'missing-engine',
     ],
   },

@@ -15,6 +15,7 @@ import { beginStream, outletOf, sendHeartbeats } from '../../net/http/streamed-a
 import type { WatchReader } from '../../retry/watches.js';
 import type { Call } from '../../rpc/call.js';
 import { SendWindow } from '../../wire/send-window.js';
+import { onceForItems } from '../../wire/shared-encoding.js';
 import { byRevision } from '../../wire/watch-parts.js';
 import { badRequest, keyIn, keysIn, wholeOf } from '../json/fields.js';
 import { changesJson } from '../json/json.js';
@@ -122,12 +123,14 @@ interface Format {
   readonly contentType: string;
   /** No changes: the client has every change through this revision. */
   changes(revision: number, changes: readonly KeyChange[]): string;
+  shared(changes: readonly KeyChange[]): Buffer;
   error(error: KeychainError): string;
 }
 
 const lines: Format = {
   contentType: 'application/x-ndjson',
   changes: (revision, changes) => `${changesJson(revision, changes)}\n`,
+  shared: sharedText((revision, changes) => lines.changes(revision, changes)),
   error: (error) => `${errorJson(error)}\n`,
 };
 
@@ -138,21 +141,19 @@ const events: Format = {
     const data = changes.length === 0 ? '' : `data: ${changesJson(revision, changes)}\n`;
     return `id: ${revision}\n${data}\n`;
   },
+  shared: sharedText((revision, changes) => events.changes(revision, changes)),
   error: (error) => `event: error\ndata: ${errorJson(error)}\n\n`,
 };
 
-/** The texts of changes: all clients that are told of the same changes share the bytes, also while these wait. */
-const texts = new Map([lines, events].map((format) => [format, new WeakMap<object, Buffer>()]));
-
-function textOf(format: Format, changes: readonly KeyChange[]): Buffer {
-  const known = texts.get(format)?.get(changes);
-  if (known !== undefined) return known;
-  const groups = byRevision(changes);
-  const text = Buffer.from(
-    groups.map((each) => format.changes(each.revision, each.changes)).join(''),
+/** All clients that are told of the same changes share the bytes, also while these wait. */
+function sharedText(ofRevision: Format['changes']): Format['shared'] {
+  return onceForItems((changes: readonly KeyChange[]) =>
+    Buffer.from(
+      byRevision(changes)
+        .map((each) => ofRevision(each.revision, each.changes))
+        .join(''),
+    ),
   );
-  texts.get(format)?.set(changes, text);
-  return text;
 }
 
 class HttpReader implements WatchReader {
@@ -179,7 +180,7 @@ class HttpReader implements WatchReader {
     const response = this.#response;
     beginStream(response, format.contentType);
     this.#revision = revision;
-    const text = changes.length === 0 ? this.progress() : textOf(format, changes);
+    const text = changes.length === 0 ? this.progress() : format.shared(changes);
     this.#onSent?.(text.length);
     if (!response.write(text)) this.#window.sent(text.length);
   }

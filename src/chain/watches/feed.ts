@@ -1,7 +1,9 @@
 import { assert } from '../../base/assert.js';
 import { noBytes } from '../../base/bytes.js';
 import { type Clock, nextTurn } from '../../base/clock.js';
-import type { KeychainError } from '../../base/errors.js';
+import { KeychainError } from '../../base/errors.js';
+import { revisionBytesMax } from '../../base/memory-bounds.js';
+import type { ProcessUsage } from '../../base/process-usage.js';
 import { namesOf } from '../../data/key-range.js';
 import { type KeyValue, shownObject } from '../../data/key-value.js';
 import type { KeyChange } from '../../gen/keychaindb/v1/kv.js';
@@ -10,8 +12,10 @@ import { type EventLog, type LogBlock, refuseDropped } from '../../log/event-log
 import type { WatchPart } from '../../wire/watch-parts.js';
 import { revisionOf } from '../ledger/fold.js';
 import type { NodeState } from '../protocol/state.js';
+import { noRow, type Row } from '../store/key-index.js';
 import type { VersionStore } from '../store/version-store.js';
 import { KeyWatches } from './key-watches.js';
+import { eventBytes, RevisionSize } from './revision-size.js';
 import { type Change, changesIn, type Share, Shares, type Watch } from './shares.js';
 
 /** The client of some watches. */
@@ -35,6 +39,8 @@ export interface FeedOptions {
   readonly history: Pick<VersionStore, 'index' | 'replacedObject'>;
   readonly clock: Pick<Clock, 'soon'>;
   readonly meter: WatchMeter;
+  /** Absent: a revision may have any size. */
+  readonly usage?: Pick<ProcessUsage, 'residentBytes' | 'limitBytes'> | undefined;
   /** Absent: no spans are recorded. */
   readonly traces?: WatchTraces | undefined;
 }
@@ -63,6 +69,8 @@ const previousAtOnce = 256;
 const deletionsAtOnce = 8_192;
 /** Changes that are looked up for sets of watches without such a pause; one revision may exceed this. */
 const matchesMax = 65_536;
+/** Bytes of previous values that are sent together; one revision may exceed this. Larger revisions are measured first. */
+const previousBytesMax = 2 << 20;
 
 /**
  * One reader of the log for many watches. It stands at the end of a committed block, never behind a staged one: a cut may give the
@@ -122,15 +130,20 @@ export class Feed {
     if (this.watches.all.size === 0) return;
     const revision = this.#revision;
     let shares = new Shares(this.watches);
-    let last = 0;
+    let [last, sharedBytes] = [0, 0];
     for (const entry of entries) {
       const { changes, deletedRanges } = changesIn(entry);
-      if (last > 0 && (shares.matches >= matchesMax || deletedRanges.length > 0)) {
+      const bytes = this.#previousBytesOf(changes);
+      const isLarge = deletedRanges.length > 0 || bytes > previousBytesMax;
+      const isFull = shares.matches >= matchesMax || sharedBytes > previousBytesMax;
+      if (last > 0 && (isFull || isLarge)) {
         await this.#send(shares.all(), last);
         await nextTurn(this.#options.clock);
         shares = new Shares(this.watches);
-        last = 0;
+        [last, sharedBytes] = [0, 0];
       }
+      if (isLarge) await this.#endOversized(entry, changes, deletedRanges);
+      sharedBytes += bytes;
       for (const range of deletedRanges) await this.#addDeletions(shares, entry, range);
       for (const change of changes) shares.add(change);
       if (changes.length + deletedRanges.length > 0) last = revisionOf(entry);
@@ -138,8 +151,68 @@ export class Feed {
     await this.#send(shares.all(), revision);
   }
 
+  /** Bytes of the values that these changes have replaced, if any watch may want them. */
+  #previousBytesOf(changes: readonly Change[]): number {
+    if (this.watches.withPrevious === 0) return 0;
+    const { index } = this.#options.history;
+    let bytes = 0;
+    for (const { name, write } of changes) {
+      const row = write.replaced === undefined ? noRow : index.find(name, write.replaced.revision);
+      if (row !== noRow) bytes += index.rows.valueBytes.of(row);
+    }
+    return bytes;
+  }
+
+  /** Ends the watches whose events of this entry would not fit into memory. As after a compaction, their clients read the keys again. */
+  async #endOversized(
+    entry: Envelope,
+    changes: readonly Change[],
+    ranges: readonly DeletedRange[],
+  ): Promise<void> {
+    const { usage, history } = this.#options;
+    if (usage === undefined) return;
+    const bytesMax = revisionBytesMax(usage.residentBytes(), usage.limitBytes);
+    const events = ranges.reduce((sum, { keys }) => sum + keys, changes.length);
+    if (events * eventBytes + history.index.bytes <= bytesMax) return;
+    const revision = revisionOf(entry);
+    const size = new RevisionSize(this.watches, revision);
+    for (const change of changes) size.add(change.name, this.#previousBytesOf([change]));
+    for (const range of ranges) {
+      await this.#visitDeleted(entry, range, (name, row) =>
+        size.add(name, history.index.rows.valueBytes.of(row)),
+      );
+    }
+    for (const { watch, bytes } of size.beyond(bytesMax)) {
+      // A client may have ended the watch meanwhile, and may use its id again.
+      if (!this.watches.all.has(watch)) continue;
+      watch.reader.refuse(watch.id, oversized(revision, bytes, bytesMax));
+    }
+  }
+
+  #addDeletions(shares: Shares<Reader>, entry: Envelope, range: DeletedRange): Promise<void> {
+    const { rows } = this.#options.history.index;
+    const revision = revisionOf(entry);
+    const wanting = new Map<ReadonlySet<ClientWatch>, boolean>();
+    const wants = (same: ReadonlySet<ClientWatch>): boolean => {
+      const known =
+        wanting.get(same) ?? [...same].some((w) => w.next <= revision && !w.noDeletions);
+      wanting.set(same, known);
+      return known;
+    };
+    return this.#visitDeleted(entry, range, (name, row) => {
+      if (!this.watches.of(name).some(wants)) return;
+      const replaced = { revision: rows.revision.of(row), index: rows.entry.of(row) };
+      const write = { key: Buffer.from(name, 'latin1'), existed: true, replaced };
+      shares.add({ revision, name, write, entry });
+    });
+  }
+
   /** Looks the keys of a large deletion up in the state before it, in slices. Throws BlocksDropped if a compaction takes that state. */
-  async #addDeletions(shares: Shares<Reader>, entry: Envelope, range: DeletedRange): Promise<void> {
+  async #visitDeleted(
+    entry: Envelope,
+    range: DeletedRange,
+    visit: (name: string, row: Row) => void,
+  ): Promise<void> {
     const { history, log } = this.#options;
     const revision = revisionOf(entry);
     let { from, to } = namesOf(range);
@@ -147,17 +220,9 @@ export class Feed {
       if (left < range.keys) await nextTurn(this.#options.clock);
       if (log.start.index >= entry.index) this.#revision = revision - 1;
       refuseDropped(log, { ...entry, index: entry.index - 1 });
-      const { index } = history;
       let visited = 0;
-      index.scan({ from, to }, revision - 1, false, (name, row) => {
-        if (this.watches.of(name).length > 0) {
-          const replaced = {
-            revision: index.rows.revision.of(row),
-            index: index.rows.entry.of(row),
-          };
-          const write = { key: Buffer.from(name, 'latin1'), existed: true, replaced };
-          shares.add({ revision, name, write, entry });
-        }
+      history.index.scan({ from, to }, revision - 1, false, (name, row) => {
+        visit(name, row);
         from = `${name}\0`;
         visited += 1;
         return visited < deletionsAtOnce;
@@ -173,6 +238,7 @@ export class Feed {
   async #send(shares: readonly Share<Reader>[], revision: number): Promise<void> {
     /** Readers share the messages' changes, too. */
     const shown = new Map<readonly Change[], readonly KeyChange[]>();
+    const shownWithPrevious: typeof shown = new Map();
     const traces = this.#traces;
     /** Of recorded writes. */
     const events = new Map<Envelope, number>();
@@ -183,10 +249,13 @@ export class Feed {
         for (const watch of watches) this.#postpone(watch, changes);
         continue;
       }
-      const told = share.previous
-        ? await this.#withPrevious(share)
-        : (shown.get(changes) ?? changes.map((change) => shownChange(change, traces)));
-      if (!share.previous) shown.set(changes, told);
+      const known = share.previous ? shownWithPrevious : shown;
+      const told =
+        known.get(changes) ??
+        (share.previous
+          ? await this.#withPrevious(share)
+          : changes.map((change) => shownChange(change, traces)));
+      known.set(changes, told);
       // A client may have ended a watch meanwhile, and may use its id again.
       const ids = watches.filter((watch) => this.watches.all.has(watch)).map(({ id }) => id);
       if (ids.length === 0) continue;
@@ -221,6 +290,12 @@ export class Feed {
     }
     return shown;
   }
+}
+
+function oversized(revision: number, bytes: number, limit: number): KeychainError {
+  const message = `the events of revision ${revision} have about ${bytes} bytes, and the free memory of this server allows ${limit}: read the keys again, and watch from a later revision. To avoid this, delete less at once, or give the server more memory`;
+  const metadata = { historyFrom: `${revision + 1}`, actual: `${bytes}`, limit: `${limit}` };
+  return new KeychainError('COMPACTED', message, metadata);
 }
 
 function isLoaded<Value>(found: Value): found is Exclude<Value, Promise<unknown>> {

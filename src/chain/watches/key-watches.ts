@@ -2,7 +2,9 @@ import { isIn } from '../../data/key-range.js';
 import type { WatchedKeys } from '../../data/watch.js';
 
 /** Finds the watches of a key. Ranges that are no prefixes are looked at one by one: few clients watch such ranges. */
-export class KeyWatches<Watch extends { readonly keys: WatchedKeys }> {
+export class KeyWatches<Watch extends { readonly keys: WatchedKeys; readonly previous?: boolean }> {
+  /** Watches that want previous values. */
+  withPrevious = 0;
   readonly #all = new Set<Watch>();
   readonly #keys = new Map<string, Set<Watch>>();
   /** By the length of the prefix. */
@@ -14,6 +16,7 @@ export class KeyWatches<Watch extends { readonly keys: WatchedKeys }> {
   }
 
   add(watch: Watch): void {
+    if (watch.previous === true && !this.#all.has(watch)) this.withPrevious += 1;
     this.#all.add(watch);
     const { keys } = watch;
     if (keys.type === 'key') addTo(this.#keys, keys.name, watch);
@@ -27,7 +30,7 @@ export class KeyWatches<Watch extends { readonly keys: WatchedKeys }> {
   }
 
   delete(watch: Watch): void {
-    this.#all.delete(watch);
+    if (this.#all.delete(watch) && watch.previous === true) this.withPrevious -= 1;
     const { keys } = watch;
     if (keys.type === 'key') deleteFrom(this.#keys, keys.name, watch);
     else if (keys.type === 'range') deleteFrom(this.#ranges, nameOf(keys), watch);

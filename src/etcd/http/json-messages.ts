@@ -58,6 +58,33 @@ export function decodeResponse(path: string, bytes: Uint8Array): string {
   return JSON.stringify(jsonOf(reflect(output, fromBinary(output, bytes))));
 }
 
+/** By the last piece of their messages. */
+const lines = new WeakMap<Uint8Array, { readonly head: string; readonly line: Buffer }>();
+
+/**
+ * The line of a stream for a message in pieces (wire/shared-encoding.ts). Streams with equal messages share it. It is one buffer,
+ * because a few clients parse each chunk alone.
+ */
+export function sharedLine(
+  path: string,
+  [first = noBytes, ...list]: readonly Uint8Array[],
+): Buffer {
+  const head = decodeResponse(path, first);
+  const last = list.at(-1) ?? first;
+  const known = lines.get(last);
+  if (known?.head === head) return known.line;
+  const items = list.map((piece, at) => {
+    // {"events":[…]}
+    const text = decodeResponse(path, piece);
+    const opening = at === 0 && head === '{}' ? '' : ',';
+    return Buffer.from(opening + text.slice(at > 0 ? text.indexOf('[') + 1 : 1, -2));
+  });
+  const begin = Buffer.from(`{"result":${head.slice(0, -1)}`);
+  const line = Buffer.concat([begin, ...items, Buffer.from(']}}\n')]);
+  lines.set(last, { head, line });
+  return line;
+}
+
 /** A response of any size as JSON after its opening brace. @param parts as `Piece`s give them (encoded.ts) */
 export async function* responseInParts(
   path: string,

@@ -9,6 +9,7 @@ import { beginStream, isProxied, sendHeartbeats } from '../../net/http/streamed-
 import { bytesOf, EncodedMessage, type StreamMethod, type UnaryMethod } from '../../rpc/method.js';
 import { StreamChannel } from '../../wire/stream-channel.js';
 import { clusterVersion, etcdVersion, storageVersion } from '../call.js';
+import { lengthOf } from '../encoded.js';
 import { EtcdError, toEtcdError } from '../errors.js';
 import { methodPath } from './paths.js';
 
@@ -116,7 +117,7 @@ async function serveStream(
     }
   };
   try {
-    const { encodeRequest, decodeResponse } = await import('./json-messages.js');
+    const { encodeRequest, decodeResponse, sharedLine } = await import('./json-messages.js');
     const requests = requestsIn(await body()).map((text) =>
       requestDeserialize(Buffer.from(encodeRequest(path, text))),
     );
@@ -125,9 +126,13 @@ async function serveStream(
         hasRoom: (underway) => underway === 0,
         write: (message, taken) => {
           beginStream(response, 'application/json');
-          const bytes = responseSerialize(message);
-          call.onSent?.(bytes.byteLength);
-          response.write(`{"result":${decodeResponse(path, bytes)}}\n`, taken);
+          const pieces = method.definition.responsePieces?.(message);
+          const bytes = pieces ?? [responseSerialize(message)];
+          call.onSent?.(lengthOf(bytes));
+          const line = pieces
+            ? sharedLine(path, pieces)
+            : `{"result":${decodeResponse(path, bytes[0] as Uint8Array)}}\n`;
+          response.write(line, taken);
         },
         end: (_reason, error) => {
           call.ending = error ?? 'complete';

@@ -105,11 +105,15 @@ export class GrpcCall extends Call {
   /** @param taken called in a later turn, when the message has gone to the socket or the call is over */
   write(definition: Definition, message: unknown, bytesMax: number, taken?: () => void): void {
     if (this.#isOver) return;
-    let bytes: Uint8Array;
+    let bytes: Uint8Array | readonly Uint8Array[];
     try {
-      bytes = definition.responseSerialize(message);
+      bytes = definition.responsePieces?.(message) ?? definition.responseSerialize(message);
     } catch {
       this.break(status.INTERNAL, 'Error serializing response');
+      return;
+    }
+    if (!(bytes instanceof Uint8Array)) {
+      this.#sendShared(bytes, taken);
       return;
     }
     this.onSent?.(bytes.byteLength);
@@ -153,6 +157,15 @@ export class GrpcCall extends Call {
     const isLarge = message.length > wholeBytesMax;
     if (isLarge) this.stream.send(noBytes, undefined, messageHead);
     this.stream.send(message, taken, isLarge ? noBytes : messageHead);
+  }
+
+  #sendShared(pieces: readonly Uint8Array[], taken?: () => void): void {
+    const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
+    this.onSent?.(length);
+    this.#send(noBytes, undefined, length);
+    for (const [at, piece] of pieces.entries()) {
+      if (piece.length > 0) this.stream.send(piece, at === pieces.length - 1 ? taken : undefined);
+    }
   }
 
   async #sendInPieces({ bytes, parts }: EncodedMessage): Promise<void> {

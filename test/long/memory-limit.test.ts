@@ -1,0 +1,72 @@
+/* One server in a cgroup with little memory. */
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import t, { type Test } from 'tap';
+import { KeychainError } from '../../src/base/errors.js';
+import { withMemoryCap } from '../../tools/bench/cgroups.js';
+import { cleanUp } from '../../tools/bench/programs.js';
+import { until } from '../../tools/lab/base/until.js';
+import { EtcdClient } from '../../tools/lab/etcd-api/client.js';
+import { planLab } from '../support/labs.js';
+
+const options = { skip: process.getuid?.() !== 0 && 'needs root, for cgroups', timeout: 300_000 };
+
+function limitedTo(t: Test, mebibytes: number) {
+  t.teardown(cleanUp);
+  const placeOf = () => ({ wrapper: withMemoryCap(mebibytes << 20) });
+  return planLab(t, { count: 1, placeOf, env: { MALLOC_ARENA_MAX: '2' } });
+}
+
+t.test('a server refuses a limit that is too small', options, async (t) => {
+  const lab = await limitedTo(t, 100);
+  const [code] = await once(lab.start('s1'), 'exit');
+  t.equal(code, 2);
+  t.match(lab.log('s1'), /may use 100 MiB of memory, and needs at least 128 MiB/);
+});
+
+t.test('a server refuses new keys before they outgrow its memory', options, async (t) => {
+  const lab = await limitedTo(t, 256);
+  await lab.launch();
+  const client = lab.client({ timeoutMs: 20_000 });
+  let count = 0;
+  const fill = async (): Promise<never> => {
+    for (;;) await client.put(`key/${count++}/`.padEnd(1_000, 'x'), '');
+  };
+  const [refusal] = await Promise.all(
+    Array.from({ length: 64 }, () => fill().catch(KeychainError.from)),
+  );
+  t.match(refusal, {
+    reason: 'DISK_FULL',
+    message: /heap of s1 is nearly full \(its memory limit/,
+  });
+  const { revision } = await client.txn({ success: [{ deleteRange: { prefix: 'key/' } }] });
+  await client.compact(revision);
+  await t.resolves(until('writes resume', () => client.put('after', '')));
+});
+
+t.test('a deletion ends only the watch whose events exceed the memory', options, async (t) => {
+  const lab = await limitedTo(t, 256);
+  await lab.launch();
+  const client = lab.client({ timeoutMs: 20_000 });
+  const value = randomBytes(1 << 20);
+  for (let key = 0; key < 80; key += 1) await client.put(`a/${key < 3 ? 'few' : ''}/${key}`, value);
+  const etcd = new EtcdClient(lab.named('s1').grpc);
+  t.teardown(() => etcd.close());
+  const watch = async (prefix: string, prev_kv: boolean) => {
+    const stream = etcd.open('Watch');
+    const [key, range_end] = [Buffer.from(`${prefix}/`), Buffer.from(`${prefix}0`)];
+    stream.send({ create_request: { key, range_end, prev_kv } });
+    await stream.read(1);
+    return stream;
+  };
+  const streams = [await watch('a', true), await watch('a', false), await watch('a/few', true)];
+  const { revision } = await client.txn({ success: [{ deleteRange: { prefix: 'a/' } }] });
+  const [all, keys, few] = (await Promise.all(streams.map((each) => each.read(1)))).flat();
+  t.match(all, { canceled: true, compact_revision: `${revision + 1}`, events: { length: 0 } });
+  t.match(keys, { canceled: false, events: { length: 80 } });
+  const { events } = few as { events: { prev_kv: { value: Buffer } }[] };
+  t.same(
+    events.map(({ prev_kv }) => value.equals(prev_kv.value)),
+    [true, true, true],
+  );
+});
