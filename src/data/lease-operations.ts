@@ -103,6 +103,7 @@ export const getLease: ReadOperation<'getLease'> = {
 export const listLeases: ReadOperation<'listLeases'> = {
   verb: 'listLeases',
   isRead: true,
+  isCostly: () => true,
   // The keys of other users may belong to any lease.
   needs: () => [{ to: 'read', keys: everyKey }],
   isForHead: true,

@@ -114,3 +114,6 @@ export function validateRequestId(request: RequestId | undefined): KeychainError
   }
   return undefined;
 }
+
+/** A write with a larger value takes turns with the costly operations (proxy/fair-queue.ts). */
+export const cheapBytesMax = 32 << 10;

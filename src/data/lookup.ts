@@ -137,6 +137,11 @@ export function isLongRead(asked: Asked): boolean {
   return isRead(asked) && operationOf(asked).isLong === true;
 }
 
+/** May the request take many times as long as a get or a small put? */
+export function isCostly(asked: Asked): boolean {
+  return isLongRead(asked) || operationOf(asked).isCostly?.(asked.value) === true;
+}
+
 /** Any node may answer such a read, from the state that it has. */
 export function isLocalRead(asked: Asked | undefined): boolean {
   return isRead(asked) && (asked.value as { readonly local?: boolean }).local === true;

@@ -43,6 +43,8 @@ export interface AnyOperation<V extends Verb = Verb> {
   needs(request: RequestOf<V>): Needs;
   /** The error in the fields that only this operation has; keys, values and the request id are valid. */
   check?(request: RequestOf<V>, limits: OperationLimits): KeychainError | undefined;
+  /** May the request take many times as long as a get or a small put? Long reads always may. */
+  isCostly?(request: RequestOf<V>): boolean;
   /** Bytes of the values in an answer. */
   valueBytes?(response: ResponseOf<V>): number;
 }

@@ -3,6 +3,7 @@ import { toMapKey } from '../base/bytes.js';
 import type { PutRecord } from '../gen/keychaindb/v1/log.js';
 import { type KeyValue, type Named, versionOf } from './key-value.js';
 import { leaseIdFault, noSuchLease, refusedRecord } from './lease.js';
+import { cheapBytesMax } from './limits.js';
 import type { WriteOperation } from './operation.js';
 import { fingerprintOfWrites } from './records.js';
 
@@ -13,6 +14,7 @@ export const put: WriteOperation<'put'> = {
   hasValue: true,
   contents: (request) => [request],
   needs: needsOfPut,
+  isCostly: ({ value }) => value.length > cheapBytesMax,
   check: ({ lease }) => leaseIdFault(lease),
   decide: (request, revision, { keys, leases }) => {
     const { lease } = request;

@@ -9,7 +9,7 @@ import {
 import { runTransaction } from './branch.js';
 import { keyRangeOf } from './key-range.js';
 import { noSuchLease, refusedRecord } from './lease.js';
-import { operationLimitsDefault } from './limits.js';
+import { cheapBytesMax, operationLimitsDefault } from './limits.js';
 import type { ReadOperation, WriteOperation } from './operation.js';
 import { needsOfPut } from './put.js';
 import { fingerprintOfMessage } from './records.js';
@@ -30,6 +30,7 @@ export const txn: WriteOperation<'txn'> = {
   listBytesMax: otherBytesMax,
   contents: contentsOfTxn,
   needs: needsOfTxn,
+  isCostly,
   check: checkTxn,
   fingerprint: fingerprintOf,
   hasResults: true,
@@ -68,6 +69,7 @@ export const readTxn: ReadOperation<'readTxn'> = {
   isRead: true,
   contents: contentsOfTxn,
   needs: needsOfTxn,
+  isCostly,
   check: (request, limits) =>
     checkTxn(request, limits) ??
     (isReadOnly(request)
@@ -98,6 +100,23 @@ export function isReadOnly({ success, failure }: TxnNested): boolean {
         : operation?.$case === 'get' || operation?.$case === 'range',
     ),
   );
+}
+
+/** Comparisons and steps of a transaction that costs about as much as a put. */
+const cheapPartsMax = 16;
+
+function isCostly({ compare, success, failure }: TxnNested): boolean {
+  return (
+    compare.length + success.length + failure.length > cheapPartsMax ||
+    compare.some(({ keys }) => keys !== undefined) ||
+    success.some(isCostlyStep) ||
+    failure.some(isCostlyStep)
+  );
+}
+
+function isCostlyStep({ operation }: TxnOperation): boolean {
+  if (operation?.$case === 'put') return operation.value.value.length > cheapBytesMax;
+  return ['range', 'deleteRange', 'txn'].includes(operation?.$case ?? '');
 }
 
 /** A user needs the rights for both branches: a refusal must not tell which comparison holds. */

@@ -30,6 +30,7 @@ import { lacksLeader } from './revision.js';
 import { LeaderCheck } from './streams.js';
 import { txn, txnOnlyReads } from './txn.js';
 import { acceptWatches } from './watch-stream.js';
+import { watchResponsePieces } from './watcher.js';
 import { compact, deleteRange, put } from './writes.js';
 
 export interface EtcdOptions {
@@ -70,10 +71,13 @@ export function etcdMethods(context: EtcdContext, options: EtcdOptions): readonl
       acceptRange(EtcdCall.of(context, call), channel, call, clock),
     ),
     streamMethod(
-      WatchService.watch,
+      { ...WatchService.watch, responsePieces: watchResponsePieces },
       led(acceptWatches({ watches, clock, begin, progressNotifyMs })),
     ),
-    streamMethod(LeaseService.leaseKeepAlive, led(acceptKeepAlives(begin, clock))),
+    streamMethod(LeaseService.leaseKeepAlive, (call, channel) => {
+      const renewal = (token?: string): EtcdCall => new EtcdCall(context, token, undefined, call);
+      return led(acceptKeepAlives(renewal, clock))(call, channel);
+    }),
     streamMethod(MaintenanceService.snapshot, led(acceptSnapshots(begin, save))),
     streamMethod(ElectionService.observe, led(acceptObservers(begin, watches))),
   ];

@@ -35,13 +35,14 @@ const ofWatches: MetricTable<ProxyWatches['watches']> = {
 export function proxyMetrics(
   metrics: Metrics,
   meter: RequestMeter,
-  { state }: ProxyHandle,
+  { state, queue }: ProxyHandle,
   watches: ProxyWatches['watches'],
 ): void {
   metrics.requests(meter);
   metrics.table(ofRouting, () => state);
   metrics.table(ofWatches, () => watches);
   metrics.queues(() => [
+    { name: 'waiting_bytes', length: queue.bytes, limit: queue.limit },
     { name: 'operations', length: state.pendings.size, limit: limits.operationsMax },
     { name: 'operation_bytes', length: state.pendingBytes, limit: limits.operationBytesMax },
     { name: 'own_writes', length: state.writeIds.inUse, limit: writesMax },

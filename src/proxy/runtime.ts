@@ -10,6 +10,7 @@ import {
 import { noBytes, toHex } from '../base/bytes.js';
 import { type Cancel, type Clock, waitAtMost } from '../base/clock.js';
 import { KeychainError, reasonStatus } from '../base/errors.js';
+import type { ProcessUsage } from '../base/process-usage.js';
 import type { Random } from '../base/random.js';
 import type { Timing } from '../base/timing.js';
 import { copyEvery, youngMap } from '../base/young-copy.js';
@@ -36,6 +37,7 @@ import { errorResult } from '../wire/operation-error.js';
 import { pings } from '../wire/pings.js';
 import { contextBytes } from '../wire/trace-context.js';
 import { allViews$, type ViewSources } from './coordinator-views.js';
+import { FairQueue } from './fair-queue.js';
 import type { NodeLinkOptions } from './node-link.js';
 import { RecentAnswers } from './recent-answers.js';
 import { RoutedLink, throughRelays } from './relay.js';
@@ -55,6 +57,7 @@ export interface ProxyOptions {
   readonly id: string;
   readonly clock: Clock;
   readonly random: Random;
+  readonly usage?: ProcessUsage | undefined;
   readonly timing: Timing;
   readonly views: ViewSources;
   readonly nodes: Dialer<SessionRequest, SessionResponse>;
@@ -83,8 +86,10 @@ export interface ProxyHandle {
   /**
    * Runs one operation. `timeoutMs` is the caller's whole deadline: 0 is the default of 5 s, more than 60 s
    * is 60 s. Never rejects: an error is a result.
+   * The operations of clients take turns.
    */
   execute(operation: Operation, edge?: Edge): Promise<OperationResult>;
+  readonly queue: Pick<FairQueue, 'bytes' | 'limit'>;
   /** For /metrics; nobody outside the room changes it. */
   readonly state: ProxyState;
   /** The newest view, or undefined before the first. */
@@ -131,6 +136,7 @@ class RunningProxy implements ProxyHandle {
   #callers = new Map<number, Caller>();
   readonly #recent = new RecentAnswers();
   readonly logins: Logins;
+  readonly queue: FairQueue;
   readonly #loop: Loop<ProxyInput, ProxyEvent, ProxyEffect>;
   #nextToken = 1;
   #cancelTick: Cancel | undefined;
@@ -153,6 +159,7 @@ class RunningProxy implements ProxyHandle {
       namesUsers: options.certificateNamesUser,
       route: (operation, edge, resend) => this.#route(operation, edge, resend),
     });
+    this.queue = new FairQueue({ clock, usage: options.usage, isStalled: () => this.isStalled });
     this.#keepalive = new Keepalive({ clock, everyMs, silenceMs });
     this.#dialer = this.#keepalive.dialer(nodes, pings.session);
     this.state = initialState(options.random.bytes(16), options.near);
@@ -224,7 +231,9 @@ class RunningProxy implements ProxyHandle {
   }
 
   execute(given: Operation, edge: Edge = 'grpc'): Promise<OperationResult> {
-    return this.logins.execute(withoutBadTrace(given), edge);
+    const run = (asked: Operation): Promise<OperationResult> =>
+      this.logins.execute(withoutBadTrace(asked), edge);
+    return typeof edge === 'string' ? run(given) : this.queue.execute(edge.connection, given, run);
   }
 
   #route(asked: Operation, edge: Edge, resend?: Resend): Promise<OperationResult> {
@@ -262,6 +271,7 @@ class RunningProxy implements ProxyHandle {
   }
 
   close(): Promise<void> {
+    this.queue.close();
     this.#closing ??= this.#close();
     return this.#closing;
   }

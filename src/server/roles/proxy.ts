@@ -109,7 +109,7 @@ export class ProxyRole {
 
   constructor(plan: ProxyPlan, { id, timing: ofNodes }: ServerConfig, host: Host) {
     const { coordinators, here, limits } = plan;
-    const { clock, random, network, fatal } = host;
+    const { clock, random, usage, network, fatal } = host;
     const near = here === undefined ? plan.near : { id: here.node.id, address: here.address };
     this.#id = id;
     this.#plan = plan;
@@ -143,6 +143,7 @@ export class ProxyRole {
       id,
       clock,
       random,
+      usage,
       timing,
       views: { addresses$: watched$ ?? addresses$, dialer },
       nodes: network.dialer(KVService.session),
@@ -160,11 +161,10 @@ export class ProxyRole {
     const { view$, logins } = this.proxy;
     this.#learnStrictFlags(plan.strictFlags);
     view$.subscribe((view) => this.#learnStrictFlags(strictFlagsOf(view)));
-    const nodes = ownNodes(network.dialer(KVService.watch), host);
     const operation = askedOf('getAuth', { local: true, summary: true });
     this.#watching = {
       view$,
-      nodes,
+      nodes: ownNodes(network.dialer(KVService.watch), host),
       logins,
       useToken: (token) =>
         void this.proxy.execute({ id: 0, timeoutMs: 0, trace: noBytes, token, operation }),

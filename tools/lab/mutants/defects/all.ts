@@ -5,6 +5,7 @@ import { commitNotices } from './commit-notices.js';
 import { coordinator, sickMembers } from './coordinator.js';
 import { evidence } from './evidence.js';
 import { links } from './links.js';
+import { load } from './load.js';
 import { minCopies } from './min-copies.js';
 import { type Mutant, one } from './mutant.js';
 import { ownCluster } from './own-cluster.js';
@@ -23,6 +24,7 @@ export const mutants: readonly Mutant[] = [
   ...commitNotices,
   ...minCopies,
   ...links,
+  ...load,
   ...evidence,
   ...streams,
   ...wire,

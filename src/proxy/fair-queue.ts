@@ -1,0 +1,253 @@
+import { type Cancel, type Clock, every } from '../base/clock.js';
+import { KeychainError, overloaded } from '../base/errors.js';
+import { memoryBounds, requestsWaitShare } from '../base/memory-bounds.js';
+import { measure } from '../base/message-check.js';
+import { type ProcessUsage, residentShare } from '../base/process-usage.js';
+import { isCostly, isRead } from '../data/lookup.js';
+import type { Verb } from '../data/operation.js';
+import { Operation, type OperationResult } from '../gen/keychaindb/v1/kv.js';
+import { callerWaits } from '../rpc/call.js';
+import { errorResult } from '../wire/operation-error.js';
+import { AdmissionWindow, type WindowLimits } from './admission-window.js';
+
+/*
+ * Clients take turns. Behind this queue all work is first come, first served: at the proxy, on the streams and at the nodes. So the
+ * backlog of a greedy client must wait here, where others can pass it.
+ *
+ * Operations of a similar cost share a lane, and each lane lets a window of them run. The others wait, each connection in its own
+ * order. The connection that has used the least time goes next (start-time fair queuing: Goyal, Vin and Cheng 1996). In the lanes of
+ * cheap operations, a connection with nothing under way never waits.
+ */
+
+const cheap: WindowLimits = { min: 256, first: 512, max: 2_048 };
+/** A node reads at most 64 states at a time. */
+const costly: WindowLimits = { min: 1, first: 4, max: 64 };
+/** Logins have a queue of their own, and the others come from operators, who must get through to end an overload. */
+const unqueued: ReadonlySet<Verb> = new Set([
+  'login',
+  'getSalt',
+  'getAuth',
+  'changeAuth',
+  'changeStandby',
+  'replay',
+  'compact',
+]);
+/** Bytes that a waiting operation and its call take besides the message, about. */
+const overheadBytes = 2 << 10;
+/** Milliseconds between two checks of the deadlines, while any operation waits, and between two readings of the memory. */
+const tickMs = 50;
+
+type Run = (operation: Operation) => Promise<OperationResult>;
+
+interface Waiting {
+  readonly operation: Operation;
+  readonly run: Run;
+  readonly bytes: number;
+  /** Monotonic milliseconds. */
+  readonly deadline: number;
+  readonly answer: (result: OperationResult | Promise<OperationResult>) => void;
+}
+
+/** One connection in one lane. */
+class Flow {
+  waiting: Waiting[] = [];
+  waitingBytes = 0;
+  running = 0;
+  /** Virtual time: it grows with the milliseconds that the operations of this flow have taken. */
+  usedMs = 0;
+}
+
+class Lane {
+  readonly window: AdmissionWindow;
+  readonly isCheap: boolean;
+  readonly flows = new WeakMap<object, Flow>();
+  /** The flows with waiting operations. */
+  readonly backlog = new Set<Flow>();
+  /** The virtual time of the last turn. A flow that was idle goes on from here, so it can't save up turns. */
+  usedMs = 0;
+
+  constructor(limits: WindowLimits) {
+    this.window = new AdmissionWindow(limits);
+    this.isCheap = limits === cheap;
+  }
+
+  flowOf(connection: object): Flow {
+    let flow = this.flows.get(connection);
+    if (flow === undefined) {
+      flow = new Flow();
+      this.flows.set(connection, flow);
+    }
+    return flow;
+  }
+
+  get lightest(): Flow | undefined {
+    let lightest: Flow | undefined;
+    for (const flow of this.backlog) {
+      if (lightest === undefined || flow.usedMs < lightest.usedMs) lightest = flow;
+    }
+    return lightest;
+  }
+}
+
+export interface FairQueueOptions {
+  readonly clock: Clock;
+  readonly usage?: ProcessUsage | undefined;
+  /** True: the chain is unlikely to answer. Then nothing waits here, so that each caller learns the cause from the router. */
+  isStalled(): boolean;
+}
+
+export class FairQueue {
+  readonly limit = memoryBounds.waiting.all;
+  /** Of the waiting operations. */
+  bytes = 0;
+  readonly #options: FairQueueOptions;
+  readonly #lanes = {
+    read: new Lane(cheap),
+    write: new Lane(cheap),
+    keepAlive: new Lane(cheap),
+    costlyRead: new Lane(costly),
+    costlyWrite: new Lane(costly),
+  };
+  #stopTicks: Cancel | undefined;
+  #isClosed = false;
+  #memory = { at: Number.NEGATIVE_INFINITY, isShort: false };
+
+  constructor(options: FairQueueOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Runs an operation when it has its turn, with the time that it has left by then.
+   * @param connection compared by identity
+   * @param run never rejects
+   */
+  execute(connection: object, operation: Operation, run: Run): Promise<OperationResult> {
+    const lane = this.#laneOf(operation);
+    if (lane === undefined) return run(operation);
+    const now = this.#options.clock.monotonic();
+    const flow = lane.flowOf(connection);
+    const isIdle = flow.running === 0 && flow.waiting.length === 0;
+    const isFree = lane.backlog.size === 0 && this.#hasRoom(lane, now);
+    if (flow.waiting.length === 0) flow.usedMs = Math.max(flow.usedMs, lane.usedMs);
+    if (isFree) lane.usedMs = flow.usedMs;
+    if (isFree || (isIdle && lane.isCheap)) return this.#start(lane, flow, operation, run, now);
+    const size = measure(Operation, operation);
+    // The router refuses it.
+    if (typeof size !== 'number') return run(operation);
+    const [bytes, deadline] = [size + overheadBytes, now + callerWaits(operation)];
+    return new Promise((answer) => {
+      flow.waiting.push({ operation, run, bytes, deadline, answer });
+      this.#count(lane, flow, bytes);
+      while (this.bytes > this.limit) this.#refuseHeaviest();
+      this.#stopTicks ??= every(this.#options.clock, tickMs, () => this.#tick());
+    });
+  }
+
+  /** Lets all operations run, now and later: the process is about to stop. */
+  close(): void {
+    this.#isClosed = true;
+    this.#tick();
+  }
+
+  #laneOf({ operation: asked }: Operation): Lane | undefined {
+    const lanes = this.#lanes;
+    if (asked === undefined || unqueued.has(asked.$case)) return undefined;
+    if (asked.$case === 'keepLeaseAlive') return lanes.keepAlive;
+    if (isCostly(asked)) return isRead(asked) ? lanes.costlyRead : lanes.costlyWrite;
+    return isRead(asked) ? lanes.read : lanes.write;
+  }
+
+  #hasRoom({ window }: Lane, now: number): boolean {
+    return window.hasRoom(now) || this.#isClosed || this.#options.isStalled();
+  }
+
+  #isMemoryShort(now: number): boolean {
+    if (now >= this.#memory.at + tickMs) {
+      this.#memory = { at: now, isShort: residentShare(this.#options.usage) > requestsWaitShare };
+    }
+    return this.#memory.isShort;
+  }
+
+  #start(
+    lane: Lane,
+    flow: Flow,
+    operation: Operation,
+    run: Run,
+    now: number,
+  ): Promise<OperationResult> {
+    const period = lane.window.take(now);
+    flow.running += 1;
+    // The true cost is known only at the end. This advance lets flows with equal times alternate.
+    flow.usedMs += 1;
+    const result = run(operation);
+    void result.then(({ result }) => {
+      const endedAt = this.#options.clock.monotonic();
+      flow.running -= 1;
+      flow.usedMs += endedAt - now;
+      lane.window.release(period);
+      if (!lane.isCheap && this.#isMemoryShort(endedAt)) lane.window.minimize();
+      else if (result?.$case !== 'error') lane.window.adapt(endedAt - now, lane.backlog.size > 0);
+      if (lane.backlog.size > 0) this.#startWaiting(lane, endedAt);
+    });
+    return result;
+  }
+
+  #startWaiting(lane: Lane, now: number): void {
+    while (this.#hasRoom(lane, now)) {
+      const flow = lane.lightest;
+      const next = flow?.waiting.shift();
+      if (flow === undefined || next === undefined) return;
+      this.#count(lane, flow, -next.bytes);
+      lane.usedMs = Math.max(lane.usedMs, flow.usedMs);
+      if (next.deadline <= now) next.answer(late(next));
+      else {
+        const operation = { ...next.operation, timeoutMs: Math.ceil(next.deadline - now) };
+        next.answer(this.#start(lane, flow, operation, next.run, now));
+      }
+    }
+  }
+
+  /** Call this after each change of the operations that wait in a flow. */
+  #count({ backlog }: Lane, flow: Flow, bytes: number): void {
+    flow.waitingBytes += bytes;
+    this.bytes += bytes;
+    if (flow.waiting.length > 0) backlog.add(flow);
+    else backlog.delete(flow);
+  }
+
+  /** The connection with the most bytes loses its newest operation. */
+  #refuseHeaviest(): void {
+    const [lane, flow] = Object.values(this.#lanes)
+      .flatMap((each) => Array.from(each.backlog, (waits) => [each, waits] as const))
+      .reduce((most, each) => (each[1].waitingBytes > most[1].waitingBytes ? each : most));
+    const { operation, bytes, answer } = flow.waiting.pop() as Waiting;
+    const message = `requests of ${this.bytes} bytes wait for their turn at this server and the limit is ${this.limit}. This connection has the largest share: send fewer at once`;
+    answer(errorResult(operation.id, overloaded(message, this.bytes, this.limit)));
+    this.#count(lane, flow, -bytes);
+  }
+
+  #tick(): void {
+    const now = this.#options.clock.monotonic();
+    for (const lane of Object.values(this.#lanes)) {
+      for (const flow of lane.backlog) {
+        const due = flow.waiting.filter(({ deadline }) => deadline <= now);
+        if (due.length === 0) continue;
+        flow.waiting = flow.waiting.filter(({ deadline }) => deadline > now);
+        for (const each of due) {
+          this.#count(lane, flow, -each.bytes);
+          each.answer(late(each));
+        }
+      }
+      this.#startWaiting(lane, now);
+    }
+    if (this.bytes > 0) return;
+    this.#stopTicks?.();
+    this.#stopTicks = undefined;
+  }
+}
+
+function late({ operation }: Waiting): OperationResult {
+  const message =
+    'the request waited for its turn until its deadline; nothing was applied: send fewer at once, or allow more time';
+  return errorResult(operation.id, new KeychainError('DEADLINE', message));
+}
