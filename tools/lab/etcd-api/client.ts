@@ -60,7 +60,7 @@ const methods = new Map(
     .flatMap((each) => (each instanceof protobuf.Service ? methodsOf(each) : [])),
 );
 
-function methodNamed(name: string): Method {
+export function methodNamed(name: string): Method {
   const method = methods.get(name);
   if (method === undefined) throw new Error(`there is no method ${name}`);
   return method;
