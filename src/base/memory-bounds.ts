@@ -37,9 +37,9 @@ export const cacheShrinksShare = 0.75;
 export const requestsWaitShare = 0.85;
 
 /** Bytes that the events of one revision may have. On their way to a client, they take up to five times as much. */
-export function revisionBytesMax(residentBytes: number, limitBytes: number): number {
+export function revisionBytesMax(heldBytes: number, limitBytes: number): number {
   // A change of the largest value fits in any case, and gRPC takes no message above 2 GiB.
-  return Math.floor(Math.min(1_536 * MiB, Math.max(12 * MiB, (limitBytes - residentBytes) / 5)));
+  return Math.floor(Math.min(1_536 * MiB, Math.max(12 * MiB, (limitBytes - heldBytes) / 5)));
 }
 
 export function boundsFor(limitBytes: number) {

@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 
 /** The resources that a process uses, as a port. */
@@ -7,13 +8,15 @@ export interface ProcessUsage {
   uptimeMs(): number;
   /** 0: not known. */
   residentBytes(): number;
+  /** The resident bytes that the kernel can't take back: it can drop the pages of files. 0: not known. */
+  heldBytes(): number;
   /** As in `memoryLimitBytes`. */
   readonly limitBytes: number;
 }
 
-/** The part of its memory limit that a process uses; 0: not known. */
-export function residentShare(usage: ProcessUsage | undefined): number {
-  return usage === undefined ? 0 : usage.residentBytes() / usage.limitBytes;
+/** The part of its memory limit that a process holds; 0: not known. */
+export function heldShare(usage: ProcessUsage | undefined): number {
+  return usage === undefined ? 0 : usage.heldBytes() / usage.limitBytes;
 }
 
 export const systemUsage: ProcessUsage = {
@@ -31,7 +34,25 @@ export const systemUsage: ProcessUsage = {
       return 0;
     }
   },
+  heldBytes() {
+    const bytes = this.residentBytes();
+    const ofFiles = bytes * shareOfFiles();
+    return bytes - Math.max(0, ofFiles - hotCodeBytes);
+  },
 };
+
+/** Bytes of Node's program file that stay in use. */
+const hotCodeBytes = 32 << 20;
+
+function shareOfFiles(): number {
+  try {
+    const [, resident, ofFiles] = readFileSync('/proc/self/statm', 'latin1').split(' ');
+    return Number(ofFiles) / Number(resident) || 0;
+  } catch {
+    // This is not Linux, or the process is out of descriptors.
+    return 0;
+  }
+}
 
 /** The memory of the container, or else of the machine. */
 export function memoryLimitBytes(): number {

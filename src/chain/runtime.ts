@@ -6,7 +6,7 @@ import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { objectCacheBytesDefault } from '../base/limits.js';
 import { cacheShrinksShare } from '../base/memory-bounds.js';
-import { heapFullShare, type ProcessUsage, residentShare } from '../base/process-usage.js';
+import { heapFullShare, heldShare, type ProcessUsage } from '../base/process-usage.js';
 import type { Random } from '../base/random.js';
 import { recordLevelKnown } from '../base/record-level.js';
 import type { Timing } from '../base/timing.js';
@@ -437,7 +437,7 @@ export class NodeHandle {
     this.#scrubber.look(now);
     if (now < this.#fitCacheAt) return;
     this.#fitCacheAt = now + fitCacheMs;
-    this.versions.fitCache(residentShare(this.#options.usage) > cacheShrinksShare);
+    this.versions.fitCache(heldShare(this.#options.usage) > cacheShrinksShare);
   }
 
   #own<Out, In>(accept: Acceptor<Out, In>): Acceptor<Out, In> {

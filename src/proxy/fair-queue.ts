@@ -2,7 +2,7 @@ import { type Cancel, type Clock, every } from '../base/clock.js';
 import { KeychainError, overloaded } from '../base/errors.js';
 import { memoryBounds, requestsWaitShare } from '../base/memory-bounds.js';
 import { measure } from '../base/message-check.js';
-import { type ProcessUsage, residentShare } from '../base/process-usage.js';
+import { heldShare, type ProcessUsage } from '../base/process-usage.js';
 import { isCostly, isRead } from '../data/lookup.js';
 import type { Verb } from '../data/operation.js';
 import { Operation, type OperationResult } from '../gen/keychaindb/v1/kv.js';
@@ -163,7 +163,7 @@ export class FairQueue {
 
   #isMemoryShort(now: number): boolean {
     if (now >= this.#memory.at + tickMs) {
-      this.#memory = { at: now, isShort: residentShare(this.#options.usage) > requestsWaitShare };
+      this.#memory = { at: now, isShort: heldShare(this.#options.usage) > requestsWaitShare };
     }
     return this.#memory.isShort;
   }

@@ -12,6 +12,7 @@ function setUp() {
     cpuMs: () => time.cpuMs,
     uptimeMs: () => time.now,
     residentBytes: () => 7,
+    heldBytes: () => 0,
     limitBytes: 2 ** 30,
   };
   const clock = { monotonic: () => time.now };

@@ -20,10 +20,11 @@ const list = askedOf('range', RangeRequest.decode(noBytes));
 /** A queue before a chain that answers when the test says so. */
 function bench() {
   const clock = new ManualClock();
-  const host = { isStalled: false, residentBytes: 0 };
+  const host = { isStalled: false, heldBytes: 0 };
   const usage = {
     ...{ cpuMs: () => 0, uptimeMs: () => 0, limitBytes: 100 },
-    residentBytes: () => host.residentBytes,
+    residentBytes: () => 0,
+    heldBytes: () => host.heldBytes,
   };
   const queue = new FairQueue({ clock, usage, isStalled: () => host.isStalled });
   const connections = new Map<string, object>();
@@ -136,7 +137,7 @@ t.test('nothing waits while the chain is stalled, or the process stops', async (
 
 t.test('costly operations run one at a time while memory is short', async (t) => {
   const { send, running, answer, host } = bench();
-  host.residentBytes = 90;
+  host.heldBytes = 90;
   send('a', list, 50);
   for (let turn = 0; turn < 10; turn += 1) await answer(1);
   t.equal(running.length, 1);

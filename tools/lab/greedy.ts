@@ -9,6 +9,7 @@ import { once } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
+import type { TopReport } from '../../src/telemetry/top-report.js';
 import { withMemoryCap } from '../bench/cgroups.js';
 import { cleanUp } from '../bench/programs.js';
 import { SeededRandom } from './base/seeded-random.js';
@@ -32,6 +33,7 @@ const { values } = parseArgs({
   },
 });
 const p99MsMax = 250;
+const fewAndLarge: readonly GreedyKind[] = ['large values', 'watchers', 'deletions'];
 
 interface Mix {
   readonly kinds: readonly GreedyKind[];
@@ -82,9 +84,9 @@ async function fill(address: string): Promise<void> {
 }
 
 /** What only our servers can tell. */
-async function ownFaults(lab: Lab, epoch: number): Promise<readonly string[]> {
+async function ownFaults(lab: Lab, epoch: number, by: string): Promise<readonly string[]> {
   const view = await lab.client().members();
-  const top = await lab.json<{ clients: { address: string }[] }>('s1', '/v1/top');
+  const top = await lab.json<TopReport>('s1', `/v1/top?by=${by}`);
   const first = top.clients[0]?.address;
   return [
     ...(view.epoch === epoch ? [] : ['a server was evicted']),
@@ -108,7 +110,9 @@ async function run(lab: Lab, mix: Mix): Promise<{ figures: string; faults: strin
   crowd.close();
   const faults = lab.exited.map((id) => `${id} was killed`);
   const peak = faults.length > 0 ? '' : `, peak ${Math.round(residentMb(lab, 'VmHWM'))} MiB`;
-  if (isOurs && faults.length === 0) faults.push(...(await ownFaults(lab, epoch)));
+  // The fill and the neighbour come from one address. A few large requests take less time than they do, but have more bytes.
+  const measure = mix.kinds.every((kind) => fewAndLarge.includes(kind)) ? 'bytes' : 'time';
+  if (isOurs && faults.length === 0) faults.push(...(await ownFaults(lab, epoch, measure)));
   if (errors.length > 0) faults.push(`${errors.length} errors, such as ${errors[0]}`);
   if (!hasLease) faults.push('the lease expired');
   if (p99Ms > p99MsMax) faults.push('slow');

@@ -40,7 +40,7 @@ export interface FeedOptions {
   readonly clock: Pick<Clock, 'soon'>;
   readonly meter: WatchMeter;
   /** Absent: a revision may have any size. */
-  readonly usage?: Pick<ProcessUsage, 'residentBytes' | 'limitBytes'> | undefined;
+  readonly usage?: Pick<ProcessUsage, 'heldBytes' | 'limitBytes'> | undefined;
   /** Absent: no spans are recorded. */
   readonly traces?: WatchTraces | undefined;
 }
@@ -171,7 +171,7 @@ export class Feed {
   ): Promise<void> {
     const { usage, history } = this.#options;
     if (usage === undefined) return;
-    const bytesMax = revisionBytesMax(usage.residentBytes(), usage.limitBytes);
+    const bytesMax = revisionBytesMax(usage.heldBytes(), usage.limitBytes);
     const events = ranges.reduce((sum, { keys }) => sum + keys, changes.length);
     if (events * eventBytes + history.index.bytes <= bytesMax) return;
     const revision = revisionOf(entry);

@@ -114,7 +114,7 @@ export class HeapPolicy {
 
   /**
    * Takes the sizes after each collection. True: the caller should start a full one, because garbage threatens the memory limit.
-   * @param freeBytes the limit less the resident size
+   * @param freeBytes the limit less the memory that the process holds
    */
   isCrowded({ heapBytes, bufferBytes }: Omit<HeapUse, 'idleMs'>, freeBytes: number): boolean {
     const steps = Math.floor((100 * freeBytes) / 2 / heapBytes / leastPercent);
@@ -216,7 +216,7 @@ export function sizeHeapByWork(): void {
     const { utilization } = performance.eventLoopUtilization(loop);
     loop = performance.eventLoopUtilization();
     policy.measured(heap.total_physical_size, 1 - utilization);
-    const freeBytes = systemUsage.limitBytes - systemUsage.residentBytes();
+    const freeBytes = systemUsage.limitBytes - systemUsage.heldBytes();
     const isCrowded = policy.isCrowded({ heapBytes, bufferBytes }, freeBytes);
     apply();
     if (policy.wantsFull({ heapBytes, bufferBytes, idleMs: loop.idle }) || isCrowded) {
