@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
+import { systemClock } from './clock.js';
 
 /** The resources that a process uses, as a port. */
 export interface ProcessUsage {
@@ -35,12 +36,21 @@ export const systemUsage: ProcessUsage = {
     }
   },
   heldBytes() {
-    const bytes = this.residentBytes();
-    const ofFiles = bytes * shareOfFiles();
-    return bytes - Math.max(0, ofFiles - hotCodeBytes);
+    const now = systemClock.monotonic();
+    if (now < held.until) return held.bytes;
+    const resident = this.residentBytes();
+    const bytes = resident - Math.max(0, resident * shareOfFiles() - hotCodeBytes);
+    const validMs = (this.limitBytes - bytes) / growthBytesPerMs;
+    held = { bytes, until: now + Math.min(heldMsMax, Math.max(heldMsMin, validMs)) };
+    return bytes;
   },
 };
 
+/** A reading costs two files of /proc. So it is reused for as long as the process could hardly fill the free memory. */
+let held = { bytes: 0, until: 0 };
+const growthBytesPerMs = 4 << 20;
+const heldMsMin = 10;
+const heldMsMax = 1_000;
 /** Bytes of Node's program file that stay in use. */
 const hotCodeBytes = 32 << 20;
 
