@@ -57,13 +57,13 @@ export class AdmissionWindow {
 
   /**
    * @param ms that an operation has taken
-   * @param isLimiting others wait for the window. Otherwise nothing shows that a larger one would work.
+   * @param isLimiting others wait for the window. Otherwise nothing shows that more than its first size would work.
    */
   adapt(ms: number, isLimiting: boolean): void {
-    const { min, max } = this.#limits;
+    const { min, first, max } = this.#limits;
     this.#baseMs = Math.min(this.#baseMs, ms);
     if (ms <= this.#baseMs + queuedMsMax) {
-      if (isLimiting) this.size = Math.min(max, this.size + growth);
+      if (isLimiting || this.size < first) this.size = Math.min(max, this.size + growth);
     } else if (this.size > min) this.size = Math.max(min, this.size - shrinkage);
     // The smallest window causes no queue, so the chain itself has become slower.
     else this.#baseMs += baseWeight * (ms - this.#baseMs);

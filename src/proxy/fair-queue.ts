@@ -34,7 +34,7 @@ const unqueued: ReadonlySet<Verb> = new Set([
 ]);
 /** Bytes that a waiting operation and its call take besides the message, about. */
 const overheadBytes = 2 << 10;
-/** Milliseconds between two checks of the deadlines, while any operation waits, and between two readings of the memory. */
+/** Milliseconds between two checks of the deadlines, while any operation waits. */
 const tickMs = 50;
 
 type Run = (operation: Operation) => Promise<OperationResult>;
@@ -110,7 +110,6 @@ export class FairQueue {
   };
   #stopTicks: Cancel | undefined;
   #isClosed = false;
-  #memory = { at: Number.NEGATIVE_INFINITY, isShort: false };
 
   constructor(options: FairQueueOptions) {
     this.#options = options;
@@ -161,13 +160,6 @@ export class FairQueue {
     return window.hasRoom(now) || this.#isClosed || this.#options.isStalled();
   }
 
-  #isMemoryShort(now: number): boolean {
-    if (now >= this.#memory.at + tickMs) {
-      this.#memory = { at: now, isShort: heldShare(this.#options.usage) > requestsWaitShare };
-    }
-    return this.#memory.isShort;
-  }
-
   #start(
     lane: Lane,
     flow: Flow,
@@ -185,7 +177,8 @@ export class FairQueue {
       flow.running -= 1;
       flow.usedMs += endedAt - now;
       lane.window.release(period);
-      if (!lane.isCheap && this.#isMemoryShort(endedAt)) lane.window.minimize();
+      if (!lane.isCheap && heldShare(this.#options.usage) > requestsWaitShare)
+        lane.window.minimize();
       else if (result?.$case !== 'error') lane.window.adapt(endedAt - now, lane.backlog.size > 0);
       if (lane.backlog.size > 0) this.#startWaiting(lane, endedAt);
     });

@@ -143,6 +143,12 @@ t.test('costly operations run one at a time while memory is short', async (t) =>
   t.equal(running.length, 1);
 });
 
+t.test('rare slow answers do not wear a window down', async (t) => {
+  const window = new AdmissionWindow({ min: 1, first: 4, max: 64 });
+  for (let answer = 1; answer < 1_000; answer += 1) window.adapt(answer % 20 ? 5 : 100, false);
+  t.equal(window.size, 4);
+});
+
 t.test('a window follows the delay in queues, and not the distance of the chain', async (t) => {
   const sizeAfter = (msOf: (size: number, answer: number) => number): number => {
     const window = new AdmissionWindow({ min: 1, first: 4, max: 64 });
