@@ -75,7 +75,9 @@ t.test('the backlog of a batch job waits, and a lone put passes it', async (t) =
 t.test('the connection that has used the least time goes next', async (t) => {
   const { send, running, answer } = bench();
   for (const name of ['a', 'b', 'c']) send(name, list, 10);
-  for (let turn = 0; turn < 9; turn += 1) await answer(10);
+  let first = '';
+  for (let turn = 0; turn < 9; turn += 1) first += await answer(10);
+  t.match(first, /^aaaa[bc]{5}$/, 'a has filled the first window, and then waits');
   const before = running.length;
   send('modest', list);
   t.equal(running.length, before, 'a costly read waits even if its connection is idle');
