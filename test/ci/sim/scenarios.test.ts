@@ -9,6 +9,7 @@ import {
 } from '../../../tools/lab/sim/alterations.js';
 import { SimClient } from '../../../tools/lab/sim/client.js';
 import { Core } from '../../../tools/lab/sim/core.js';
+import { loseStore } from '../../../tools/lab/sim/disk-faults.js';
 import { isComplete } from '../../../tools/lab/sim/founding.js';
 import { LostQuorum } from '../../../tools/lab/sim/lost-quorum.js';
 import { Script } from '../../../tools/lab/sim/script.js';
@@ -202,5 +203,24 @@ scenario(
       await world.until(`the ${copy} copy is deleted`, () => fileSystem.copies.length === 0);
     }
     t.ok(place.process === process, 'one process has seen both');
+  },
+);
+
+scenario(
+  'an operator recovers a chain whose last member turns out to be damaged',
+  new Script(seed, { ...roles, nodes: 2 }),
+  async (world, t) => {
+    await world.begin();
+    await world.clients.stop();
+    const [good, damaged] = world.of('node');
+    assert(good !== undefined && damaged !== undefined);
+    world.crash(good, false);
+    await world.until('one member is left', () => world.serving.length === 1);
+    world.crash(damaged, false);
+    damaged.hurt = world.memberIncarnation(damaged);
+    loseStore(damaged);
+    await world.finish();
+    t.ok(world.coverage.met.has('fault: last store lost'));
+    t.equal(world.ghost.decided?.lineage, 2);
   },
 );

@@ -7,7 +7,7 @@ import {
   type StoreCall,
 } from '../../../src/archive/archive.js';
 import type { ArchiveConfig } from '../../../src/archive/archiver.js';
-import { parseSegment } from '../../../src/archive/layout.js';
+import { parseSegment, timelineOf } from '../../../src/archive/layout.js';
 import { listTimelines, locate, type Target } from '../../../src/archive/locate.js';
 import { type ArchiveKeys, parseKeys } from '../../../src/archive/object-format.js';
 import { readState } from '../../../src/archive/reader.js';
@@ -232,7 +232,8 @@ export class SimArchive {
     const { ghost, schedule } = world;
     const through = ghost.committed.length;
     for (;;) {
-      const [timeline] = await listTimelines(this.#withoutDamage()).catch(() => []);
+      const all = await listTimelines(this.#withoutDamage()).catch(() => []);
+      const timeline = all.find(({ name }) => ghost.decided && name === timelineOf(ghost.decided));
       if ((timeline?.spans.at(-1)?.to.index ?? -1) >= through) return;
       if (reportsLostRecord(world)) return;
       await new Promise<void>((resolve) => schedule.after(200, resolve));
@@ -243,9 +244,10 @@ export class SimArchive {
   async checkRestores({ ghost, coverage }: World): Promise<void> {
     const all = await listTimelines(this.#withoutDamage());
     const random = this.#random;
-    for (const { from, to } of all.flatMap(({ spans }) => spans)) {
+    const spans = all.flatMap((timeline) => timeline.spans.map((span) => ({ timeline, ...span })));
+    for (const { timeline, from, to } of spans) {
       for (const index of [from.index + random.int(to.index - from.index + 1), to.index]) {
-        const located = locate(all, { index });
+        const located = locate([timeline], { index });
         const snapshot = random.pick(located.snapshots);
         const found = await readState({ ...located, snapshots: [snapshot] }, stateIn);
         const wanted = committedState(ghost, index);

@@ -408,7 +408,7 @@ export class SimCluster {
   /** Ends usurped processes that still run. */
   endUsurped(): void {
     for (const process of this.#usurped.splice(0)) {
-      process.isDead = true;
+      process.end();
       this.network.dropProcess(process);
     }
   }

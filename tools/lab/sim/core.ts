@@ -102,6 +102,7 @@ export class Core {
     if (!cluster.hasOperator) return;
     this.#addMissing();
     this.#decideOnCopies();
+    cluster.histories.newest.lastStore.recover(cluster);
   }
 
   /** A node deletes a damaged copy only beside a whole store (R31). If every serving one is damaged, an operator does it. */
@@ -158,7 +159,7 @@ export class Core {
       .find(({ id, hurt }) =>
         serving.some((m) => m.id === id && (hurt === undefined || hurt !== m.incarnation)),
       );
-    if (place !== undefined) {
+    if (place !== undefined && !this.#places.has(place)) {
       this.#places.add(place);
       this.#cluster.trace('core', `needs ${place.id}: the others of its view are dead`);
     }

@@ -79,6 +79,8 @@ export class Ghost {
   readonly #incarnations = new Map<string, Watched>();
   /** Epochs in which an operator may reorder the chain: each follows an epoch that an operator named. */
   readonly orders = new Set<number>();
+  /** Epochs in which an operator may begin another lineage, with a store that has every commit. */
+  readonly recoveries = new Set<number>();
   /** Epoch of the last reorder, until all members have reconciled with their new predecessors; then 0. */
   #ordered = 0;
   /** Newest view that any coordinator has applied. */
@@ -178,6 +180,11 @@ export class Ghost {
     if (watched === undefined) return;
     this.nodes.delete(id);
     this.nodes.set(`${id}, usurped`, watched);
+  }
+
+  /** The process in which this incarnation runs or ran. */
+  processOf(name: Name): SimProcess | undefined {
+    return this.#incarnations.get(nameKey(name))?.process;
   }
 
   /** Stops following an incarnation that is over. */
@@ -532,10 +539,18 @@ export class Ghost {
       'who is drained is not taken in',
       { epoch: after.epoch },
     );
-    // No operator of the simulator may give up data: each of them forgets to name a lost node.
-    check(after.lineage === before.lineage, 'operator', 'nothing is given up that was not named', {
-      epoch: after.epoch,
-    });
+    if (after.lineage !== before.lineage) {
+      // The operator among the faults forgets to name a lost node.
+      check(
+        this.recoveries.has(after.epoch),
+        'operator',
+        'nothing is given up that was not named',
+        {
+          epoch: after.epoch,
+        },
+      );
+      this.#coverage.count('fault: last store lost');
+    }
     this.#operated(before, after);
     if (after.epoch === before.epoch + 1) checkMinimumChange(before, after, this.#coverage);
     const names = new Set(is.map(nameKey));

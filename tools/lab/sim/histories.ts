@@ -2,6 +2,7 @@ import { check } from '../base/check.js';
 import { CommittedChanges } from './committed-changes.js';
 import type { Coverage } from './coverage.js';
 import { Ghost } from './ghost.js';
+import { LastStore } from './last-store.js';
 import type { Disk, Machine } from './machine.js';
 import { RaftWatch } from './raft-watch.js';
 
@@ -12,6 +13,7 @@ export class History {
   readonly ghost: Ghost;
   readonly committed = new CommittedChanges(() => this.ghost.log());
   readonly raftWatch = new RaftWatch();
+  readonly lastStore = new LastStore();
   /** The disk of each coordinator id, and of each store id of a node in hex. */
   readonly disks = new Map<string, Disk>();
   /** The cluster that was founded. This one is that cluster, or was recovered from it. */

@@ -67,8 +67,6 @@ export class Machine {
   whyWaiting = '';
   /** It never starts again. */
   isLost = false;
-  /** Simulated milliseconds at which its last process ended. */
-  endedAt = 0;
   /** Ends the process of another cluster that has this address: two processes can't listen on one. */
   freeAddress: (() => void) | undefined;
   readonly #options: MachineOptions;
@@ -129,8 +127,7 @@ export class Machine {
 
   /** @param power unsynced data may be lost */
   end(power: boolean): void {
-    if (this.process !== undefined) this.process.isDead = true;
-    this.endedAt = this.#options.schedule.now;
+    this.process?.end();
     this.host = undefined;
     this.running = undefined;
     this.isStopping = false;

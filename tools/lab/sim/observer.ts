@@ -168,11 +168,15 @@ export class ProcessObserver implements RoleObserver {
     place.coordinator = coordinator;
     history.raftWatch.watch(raft.id, process, raft.state);
     this.#followRaft(place, raft);
+    raft.status$.subscribe((status) => {
+      if (!process.isDead) history.lastStore.followRaft(status, this.#cluster.schedule.now);
+    });
     coordinator.view$.subscribe((view) => {
       if (process.isDead) return;
       this.#countRefused(view);
       this.#cluster.programs.checkView(view, this.#cluster.of('coordinator'));
       history.id ||= toHex(view.clusterId);
+      history.lastStore.followView(history.ghost.decided, view, raft.state.applied);
       history.ghost.decide(view);
       const members = view.members.map((m) => `${m.id}:${m.state}`).join(' ');
       this.#cluster.trace(place.id, `view ${view.epoch} {${members}} min ${view.minCopies ?? 1}`);
@@ -218,8 +222,8 @@ export class ProcessObserver implements RoleObserver {
         !this.#cluster.network.refused.has(id)
       )
         continue;
-      const wasSoon =
-        this.#cluster.schedule.now - place.machine.endedAt < this.#cluster.timing.detectionMs / 2;
+      const deadMs = this.#cluster.schedule.now - (place.process?.endedAt ?? 0);
+      const wasSoon = deadMs < this.#cluster.timing.detectionMs / 2;
       const isMember = view.others.some((m) => m.id === id && !m.drained);
       if (wasSoon && isMember) this.#cluster.coverage.count('removed because it refused');
     }
@@ -248,7 +252,7 @@ export class ProcessObserver implements RoleObserver {
       if (place.process === process) ghost.forget(node);
       else {
         // The usurped process has learned of its removal.
-        process.isDead = true;
+        process.end();
         this.#cluster.network.dropProcess(process);
       }
     });

@@ -14,7 +14,8 @@ export class SimProcess {
   readonly random: SeededRandom;
   readonly clock: Clock;
   readonly #schedule: Schedule;
-  isDead = false;
+  /** Simulated milliseconds at which it died. */
+  endedAt = Number.POSITIVE_INFINITY;
   /** Pieces of work that it has done. Its state changes only with them. */
   turns = 0;
   /** Work that waits while the process is paused or without processor time. */
@@ -42,6 +43,14 @@ export class SimProcess {
       after: (milliseconds, then) => this.after(milliseconds / rate, then),
       soon: (then) => schedule.after(0, () => this.run(then)),
     };
+  }
+
+  get isDead(): boolean {
+    return this.endedAt !== Number.POSITIVE_INFINITY;
+  }
+
+  end(): void {
+    this.endedAt = Math.min(this.endedAt, this.#schedule.now);
   }
 
   /** Simulated time at which the monotonic clock shows this. */
