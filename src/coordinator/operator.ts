@@ -1,12 +1,15 @@
 import { filter, firstValueFrom, merge, Observable } from 'rxjs';
 import type { AwakeClock } from '../base/awake-clock.js';
+import { equalBytes } from '../base/bytes.js';
 import { type Clock, pause } from '../base/clock.js';
 import { isReason, KeychainError } from '../base/errors.js';
+import { commandLine } from '../base/shell-command.js';
 import type { Timing } from '../base/timing.js';
 import {
   type AddMemberRequest,
   type ChooseCopyRequest,
   type DrainMemberRequest,
+  type EligibleStore,
   type Member,
   type RecoverChainRequest,
   RegistryCommand,
@@ -15,10 +18,11 @@ import {
   type ReorderChainRequest,
   type SetChainLengthRequest,
   type SetMinCopiesRequest,
+  type View,
 } from '../gen/keychaindb/v1/coordinator.js';
 import type { ProposeOutcome, RaftMember } from '../raft/raft.js';
-import { isEligible, servingOf } from '../wire/members.js';
-import { isTied, whyNotChosen } from './detector/evidence.js';
+import { isEligible, isShort, servingOf } from '../wire/members.js';
+import { isSound, isTied, whyNotChosen } from './detector/evidence.js';
 import { isMember } from './detector/notices.js';
 import { type DetectorState, hasJustStarted, isHeard, patientTiming } from './detector/state.js';
 import { whyNotRecovered } from './detector/status.js';
@@ -137,6 +141,7 @@ export class Operator {
     }
     const command = { $case: 'setChainLength', value: request } as const;
     this.#mustKeepEligible(command);
+    this.#mustKeepIntact(command);
     await this.#command(command, timeoutMs);
   }
 
@@ -164,6 +169,7 @@ export class Operator {
     for (;;) {
       this.#mustNotBeLast(request.id);
       this.#mustKeepEligible({ $case, value: request });
+      this.#mustKeepIntact({ $case, value: request });
       const { epoch } = this.#options.registry.state.view;
       const expectedEpoch = request.expectedEpoch === 0 ? epoch : request.expectedEpoch;
       const remaining = until - this.#clock.monotonic();
@@ -210,6 +216,26 @@ export class Operator {
     const next = decide(state, { command }).events[0]?.view ?? state.view;
     const dropped = state.view.eligible?.stores.find((store) => !isEligible(next, store));
     if (dropped !== undefined) this.#mustHearOneOf(servingOf(state.view), dropped.id);
+  }
+
+  /** R18: beside members with evidence against them, a store that no longer counts may be the last intact one. */
+  #mustKeepIntact(command: RegistryCommand['command']): void {
+    const { registry, detector } = this.#options;
+    const { view } = registry.state;
+    const next = decide(registry.state, { command }).events[0]?.view ?? view;
+    const intactIn = (each: View): readonly EligibleStore[] =>
+      [...servingOf(each), ...(each.eligible?.stores ?? [])].filter(({ id, storeId }) => {
+        const beat = detector.heard.get(id)?.beat;
+        return beat === undefined || (isSound(beat) && equalBytes(beat.storeId, storeId));
+      });
+    const [last] = intactIn(view);
+    if (last === undefined || intactIn(next).length > 0) return;
+    const override = commandLine(['chain', 'min-copies'], ['1']);
+    const remedy = isShort(view)
+      ? `start it, or if it is lost for good, run \`${override}\` first`
+      : 'wait until they have been repaired';
+    const message = `${last.id} may have the last intact copy of the data, because the other stores are damaged: ${remedy}`;
+    throw new KeychainError('LAST_SERVING', message);
   }
 
   /** R10: no member goes unless another serving one was heard. */

@@ -1,8 +1,10 @@
+import assert from 'node:assert/strict';
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { idBytesMax } from '../../src/base/limits.js';
 import { patienceMsMax, timingDefault } from '../../src/base/timing.js';
 import { chainLengthMax, membersMax } from '../../src/coordinator/registry/member-name.js';
+import { levelOfMinCopies } from '../../src/coordinator/registry/min-copies.js';
 import { encodeRegistry } from '../../src/coordinator/registry/registry-state.js';
 import { RegistryMachine } from '../../src/coordinator/registry-machine.js';
 import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
@@ -42,6 +44,44 @@ t.test('a member that was heard last when all died together is not removed', asy
   pass(timing.detectionMs / 2);
   const removed = coordinator.operator.removeMember({ id: 'b', expectedEpoch: 0 }, 5_000);
   await t.rejects(removed, refusal('LAST_SERVING'));
+});
+
+t.test('the last intact copy is not taken out beside a damaged member', async (t) => {
+  const { coordinator, registry, hear } = coordinatorOf(['a', 'b']);
+  t.teardown(() => coordinator.close());
+  hear('a', { damage: 'a record' });
+  hear('b');
+  for (const verb of ['removeMember', 'drainMember'] as const) {
+    const taken = coordinator.operator[verb]({ id: 'b', expectedEpoch: 0 }, 5_000);
+    await t.rejects(taken, { reason: 'LAST_SERVING', message: /b may have the last intact copy/ });
+  }
+  hear('b', { damage: 'another record' });
+  await coordinator.operator.removeMember({ id: 'b', expectedEpoch: 0 }, 5_000);
+  t.equal(registry.state.view.members.length, 1, 'one of two damaged stores may go');
+});
+
+t.test('only the minimum gives up an eligible store beside a damaged member', async (t) => {
+  const { coordinator, registry, hear } = coordinatorOf(['a']);
+  t.teardown(() => coordinator.close());
+  const [a, b, c] = viewOf(5, ['a', 'b', 'c']).members;
+  assert(a !== undefined && b !== undefined && c !== undefined);
+  const short = {
+    ...viewOf(5, ['a']),
+    others: [b, c].map((member) => ({ ...member, state: MemberState.WAITING })),
+    records: levelOfMinCopies,
+    ofServers: true,
+    minCopies: 2,
+    eligible: { stores: [a, b].map(({ id, storeId }) => ({ id, storeId })), isNewChain: false },
+  };
+  registry.restore(encodeRegistry(registryOf(short)));
+  hear('a', { damage: 'a record' });
+  const { operator } = coordinator;
+  for (const id of ['b', 'c']) {
+    const removed = operator.removeMember({ id, expectedEpoch: 0 }, 5_000);
+    await t.rejects(removed, { reason: 'LAST_SERVING', message: /^b may.*chain min-copies 1/ }, id);
+  }
+  await operator.setMinCopies({ count: 1, expectedEpoch: 0 }, 5_000);
+  await t.resolves(operator.removeMember({ id: 'b', expectedEpoch: 0 }, 5_000));
 });
 
 t.test('a change of the view in between does not refuse a removal that named none', async (t) => {

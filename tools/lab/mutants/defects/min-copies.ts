@@ -135,6 +135,13 @@ export const minCopies: readonly Mutant[] = [
     '',
   ),
   one(
+    'copies: an operator removes the last intact store',
+    'C4',
+    'coordinator/operator.ts',
+    '      this.#mustKeepIntact({ $case, value: request });\n',
+    '',
+  ),
+  one(
     'copies: a drain makes the view short',
     'C5',
     'coordinator/registry/registry.ts',
