@@ -430,6 +430,21 @@ t.test('R5: a store without a record of its promises waits as if it had promised
   t.equal(c.node('a').state.active?.epoch, 1);
 });
 
+t.test('R2: a process gives no promise before a view has named it and its store', async (t) => {
+  const c = new PureCluster();
+  c.serve(view(1, 'a b'));
+  // The member of this name and incarnation may run on another store.
+  c.restart('b');
+  c.hold = (p) => p.to === 'b' && p.text !== 'promiseRequest';
+  c.show(view(2, 'a b2'), 'a');
+  c.pass(promise);
+  t.equal(c.node('b').state.given.size, 0);
+  c.hold = () => false;
+  c.show(view(2, 'a b2'), 'b');
+  c.pass(promise);
+  t.equal(c.node('b').state.given.size, 1);
+});
+
 t.test(
   'a view that names another store under this name and incarnation is not about this process',
   async (t) => {

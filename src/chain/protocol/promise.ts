@@ -41,6 +41,8 @@ export function onPromiseRequest(turn: Turn, from: Name, asked: PromiseRequest, 
   const { readLeaseMs, nonce } = asked;
   const { seen } = state;
   if (seen === undefined || state.removed || !servesIn(seen, from)) return;
+  // Only a view shows that this name is not also that of a process on another store.
+  if (memberOf(seen, state.self) === undefined) return;
   const member = memberOf(seen, from);
   if (member === undefined) return;
   if (readLeaseMs > state.readLeaseMaxMs) turn.emit({ type: 'ReadLeaseLimitRaised', readLeaseMs });

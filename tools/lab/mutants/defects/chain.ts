@@ -101,6 +101,13 @@ export const chain: readonly Mutant[] = [
     ],
   },
   one(
+    'a process that no view names gives promises',
+    'R2',
+    'chain/protocol/promise.ts',
+    '  if (memberOf(seen, state.self) === undefined) return;\n',
+    '',
+  ),
+  one(
     'a promise is owed only to members of the view that is left',
     'R3, mutant 9',
     'chain/protocol/promise.ts',
