@@ -62,7 +62,7 @@ async function inspect(archive: Archive, options: FoundingOptions): Promise<Verd
     ...option('--peer-listen', options.address),
   ]);
   return {
-    wait: `all servers are empty, but their archive holds data. To restore it, start them with --archive-restore latest; or stop this server, run \`${command}\`, and start it again. ${anew}`,
+    wait: `all servers are empty, but their archive holds data. To restore it, start them with --archive-restore latest, or run on one of them: \`${command}\`. ${anew}`,
   };
 }
 

@@ -73,6 +73,13 @@ export async function checkRestore(dataDir: string, { restoresAgain = false } = 
   }
 }
 
+/** Returns a function that tells whether a restore into the directory has finished since this call. */
+export function watchForRestore(dataDir: string): () => boolean {
+  const has = (name: string): boolean => existsSync(join(dataDir, name));
+  const wasEmpty = !roles.some(has);
+  return () => wasEmpty && roles.every(has) && !has(mark);
+}
+
 /** Removes `dir` and its parents below `kept`, as far as they are empty. */
 function removeIfEmpty(dir: string, kept: string): void {
   if (dir === kept || !existsSync(dir) || readdirSync(dir).length > 0) return;

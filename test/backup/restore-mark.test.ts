@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { checkRestore, restoreInto } from '../../src/backup/restore-mark.js';
+import { checkRestore, restoreInto, watchForRestore } from '../../src/backup/restore-mark.js';
 
 const unfinished = {
   reason: 'BAD_REQUEST',
@@ -18,6 +18,17 @@ t.test('no role starts in a directory while a restore into it has not finished',
   });
   await checkRestore(dir);
   t.same(readdirSync(dir), ['coordinator', 'node']);
+});
+
+t.test('a server that waits learns of a restore when that has finished', async (t) => {
+  const dir = t.testdir();
+  const isRestored = watchForRestore(dir);
+  await restoreInto(dir, ['node', 'coordinator'], async (place) => {
+    for (const role of ['node', 'coordinator']) mkdirSync(join(place, role));
+    t.notOk(isRestored());
+  });
+  t.ok(isRestored());
+  t.notOk(watchForRestore(dir)(), 'a server that starts later has already seen these stores');
 });
 
 t.test('a server does not start if the restore of its coordinator has not finished', async (t) => {

@@ -44,9 +44,8 @@ t.test('empty servers wait over an archive, restore it, or begin anew', async (t
   await startEmpty();
   await lab.logs('s1', /their archive holds data.*archive restore.*--archive-new/);
   t.equal((await lab.fetch('s1', '/readyz')).status, 503);
-  await lab.kill('s1', 'SIGTERM');
+  // The server that waits takes up what is restored into its directory.
   await restoreFirst(lab, url, '--to-revision', `${revision}`);
-  lab.start('s1');
   await lab.ready();
   t.equal(await keysOf(lab), 'a');
   const second = await lab.client({ timeoutMs: 60_000 }).put('c', '3');

@@ -2,6 +2,7 @@ import type { ArchiveConfig } from '../../archive/archiver.js';
 import { foundingGuard, foundWithWarning } from '../../archive/founding.js';
 import { openArchive } from '../../archive/open.js';
 import { shippingLimits } from '../../archive/shipping.js';
+import { watchForRestore } from '../../backup/restore-mark.js';
 import { KeychainError } from '../../base/errors.js';
 import type { CoordinatorConfig } from '../../server/config.js';
 import type { Host } from '../../server/host.js';
@@ -49,7 +50,10 @@ export function beforeFoundingOf(
   const target = archiveRestore && { ...archiveRestore, timeline };
   const notice = (text: string): void => telemetry.log.info(text);
   const options = { id, dataDir, address, target, clock, random, fatal, notice };
-  return foundingGuard(config.archive, options);
+  const guard = foundingGuard(config.archive, options);
+  // A server that waits holds no lock, so `archive restore` may fill its directory meanwhile.
+  const isRestored = watchForRestore(dataDir);
+  return async (isFirst) => (isRestored() ? 'restored' : guard(isFirst));
 }
 
 function refuse(message: string): never {
