@@ -96,12 +96,24 @@ export class EtcdConnection {
         this.#hasAnswered ||= duringElection.test(error.message);
         if (tries <= this.#members.length) continue;
         // The addresses may be wrong: say so at once.
-        if (!this.#hasAnswered || clock.monotonic() > until) throw error;
+        if (!this.#hasAnswered) throw this.#neverReached(error);
+        if (clock.monotonic() > until) throw error;
         if (!this.#isSilent) say(`${error.message}: trying again`);
         this.#isSilent = true;
       }
       await pause(clock, retryMs);
     }
+  }
+
+  #neverReached({ reason, message }: KeychainError): KeychainError {
+    const remedy =
+      this.#options.tls === undefined
+        ? 'Check the address. If etcd uses TLS, pass --etcd-cacert, --etcd-cert and --etcd-key'
+        : 'Check the address and the certificates';
+    return new KeychainError(
+      reason,
+      `${message.replace(/\.? Resolution note: *$/, '')}. ${remedy}`,
+    );
   }
 
   /** After NOT_SERVING the call may have been applied, or may be applied yet. */

@@ -85,6 +85,12 @@ t.test('a burst to a silent member times out', async (t) => {
   });
 });
 
+t.test('an etcd that was never reached may want TLS', async (t) => {
+  const reset: Answer = (stream) => stream.session?.destroy();
+  const etcd = await connectTo(t, reset, reset);
+  await t.rejects(etcd.call(method, 'a'), { reason: 'NOT_SERVING', message: /pass --etcd-cacert/ });
+});
+
 t.test('the first call waits for an election', async (t) => {
   const noLeader = refuse(status.UNAVAILABLE, 'etcdserver: no leader');
   const etcd = await connectTo(t, noLeader, noLeader, noLeader);
