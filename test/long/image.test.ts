@@ -103,10 +103,15 @@ t.test('three containers of the image', { skip }, async (t) => {
   for (const pod of pods) running.push(await start(pod));
   t.match(await ask(0, 'wait'), { code: 0 });
   t.match(await ask(0, 'put greeting hello'), { code: 0 });
-  if (existsSync('/proc/net/if_inet6'))
-    t.match(await ask(0, 'get greeting --endpoints=[::1]:7400'), { stdout: 'hello' }, 'IPv6');
-
   const inside = (script: string) => runc('exec', idOf(0), 'sh', '-ec', script);
+  if (existsSync('/proc/net/if_inet6')) {
+    t.match(await ask(0, 'get greeting --endpoints=[::1]:7400'), { stdout: 'hello' }, 'IPv6');
+    // The kubelet has no certificate, and checks none.
+    const url = `https://[::1]:7400${spec.containers[0].startupProbe.httpGet.path}`;
+    const probe = `require('https').get('${url}', { rejectUnauthorized: false, agent: false }, (answer) => console.log(answer.resume().statusCode))`;
+    t.match(await inside(`node -e "${probe}"`), { stdout: /^200$/m }, 'a probe over IPv6');
+  }
+
   t.match(await inside('readlink /proc/1/exe'), { stdout: '/opt/keychaindb/runtime/node' });
   t.match(await inside('node -p "[process.getuid(), process.constrainedMemory()].join()"'), {
     stdout: `1000,${memoryBytes}`,
