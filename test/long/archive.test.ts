@@ -119,6 +119,8 @@ t.test(
       runVerb('archive', 'snapshot', '--endpoints', server.grpc, ...flags);
     Object.assign(server, { argv: argv.with(1, mainOf('0.4.0')) });
     await lab.launch();
+    // The span begins with the first snapshot.
+    await archived(lab, 1);
     await put('old');
     await lab.kill('s1', 'SIGTERM');
     Object.assign(server, { argv });
