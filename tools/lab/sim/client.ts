@@ -34,6 +34,8 @@ export class SimClient {
   readonly #clock: Clock;
   #ids: ReturnType<typeof requestIds>;
   #preferred = 0;
+  /** The second copies of doubled calls, unless they were refused. */
+  readonly #lateCopies = new Set<{ readonly request: string }>();
 
   constructor(name: string, cluster: SimCluster, random: SeededRandom) {
     this.name = name;
@@ -78,6 +80,11 @@ export class SimClient {
     } finally {
       if (request.clientId === this.#ids.clientId) confirm(this.#ids, request.seq);
     }
+  }
+
+  /** A late copy of a write has a later deadline, so it may run after the first copy was given up. */
+  hasLateCopy(request: string): boolean {
+    return [...this.#lateCopies].some((copy) => copy.request === request);
   }
 
   #take(): RequestId {
@@ -138,9 +145,19 @@ export class SimClient {
           later(isFull && isDoubled ? { type: 'lost' } : result);
         };
         const isDoubled = random.chance(0.03);
-        const call = (): void => this.#call(place, clients, asked, remainingMs, answer);
-        process.run(call);
-        if (isDoubled) schedule.after(random.between(0, 300), () => process.run(call));
+        const call = (ended: typeof answer): void =>
+          process.run(() => this.#call(place, clients, asked, remainingMs, ended));
+        call(answer);
+        if (isDoubled) {
+          const copy = { request: requestOf(asked) };
+          this.#lateCopies.add(copy);
+          schedule.after(random.between(0, 300), () =>
+            call((result) => {
+              if (result.type === 'refused') this.#lateCopies.delete(copy);
+              answer(result);
+            }),
+          );
+        }
         schedule.after(remainingMs, () => resolve({ type: 'timedOut' }));
       });
     });
@@ -155,7 +172,7 @@ export class SimClient {
   ): void {
     const { process } = place ?? {};
     const isLost = this.random.chance(0.02);
-    const isRepeated = this.#isCommitted(asked);
+    const isRepeated = this.#cluster.ghost.requests.has(requestOf(asked));
     const path =
       asked.$case === 'readTxn' || asked.$case === 'getRevision' ? '' : KVService[asked.$case].path;
     const trace = this.#cluster.spans.context();
@@ -177,11 +194,11 @@ export class SimClient {
       )
       .then((result) => later(process?.isDead === true || isLost ? { type: 'lost' } : result));
   }
+}
 
-  #isCommitted(asked: Asked): boolean {
-    if (isRead(asked) || asked.value.request === undefined) return false;
-    return this.#cluster.ghost.requests.has(requestName(asked.value.request));
-  }
+/** The name of a write's request; '' if there is none. */
+function requestOf(asked: Asked): string {
+  return isRead(asked) || asked.value.request === undefined ? '' : requestName(asked.value.request);
 }
 
 /** Makes the cluster need users, and gives all later clients the token of root. */

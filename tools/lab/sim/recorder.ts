@@ -66,7 +66,8 @@ export class Recorder {
       return true;
     } catch (error) {
       if (!(error instanceof KeychainError)) throw error;
-      if (unknownReasons.includes(error.reason)) {
+      const isOpen = error.reason === 'NOT_SERVING' && client.hasLateCopy(requests.at(-1) ?? '');
+      if (isOpen || unknownReasons.includes(error.reason)) {
         this.operations.push(operation);
         return false;
       }
