@@ -1,8 +1,19 @@
 import { equalBytes } from '../../../src/base/bytes.js';
+import type { Timing } from '../../../src/base/timing.js';
 import { servingOf } from '../../../src/chain/protocol/views.js';
 import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import type { RaftStatus } from '../../../src/raft/raft.js';
-import type { SimCluster } from './cluster.js';
+import type { Ghost } from './ghost.js';
+import type { Machine, Place, PlaceKind } from './machine.js';
+
+/** The part of `SimCluster` that the operator looks at. */
+interface World {
+  readonly ghost: Ghost;
+  readonly leader: Place | undefined;
+  readonly timing: Timing;
+  named(id: string): Machine;
+  of(kind: PlaceKind): readonly Place[];
+}
 
 /**
  * With a minimum of one copy, R10 may leave a member alone before anybody knows that its store is damaged. When that store is set
@@ -30,7 +41,7 @@ export class LastStore {
   }
 
   /** Does what `status` advises: gives up the lost member, and continues with the longest log. */
-  recover(cluster: SimCluster): void {
+  recover(cluster: World): void {
     const { ghost, leader, timing } = cluster;
     const view = ghost.decided;
     if (view === undefined || (view.minCopies ?? 1) > 1) return;
