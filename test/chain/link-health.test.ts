@@ -13,6 +13,8 @@ class Link {
   peerGapMs = 0;
   bothServe = true;
   isCatchingUp = false;
+  pace: 'usual' | 'urgent' = 'urgent';
+  pings = 0;
   #inFlight: Probe | undefined;
 
   /** Returns the report at the end. @param passes the probes that are answered meanwhile */
@@ -20,7 +22,9 @@ class Link {
     const { health, peerGapMs } = this;
     for (const end = this.now + ms; this.now < end; this.now += 50) {
       if (health.timesOut(this.now, 0)) health.streamClosed();
-      this.#inFlight = health.next(this.now, 'urgent', this.isCatchingUp) ?? this.#inFlight;
+      const sent = health.next(this.now, this.pace, this.isCatchingUp);
+      if (sent === 'ping') this.pings += 1;
+      this.#inFlight = sent ?? this.#inFlight;
       if (passes.some((probe) => probe === this.#inFlight))
         health.answered(this.now, { gapMs: 0, peerGapMs }, this.bothServe);
     }
@@ -66,15 +70,40 @@ t.test('frequent retransmissions count like outages, and rare ones do not', asyn
   };
   t.equal(symptomOf(800), LinkSymptom.FLAPS);
   t.equal(symptomOf(2_000), LinkSymptom.FLAPS, 'one ping in 18, as at a loss of 3 %');
-  t.equal(symptomOf(3_000), undefined);
+  t.equal(symptomOf(3_000), LinkSymptom.UNSPECIFIED);
   t.equal(symptomOf(800, 200), undefined, 'a busy peer explains them');
   t.equal(symptomOf(800, 0, false), undefined, 'so does a node that catches up');
+});
+
+t.test('the second retransmission asks for a proof, which makes the link a witness', async (t) => {
+  const link = new Link();
+  const proofAfterDelay = () => {
+    link.run(1_000);
+    link.run(300, []);
+    return Math.round((link.run(50)?.proofMs ?? 0) / 1_000);
+  };
+  t.same(Array.from({ length: 3 }, proofAfterDelay), [0, 6, 6]);
+  t.equal(link.run(6_000), undefined);
+});
+
+t.test('pings go on for some seconds after a promise or a commit was late', async (t) => {
+  const link = new Link();
+  link.run(1_000);
+  link.pace = 'usual';
+  const pingsIn = (ms: number): number => {
+    link.pings = 0;
+    link.run(ms);
+    return link.pings;
+  };
+  t.ok(pingsIn(6_000) >= 50);
+  t.equal(pingsIn(6_000), 0);
 });
 
 t.test('a catch-up explains outages, unless the link has failed before', async (t) => {
   const link = new Link();
   const proofAfterOutage = (isCatchingUp: boolean) => {
     link.isCatchingUp = isCatchingUp;
+    link.bothServe = !isCatchingUp;
     link.run(1_000);
     link.run(600, []);
     return Math.round((link.run(50)?.proofMs ?? 0) / 1_000);

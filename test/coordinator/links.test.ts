@@ -68,6 +68,13 @@ t.test('of the ends of a bad link, the one with more bad links is evicted', asyn
   t.equal(beside(links('c', UNSPECIFIED, { proofMs: 5_000 })), 'evict a', 'one outage is no flap');
 });
 
+t.test('a single flapping link waits for a witness before its later end is evicted', async (t) => {
+  const b = links('a', FLAPS);
+  t.equal(decide('a b c', { b }), '');
+  t.equal(decide('a b c', { b, c: links('a', UNSPECIFIED, { proofMs: 3_000 }) }), 'evict a');
+  t.equal(decide('a b c', { b: links('a', FLAPS, { symptomMs: 8_000 }) }), 'evict b');
+});
+
 t.test(
   'a bad link makes the view short only if commits stand, and another node can help',
   async (t) => {

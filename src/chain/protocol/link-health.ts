@@ -11,7 +11,9 @@ import type { NodeTiming } from './state.js';
  *
  * An outage is a time without an answer that the pauses of the two processes do not explain. TCP repairs a single lost packet within
  * that limit, after 200 ms. But a write crosses a link several times, and waits behind other writes. So a link with many such delays
- * counts as one that flaps.
+ * counts as one that flaps. Losses are random, and one link of a lossy server reaches that count seconds before the others. The others
+ * must be witnesses by then, or the healthy end of the first link may be evicted. So a few delays already ask for a proof, and a late
+ * promise or commit starts the count at all links together.
  */
 
 /** `out` carries padding to the peer, and `in` asks for padding. */
@@ -23,6 +25,8 @@ const lostProbesMin = 3;
 const outagesMin = 3;
 /** Or with so many delays within `delayDetections`, which takes a loss of 2 to 3 % of the packets. At 5 %, many writes take over a second. */
 const delaysMin = 7;
+/** So many delays ask for the proof of one outage. */
+const witnessDelaysMin = 2;
 /** The following times are multiples of the detection time. */
 const delayDetections = 20;
 const flapDetections = 30;
@@ -46,6 +50,7 @@ export class LinkHealth {
   #isOpen = false;
   #isSilent = false;
   #sentAt = never;
+  #urgentAt = never;
   #large: { readonly probe: 'out' | 'in'; readonly at: number } = { probe: 'in', at: never };
   /** Large probes that were lost in a row; undefined: this direction is untested. */
   #lost: Record<'out' | 'in', number | undefined> = { out: undefined, in: undefined };
@@ -67,6 +72,7 @@ export class LinkHealth {
    * @param isCatchingUp one end is SYNCING. Its backlog may fill a thin link, and the probe then waits behind it
    */
   next(now: number, pace: 'rare' | 'usual' | 'urgent', isCatchingUp = false): Probe | undefined {
+    if (pace === 'urgent') this.#urgentAt = now;
     if (this.#inFlight !== undefined) return undefined;
     const probe = this.#due(now, pace);
     if (probe === undefined) return undefined;
@@ -87,9 +93,8 @@ export class LinkHealth {
     const [other, lost = 0] = [last === 'in' ? 'out' : 'in', this.#lost[last]] as const;
     if (lost > 0 && lost < lostProbesMin) return last;
     const isUntested = this.#lost[other] === undefined || this.#lost[last] === undefined;
-    const isUrgent = pace === 'urgent';
-    if (isUntested || now - at >= (isUrgent ? detectionMs : largeMs)) return other;
-    return isPingDue && (isUrgent || this.#isSuspect(now)) ? 'ping' : undefined;
+    if (isUntested || now - at >= (pace === 'urgent' ? detectionMs : largeMs)) return other;
+    return isPingDue && this.#isSuspect(now) ? 'ping' : undefined;
   }
 
   /**
@@ -184,13 +189,16 @@ export class LinkHealth {
   }
 
   #proofMs(now: number): number {
-    const wholeMs = proofDetections * this.#timing.detectionMs * 2 ** (this.#outages.length - 1);
-    return Math.max(0, this.#outageAt + wholeMs - now);
+    const leastMs = proofDetections * this.#timing.detectionMs;
+    const wholeMs = leastMs * 2 ** (this.#outages.length - 1);
+    const delayedAt = this.#delays.length < witnessDelaysMin ? never : Math.max(...this.#delays);
+    return Math.max(0, this.#outageAt + wholeMs - now, delayedAt + leastMs - now);
   }
 
   /** Frequent pings notice the next outage, however short. */
   #isSuspect(now: number): boolean {
-    return this.#proofMs(now) > 0 || this.#recentDelays(now).length > 0;
+    const wasUrgent = now - this.#urgentAt < proofDetections * this.#timing.detectionMs;
+    return wasUrgent || this.#proofMs(now) > 0 || this.#recentDelays(now).length > 0;
   }
 
   /** A new stream takes several round trips, and a message waits for a busy process at both ends. */

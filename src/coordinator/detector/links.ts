@@ -17,6 +17,8 @@ import { copiesToKeep } from './limits.js';
 
 /** Detection times that a symptom must last, so that the other links of the same server have shown theirs. */
 const symptomDetections = 2;
+/** The same for flapping, while no witness tells the ends apart. At a low loss, a link may have no delay for seconds. */
+const tieDetections = 10;
 /** Detection times without a commit after which a link that holds entries up is bad, whatever its probes say. */
 const stallDetections = 10;
 /** A longer proof than this follows three outages or more (N3). */
@@ -29,6 +31,7 @@ interface BadLink {
   readonly ends: readonly Member[];
   /** `blocks`: some writes can't pass. `witness`: it only tells which end of another link is at fault. */
   readonly weight: 'blocks' | 'delays' | 'witness';
+  readonly symptomMs: number;
 }
 
 /** The links of a node to these members that are not known to be well. */
@@ -87,7 +90,7 @@ export class BadLinks {
   culprit(): Member | undefined {
     const causes = this.#causes;
     const causesAt = (m: Member): number => this.#countAt(m, causes);
-    const worst = this.worst.toSorted((a, b) => causesAt(a) - causesAt(b)).at(-1);
+    const [worst, second] = this.worst.toSorted((a, b) => causesAt(a) - causesAt(b)).reverse();
     if (worst === undefined) return this.#lateJoiner();
     const rest = this.#serving.filter((m) => m !== worst);
     const canSpare = rest.length >= copiesToKeep(this.#view);
@@ -95,7 +98,11 @@ export class BadLinks {
       // If all links flap, the machines are probably starved.
       const isAlone =
         causes.every(({ ends }) => ends.includes(worst)) && !this.#hasFlappedAmong(rest);
-      return canSpare && isAlone && this.#timing.slowMemberMs !== 0 ? worst : undefined;
+      const tieMs = tieDetections * this.#timing.detectionMs;
+      const isTie = second !== undefined && causesAt(second) === causesAt(worst);
+      const isDecided = !isTie || causes.some((link) => link.symptomMs >= tieMs);
+      const mayEvict = canSpare && isAlone && this.#timing.slowMemberMs !== 0;
+      return mayEvict && isDecided ? worst : undefined;
     }
     const isNeeded = this.#stalledMs >= this.#timing.detectionMs && this.#canGoOn(rest);
     return canSpare || isNeeded ? worst : undefined;
@@ -142,8 +149,8 @@ export class BadLinks {
         const hasLasted = symptomMs >= symptomDetections * this.#timing.detectionMs;
         // Promises notice silence sooner (R13). And a peer that takes no new connection may still serve its old ones.
         if (!counts || !hasLasted || symptom === LinkSymptom.SILENT)
-          return { ends, weight: 'witness' };
-        return { ends, weight: symptom === LinkSymptom.FLAPS ? 'delays' : 'blocks' };
+          return { ends, weight: 'witness', symptomMs };
+        return { ends, weight: symptom === LinkSymptom.FLAPS ? 'delays' : 'blocks', symptomMs };
       });
   }
 
@@ -157,7 +164,8 @@ export class BadLinks {
     const committed = beats[0]?.watermark?.index ?? 0;
     const at = beats.findIndex((beat) => (beat?.last?.index ?? 0) <= committed);
     if (at < 1 || !beats.every(isWorking)) return [];
-    return [{ ends: this.#serving.slice(at - 1, at + 1), weight: 'blocks' }];
+    const ends = this.#serving.slice(at - 1, at + 1);
+    return [{ ends, weight: 'blocks', symptomMs: this.#stalledMs }];
   }
 
   /** N2: the tail has entries on its disk, and commits none because it waits for the JOINING member. */

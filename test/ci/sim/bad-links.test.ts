@@ -23,3 +23,26 @@ for (const kind of linkFaultKinds) {
     t.equal(serving(), count);
   });
 }
+
+t.test('a head that loses 3 % of its packets leaves once, and nobody else does', async (t) => {
+  const runs: string[] = [];
+  while (runs.length < 10) {
+    const world = new Script(random.uint32(), load);
+    const serving = () => servingOf(world.ghost.decided ?? { members: [] }).map(({ id }) => id);
+    await world.begin();
+    const [head = ''] = serving();
+    const [lossMs, losses] = [30_000, world.random.fork()];
+    const drops = (): boolean => losses.chance(0.03);
+    const hits = (...ends: string[]): boolean => ends.includes(head);
+    world.network.linkFaults.begin({ hits, drops }, world.schedule.now, lossMs);
+    const evicted: string[] = [];
+    for (let ms = 0; ms < lossMs; ms += 100) {
+      const before = serving();
+      await world.pass(100);
+      evicted.push(...before.filter((id) => !serving().includes(id)));
+    }
+    runs.push(evicted.join().replaceAll(head, 'head'));
+  }
+  // Three losses in a row silence one stream, and R13 then evicts the end that complains.
+  t.ok(runs.filter((run) => run === 'head').length >= 9, runs.join('; '));
+});

@@ -79,6 +79,27 @@ export const links: readonly Mutant[] = [
     'const delaysMin = 700;',
   ),
   one(
+    'links: a few retransmissions are no witness',
+    'N1',
+    'chain/protocol/link-health.ts',
+    ', delayedAt + leastMs - now',
+    '',
+  ),
+  one(
+    'links: pings end as soon as nothing is late',
+    'N1',
+    'chain/protocol/link-health.ts',
+    'return wasUrgent ||',
+    'return now === this.#urgentAt ||',
+  ),
+  one(
+    'links: a tie waits for no witness',
+    'N1',
+    'coordinator/detector/links.ts',
+    'mayEvict && isDecided',
+    'mayEvict',
+  ),
+  one(
     'links: a lossy member keeps its replacement out',
     'N3',
     'coordinator/detector/admission.ts',
