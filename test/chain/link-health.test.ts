@@ -59,6 +59,18 @@ t.test('each outage doubles the proof up to a limit, and good minutes reset it',
   t.equal(afterOutage(), '6');
 });
 
+t.test('a link with an outage every 9 s flaps from its third outage on', async (t) => {
+  const link = new Link();
+  const secondsAfterOutage = () => {
+    link.run(8_350);
+    link.run(600, []);
+    return Math.round((link.run(50)?.symptomMs ?? 0) / 1_000);
+  };
+  t.same(Array.from({ length: 5 }, secondsAfterOutage), [0, 0, 0, 9, 18]);
+  link.run(45_000);
+  t.same(Array.from({ length: 4 }, secondsAfterOutage), [0, 0, 0, 9]);
+});
+
 t.test('frequent retransmissions count like outages, and rare ones do not', async (t) => {
   const symptomOf = (everyMs: number, peerGapMs = 0, bothServe = true) => {
     const link = Object.assign(new Link(), { peerGapMs, bothServe });

@@ -25,7 +25,7 @@ const lostProbesMin = 3;
 const outagesMin = 3;
 /** Or with so many delays within `delayDetections`, which takes a loss of 2 to 3 % of the packets. At 5 %, many writes take over a second. */
 const delaysMin = 7;
-/** So many delays ask for the proof of one outage. */
+/** After so many delays, the link must work for as long as after its first outage. */
 const witnessDelaysMin = 2;
 /** The following times are multiples of the detection time. */
 const delayDetections = 20;
@@ -61,6 +61,8 @@ export class LinkHealth {
   /** The times of the last answers that came as late as after a retransmission, oldest first. */
   #delays: readonly number[] = [];
   #symptomSince: number | undefined;
+  /** It lasts until the proof is over: with outages every 10 s, the symptom itself comes and goes. */
+  #flapsSince: number | undefined;
 
   constructor(timing: NodeTiming) {
     this.#timing = timing;
@@ -148,10 +150,13 @@ export class LinkHealth {
     const isWell = symptom === LinkSymptom.UNSPECIFIED;
     this.#symptomSince = isWell ? undefined : (this.#symptomSince ?? now);
     const proofMs = Math.ceil(this.#proofMs(now));
+    if (symptom === LinkSymptom.FLAPS) this.#flapsSince ??= this.#symptomSince;
+    else if (proofMs === 0) this.#flapsSince = undefined;
     const isOverdue = now - (this.#waitingSince ?? now) > this.#limitMs(1 / 2, 0);
     const isTested = this.#lost.out === 0 && this.#lost.in === 0 && !isOverdue;
     if (isWell && isTested && proofMs === 0) return undefined;
-    const symptomMs = Math.min(Math.floor(now - (this.#symptomSince ?? now)), uint32Max);
+    const since = symptom === LinkSymptom.FLAPS ? this.#flapsSince : this.#symptomSince;
+    const symptomMs = Math.min(Math.floor(now - (since ?? now)), uint32Max);
     return { peer, symptom, symptomMs, proofMs };
   }
 

@@ -93,6 +93,13 @@ export const links: readonly Mutant[] = [
     'return now === this.#urgentAt ||',
   ),
   one(
+    'links: slow flapping never ends a tie',
+    'N1',
+    'chain/protocol/link-health.ts',
+    'else if (proofMs === 0) this.#flapsSince',
+    'else this.#flapsSince',
+  ),
+  one(
     'links: a tie waits for no witness',
     'N1',
     'coordinator/detector/links.ts',
