@@ -1,4 +1,4 @@
-import type { TxnObject } from '../gen/keychaindb/v1/kv.js';
+import type { RangeEntry, TxnObject } from '../gen/keychaindb/v1/kv.js';
 import type { Version } from '../gen/keychaindb/v1/log.js';
 
 /** The newest committed version of a key as the store has it. */
@@ -38,4 +38,9 @@ export interface Named {
   readonly value?: Uint8Array | undefined;
   /** The lease that the key is to belong to. */
   readonly lease?: string | undefined;
+}
+
+/** A decoded entry points into its page, and would keep all of that in memory. */
+export function copyOfEntry(entry: RangeEntry): RangeEntry {
+  return { ...entry, key: Buffer.from(entry.key), value: Buffer.from(entry.value) };
 }

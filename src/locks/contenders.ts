@@ -1,5 +1,6 @@
 import { noBytes, toMapKey } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
+import { copyOfEntry } from '../data/key-value.js';
 import { bytesOf, type Key } from '../data/transaction.js';
 import type { KeyChange, RangeEntry } from '../gen/keychaindb/v1/kv.js';
 import type { LockStore } from './store.js';
@@ -33,23 +34,34 @@ interface ContendersOptions {
   readonly revision?: number;
   /** Leave the values out. */
   readonly keysOnly?: boolean;
+  /**
+   * After each page, picks the contenders to keep, which are oldest first. All waiters may read at once: if each kept its pages,
+   * memory would grow with the square of the queue.
+   */
+  readonly select?: (entries: readonly RangeEntry[]) => readonly RangeEntry[];
 }
 
 export async function contendersFor(
   store: LockStore,
   name: Key,
-  options: ContendersOptions = {},
+  { select, ...options }: ContendersOptions = {},
 ): Promise<Contenders> {
   const prefix = prefixOf(name);
-  const entries: RangeEntry[] = [];
+  let entries: readonly RangeEntry[] = [];
   let page: Uint8Array = noBytes;
   let revision = 0;
-  do {
+  // In the loop itself, a variable could keep the response alive during the next read.
+  const readPage = async (): Promise<void> => {
     const answer = await store.range({ ...options, prefix, page });
-    entries.push(...answer.entries.filter((entry) => isContender(name, entry)));
-    ({ page, revision } = answer);
-  } while (page.byteLength > 0);
-  entries.sort((one, other) => one.createRevision - other.createRevision);
+    entries = entries
+      .concat(answer.entries.filter((entry) => isContender(name, entry)))
+      .sort((one, other) => one.createRevision - other.createRevision);
+    if (select !== undefined) entries = select(entries).map(copyOfEntry);
+    page = Buffer.from(answer.page);
+    revision = answer.revision;
+  };
+  do await readPage();
+  while (page.byteLength > 0);
   return { entries, revision };
 }
 
@@ -101,7 +113,7 @@ function take(present: Map<string, RangeEntry>, name: Key, change: KeyChange): b
 
 /** The leader of an election now, or the holder of a lock. */
 export async function leaderOf(store: LockStore, name: Key): Promise<RangeEntry | undefined> {
-  return (await contendersFor(store, name)).entries[0];
+  return (await contendersFor(store, name, { select: (all) => all.slice(0, 1) })).entries[0];
 }
 
 /** The leader, each change of its value, and each leader after it, in order. Ends when the signal is aborted. */

@@ -3,6 +3,7 @@ import { KeychainError } from '../base/errors.js';
 import { keyAfter } from '../base/key-order.js';
 import { leaseIdOf, noSuchLease } from '../data/lease.js';
 import { bytesOf, type Comparison, type Key } from '../data/transaction.js';
+import type { RangeEntry } from '../gen/keychaindb/v1/kv.js';
 import { contendersFor, followContenders, keyOf } from './contenders.js';
 import type { LockStore } from './store.js';
 
@@ -72,17 +73,21 @@ export async function untilTurn(
   }
 }
 
-/** The keys are copies: if each waiter kept its list, or the response that the keys lie in, memory would grow with the square of the queue. */
+/** The keys are copies outside Node's pool of buffers, which a long wait would keep in memory. */
 async function placesBefore(
   store: LockStore,
   place: LockPlace,
   count: number,
 ): Promise<{ readonly nearest: readonly Uint8Array[]; readonly revision: number }> {
-  const { entries, revision } = await contendersFor(store, place.name, { keysOnly: true });
-  const own = entries.find(({ key }) => Buffer.compare(key, place.key) === 0);
+  const isOwn = ({ key }: RangeEntry): boolean => Buffer.compare(key, place.key) === 0;
+  const isOlder = ({ createRevision }: RangeEntry): boolean => createRevision < place.revision;
+  const { entries, revision } = await contendersFor(store, place.name, {
+    keysOnly: true,
+    select: (all) => [...all.filter(isOlder).slice(-count), ...all.filter(isOwn)],
+  });
+  const own = entries.find(isOwn);
   if (own?.createRevision !== place.revision) throw noSuchLease();
-  const older = entries.filter(({ createRevision }) => createRevision < place.revision);
-  return { nearest: older.slice(-count).map(({ key }) => new Uint8Array(key)), revision };
+  return { nearest: entries.filter(isOlder).map(({ key }) => new Uint8Array(key)), revision };
 }
 
 /** Gives a place up, also before its turn. False: it was gone already. */
