@@ -32,6 +32,8 @@ export const txnBytesMax = 4 << 20;
 const besideValueBytes = 512 << 10;
 /** Bytes of reads in an answer before further ones are deferred. The rest is for the results that can't be. */
 const inlineBytesMax = 3 << 20;
+/** The same in keys, for ranges that the transaction has not changed. In memory, a small key takes ten times its bytes. */
+const inlineKeysMax = 8_192;
 /** Keys that the deletions of ranges name in one entry. A larger deletion names only its range. */
 const namedDeletionsMax = 1_000;
 /** The work of all comparisons over ranges, which is one step of a node: a key counts as 64 bytes, and its value if it is compared. */
@@ -79,6 +81,7 @@ class Run {
   /** Reads that were deferred to the state after the transaction: no later operation may write their keys. */
   readonly #frozen: NameRange[] = [];
   #shownBytes = 0;
+  #shownKeys = 0;
   #comparedBytes = 0;
   #namedDeletions = 0;
   #isTooLarge = false;
@@ -178,6 +181,11 @@ class Run {
       if (bytes > this.#room) break;
     }
     if (!this.#takeRoom(bytes)) return this.#defer(range);
+    // A deferred range keeps its part of the budget, so that a node of 0.4.0 finds the same outcome for a repeated request.
+    this.#shownKeys += length;
+    const isMany =
+      length > 1 && this.#shownKeys > inlineKeysMax && this.#txn.deferLargeReads === true;
+    if (isMany && !this.#hasChanged(range)) return this.#defer(range);
     const entries = found.map(([name, object]) => ({
       key: fromMapKey(name),
       ...shownObject(keysOnly ? { ...object, value: noBytes } : (keys.find(name, true) ?? object)),
@@ -205,10 +213,15 @@ class Run {
   /** Names a state that has these keys as they are now: the one before the transaction, or the one after it. */
   #defer(range: NameRange): Step {
     if (this.#txn.deferLargeReads !== true) return tooLarge;
-    const isChanged =
-      this.#keys.writtenIn(range).length > 0 || this.#deleted.some((gone) => overlaps(gone, range));
+    const isChanged = this.#hasChanged(range);
     if (isChanged) this.#frozen.push(range);
     return { ...nothingToShow, readAt: isChanged ? this.#revision : this.#revision - 1 };
+  }
+
+  #hasChanged(range: NameRange): boolean {
+    return (
+      this.#keys.writtenIn(range).length > 0 || this.#deleted.some((gone) => overlaps(gone, range))
+    );
   }
 
   #deferToPast(revision: number): Step {

@@ -86,6 +86,15 @@ t.test('a large read names the revision whose state has its keys', async (t) => 
   ]);
 });
 
+t.test('many small keys are read later, unless the transaction has changed them', async (t) => {
+  const many = stateOf(Array.from({ length: 5_000 }, (_, at) => `${at}`));
+  const inline = { range: { entries: { length: 5_000 } } };
+  t.match(run(many, deferring({ success: [all, all] })).results, [inline, { readAt: 8 }]);
+  const between = deferring({ success: [put('1'), all, all, put('2')] });
+  t.match(run(many, between).results, [{}, inline, inline, {}]);
+  t.match(run(many, txnRequestOf({ success: [all, all] })).results, [inline, inline]);
+});
+
 t.test('a large read that no revision can answer fails the transaction', async (t) => {
   const failed = { changes: { length: 0 }, results: { reason: 'CONDITION_FAILED' } };
   t.match(run(large, deferring({ success: [put('a'), all, put('f')] })), failed);
