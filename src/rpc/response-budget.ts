@@ -15,9 +15,9 @@ import { pageBytesMax } from '../data/limits.js';
 
 /** Values of at most this many bytes are always sent at once, and not counted. */
 export const smallBytes = 4 << 10;
-/** Bytes of values that all reads of a process may be waiting for at a time. */
-const askedBytesMax = 16 << 20;
 const { responses, streamedPages, overdraft } = memoryBounds;
+/** Bytes of values that all reads of a process may be waiting for at a time. Each is copied several times before it is counted. */
+const askedBytesMax = Math.min(16 << 20, responses.all / 4);
 /** Encoded responses of at most this many bytes are not counted. */
 export const smallMessageBytes = 16 << 10;
 /** Bytes that one read reserves at most, so that it neither fills its connection nor waits for an idle process. */
@@ -291,15 +291,10 @@ export class ResponseBudget {
       const reservation = new Reservation(this, memory, kind.smallBytes, leftMs, lacking);
       this.#reads += 1;
       try {
-        const response = kind.encode(await attempt(reservation));
-        const bytes = kind.bytesOf(response);
-        const counted = bytes > kind.smallBytes ? bytes : 0;
-        if (kind.isPredictable) this.#lastBytes = counted;
-        if (!kind.isWrite) reservation.grow(bytes);
-        const excess = Math.max(0, counted - reservation.bytes);
-        if (!kind.isWrite && excess > smallMessageBytes) this.#checkOverdraft(excess);
-        this.#holdUntilGone(call, excess, reservation.bytes);
-        return response;
+        // No variable here may name the response: it would stay in memory while a refused read waits.
+        return await attempt(reservation).then((found) =>
+          this.#count(call, kind, reservation, found),
+        );
       } catch (thrown) {
         this.#release(reservation.bytes);
         if (!(thrown instanceof LacksMemory)) throw thrown;
@@ -309,6 +304,24 @@ export class ResponseBudget {
         reservation.end();
       }
     }
+  }
+
+  /** Encodes a response, and holds its memory until the call is gone. Throws LacksMemory. */
+  #count<Found, Response>(
+    call: Waiter,
+    kind: ResponseKind<Found, Response>,
+    reservation: Reservation,
+    found: Found,
+  ): Response {
+    const response = kind.encode(found);
+    const bytes = kind.bytesOf(response);
+    const counted = bytes > kind.smallBytes ? bytes : 0;
+    if (kind.isPredictable) this.#lastBytes = counted;
+    if (!kind.isWrite) reservation.grow(bytes);
+    const excess = Math.max(0, counted - reservation.bytes);
+    if (!kind.isWrite && excess > smallMessageBytes) this.#checkOverdraft(excess);
+    this.#holdUntilGone(call, excess, reservation.bytes);
+    return response;
   }
 
   /**

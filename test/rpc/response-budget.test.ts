@@ -1,6 +1,8 @@
+import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
 import type { KeychainError } from '../../src/base/errors.js';
 import { memoryBounds } from '../../src/base/memory-bounds.js';
+import { collect } from '../../src/cmd/terminal/heap.js';
 import { askedOf } from '../../src/data/lookup.js';
 import type { OperationResult } from '../../src/gen/keychaindb/v1/kv.js';
 import { PlainCall } from '../../src/rpc/call.js';
@@ -80,6 +82,31 @@ function readers(bytes: number) {
   };
   return { clock, memory, connect, sentBytes: () => sentBytes };
 }
+
+t.test('a read that waits for memory keeps nothing of its refused response', async (t) => {
+  const { room } = readers(0).connect();
+  room.tryHold(memoryBounds.responses.each);
+  const kind = {
+    ...sized,
+    encode: (value: Buffer) => value,
+    bytesOf: ({ length }: Buffer) => length,
+  };
+  const values: WeakRef<Buffer>[] = [];
+  const call = new PlainCall('local', { peer: {} as Peer, budget: room });
+  const answer = room.load(call, undefined, kind, async () => {
+    const value = Buffer.alloc(megabyte);
+    values.push(new WeakRef(value));
+    return value;
+  });
+  await setImmediate();
+  collect('all');
+  t.same(
+    values.map((each) => each.deref()?.length),
+    [undefined],
+  );
+  call.gone();
+  await t.rejects(answer, /no answer in time/);
+});
 
 t.test('of many reads at once no more values are sent than there is room for', async (t) => {
   const { connect, sentBytes } = readers(megabyte);
