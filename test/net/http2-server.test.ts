@@ -79,6 +79,26 @@ t.test('messages that a client does not take wait in their stream', async (t) =>
   t.pass('they go on when the client reads');
 });
 
+t.test('a large message for many connections is not copied for all in one turn', async (t) => {
+  const streams: Http2Stream[] = [];
+  for (let count = 0; count < 40; count += 1) {
+    const { client } = await start(t, (stream) => {
+      streams.push(stream);
+      return noOwner;
+    });
+    client.resume().write(call(1));
+  }
+  while (streams.length < 40) await new Promise(setImmediate);
+  const message = Buffer.alloc(1 << 20);
+  for (const round of ['first', 'second']) {
+    const taken = streams.map((each) => new Promise<void>((done) => each.send(message, done)));
+    const copiedKiB = streams.map(({ connection }) => connection.sender.output.byteLength >> 10);
+    t.same(copiedKiB, [...Array(8).fill(256), ...Array(32).fill(16)], `the ${round} message`);
+    await Promise.all(taken);
+    while (streams.some((each) => !each.hasRoom)) await new Promise(setImmediate);
+  }
+});
+
 t.test('a client that takes no answers is not read either', async (t) => {
   let opened = 0;
   const answer = encodedHeaders([

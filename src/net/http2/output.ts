@@ -8,7 +8,7 @@ const keptBytes = 64 << 10;
 const largeBytes = 320 << 10;
 /** Large buffers that all connections share: a new one would cost a page fault for every 4 KiB of a list. */
 const spares: Buffer<ArrayBuffer>[] = [];
-const sparesMax = 8;
+export const sparesMax = 8;
 const tableBytesDefault = 4_096;
 /** HPACK's update of the table size to 0. */
 const emptyTable = Uint8Array.of(0x20);

@@ -6,6 +6,7 @@ import { memoryLimitBytes } from '../../base/process-usage.js';
 import { endGently, OpenConnections, takeOver, write } from '../socket/sockets.js';
 import type { StreamPool } from './call-slots.js';
 import { type ConnectionPort, Http2Connection } from './connection.js';
+import { sparesMax } from './output.js';
 import type { RequestHead } from './request-head.js';
 import type { Http2Stream, StreamOwner } from './stream.js';
 
@@ -17,6 +18,8 @@ const heapBytes = Math.min(
 );
 /** All connections of the process share it. */
 const pool: StreamPool = { freeBytes: streamPoolBytes(heapBytes) };
+/** The connections of the process whose output waits for the end of this turn. */
+let unflushed = 0;
 /** While more bytes wait in a socket, messages wait in their streams. */
 const unsentBytesMax = 64 << 10;
 /** A client that takes nothing is not read any more when so many bytes wait for it. */
@@ -86,6 +89,9 @@ class ServedSocket implements ConnectionPort {
   wake(): void {
     if (this.#isWaiting) return;
     this.#isWaiting = true;
+    unflushed += 1;
+    // The field is still unset while the connection's constructor sends the first frame.
+    if (this.#connection !== undefined) this.#connection.sender.isCrowded = unflushed > sparesMax;
     process.nextTick(this.#flush);
   }
 
@@ -99,10 +105,12 @@ class ServedSocket implements ConnectionPort {
   }
 
   readonly #flush = (): void => {
+    if (this.#isWaiting) unflushed -= 1;
     this.#isWaiting = false;
     const { socket } = this;
     const { sender } = this.#connection;
     const { output } = sender;
+    sender.isCrowded = false;
     if (output.byteLength > 0 && !socket.destroyed) {
       // TLS encrypts at once, and tells later. Only bytes behind an earlier write wait as they are.
       const isEncrypted = socket instanceof TLSSocket && socket.writableLength === 0;

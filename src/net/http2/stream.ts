@@ -132,6 +132,8 @@ export class Sender {
   window = windowDefault;
   /** The socket takes nothing more for the moment. */
   isBlocked = false;
+  /** Many connections have output in this turn, as for the watchers of one large value. Each then copies about one frame. */
+  isCrowded = false;
   /** Bytes of the headers that the client takes, counted as in SETTINGS_MAX_HEADER_LIST_SIZE. */
   headerBytesMax = Infinity;
   readonly #flood: FloodGuard;
@@ -144,7 +146,8 @@ export class Sender {
   }
 
   get hasRoom(): boolean {
-    return !this.isBlocked && this.output.byteLength < turnBytesMax;
+    const bytesMax = this.isCrowded ? frameBytesDefault : turnBytesMax;
+    return !this.isBlocked && this.output.byteLength < bytesMax;
   }
 
   /** `flushed` or `pump` may have work. */
