@@ -49,11 +49,9 @@ export function boundsFor(limitBytes: number) {
     MiB * Math.max(least, Math.floor(scale * ample));
   /** The proxy and the node of a server each have send windows of their own. */
   const windowsBytes = scaled(64, 4);
+  const heapPoolBytes = streamPoolBytes(Math.min(limitBytes / 2, heapBudgetBytes(limitBytes)));
   return {
-    streams: {
-      what: 'open streams',
-      all: streamPoolBytes(Math.min(limitBytes / 2, heapBudgetBytes(limitBytes))),
-    },
+    streams: { what: 'open streams', all: heapPoolBytes },
     requests: { what: 'requests still being received', all: scaled(64, 16) },
     waiting: { what: 'requests that wait for their turn', all: scaled(128, 16) },
     operations: { what: 'requests under way', all: scaled(128, 24) },
@@ -64,6 +62,7 @@ export function boundsFor(limitBytes: number) {
       all: scaled(128, 24),
       each: 64 * MiB,
     },
+    sorts: { what: 'keys of large sorts', all: heapPoolBytes },
     unsentFrames: { what: 'unsent HTTP/2 frames', each: MiB },
     nodeResults: { what: 'responses that a node has yet to send to a proxy', each: scaled(16, 4) },
     watchWindows: { what: 'watch events queued for slow clients', all: windowsBytes, each: MiB },

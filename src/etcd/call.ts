@@ -12,6 +12,7 @@ import { type Executor, failureOf } from '../rpc/operations.js';
 import { LacksMemory, type Reservation } from '../rpc/response-budget.js';
 import type { Piece } from './encoded.js';
 import { onOlderNode } from './legacy.js';
+import type { SortMemory } from './sort-memory.js';
 
 /** The version of etcd that this API follows. Clients decide by it what a server can do. */
 export const etcdVersion = '3.6.17';
@@ -44,6 +45,7 @@ export interface EtcdContext {
   readonly memberId: string;
   readonly clock: Clock;
   readonly view: () => View | undefined;
+  readonly sorts: SortMemory;
 }
 
 /** The ids of clusters as numbers. */
@@ -137,6 +139,12 @@ export class EtcdCall {
       onOlderNode((other, request) => this.run(other, request, withinMs), operation);
     if (!substitute) throw error;
     return substitute as Promise<ResponseOf<V>>;
+  }
+
+  /** The sorts of this call keep so many keys. Throws as `SortMemory.hold`. */
+  holdSorted(keys: number): void {
+    if (this.#origin !== undefined)
+      this.#context.sorts.hold(this.#origin, keys, this.memory !== undefined);
   }
 
   /** The header of an answer. @param revision of the data */

@@ -7,7 +7,7 @@ import { plainPage } from './keys.js';
 /*
  * What etcd's API does toward nodes of older releases. A node of 0.2.0 also differs in ways that need no code here:
  *
- * - It encodes no pages, so its lists are selections (range.ts).
+ * - It encodes no pages, so its lists are selections (selection.ts).
  * - It ignores the revision of a range in a transaction, so such a range is limited to one key (`pastReadOperation`).
  * - It names no revision with a keepalive, and lacks `Describe` and `Reclaim`: it is treated like a server that is down.
  */

@@ -138,6 +138,16 @@ export class Pages {
     this.#how = how;
   }
 
+  /** Another reader of the same state, from the next page on. */
+  fork(): Pages {
+    const fork = new Pages(this.#call, this.#request, this.#how);
+    fork.isDone = this.isDone;
+    fork.#first = this.#first;
+    fork.#next = this.#next;
+    fork.#keys = this.#keys;
+    return fork;
+  }
+
   /** The first page has the number of all keys. */
   async next(plan: PagePlan, keysMax = pageMax): Promise<Page> {
     const { descending, keysOnly, isEncoded = false } = plan;

@@ -17,9 +17,10 @@ import type { EtcdCall } from './call.js';
 import { asField } from './encoded.js';
 import { EtcdError, failStream } from './errors.js';
 import { isOneKey } from './keys.js';
-import { encodedKeys, smallRange } from './range.js';
+import { smallRange } from './range.js';
 import { checkRange, hasFilters, hasMore, Pages, planOf } from './range-plan.js';
 import { newestRevision, type ReadOptions, serializable } from './revision.js';
+import { encodedKeys } from './selection.js';
 
 /** Keys in the first part: the client can begin early. */
 const firstMax = 10;

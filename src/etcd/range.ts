@@ -2,63 +2,27 @@ import { noBytes } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import { uint32Max } from '../base/limits.js';
 import { encoded } from '../base/message-writer.js';
-import { pageBytesMax } from '../data/limits.js';
 import {
-  RangeRequest_SortOrder as Order,
   RangeRequest,
   RangeResponse,
   RangeRequest_SortTarget as Target,
 } from '../gen/etcdserverpb/kv.js';
-import type {
-  RangeResponse as Page,
-  RangeEntry,
-  TxnOperation,
-  TxnResult,
-} from '../gen/keychaindb/v1/kv.js';
+import type { RangeEntry, TxnOperation, TxnResult } from '../gen/keychaindb/v1/kv.js';
 import type { EtcdCall } from './call.js';
-import { fieldBytes, numberBytes, type Piece } from './encoded.js';
+import type { Piece } from './encoded.js';
 import { type AskedKeys, isOneKey, keyValueOf, rangeOf } from './keys.js';
-import {
-  checkRange,
-  hasFilters,
-  hasMore,
-  Pages,
-  passes,
-  planOf,
-  type RangePlan,
-  sort,
-  withoutValue,
-} from './range-plan.js';
+import { checkRange, hasFilters, Pages, passes, planOf, type RangePlan } from './range-plan.js';
 import { findKey, newestRevision, type ReadOptions, serializable } from './revision.js';
-import { sortedByValue } from './value-sort.js';
+import { encodedKeys, keptBytesMax, type List, reserve, selection } from './selection.js';
 
 /*
- * A list takes one of two ways, and is never whole in memory on either.
+ * A list takes one of two ways, and its values are never all in memory.
  *
  * In key order: a node's records are the bytes of etcd's response, and its index knows their total length, which gRPC needs first. So
  * the pages are passed on without being decoded, each when the client has taken the one before.
  *
- * In any other order, or with a filter: the list is selected from keys, revisions and the sizes of values. Missing values are read one by
- * one afterwards. That costs an operation for each key, so pages bring their values along while most are shown and memory lasts.
- * Without that, a sort of 50,000 small keys takes two to five times as long.
+ * Any other list is a selection (selection.ts).
  */
-
-/** Bytes of values that all lists of one call keep from their first pass, about. */
-const keptBytesMax = 16 << 20;
-/** Bytes that a selected key takes besides its value, about. */
-const entryBytes = 256;
-/** Keys in the first page of a selection, which is read before its memory is reserved. */
-const firstKeysMax = 1_024;
-/** Keys in one part of a selection, and the values that it reads at a time. */
-const partKeysMax = 4_096;
-const getsAtOnce = 128;
-
-export interface List extends Pick<RangeResponse, 'count' | 'more'> {
-  /** Of the state that was read. */
-  readonly revision: number;
-  /** The field `kvs` of a RangeResponse. */
-  readonly kvs: Piece;
-}
 
 export function range(
   call: EtcdCall,
@@ -137,121 +101,6 @@ async function listOf(call: EtcdCall, request: RangeRequest, how: ReadOptions): 
   }
   const more = limit > 0 && count > limit;
   return { revision, count, more, kvs: pages.isDone ? kvs : { length, parts } };
-}
-
-/** Reserves the memory that the lists of a call keep, and these further bytes. */
-function reserve({ memory, kept }: EtcdCall, bytes: number): void {
-  memory?.grow(kept.valueBytes + kept.keys * entryBytes + bytes);
-}
-
-async function selection(call: EtcdCall, request: RangeRequest, how: ReadOptions): Promise<List> {
-  const { keysOnly, countOnly, sortTarget, sortOrder } = request;
-  const limit = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
-  const plan = planOf(request);
-  const pages = new Pages(call, request, how);
-  const isByValue = sortTarget === Target.VALUE && !countOnly;
-  const showsMost = sortTarget === Target.KEY || plan.limit > 0 || request.limit <= 0;
-  let [withValues, isSorted] = [showsMost && !hasFilters(request), true];
-  let bytes = call.kept.valueBytes;
-  let first: Page | undefined;
-  const kept: RangeEntry[] = [];
-  do {
-    const keepsValues = (isByValue || withValues) && bytes < keptBytesMax;
-    const skipsValues = plan.keysOnly || !keepsValues;
-    const keysMax = first ? undefined : firstKeysMax;
-    const page = await pages.next(
-      { ...plan, keysOnly: skipsValues, needsSizes: !plan.keysOnly },
-      keysMax,
-    );
-    let passing = page.entries.filter((entry) => passes(request, entry));
-    if (isByValue && !skipsValues) passing = passing.map(copyOfEntry);
-    first ??= page;
-    // If all pages are like this one, the selection keeps so many times the entries that pass here.
-    const times = Math.min(first.count / page.entries.length, (limit + 1) / passing.length);
-    const pageBytes = passing.length * entryBytes + valueBytesOf(passing);
-    reserve(call, pageBytes > 0 ? Math.ceil(times * pageBytes) : 0);
-    for (const entry of passing) kept.push(entry);
-    withValues = showsMost && passing.length > page.entries.length / 4;
-    isSorted &&= keepsValues || !isByValue;
-    if (!isSorted) continue;
-    // The entries before this page are in order already, so the sort only merges.
-    sort(request, kept);
-    bytes += valueBytesOf(passing) - valueBytesOf(kept.splice(limit + 1));
-  } while (!pages.isDone && !(sortTarget === Target.KEY && kept.length > limit));
-  const { revision, count } = first;
-  if (countOnly) return { revision, count, more: false, kvs: noBytes };
-  const descending = sortOrder === Order.DESCEND;
-  const entries = isSorted
-    ? kept.slice(0, limit)
-    : await sortedByValue(kept, limit, { descending, values: (some) => valuesOf(some, pages) });
-  const kvs = await pieceOf(call, keysOnly ? entries.map(withoutValue) : entries, pages);
-  return { revision, count, more: hasMore(request, kept.length, count), kvs };
-}
-
-/** A decoded entry points into its page, and would keep all of that in memory. */
-function copyOfEntry(entry: RangeEntry): RangeEntry {
-  return { ...entry, key: Buffer.from(entry.key), value: Buffer.from(entry.value) };
-}
-
-function valueBytesOf(entries: readonly RangeEntry[]): number {
-  return entries.reduce((sum, { value }) => sum + value.length, 0);
-}
-
-async function pieceOf(
-  call: EtcdCall,
-  entries: readonly RangeEntry[],
-  pages: Pages,
-): Promise<Piece> {
-  const { kept } = call;
-  const groups = [...groupsOf(entries)];
-  const length = entries.reduce((sum, entry) => sum + encodedBytes(entry), 0);
-  const isAtOnce = groups.length === 1 && kept.valueBytes < keptBytesMax;
-  kept.valueBytes += isAtOnce ? length : valueBytesOf(entries);
-  kept.keys += isAtOnce ? 0 : entries.length;
-  reserve(call, 0);
-  async function* parts(): AsyncIterable<Uint8Array> {
-    for (const group of groups) yield kvsOf(await pages.withValues(group));
-  }
-  return isAtOnce ? kvsOf(await pages.withValues(entries)) : { length, parts };
-}
-
-async function* valuesOf(entries: readonly RangeEntry[], pages: Pages): AsyncIterable<Uint8Array> {
-  for (const group of groupsOf(entries)) {
-    for (const { value } of await pages.withValues(group)) yield value;
-  }
-}
-
-/** Splits entries into groups of about one page. */
-function* groupsOf(entries: readonly RangeEntry[]): Iterable<readonly RangeEntry[]> {
-  let group: RangeEntry[] = [];
-  let [bytes, gets] = [0, 0];
-  for (const entry of entries) {
-    if (bytes >= pageBytesMax || gets >= getsAtOnce || group.length === partKeysMax) {
-      yield group;
-      [group, bytes, gets] = [[], 0, 0];
-    }
-    group.push(entry);
-    bytes += encodedBytes(entry);
-    if (entry.valueBytes) gets += 1;
-  }
-  yield group;
-}
-
-function encodedBytes(entry: RangeEntry): number {
-  const { key, value, valueBytes = value.length, revision, createRevision, version, lease } = entry;
-  const ofLease = lease === undefined ? 0 : 1 + Math.ceil(BigInt(lease).toString(2).length / 7);
-  const ofNumbers = numberBytes(revision) + numberBytes(createRevision) + numberBytes(version);
-  return fieldBytes(fieldBytes(key.length) + fieldBytes(valueBytes) + ofNumbers + ofLease);
-}
-
-/** The keys of a page as the field `kvs` of a RangeResponse. */
-export function encodedKeys(page: Page): Uint8Array {
-  return page.encoded?.kvs ?? kvsOf(page.entries);
-}
-
-function kvsOf(entries: readonly RangeEntry[]): Uint8Array {
-  const kvs = entries.map((entry) => keyValueOf(entry.key, entry));
-  return encoded(RangeResponse, { header: undefined, kvs, more: false, count: 0 });
 }
 
 const all: RangePlan = { limit: 0, descending: false, keysOnly: false };

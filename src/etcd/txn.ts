@@ -26,9 +26,10 @@ import type { EtcdCall } from './call.js';
 import { asField, type Piece, renumbered } from './encoded.js';
 import { reasonOf } from './errors.js';
 import { type AskedKeys, isOneKey, ownLease, rangeOf } from './keys.js';
-import { deferredRead, entriesIn, type List, pastReadOperation, readOperation } from './range.js';
+import { deferredRead, entriesIn, pastReadOperation, readOperation } from './range.js';
 import { planOf, shown } from './range-plan.js';
 import { type ReadOptions, serializable } from './revision.js';
+import type { List } from './selection.js';
 import { checkTxn } from './txn-check.js';
 import {
   deletedBy,

@@ -7,6 +7,7 @@ import { withMemoryCap } from '../../tools/bench/cgroups.js';
 import { cleanUp } from '../../tools/bench/programs.js';
 import { until } from '../../tools/lab/base/until.js';
 import { EtcdClient } from '../../tools/lab/etcd-api/client.js';
+import { succeed } from '../../tools/lab/etcd-api/snapshots.js';
 import { planLab } from '../support/labs.js';
 
 const options = { skip: process.getuid?.() !== 0 && 'needs root, for cgroups', timeout: 300_000 };
@@ -70,3 +71,27 @@ t.test('a deletion ends only the watch whose events exceed the memory', options,
     [true, true, true],
   );
 });
+
+t.test(
+  'no list of all keys ends a server whose index fills much of its memory',
+  options,
+  async (t) => {
+    const lab = await limitedTo(t, 256);
+    await lab.launch();
+    const etcd = new EtcdClient(lab.named('s1').grpc);
+    t.teardown(() => etcd.close());
+    const count = 300_000;
+    for (let first = 0; first < count; first += 125) {
+      const keys = Array.from({ length: 125 }, (_, at) => Buffer.from(`pods/${first + at}`));
+      await succeed(etcd, 'Txn', { success: keys.map((key) => ({ request_put: { key } })) });
+    }
+    const all = { key: Buffer.from('pods/'), range_end: Buffer.from('pods0') };
+    const sizeOf = async (asked: object) =>
+      ((await succeed(etcd, 'Range', { ...all, ...asked }))['kvs'] as unknown[]).length;
+    t.equal(await sizeOf({ keys_only: true }), count);
+    t.equal(await sizeOf({ keys_only: true, min_mod_revision: 3 }), count - 125);
+    const newestFirst = { sort_target: 'MOD', sort_order: 'DESCEND' };
+    await t.rejects(sizeOf(newestFirst), /INVALID_ARGUMENT.*set a limit/);
+    t.equal(await sizeOf({ ...newestFirst, limit: 10 }), 10);
+  },
+);

@@ -26,6 +26,7 @@ import type { SaveBackup } from '../../etcd/maintenance.js';
 import { etcdMethods } from '../../etcd/methods.js';
 import { failedProposals, headOf } from '../../etcd/metrics.js';
 import { type Describe, membersOf, ServerDirectory } from '../../etcd/servers.js';
+import { SortMemory } from '../../etcd/sort-memory.js';
 import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../../gen/keychaindb/v1/kv.js';
 import { type DescribeResponse, ServerService } from '../../gen/keychaindb/v1/server.js';
@@ -281,6 +282,7 @@ export class ProxyRole {
     const context = {
       name: this.#id,
       memberId: memberIdOf(this.#id),
+      sorts: new SortMemory(this.#host.usage),
       handler: proxy,
       clock,
       limits,
