@@ -9,11 +9,13 @@ import { once } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
+import type { StatusReport } from '../../src/api/status/report.js';
 import type { TopReport } from '../../src/telemetry/top-report.js';
 import { withMemoryCap } from '../bench/cgroups.js';
 import { cleanUp } from '../bench/programs.js';
 import { SeededRandom } from './base/seeded-random.js';
 import { EtcdClient } from './etcd-api/client.js';
+import { enableUsers, logIn } from './etcd-api/snapshots.js';
 import { Crowd, type GreedyKind, greedyHost, greedyKinds, smallKeys } from './greedy/clients.js';
 import type { NeighbourReport } from './greedy/neighbour.js';
 import { Lab } from './processes/cluster.js';
@@ -33,7 +35,8 @@ const { values } = parseArgs({
   },
 });
 const p99MsMax = 250;
-const fewAndLarge: readonly GreedyKind[] = ['large values', 'watchers', 'deletions'];
+/** `top` must not count the fill for the modest client. */
+const fillingHost = '127.0.0.78';
 
 interface Mix {
   readonly kinds: readonly GreedyKind[];
@@ -72,24 +75,39 @@ function mixOf(seed: number): Mix {
 }
 
 async function fill(address: string): Promise<void> {
-  const client = new EtcdClient(address);
+  const filler = new Crowd(address, fillingHost);
+  const session = filler.connect();
   for (let first = 0; first < smallKeys; first += 125) {
     const success = Array.from({ length: 125 }, (_, at) => ({
       request_put: { key: Buffer.from(`small/${first + at}`), value: randomBytes(100) },
     }));
-    const { error } = await client.call('Txn', { success });
-    if (error !== undefined) throw new Error(`the store could not be filled: ${error}`);
+    const before = filler.answered;
+    await filler.call(session, 'Txn', { success });
+    if (filler.answered === before) throw new Error(`the store refuses the keys from ${first} on`);
   }
+  filler.close();
+}
+
+/** Enables users. The user app may read and write all keys. */
+async function tokensAt(address: string): Promise<{ root: string; app: string }> {
+  const client = new EtcdClient(address);
+  await enableUsers(client, ['a', 'z']);
+  const root = client.token;
+  await logIn(client, 'app');
   client.close();
+  return { root, app: client.token };
 }
 
 /** What only our servers can tell. */
-async function ownFaults(lab: Lab, epoch: number, by: string): Promise<readonly string[]> {
-  const view = await lab.client().members();
-  const top = await lab.json<TopReport>('s1', `/v1/top?by=${by}`);
+async function ownFaults(lab: Lab, epoch: number, token: string): Promise<readonly string[]> {
+  const headers = token === '' ? {} : { authorization: `Bearer ${token}` };
+  const get = async <Json>(path: string): Promise<Json> =>
+    (await (await lab.fetch('s1', path, { headers })).json()) as Json;
+  const status = await get<StatusReport>('/v1/status');
+  const top = await get<TopReport>('/v1/top');
   const first = top.clients[0]?.address;
   return [
-    ...(view.epoch === epoch ? [] : ['a server was evicted']),
+    ...(Number(status.epoch) === epoch ? [] : ['a server was evicted']),
     ...(first === greedyHost ? [] : [`top names ${first} first`]),
   ];
 }
@@ -98,10 +116,13 @@ async function run(lab: Lab, mix: Mix): Promise<{ figures: string; faults: strin
   const isOurs = lab.product === 'keychaindb';
   const epoch = isOurs ? (await lab.serving(lab.ids)).epoch : 0;
   await fill(lab.named('s1').grpc);
-  const workerData = lab.named(mix.modestAt).grpc;
+  const hasUsers = mix.kinds.includes('logins');
+  const { root, app } = hasUsers ? await tokensAt(lab.named('s1').grpc) : { root: '', app: '' };
+  const workerData = { address: lab.named(mix.modestAt).grpc, token: app };
   const neighbour = new Worker(new URL('greedy/neighbour.js', import.meta.url), { workerData });
   await once(neighbour, 'message');
   const crowd = new Crowd(lab.named(mix.greedyAt).grpc);
+  crowd.token = app;
   for (const kind of mix.kinds) greedyKinds[kind](crowd);
   await setTimeout(1_000 * numberOf('seconds'));
   neighbour.postMessage('stop');
@@ -110,9 +131,7 @@ async function run(lab: Lab, mix: Mix): Promise<{ figures: string; faults: strin
   crowd.close();
   const faults = lab.exited.map((id) => `${id} was killed`);
   const peak = faults.length > 0 ? '' : `, peak ${Math.round(residentMb(lab, 'VmHWM'))} MiB`;
-  // The fill and the neighbour come from one address. A few large requests take less time than they do, but have more bytes.
-  const measure = mix.kinds.every((kind) => fewAndLarge.includes(kind)) ? 'bytes' : 'time';
-  if (isOurs && faults.length === 0) faults.push(...(await ownFaults(lab, epoch, measure)));
+  if (isOurs && faults.length === 0) faults.push(...(await ownFaults(lab, epoch, root)));
   if (errors.length > 0) faults.push(`${errors.length} errors, such as ${errors[0]}`);
   if (!hasLease) faults.push('the lease expired');
   if (p99Ms > p99MsMax) faults.push('slow');

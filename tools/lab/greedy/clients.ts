@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:http2';
 import { createConnection } from 'node:net';
 import { type Fields, methodNamed } from '../etcd-api/client.js';
+import { passwords } from '../etcd-api/snapshots.js';
 
 /** `top` tells the greedy clients from the neighbour by this address. */
 export const greedyHost = '127.0.0.77';
@@ -23,12 +24,16 @@ function frameOf(name: string, request: Fields): Buffer {
 export class Crowd {
   /** Calls that the server has answered without an error. */
   answered = 0;
+  /** Sent with each call; '': none. */
+  token = '';
   readonly #address: string;
+  readonly #ownHost: string;
   readonly #sessions: ClientHttp2Session[] = [];
   #isOver = false;
 
-  constructor(address: string) {
+  constructor(address: string, ownHost = greedyHost) {
     this.#address = address;
+    this.#ownHost = ownHost;
   }
 
   connect(): ClientHttp2Session {
@@ -37,7 +42,7 @@ export class Crowd {
       maxSessionMemory: 1_000,
       settings: { initialWindowSize: 1 << 20 },
       createConnection: () =>
-        createConnection({ host, port: Number(port), localAddress: greedyHost, noDelay: true }),
+        createConnection({ host, port: Number(port), localAddress: this.#ownHost, noDelay: true }),
     });
     this.#sessions.push(session.on('error', () => undefined));
     return session;
@@ -45,8 +50,9 @@ export class Crowd {
 
   open(session: ClientHttp2Session, name: string): ClientHttp2Stream {
     const headers = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' };
+    const { token } = this;
     return session
-      .request({ ...headers, ':path': methodNamed(name).path })
+      .request({ ...headers, ...(token && { token }), ':path': methodNamed(name).path })
       .on('error', () => undefined)
       .on('trailers', (trailers) => {
         if (trailers['grpc-status'] === '0') this.answered += 1;
@@ -101,7 +107,7 @@ const put = (key: string, bytes: number): Fields => ({
   value: randomBytes(bytes),
 });
 
-/** The store has `smallKeys` keys under small/. */
+/** The store has `smallKeys` keys under small/. For `logins` it has users, too. */
 export const greedyKinds = {
   lists: (crowd) => crowd.flood(8, 8, 'Range', prefix('small/')),
   sorts: (crowd) => {
@@ -135,6 +141,10 @@ export const greedyKinds = {
       await crowd.call(session, 'LeaseGrant', { ID: 1_000 + lane, TTL: 600 });
       await crowd.call(session, 'Lock', { name: Buffer.from('lock'), lease: 1_000 + lane });
     }),
+  logins: (crowd) => {
+    crowd.flood(100, 2, 'Authenticate', { name: 'app', password: passwords.app });
+    crowd.flood(4, 1, 'Authenticate', { name: 'root', password: 'outdated' });
+  },
   transactions: (crowd) => {
     const compare = [{ ...prefix('small/'), target: 'VERSION', result: 'GREATER', version: 0 }];
     crowd.flood(1, 1_000, 'Txn', { compare, success: [{ request_put: put('seen', 10) }] });

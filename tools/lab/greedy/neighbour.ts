@@ -9,7 +9,9 @@ export interface NeighbourReport {
   readonly hasLease: boolean;
 }
 
-const client = new EtcdClient(workerData as string);
+const { address, token } = workerData as Readonly<Record<'address' | 'token', string>>;
+const client = new EtcdClient(address);
+client.token = token;
 const key = Buffer.from('modest/key');
 const lease = { ID: 5, TTL: 5 };
 const requests: readonly (readonly [string, Fields])[] = [
