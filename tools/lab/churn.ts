@@ -80,7 +80,9 @@ async function compact(client: EtcdClient): Promise<void> {
 
 async function restart(): Promise<void> {
   await lab.kill('s3', random.pick(['SIGKILL', 'SIGTERM'] as const));
-  await lab.launch('s3');
+  await lab.launch('s3').catch((error: unknown) => {
+    throw new Error(`${error}\n${lab.log('s3').slice(-2_000)}`);
+  });
 }
 
 async function repeat(name: string, pauseMs: number, work: () => Promise<unknown>): Promise<void> {
