@@ -1,6 +1,6 @@
 /*
  * Looks for leaks. Clients come and go at three servers with TLS and users, history is compacted, and s3 restarts again and again.
- * Exits with 1 if the memory, the descriptors or the disk of s1 or s2 still grow in the second half of the run:
+ * Exits with 1 if the memory, the descriptors or the disk of s1 or s2 grow by over 10 % in the second half of the run:
  * node dist/tools/lab/churn.js [MINUTES] [SEED]
  */
 import assert from 'node:assert/strict';
@@ -125,8 +125,7 @@ const rows = series.map(({ id, name, samples }) => {
   const length = samples.length / 4;
   const quarters = [0, 1, 2, 3].map((at) => median(samples.slice(at * length, (at + 1) * length)));
   const [, , third = 0, last = 0] = quarters;
-  const isLevel = last <= growthMax * third;
-  if (!isLevel) process.exitCode = 1;
-  return [id, name, ...quarters.map(Math.round), isLevel ? 'level' : 'grows'];
+  if (last > growthMax * third) process.exitCode = 1;
+  return [id, name, ...quarters.map(Math.round), `${Math.round(100 * (last / third - 1))} %`];
 });
-print(table([['server', 'median of quarter', 1, 2, 3, 4, ''], ...rows]));
+print(table([['server', 'median of quarter', 1, 2, 3, 4, 'growth'], ...rows]));

@@ -88,7 +88,7 @@ async function fill(address: string): Promise<void> {
   filler.close();
 }
 
-/** Enables users. The user app may read and write all keys. */
+/** Enables users. The user app may read and write all keys of the mixes. */
 async function tokensAt(address: string): Promise<{ root: string; app: string }> {
   const client = new EtcdClient(address);
   await enableUsers(client, ['a', 'z']);

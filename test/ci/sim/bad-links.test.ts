@@ -24,7 +24,7 @@ for (const kind of linkFaultKinds) {
   });
 }
 
-t.test('a head that loses 3 % of its packets leaves once, and nobody else does', async (t) => {
+t.test('a loss of 3 % at the head costs one failover, in nine of ten runs', async (t) => {
   const runs: string[] = [];
   while (runs.length < 10) {
     const world = new Script(random.uint32(), load);
