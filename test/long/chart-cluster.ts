@@ -153,8 +153,20 @@ export class Namespace {
       HOME: dir,
       KUBECONFIG: join(dir, `${this.name}.config`),
     };
-    const running = promisify(execFile)('sh', ['-ec', script], { cwd: dir, env, timeout: waitMs });
-    return (await running.catch((error: Error) => this.#fail(error.message))).stdout;
+    // kubectl 1.34 may wait for ever for a pod that the StatefulSet has replaced (kubernetes/kubernetes#135562).
+    const sent = script.replace(/kubectl delete(?!.*--wait)/g, '$& --wait=false');
+    const running = promisify(execFile)('sh', ['-ec', sent], { cwd: dir, env, timeout: waitMs });
+    const { stdout } = await running.catch((error: Error) => this.#fail(error.message));
+    if (sent !== script) await this.#deletionsDone();
+    return stdout;
+  }
+
+  async #deletionsDone(): Promise<void> {
+    for (const kind of ['pods', 'persistentvolumeclaims']) {
+      await this.until(`the end of the deleted ${kind}`, async () =>
+        (await this.list<Pod>(kind)).every(({ metadata }) => !metadata.deletionTimestamp),
+      );
+    }
   }
 
   keychaindb(line: string): Promise<string> {
