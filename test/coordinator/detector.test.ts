@@ -567,7 +567,12 @@ t.test(
         state,
         [...members, 'f'].map((id) => [beatOf(id), 0] as const),
       );
-      detector.flaps.set('f', { times: 3, at: 100_000 - ago, servingSince: undefined });
+      detector.flaps.set('f', {
+        times: 3,
+        at: 100_000 - ago,
+        servingSince: undefined,
+        mayStartOver: false,
+      });
       return looks();
     };
     t.equal(look(['a', 'b'], 1_999), '');
@@ -585,7 +590,12 @@ t.test(
         [beatOf('a', { vitals: { ...vitals, dataBytes: 1_000 } }), 0],
         [beatOf('f', { vitals: { ...vitals, dataBytes: 100 } }), 0],
       ]);
-      detector.flaps.set('f', { times: 3, at: 100_000 - ago, servingSince: undefined });
+      detector.flaps.set('f', {
+        times: 3,
+        at: 100_000 - ago,
+        servingSince: undefined,
+        mayStartOver: false,
+      });
       return looks();
     };
     t.equal(look(899, 1_999), '');

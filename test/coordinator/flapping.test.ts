@@ -93,3 +93,15 @@ t.test('views of long ago, that a coordinator reads when it starts, are no losse
   }
   t.equal(b.flaps.has('b'), false);
 });
+
+t.test('a node that starts over for a state transfer is not held back a second time', async (t) => {
+  const b = new Flapping();
+  const syncing = (incarnation: number) => view([a, member('b', incarnation, MemberState.SYNCING)]);
+  b.again();
+  b.note(both(2), without(3), 3);
+  b.now += heldForMs(b.flaps, 'b', b.now);
+  b.note(syncing(3), without(4), 4);
+  t.equal(heldForMs(b.flaps, 'b', b.now), 0);
+  b.note(syncing(4), without(5), 5);
+  t.equal(heldForMs(b.flaps, 'b', b.now), 2_000, 'a transfer that fails counts');
+});

@@ -9,6 +9,8 @@ export interface Flap {
   readonly at: number;
   /** Since when the node serves; undefined: it doesn't serve. */
   readonly servingSince: number | undefined;
+  /** A node that needs a state transfer leaves the chain to set its store aside (R17). That is excused once after it has served. */
+  readonly mayStartOver: boolean;
 }
 
 /** By node id; only nodes that are still members. */
@@ -31,15 +33,23 @@ export function noteView(
     const { id } = member;
     const flap = flaps.get(id);
     if (isLost(before, after, id, newest(id))) {
-      const isForgiven = flap?.servingSince !== undefined && now - flap.servingSince >= servedMs;
-      const times = isForgiven ? 1 : (flap?.times ?? 0) + 1;
-      flaps.set(id, { times, at: now, servingSince: undefined });
+      flaps.set(id, afterLoss(flap, before.members.find((m) => m.id === id)?.state, now));
     }
     const present = flaps.get(id);
     const serves = after.members.some((m) => m.id === id && m.state === MemberState.SERVING);
     if (present === undefined || serves === (present.servingSince !== undefined)) continue;
-    flaps.set(id, { ...present, servingSince: serves ? now : undefined });
+    flaps.set(id, { ...present, servingSince: serves ? now : undefined, mayStartOver: true });
   }
+}
+
+/** @param state of the node in the chain; undefined: it was waiting */
+function afterLoss(flap: Flap | undefined, state: MemberState | undefined, now: number): Flap {
+  if (flap?.mayStartOver === true && state === MemberState.SYNCING)
+    return { ...flap, mayStartOver: false };
+  const isForgiven = flap?.servingSince !== undefined && now - flap.servingSince >= servedMs;
+  const times = isForgiven ? 1 : (flap?.times ?? 0) + 1;
+  const mayStartOver = flap?.mayStartOver ?? state === MemberState.SERVING;
+  return { times, at: now, servingSince: undefined, mayStartOver };
 }
 
 /** Has this node lost its place in the chain, or has its process ended while it waited for one? */
