@@ -60,6 +60,11 @@ export function copyOf(bytes: Uint8Array): Buffer {
   return copy;
 }
 
+/** A copy with memory of its own, for bytes that live long: a part of a pool keeps the whole pool in memory. */
+export function unpooled(bytes: Uint8Array): Buffer {
+  return Buffer.from(new Uint8Array(bytes).buffer);
+}
+
 /** As `Buffer.writeUInt32BE`, whose checks take seven more calls. The caller has made room. */
 export function setUint32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at] = value >>> 24;

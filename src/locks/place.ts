@@ -1,4 +1,4 @@
-import { noBytes } from '../base/bytes.js';
+import { noBytes, unpooled } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import { keyAfter } from '../base/key-order.js';
 import { leaseIdOf, noSuchLease } from '../data/lease.js';
@@ -33,7 +33,7 @@ export async function enter(
   store: LockStore,
   { name, lease, value }: EnterOptions,
 ): Promise<LockPlace> {
-  const key = keyOf(name, leaseIdOf(lease));
+  const key = unpooled(keyOf(name, leaseIdOf(lease)));
   const { succeeded, revision, results } = await store.txn({
     compare: [{ key, createRevision: 0 }],
     success: [{ put: key, value: value ?? noBytes, lease }],

@@ -1,8 +1,8 @@
 import { assert } from '../base/assert.js';
-import { noBytes } from '../base/bytes.js';
+import { noBytes, unpooled } from '../base/bytes.js';
 import type { EntryId } from '../gen/keychaindb/v1/log.js';
 import type { AppendRequest, AppendResponse } from '../gen/keychaindb/v1/raft.js';
-import { encodeBlock, payloadChecksum } from '../log/block.js';
+import { decodeBlock, encodeBlock, payloadChecksum } from '../log/block.js';
 import { type LogBlock, origin } from '../log/event-log.js';
 import { isMajority, isSeen, majorityIndex } from './group.js';
 import { appendBytesMax, appendEntriesMax } from './limits.js';
@@ -35,7 +35,9 @@ export function appendAsLeader(turn: Turn, payload: Uint8Array, isGroup = false)
     checksum: payloadChecksum(payload),
     isGroup,
   };
-  const block = encodeBlock({ chainId: 0, previous: log.last, entries: [entry] });
+  const { bytes } = encodeBlock({ chainId: 0, previous: log.last, entries: [entry] });
+  // The block stays in memory until the next snapshot, which may take days.
+  const block = decodeBlock(unpooled(bytes));
   turn.emit({ type: 'EntriesAppended', blocks: [block] });
   state.uncommittedBytes += payload.byteLength;
   return block.end;

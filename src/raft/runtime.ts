@@ -1,6 +1,6 @@
 import { BehaviorSubject } from 'rxjs';
 import { assert } from '../base/assert.js';
-import { equalBytes, noBytes } from '../base/bytes.js';
+import { equalBytes, noBytes, unpooled } from '../base/bytes.js';
 import { type Cancel, type Clock, every } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { Lateness } from '../base/lateness.js';
@@ -278,7 +278,7 @@ export class RaftHandle implements RaftMember {
     let blocks: readonly LogBlock[] = [];
     if (message.message?.$case === 'appendRequest') {
       try {
-        blocks = message.message.value.blocks.map(decodeBlock);
+        blocks = message.message.value.blocks.map(unpooled).map(decodeBlock);
       } catch {
         // The message was damaged on its way: treat it as lost.
         return;
