@@ -614,3 +614,39 @@ t.test('a long answer is reset when its client takes no byte for a minute', asyn
   await new Promise((closed) => call.resume().on('close', closed));
   t.equal(call.rstCode, constants.NGHTTP2_INTERNAL_ERROR);
 });
+
+for (const isCut of [false, true]) {
+  const what = isCut ? 'the end of its stream' : 'the next message';
+  t.test(`${what} does not come between the pieces of a message`, async (t) => {
+    const definition = {
+      ...KVService.get,
+      responseStream: true,
+      responseSerialize: (bytes: Buffer | EncodedMessage) => bytes as Buffer,
+      responseDeserialize: (bytes: Buffer): Buffer | EncodedMessage => bytes,
+    };
+    const method = stream(definition, (_, channel) => {
+      async function* parts(): AsyncIterable<Uint8Array> {
+        yield Buffer.from('a');
+        channel.send(Buffer.from('c'));
+        if (isCut) channel.close('shutting down');
+        yield Buffer.from('b');
+      }
+      const message = (): void => {
+        channel.send(new EncodedMessage(2, parts()));
+        void channel.drained().then(() => channel.close('all is sent'));
+      };
+      return { message, closed: () => undefined };
+    });
+    const listener = await listenWith([method]);
+    t.teardown(() => listener.close());
+    const call = open(dial(t, { listener })).on('error', () => undefined);
+    let received = '';
+    call.end(get).on('data', (part: Buffer) => {
+      received += part.toString('latin1');
+    });
+    await closing(call);
+    t.equal(call.rstCode, isCut ? constants.NGHTTP2_INTERNAL_ERROR : 0);
+    if (isCut) t.notMatch(received, /[bc]/);
+    else t.equal(received, '\0\0\0\0\x02ab\0\0\0\0\x01c');
+  });
+}

@@ -1,5 +1,6 @@
 import t from 'tap';
 import { encodedHeaders, type Header } from '../../src/net/hpack/header-encoder.js';
+import { streamPool } from '../../src/net/http2/call-slots.js';
 import { Http2Connection } from '../../src/net/http2/connection.js';
 import { errorCode, flag, frameType } from '../../src/net/http2/frames.js';
 import type { Http2Stream, StreamOwner } from '../../src/net/http2/stream.js';
@@ -25,7 +26,7 @@ class Conversation {
   readonly output = new ServerOutput();
   readonly opened: Http2Stream[] = [];
   readonly closed: number[] = [];
-  readonly pool = { freeBytes: 1 << 20 };
+  readonly pool = streamPool(1 << 20);
   isOver = false;
   wakes = 0;
   now = 0;

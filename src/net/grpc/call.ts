@@ -37,6 +37,8 @@ export class GrpcCall extends Call {
   #headers: Header[] | undefined;
   #hasBegun = false;
   #isOver = false;
+  /** A message of a stream leaves in pieces, and nothing may come between them. */
+  #isMidMessage = false;
 
   /** Over at once if the deadline is unreadable. */
   constructor(stream: Http2Stream, head: RequestHead, connection: Connection) {
@@ -70,6 +72,11 @@ export class GrpcCall extends Call {
     return this.#isOver;
   }
 
+  /** Can the next message of a stream leave in this turn? */
+  get hasRoom(): boolean {
+    return !this.#isMidMessage && this.stream.hasRoom;
+  }
+
   header(name: string): string | undefined {
     return headerOf(this.head, name);
   }
@@ -96,7 +103,7 @@ export class GrpcCall extends Call {
     else if (response.parts instanceof Uint8Array && response.bytes <= wholeBytesMax) {
       this.#send(response.parts);
     } else {
-      this.#sendInPieces(response).catch(() => this.reset());
+      this.#sendInPieces(response, () => this.succeed()).catch(() => this.reset());
       return;
     }
     this.succeed();
@@ -104,7 +111,12 @@ export class GrpcCall extends Call {
 
   /** @param taken called in a later turn, when the message has gone to the socket or the call is over */
   write(definition: Definition, message: unknown, bytesMax: number, taken?: () => void): void {
+    if (this.#isMidMessage) this.reset();
     if (this.#isOver) return;
+    if (message instanceof EncodedMessage) {
+      this.#writeInPieces(message, taken);
+      return;
+    }
     let bytes: Uint8Array | readonly Uint8Array[];
     try {
       bytes = definition.responsePieces?.(message) ?? definition.responseSerialize(message);
@@ -168,11 +180,20 @@ export class GrpcCall extends Call {
     }
   }
 
-  async #sendInPieces({ bytes, parts }: EncodedMessage): Promise<void> {
+  #writeInPieces(message: EncodedMessage, taken?: () => void): void {
+    this.onSent?.(message.bytes);
+    this.#isMidMessage = true;
+    this.#sendInPieces(message, () => {
+      this.#isMidMessage = false;
+      taken?.();
+    }).catch(() => this.reset());
+  }
+
+  async #sendInPieces({ bytes, parts }: EncodedMessage, sent: () => void): Promise<void> {
     this.#send(noBytes, undefined, bytes);
     const stall = setTimeout(() => this.reset(), stallMsMax).unref();
     let wake = (): void => undefined;
-    this.whenGone(() => wake());
+    const forget = this.whenGone(() => wake());
     let left = bytes;
     try {
       for await (const part of parts instanceof Uint8Array ? [parts] : parts) {
@@ -189,8 +210,9 @@ export class GrpcCall extends Call {
       }
     } finally {
       clearTimeout(stall);
+      forget();
     }
-    if (left === 0) this.succeed();
+    if (left === 0) sent();
     else this.reset();
   }
 
@@ -209,7 +231,8 @@ export class GrpcCall extends Call {
 
   #end(trailers: Uint8Array): void {
     this.#settle();
-    this.stream.end(trailers);
+    if (this.#isMidMessage) this.reset();
+    else this.stream.end(trailers);
   }
 
   #settle(): void {

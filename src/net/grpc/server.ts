@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { gunzipSync, inflateSync } from 'node:zlib';
 import { status } from '@grpc/grpc-js';
-import { copyOf, uint32At } from '../../base/bytes.js';
+import { copyOf, uint32At, unpooled } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { messageBytesMax } from '../../base/limits.js';
 import type { Connection } from '../../rpc/call.js';
@@ -180,7 +180,7 @@ class Requests implements Arrival, StreamOwner {
       const { definition, kind } = this.#method;
       let message = reader.payload;
       // A request refers to its bytes, and the part belongs to the socket. A watch lasts: it must not hold a whole pool of Node.
-      if (kind === 'stream') message = Buffer.from(new Uint8Array(message).buffer);
+      if (kind === 'stream') message = unpooled(message);
       else if (reader.bytes === part) message = copyOf(message);
       return definition.requestDeserialize(decompressed(message, encoding, this.#bytesMax));
     } catch (thrown) {
@@ -227,7 +227,7 @@ function openChannel(
   try {
     channel.attach(
       {
-        hasRoom: (underway) => underway === 0 || call.stream.hasRoom,
+        hasRoom: (underway) => underway === 0 || call.hasRoom,
         write: (message, taken) => call.write(method.definition, message, Infinity, taken),
         end: (_reason, error) => {
           call.ending = error ?? 'complete';

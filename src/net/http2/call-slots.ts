@@ -4,13 +4,39 @@
  * A connection runs a limited number of short calls at a time, and further ones wait in order. A slot is taken until the client has
  * fetched the answer. A call that lasts, such as a watch or a lock, gives its slot back, so it never blocks a short one.
  *
- * A connection may always open as many streams as it has slots. Further streams, and those that last, draw on a pool that all
- * connections share.
+ * A connection may open as many streams as it has slots. Further streams, and those that last, draw on a pool that all connections
+ * share.
+ *
+ * The process bounds the sum of both allowances, too. Beyond that sum, each connection has only a few slots and streams for itself.
  */
 
-/** The memory that is still free for streams, in bytes. */
+/** A connection has so many slots and unpaid streams, whatever the others take. */
+export const assuredSlots = 32;
+/** For each so many bytes of the pool, one call may run, and one stream may be unpaid. A call that runs has far more state. */
+const bytesPerSlot = 32 << 10;
+const bytesPerUnpaid = 2 << 10;
+const callBytes = 8 << 10;
+
+/** What is still free for the streams of all connections. */
 export interface StreamPool {
   freeBytes: number;
+  freeSlots: number;
+  freeUnpaid: number;
+}
+
+export function streamPool(bytes: number): StreamPool {
+  return {
+    freeBytes: bytes,
+    freeSlots: Math.floor(bytes / bytesPerSlot),
+    freeUnpaid: Math.floor(bytes / bytesPerUnpaid),
+  };
+}
+
+/** The heap that the streams of a pool take, about. */
+export function usedBytes(pool: StreamPool, whole: StreamPool): number {
+  const unpaid = whole.freeUnpaid - pool.freeUnpaid;
+  const running = whole.freeSlots - pool.freeSlots;
+  return whole.freeBytes - pool.freeBytes + unpaid * bytesPerUnpaid + running * callBytes;
 }
 
 /** The part of a stream that `CallSlots` keeps. */
@@ -19,7 +45,7 @@ export interface CountedStream {
   readonly ownBytes: number;
   /** Taken from the pool. */
   paidBytes: number;
-  /** It is one of the streams that a connection may always open. */
+  /** It is one of the streams that a connection may open without the pool's bytes. */
   isUnpaid: boolean;
   hasSlot: boolean;
 }
@@ -43,7 +69,9 @@ export class CallSlots {
 
   /** False: there is no memory for one more stream. */
   open(stream: CountedStream): boolean {
-    if (this.#unpaid >= this.#slots) return this.charge(stream, stream.ownBytes);
+    if (!this.#allows(this.#unpaid, this.#pool.freeUnpaid))
+      return this.charge(stream, stream.ownBytes);
+    this.#pool.freeUnpaid -= 1;
     this.#unpaid += 1;
     stream.isUnpaid = true;
     return true;
@@ -92,12 +120,22 @@ export class CallSlots {
   }
 
   get #hasFree(): boolean {
-    return this.#taken + this.abandoned < this.#slots;
+    return this.#allows(this.#taken + this.abandoned, this.#pool.freeSlots);
+  }
+
+  #allows(own: number, freeInPool: number): boolean {
+    return own < this.#slots && (own < assuredSlots || freeInPool > 0);
   }
 
   #free(stream: CountedStream): void {
-    if (stream.isUnpaid) this.#unpaid -= 1;
-    if (stream.hasSlot) this.#taken -= 1;
+    if (stream.isUnpaid) {
+      this.#unpaid -= 1;
+      this.#pool.freeUnpaid += 1;
+    }
+    if (stream.hasSlot) {
+      this.#taken -= 1;
+      this.#pool.freeSlots += 1;
+    }
     stream.isUnpaid = false;
     stream.hasSlot = false;
     this.#startQueued();
@@ -105,6 +143,7 @@ export class CallSlots {
 
   #start(stream: CountedStream, run: () => void): void {
     this.#taken += 1;
+    this.#pool.freeSlots -= 1;
     stream.hasSlot = true;
     run();
   }

@@ -4,8 +4,9 @@ import { getHeapStatistics } from 'node:v8';
 import { heapBudgetBytes, memoryBounds, streamPoolBytes } from '../../base/memory-bounds.js';
 import { memoryLimitBytes } from '../../base/process-usage.js';
 import { endGently, OpenConnections, takeOver, write } from '../socket/sockets.js';
-import type { StreamPool } from './call-slots.js';
+import { streamPool, usedBytes } from './call-slots.js';
 import { type ConnectionPort, Http2Connection } from './connection.js';
+import { frameBytesDefault } from './frames.js';
 import { sparesMax } from './output.js';
 import type { RequestHead } from './request-head.js';
 import type { Http2Stream, StreamOwner } from './stream.js';
@@ -16,10 +17,15 @@ const heapBytes = Math.min(
   getHeapStatistics().heap_size_limit,
   heapBudgetBytes(memoryLimitBytes()),
 );
+const wholePool = streamPool(streamPoolBytes(heapBytes));
 /** All connections of the process share it. */
-const pool: StreamPool = { freeBytes: streamPoolBytes(heapBytes) };
+const pool = { ...wholePool };
 /** The connections of the process whose output waits for the end of this turn. */
 let unflushed = 0;
+/** Those that have more to send in the next turn. */
+let resuming = 0;
+/** A connection whose bytes took so many milliseconds is read again only in the next turn. Node would read it 32 times in a row. */
+const readMsMax = 4;
 /** While more bytes wait in a socket, messages wait in their streams. */
 const unsentBytesMax = 64 << 10;
 /** A client that takes nothing is not read any more when so many bytes wait for it. */
@@ -29,6 +35,11 @@ const tickMs = 10_000;
 const pingTicks = 6;
 const closeTicks = 8;
 const sign = Buffer.from('are you?');
+
+/** The heap that all open streams of this process take, about. */
+export function streamHeapBytes(): number {
+  return usedBytes(pool, wholePool);
+}
 
 /** Serves a new stream. */
 export type OpenStream = (stream: Http2Stream, head: RequestHead, socket: Socket) => StreamOwner;
@@ -73,6 +84,8 @@ class ServedSocket implements ConnectionPort {
   #isWaiting = false;
   #isEnding = false;
   #isIgnored = false;
+  #isYielding = false;
+  #isResuming = false;
 
   constructor(given: Socket, open: OpenStream) {
     const socket = takeOver(given, (chunk) => this.#arrived(chunk));
@@ -91,7 +104,8 @@ class ServedSocket implements ConnectionPort {
     this.#isWaiting = true;
     unflushed += 1;
     // The field is still unset while the connection's constructor sends the first frame.
-    if (this.#connection !== undefined) this.#connection.sender.isCrowded = unflushed > sparesMax;
+    if (this.#connection !== undefined)
+      this.#connection.sender.share(unflushed > sparesMax ? Infinity : resuming);
     process.nextTick(this.#flush);
   }
 
@@ -110,7 +124,6 @@ class ServedSocket implements ConnectionPort {
     const { socket } = this;
     const { sender } = this.#connection;
     const { output } = sender;
-    sender.isCrowded = false;
     if (output.byteLength > 0 && !socket.destroyed) {
       // TLS encrypts at once, and tells later. Only bytes behind an earlier write wait as they are.
       const isEncrypted = socket instanceof TLSSocket && socket.writableLength === 0;
@@ -124,10 +137,15 @@ class ServedSocket implements ConnectionPort {
     }
     if (this.#isEnding) endGently(socket);
     // A stream that has more to send goes on in the next turn, so that it can't keep other sockets waiting.
-    if (sender.isWaiting) setImmediate(this.#resume);
+    if (!sender.isWaiting || this.#isResuming) return;
+    this.#isResuming = true;
+    resuming += 1;
+    setImmediate(this.#resume);
   };
 
   readonly #resume = (): void => {
+    this.#isResuming = false;
+    resuming -= 1;
     this.#connection.sender.flushed();
     this.#connection.sender.pump();
   };
@@ -145,9 +163,21 @@ class ServedSocket implements ConnectionPort {
 
   #arrived(chunk: Buffer): void {
     this.#silentTicks = 0;
-    this.#connection.receive(chunk, performance.now());
+    const now = performance.now();
+    this.#connection.receive(chunk, now);
+    if (chunk.length >= frameBytesDefault && performance.now() - now > readMsMax) this.#yield();
     // Short requests may have large answers: more of them must not be read before the socket has taken these.
     if (this.#connection.sender.output.byteLength > ignoredBytesMax) this.#flush();
+  }
+
+  #yield(): void {
+    if (this.#isYielding) return;
+    this.#isYielding = true;
+    this.socket.pause();
+    setImmediate(() => {
+      this.#isYielding = false;
+      if (!this.#isIgnored) this.socket.resume();
+    });
   }
 
   readonly #written = (): void => {

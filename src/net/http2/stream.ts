@@ -119,6 +119,7 @@ export class Http2Stream implements CountedStream, ReceivingStream {
 
 /** Bytes of messages that leave in one write; the rest follows when the socket has taken them. */
 const turnBytesMax = 256 << 10;
+const sharedTurnBytes = 1 << 20;
 
 interface Part {
   readonly bytes: Uint8Array;
@@ -132,13 +133,12 @@ export class Sender {
   window = windowDefault;
   /** The socket takes nothing more for the moment. */
   isBlocked = false;
-  /** Many connections have output in this turn, as for the watchers of one large value. Each then copies about one frame. */
-  isCrowded = false;
   /** Bytes of the headers that the client takes, counted as in SETTINGS_MAX_HEADER_LIST_SIZE. */
   headerBytesMax = Infinity;
   readonly #flood: FloodGuard;
   readonly #ready = new Set<Http2Stream>();
   #taken: (() => void)[] = [];
+  #turnBytes = turnBytesMax;
 
   constructor(output: Output, flood: FloodGuard) {
     this.output = output;
@@ -146,8 +146,15 @@ export class Sender {
   }
 
   get hasRoom(): boolean {
-    const bytesMax = this.isCrowded ? frameBytesDefault : turnBytesMax;
-    return !this.isBlocked && this.output.byteLength < bytesMax;
+    return !this.isBlocked && this.output.byteLength < this.#turnBytes;
+  }
+
+  /** So many connections share this turn, such as the watchers of one large value. Each copies at least one frame. */
+  share(connections: number): void {
+    this.#turnBytes = Math.max(
+      frameBytesDefault,
+      Math.min(turnBytesMax, sharedTurnBytes / connections),
+    );
   }
 
   /** `flushed` or `pump` may have work. */

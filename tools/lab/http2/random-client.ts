@@ -1,3 +1,4 @@
+import { streamPool } from '../../../src/net/http2/call-slots.js';
 import { Http2Connection } from '../../../src/net/http2/connection.js';
 import { errorCode, flag, frameType } from '../../../src/net/http2/frames.js';
 import type { RequestHead } from '../../../src/net/http2/request-head.js';
@@ -39,7 +40,7 @@ export class RandomClient {
   readonly #output = new ServerOutput();
   readonly #calls: Sent[] = [];
   readonly #answers: (() => void)[] = [];
-  readonly #pool = { freeBytes: poolBytes };
+  readonly #pool = streamPool(poolBytes);
   #nextId = 1;
   #isOver = false;
   #now = 0;
@@ -198,7 +199,14 @@ export class RandomClient {
     if (!this.#output.isWild) for (const call of this.#calls) check(call);
     this.#connection.lost();
     const { size, slots } = this.#connection.streams;
-    const left = { size, abandoned: slots.abandoned, paidBytes: poolBytes - this.#pool.freeBytes };
+    const [whole, pool] = [streamPool(poolBytes), this.#pool];
+    const left = {
+      size,
+      abandoned: slots.abandoned,
+      paidBytes: whole.freeBytes - pool.freeBytes,
+      slots: whole.freeSlots - pool.freeSlots,
+      unpaid: whole.freeUnpaid - pool.freeUnpaid,
+    };
     if (Object.values(left).some(Boolean)) throw new Error(`left over: ${JSON.stringify(left)}`);
     return this.#calls.filter(({ seen }) => seen.status === '0').length;
   }
