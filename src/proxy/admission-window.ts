@@ -40,8 +40,10 @@ export class AdmissionWindow {
   }
 
   /** @param now monotonic milliseconds */
-  hasRoom(now: number): boolean {
-    return this.#periodAt(now).running + (this.#previous?.running ?? 0) + 1 <= this.size;
+  hasRoom(now: number, overdraft = 0): boolean {
+    return (
+      this.#periodAt(now).running + (this.#previous?.running ?? 0) + 1 <= this.size + overdraft
+    );
   }
 
   /** Counts an operation until `release` is called with the result. */

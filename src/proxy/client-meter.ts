@@ -53,6 +53,8 @@ export interface ClientMeterOptions {
 
 /** Bytes of a key, and characters of a name, that are shown: the client chooses both. */
 const shownMax = 128;
+/** A call that goes on is counted in steps of this many milliseconds. */
+const uncountedMsMax = 500;
 
 /** These streams carry operations, which count by themselves. */
 const ofOperations = /\/(Session|RangeStream)$/;
@@ -85,6 +87,7 @@ export class ClientMeter {
       sum.operationMs += ms;
       sum.reason = reason;
       sum.hasSlowWrite ||= isSlow && !isRead(asked);
+      this.#countSoFar(call, sum, now);
       return;
     }
     // The later pages of a large response are read after the end of its call.
@@ -94,6 +97,15 @@ export class ClientMeter {
     // `ProxyTracing` reports a slow write, with its trace.
     if (!isSlow || !isRead(asked) || !this.#mayReport(asked, now)) return;
     this.#report(asked.$case, asked, fieldsOf(call, client, asked, bytes), ms, reason);
+  }
+
+  /** A sort may run for minutes, and the operator looks for it meanwhile. */
+  #countSoFar(call: Call, sum: CallSum, now: number): void {
+    const ms = Math.min(sum.operationMs, now - sum.beganAt) - sum.countedMs;
+    if (ms < uncountedMsMax) return;
+    sum.countedMs += ms;
+    const client = this.#clientOf(call, call.token, sum.reason);
+    this.#add(client, extentOf(sum.asked), this.#weigh(0, 0, ms), now);
   }
 
   /** For the log line of a slow write. */
@@ -150,7 +162,7 @@ export class ClientMeter {
       sum.isOver = true;
       // The call may last as long as its response, and must not keep the values of its request.
       sum.asked = undefined;
-      this.#add(client, extentOf(asked), this.#weigh(1, bytes, ms), now);
+      this.#add(client, extentOf(asked), this.#weigh(1, bytes, ms - sum.countedMs), now);
       if (ms < slowMs || sum.hasSlowWrite || !this.#mayReport(asked, now)) return;
       this.#report(verb, asked, fieldsOf(call, client, asked, bytes), ms, reason);
     };
@@ -227,6 +239,7 @@ function emptySum(beganAt: number): CallSum {
     asked: undefined,
     bytes: 0,
     operationMs: 0,
+    countedMs: 0,
     reason: '',
     hasSlowWrite: false,
     isOver: false,

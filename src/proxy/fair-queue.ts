@@ -3,7 +3,8 @@ import { KeychainError, overloaded } from '../base/errors.js';
 import { memoryBounds, requestsWaitShare } from '../base/memory-bounds.js';
 import { measure } from '../base/message-check.js';
 import { heldShare, type ProcessUsage } from '../base/process-usage.js';
-import { isCostly, isRead } from '../data/lookup.js';
+import { cheapBytesMax } from '../data/limits.js';
+import { isCostly, isRead, valueBytesOf } from '../data/lookup.js';
 import type { Verb } from '../data/operation.js';
 import { Operation, type OperationResult } from '../gen/keychaindb/v1/kv.js';
 import { callerWaits } from '../rpc/call.js';
@@ -16,10 +17,13 @@ import { AdmissionWindow, type WindowLimits } from './admission-window.js';
  *
  * Operations of a similar cost share a lane, and each lane lets a window of them run. The others wait, each connection in its own
  * order. The connection that has used the least time goes next (start-time fair queuing: Goyal, Vin and Cheng 1996). In the lanes of
- * cheap operations, a connection with nothing under way never waits.
+ * cheap operations, a connection with nothing under way never waits. Nor does its range, if the one before was short: nobody knows
+ * the cost of a range in advance, and a round of other clients' long lists may take seconds.
  */
 
 const cheap: WindowLimits = { min: 256, first: 512, max: 2_048 };
+/** A write costs several times as much as a get, at each member. */
+const cheapWrites: WindowLimits = { min: 64, first: 128, max: 2_048 };
 /** A node reads at most 64 states at a time. */
 const costly: WindowLimits = { min: 1, first: 4, max: 64 };
 /** Logins have a queue of their own, and the others come from operators, who must get through to end an overload. */
@@ -34,6 +38,10 @@ const unqueued: ReadonlySet<Verb> = new Set([
 ]);
 /** Bytes that a waiting operation and its call take besides the message, about. */
 const overheadBytes = 2 << 10;
+/** A range of at most so many keys is short, unless their values are large. */
+const shortKeysMax = 32;
+/** Ranges that may run beyond the window. Any of them may turn out to be long. */
+const passingMax = 16;
 /** Milliseconds between two checks of the deadlines, while any operation waits. */
 const tickMs = 50;
 
@@ -55,6 +63,8 @@ class Flow {
   running = 0;
   /** Virtual time: it grows with the milliseconds that the operations of this flow have taken. */
   usedMs = 0;
+  /** Its last operation was a short range. */
+  wasShort = false;
 }
 
 class Lane {
@@ -68,7 +78,7 @@ class Lane {
 
   constructor(limits: WindowLimits) {
     this.window = new AdmissionWindow(limits);
-    this.isCheap = limits === cheap;
+    this.isCheap = limits !== costly;
   }
 
   flowOf(connection: object): Flow {
@@ -103,7 +113,7 @@ export class FairQueue {
   readonly #options: FairQueueOptions;
   readonly #lanes = {
     read: new Lane(cheap),
-    write: new Lane(cheap),
+    write: new Lane(cheapWrites),
     keepAlive: new Lane(cheap),
     costlyRead: new Lane(costly),
     costlyWrite: new Lane(costly),
@@ -129,7 +139,8 @@ export class FairQueue {
     const isFree = lane.backlog.size === 0 && this.#hasRoom(lane, now);
     if (flow.waiting.length === 0) flow.usedMs = Math.max(flow.usedMs, lane.usedMs);
     if (isFree) lane.usedMs = flow.usedMs;
-    if (isFree || (isIdle && lane.isCheap)) return this.#start(lane, flow, operation, run, now);
+    if (isFree || (isIdle && mayPass(lane, flow, operation, now)))
+      return this.#start(lane, flow, operation, run, now);
     const size = measure(Operation, operation);
     // The router refuses it.
     if (typeof size !== 'number') return run(operation);
@@ -176,6 +187,7 @@ export class FairQueue {
       const endedAt = this.#options.clock.monotonic();
       flow.running -= 1;
       flow.usedMs += endedAt - now;
+      flow.wasShort = isShortRange(result);
       lane.window.release(period);
       if (!lane.isCheap && heldShare(this.#options.usage) > requestsWaitShare)
         lane.window.minimize();
@@ -237,6 +249,20 @@ export class FairQueue {
     this.#stopTicks?.();
     this.#stopTicks = undefined;
   }
+}
+
+/** May the only operation of a connection pass the waiting ones? */
+function mayPass(lane: Lane, { wasShort }: Flow, { operation }: Operation, now: number): boolean {
+  if (lane.isCheap) return true;
+  return wasShort && operation?.$case === 'range' && lane.window.hasRoom(now, passingMax);
+}
+
+function isShortRange(result: OperationResult['result']): boolean {
+  if (result?.$case !== 'range') return false;
+  const { entries, encoded } = result.value;
+  return (
+    (encoded?.keys ?? entries.length) <= shortKeysMax && valueBytesOf({ result }) <= cheapBytesMax
+  );
 }
 
 function late({ operation }: Waiting): OperationResult {

@@ -25,6 +25,8 @@ export interface CallSum {
   asked: Asked | undefined;
   bytes: number;
   operationMs: number;
+  /** The time that `top` has counted before the end of the call. */
+  countedMs: number;
   /** Of the last one; '': it succeeded. */
   reason: string;
   hasSlowWrite: boolean;

@@ -1,11 +1,13 @@
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { askedOf } from '../../src/data/lookup.js';
+import { KVService } from '../../src/gen/etcdserverpb/kv.js';
 import { Operation, RangeRequest } from '../../src/gen/keychaindb/v1/kv.js';
 import { ClientMeter, type SlowRequest } from '../../src/proxy/client-meter.js';
 import { type Connection, PlainCall } from '../../src/rpc/call.js';
+import { type UnaryMethod, unary } from '../../src/rpc/method.js';
 import { RecentLoad } from '../../src/telemetry/load.js';
-import { ManualClock } from '../support/manual-clock.js';
+import { ManualClock, settled } from '../support/manual-clock.js';
 
 t.test('slow reads are reported with caller and range, at a bounded rate', async (t) => {
   const lines: SlowRequest[] = [];
@@ -30,4 +32,20 @@ t.test('slow reads are reported with caller and range, at a bounded rate', async
     { address: '10.0.0.7', user: 'ann', weights: { requests: 31 } },
     { address: '10.0.0.7', user: '', weights: { requests: 1 } },
   ]);
+});
+
+t.test('a long call counts while it runs, and only once', async (t) => {
+  const [load, clock] = [new RecentLoad(), new ManualClock()];
+  const meter = new ClientMeter({ load, clock, slowMs: Infinity, slow: () => undefined });
+  const call = new PlainCall('grpc', { peer: { address: '10.0.0.7:1' } } as Connection);
+  let end = (): void => undefined;
+  const sort = unary(KVService.range, () => new Promise<never>((_, reject) => (end = reject)));
+  (meter.withCalls([sort])[0] as UnaryMethod).run(call, {});
+  const weights = () => load.report(clock.monotonic()).clients[0]?.weights;
+  clock.stall(2_000);
+  meter.answered(call, Operation.decode(noBytes), undefined, 1_500, clock.monotonic());
+  t.has(weights(), { requests: 0, milliseconds: 1_500 });
+  end();
+  await settled();
+  t.has(weights(), { requests: 1, milliseconds: 2_000 });
 });

@@ -6,6 +6,7 @@ import {
   type Operation,
   type OperationResult,
   RangeRequest,
+  RangeResponse,
   TxnRequest,
 } from '../../src/gen/keychaindb/v1/kv.js';
 import { AdmissionWindow, periodMs, queuedMsMax } from '../../src/proxy/admission-window.js';
@@ -28,14 +29,18 @@ function bench() {
   };
   const queue = new FairQueue({ clock, usage, isStalled: () => host.isStalled });
   const connections = new Map<string, object>();
-  const running: { name: string; operation: Operation; end(): void }[] = [];
+  const running: {
+    name: string;
+    operation: Operation;
+    end(result?: OperationResult['result']): void;
+  }[] = [];
   const errors: string[] = [];
   const send = (name: string, operation: Asked, count = 1, timeoutMs = 60_000): void => {
     const connection = connections.get(name) ?? {};
     connections.set(name, connection);
     const run = (sent: Operation) =>
       new Promise<OperationResult>((resolve) => {
-        running.push({ name, operation: sent, end: () => resolve({ id: 0, result: undefined }) });
+        running.push({ name, operation: sent, end: (result) => resolve({ id: 0, result }) });
       });
     for (let id = 0; id < count; id += 1) {
       void queue
@@ -60,7 +65,7 @@ t.test('the backlog of a batch job waits, and a lone put passes it', async (t) =
   const { send, running, answer, errors, queue, clock } = bench();
   send('job', putOf(), 4_000);
   send('modest', putOf());
-  t.equal(running.length, 513);
+  t.equal(running.length, 129);
   t.equal(running.at(-1)?.name, 'modest');
   const ids: number[] = [];
   while (running[0] !== undefined) {
@@ -170,4 +175,36 @@ t.test('a window follows the delay in queues, and not the distance of the chain'
     64,
     'the chain has become slower',
   );
+});
+
+t.test('a range passes long lists only if the last one of its connection was short', async (t) => {
+  const { send, running } = bench();
+  const answerWith = async (keys: number, bytes: number): Promise<void> => {
+    const entry = { key, value: Buffer.alloc(bytes), revision: 2, createRevision: 2, version: 1 };
+    const value = { ...RangeResponse.decode(noBytes), entries: Array(keys).fill(entry) };
+    running.pop()?.end({ $case: 'range', value });
+    await settled();
+  };
+  const before = [
+    ['modest', 3, 100],
+    ['many', 1_000, 0],
+    ['large', 1, 1 << 20],
+  ] as const;
+  for (const [name, keys, bytes] of before) {
+    send(name, list);
+    await answerWith(keys, bytes);
+  }
+  const crowd = Array.from({ length: 100 }, (_, at) => `${at}`);
+  for (const name of crowd) {
+    send(name, list);
+    await answerWith(1, 1);
+  }
+  send('greedy', list, 50);
+  for (const [name] of before) send(name, list, 2);
+  t.same(
+    running.slice(4).map(({ name }) => name),
+    ['modest'],
+  );
+  for (const name of crowd) send(name, list);
+  t.equal(running.length, 4 + 16, 'only a few pass at a time');
 });
