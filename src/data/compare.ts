@@ -4,8 +4,8 @@ import { keyRangeOf, namesOf } from './key-range.js';
 import type { KeyState } from './key-state.js';
 import type { KeyValue } from './key-value.js';
 
-/** Keys that a comparison reads at a time. */
-const pageKeys = 4_096;
+/** Keys that a comparison reads at a time. A larger page would survive a garbage collection. */
+const pageKeys = 512;
 /** Bytes of values that a comparison misses before it ends, so that they are loaded together. */
 const missedBytesMax = 8 << 20;
 

@@ -58,6 +58,8 @@ export class ChangedState implements KeyState {
 
   entries(range: NameRange, limit: number, reverse: boolean): readonly Entry[] {
     const written = this.writtenIn(range);
+    if (written.length + this.#deleted.length === 0)
+      return this.#before.entries(range, limit, reverse);
     const entries = without(range, this.#deleted)
       .flatMap((part) => this.#before.entries(part, limit + written.length, reverse))
       .filter(([name]) => !this.#written.has(name));

@@ -14,6 +14,8 @@ import { unseal } from './record.js';
 const scannedMin = 32;
 /** A scan may pass this many times the entries and bytes that are wanted. */
 const spreadMax = 3;
+/** Gets of one call that wait for a thread at a time. The log's writes wait in the same queue. */
+const getsAtOnce = 64;
 
 type Source = Pick<StorageEngine, 'get' | 'pages'>;
 type Found = (Uint8Array | undefined)[];
@@ -25,7 +27,13 @@ export async function readVersions(
   mayScan: boolean,
 ): Promise<Found> {
   const scanned = mayScan && keys.length >= scannedMin ? await scanIfClose(source, keys) : [];
-  const found = await Promise.all(keys.map((key, at) => scanned[at] ?? source.get(key)));
+  const found: Found = [];
+  for (let from = 0; from < keys.length; from += getsAtOnce) {
+    const some = keys.slice(from, from + getsAtOnce);
+    found.push(
+      ...(await Promise.all(some.map((key, at) => scanned[from + at] ?? source.get(key)))),
+    );
+  }
   return keys.map((key, at) => found[at] && unseal(key, found[at]));
 }
 

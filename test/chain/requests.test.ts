@@ -343,3 +343,12 @@ t.test('a repeated transaction that was refused is refused again, without histor
     value: { reason: 'LEASE_NOT_FOUND' },
   });
 });
+
+t.test('a value that its caller cannot take now is not loaded', async (t) => {
+  const { reads, pending } = await requestsOfB(() => new Promise(() => undefined), 100);
+  const results: OperationResult[] = [];
+  for (const valueBytesMax of [199, 200])
+    reads.take([pending.add({ ...get, valueBytesMax }, 0, (result) => results.push(result))]);
+  t.same(results, [{ id: 1, withheldBytes: 200, result: undefined }]);
+  t.equal(reads.loading, 1);
+});

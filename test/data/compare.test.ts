@@ -6,6 +6,7 @@ import { keysOf } from '../../src/data/transaction.js';
 import { Relation } from '../../src/gen/keychaindb/v1/kv.js';
 
 const stored = Buffer.alloc(1 << 20, 'b');
+const names = Array.from({ length: 1_000 }, (_, i) => String(i)).sort();
 const object = { value: noBytes, createRevision: 1, modRevision: 1, version: 1, lease: undefined };
 
 /** Compares 1,000 values of 1 MiB. Returns the result, the values that were read, and the MiB that count as work. */
@@ -18,7 +19,11 @@ function compared(relation: Relation, value: Buffer, isCached = true): readonly 
     },
     valueBytes: () => stored.length,
     count: () => 1_000,
-    entries: () => Array.from({ length: 1_000 }, (_, i) => [String(i), object]),
+    entries: ({ from }, limit) =>
+      names
+        .filter((name) => name >= from)
+        .slice(0, limit)
+        .map((name) => [name, object]),
   };
   const target = { $case: 'value', value } as const;
   const result = holds({ key: noBytes, keys: keysOf({}), relation, target }, state, (bytes) => {

@@ -83,10 +83,17 @@ export class PendingRequests {
     return this.#waiting.get(token);
   }
 
-  /**
-   * If a read has larger values than its caller takes now, the caller is told their size, and asks again.
-   * @param staged the entry of a write that is not committed yet; the write is settled once more
-   */
+  /** True: a read has larger values than its caller takes now. The caller was told their size, and asks again. */
+  withholds(token: Token, withheldBytes: number): boolean {
+    const pending = this.#waiting.get(token);
+    if (pending === undefined || withheldBytes <= (pending.request.valueBytesMax ?? Infinity))
+      return false;
+    this.#waiting.delete(token);
+    pending.answer({ id: pending.request.id, withheldBytes, result: undefined });
+    return true;
+  }
+
+  /** @param staged the entry of a write that is not committed yet; the write is settled once more */
   settle(token: Token, answer: Answer | KeychainError, staged?: LogPosition): void {
     const pending = this.#waiting.get(token);
     if (pending === undefined) return;
@@ -100,14 +107,9 @@ export class PendingRequests {
       pending.answer({ id, result, staged });
       return;
     }
+    const isBounded = valueBytesMax !== undefined && pending.operation.isRead;
+    if (isBounded && this.withholds(token, valueBytesOf({ result }))) return;
     this.#waiting.delete(token);
-    if (valueBytesMax !== undefined && pending.operation.isRead) {
-      const withheldBytes = valueBytesOf({ result });
-      if (withheldBytes > valueBytesMax) {
-        pending.answer({ id, withheldBytes, result: undefined });
-        return;
-      }
-    }
     if (pending.stagedAnswer === undefined) pending.answer({ id, result });
     this.#answered(pending, result);
   }

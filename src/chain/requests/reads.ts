@@ -203,6 +203,8 @@ export class Reads {
     const { token, key = toMapKey(plan.key) } = read;
     const staged = stagedAt(state.ledger, key, through);
     const row = staged === undefined ? versions.index.find(key, revision) : noRow;
+    // A burst of gets would copy or load a large value for each, only to drop it.
+    if (this.#pending.withholds(token, versions.index.rows.valueBytes.of(row))) return;
     const found = row === noRow ? staged && objectOf(staged) : versions.cachedObject(row);
     if (row === noRow || found !== undefined) {
       this.#pending.settle(token, plan.answer(found, served));

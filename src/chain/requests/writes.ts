@@ -1,7 +1,7 @@
 import { noBytes, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
-import { contentsOf, needsOf, operationOf } from '../../data/lookup.js';
+import { contentsOf, isCostly, needsOf, operationOf } from '../../data/lookup.js';
 import type { AskedWrite } from '../../data/operation.js';
 import { resultOf } from '../../data/records.js';
 import type { Results } from '../../data/results.js';
@@ -120,7 +120,9 @@ export class Writes {
     const now = clock.monotonic();
     const writes = taken.map((write) => this.#hand(write, now));
     give({ type: 'WritesReceived', writes, now, wall: clock.wall() });
-    this.#pace(writes.length, clock.monotonic() - now);
+    // The time of a costly write says nothing about the others, which would queue up behind small blocks.
+    if (!writes.some(({ asked }) => isCostly(asked)))
+      this.#pace(writes.length, clock.monotonic() - now);
     for (const write of taken) if (write.keys.lacksValues) this.#load(write);
     this.#flushSoon();
   };

@@ -17,6 +17,8 @@ type Objects = readonly (readonly [key: Uint8Array, object: KeyValue])[];
 
 /** Field 2 of a message, with a length: the `kvs` of etcd's RangeResponse. */
 const kvsTag = 0x12;
+/** Values that an encoded page reads from the disk. Each read takes far more memory than a small value. */
+const missesMax = 1_024;
 
 /**
  * The keys at one committed revision (R20). Each method finds its versions and starts its loads in the turn of the call, so its
@@ -66,12 +68,13 @@ export class StoredState implements StateKeys {
     const { rows } = store.index;
     const located: Located[] = [];
     let next: string | undefined;
-    let [pageBytes, totalBytes, keys] = [0, 0, 0];
+    let [pageBytes, totalBytes, keys, misses] = [0, 0, 0, 0];
     store.index.scan(namesOf(range), this.revision, reverse, (name, row) => {
       const bytes = fieldBytes(rows.bytes.of(row));
-      if (keys < limit && pageBytes < bytesMax) {
+      if (keys < limit && pageBytes < bytesMax && misses < missesMax) {
         located.push([name, row]);
         pageBytes += bytes;
+        if (rows.cached.of(row) === 0) misses += 1;
       } else next ??= name;
       if (keys < totalKeys) totalBytes += bytes;
       keys += 1;

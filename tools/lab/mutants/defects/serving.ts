@@ -393,8 +393,8 @@ export const serving: readonly Mutant[] = [
     'a record that the scan has not found counts as missing',
     'R20',
     'log/read-versions.ts',
-    'scanned[at] ?? source.get(key)',
-    '(scanned.length > 0 ? scanned[at] : source.get(key))',
+    'scanned[from + at] ?? source.get(key)',
+    '(scanned.length > 0 ? scanned[from + at] : source.get(key))',
   ),
   one(
     'a range that fails keeps its memory',
